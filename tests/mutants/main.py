@@ -25,7 +25,7 @@ COPY = WORK / "source"
 # The code that decides whether a block is valid, what it does, and how a validator votes.
 CONSENSUS = re.compile(r"((protocol/\w+|evm-ext|chainspec|crates/consensus)/src|storage/src/trie)/.*\.rs$")
 NOT_CONSENSUS = re.compile(
-    r"/(tests|test_utils|test_version|memory_host|counting_host|files/memory|mapping/(explain|guess))[/.]|evm-ext/src/(call|queries|simulate|trace)/"
+    r"/(tests|test_utils|test_version|memory_host|counting_host|files/memory|mapping/explain)[/.]|evm-ext/src/(call|queries|simulate|trace)/"
 )
 TESTED = ("protocol/", "evm-ext/", "chainspec/", "crates/consensus/", "storage/")
 DEPENDENCIES = ("contracts/", "crates/fs/")

@@ -68,8 +68,8 @@ pub use error::Error;
 pub use extract::{Extracted, extract};
 pub use identifier::{canonical, subject};
 pub use mapping::{
-    DecodedPayload, EventTime, Explanation, Format, Guess, Mapping, Observation, RuleApplication, RuleOutcome,
-    SignedPart, TimeSource, ValueRejected,
+    DecodedPayload, EventTime, Explanation, Format, Mapping, Observation, RuleApplication, RuleOutcome, SignedPart,
+    TimeSource, ValueRejected,
 };
 pub use meter::{Meter, WorkCounter};
 pub use model::{Property, SemanticModel, ValueKind, from_i256, to_i256};

@@ -38,8 +38,6 @@ pub(crate) struct Work<'a> {
     pub(crate) limits: &'static MappingLimits,
     /// The value of `now` in expressions, in Unix milliseconds.
     pub(crate) now_ms: u64,
-    /// Whether the mapping was defined under protocol version 1, and so makes each [`Guess`](crate::Guess).
-    pub(crate) may_guess: bool,
 }
 
 impl<'a> Work<'a> {
@@ -50,7 +48,7 @@ impl<'a> Work<'a> {
 
     /// Starts a run at the meter's prices, within the limits of the version that defined the mapping.
     pub(crate) fn within(limits: &'static MappingLimits, meter: &'a mut dyn Meter) -> Self {
-        Self { prices: &meter.rules().work, limits, meter, steps: 0, now_ms: 0, may_guess: false }
+        Self { prices: &meter.rules().work, limits, meter, steps: 0, now_ms: 0 }
     }
 
     /// Counts and charges one step.

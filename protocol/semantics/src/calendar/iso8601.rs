@@ -15,13 +15,13 @@ pub(crate) enum TimeParseError {
 }
 
 /// Parses a timestamp into Unix milliseconds, rounded half to even. `zone` applies if the timestamp has no offset.
-pub(crate) fn parse(text: &str, zone: Option<&Zone>, may_guess: bool) -> Result<i64, TimeParseError> {
+pub(crate) fn parse(text: &str, zone: Option<&Zone>) -> Result<i64, TimeParseError> {
     let text = text.trim();
     // Ignore a time zone suffix in brackets (RFC 9557), as in 2026-12-18T17:00:00+01:00[Europe/Berlin].
     let text = text.split_once('[').map_or(text, |(time, _)| time);
     match ["UTC", "GMT"].iter().find_map(|name| text.strip_suffix(name)) {
-        Some(time) => read(time.trim_end(), may_guess).ok_or(TimeParseError::Malformed)?.in_zone(Some(&Zone::UTC)),
-        None => read(text, may_guess).ok_or(TimeParseError::Malformed)?.in_zone(zone),
+        Some(time) => read(time.trim_end()).ok_or(TimeParseError::Malformed)?.in_zone(Some(&Zone::UTC)),
+        None => read(text).ok_or(TimeParseError::Malformed)?.in_zone(zone),
     }
 }
 
@@ -48,16 +48,16 @@ impl LocalDateTime {
     }
 }
 
-fn read(text: &str, may_guess: bool) -> Option<LocalDateTime> {
+fn read(text: &str) -> Option<LocalDateTime> {
     let text = match text.split_once('/') {
         // Both ends of an interval must be complete timestamps.
-        Some((start, end)) => read_one(start, may_guess).and(Some(end))?,
+        Some((start, end)) => read_one(start).and(Some(end))?,
         None => text,
     };
-    read_one(text, may_guess)
+    read_one(text)
 }
 
-fn read_one(text: &str, may_guess: bool) -> Option<LocalDateTime> {
+fn read_one(text: &str) -> Option<LocalDateTime> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
     let days = days(date)?;
     let zone_at = time.find(['Z', 'z', '+', '-']).unwrap_or(time.len());
@@ -76,7 +76,7 @@ fn read_one(text: &str, may_guess: bool) -> Option<LocalDateTime> {
     Some(LocalDateTime {
         year: year_of(local).or_else(|| number(date.get(..4)?))?,
         local,
-        ms: fraction_ms(&fraction.replace(',', "."), may_guess)?,
+        ms: fraction_ms(&fraction.replace(',', "."))?,
         offset: if zone.is_empty() { None } else { Some(offset(zone)?) },
     })
 }
@@ -172,21 +172,21 @@ mod tests {
             "2026-12-01T13:30:00+01:00[Europe/Berlin]",
             "2026-12-01 12:30:00 UTC",
         ] {
-            assert_eq!(parse(text, Some(&berlin), false), Ok(expected), "{text}");
+            assert_eq!(parse(text, Some(&berlin)), Ok(expected), "{text}");
         }
-        assert_eq!(parse("2026-12-01", Some(&berlin), false), parse("2026-12-01T00:00:00+01:00", None, false));
+        assert_eq!(parse("2026-12-01", Some(&berlin)), parse("2026-12-01T00:00:00+01:00", None));
         // The last week of 2026 extends into 2027, and the first week starts in 2025.
         for (week, day) in [("2026-W53-5", "2027-01-01"), ("2026-W01-1", "2025-12-29"), ("2024-366", "2024-12-31")] {
-            assert_eq!(parse(week, Some(&berlin), false), parse(day, Some(&berlin), false), "{week}");
+            assert_eq!(parse(week, Some(&berlin)), parse(day, Some(&berlin)), "{week}");
         }
-        assert_eq!(parse("2026-12-01T12:30:00,5Z", None, false), Ok(expected + 500));
-        assert_eq!(parse("2026-07-01T12:30:00", Some(&berlin), false), parse("2026-07-01T10:30:00Z", None, false));
+        assert_eq!(parse("2026-12-01T12:30:00,5Z", None), Ok(expected + 500));
+        assert_eq!(parse("2026-07-01T12:30:00", Some(&berlin)), parse("2026-07-01T10:30:00Z", None));
     }
 
     #[test]
     fn rejects_missing_zone_and_invalid_formats() {
-        assert_eq!(parse("2026-12-01T12:30:00", None, false), Err(TimeParseError::MissingZone));
-        assert_eq!(parse("2026-12-01", None, false), Err(TimeParseError::MissingZone));
+        assert_eq!(parse("2026-12-01T12:30:00", None), Err(TimeParseError::MissingZone));
+        assert_eq!(parse("2026-12-01", None), Err(TimeParseError::MissingZone));
         for text in [
             "",
             "2026",
@@ -212,14 +212,14 @@ mod tests {
             "２026-12-01T12:30:00Z",
             "now",
         ] {
-            assert_eq!(parse(text, Some(&Zone::UTC), false), Err(TimeParseError::Malformed), "{text}");
+            assert_eq!(parse(text, Some(&Zone::UTC)), Err(TimeParseError::Malformed), "{text}");
         }
     }
 
     #[test]
     fn a_leap_second_and_hour_24_are_the_start_of_the_next_day() {
         for text in ["1970-01-01T23:59:60Z", "1970-01-01T24:00:00Z"] {
-            assert_eq!(parse(text, None, false), Ok(86_400_000), "{text}");
+            assert_eq!(parse(text, None), Ok(86_400_000), "{text}");
         }
     }
 }

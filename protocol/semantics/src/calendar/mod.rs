@@ -33,11 +33,6 @@ fn days_of(year: i64, month: i64) -> i64 {
 /// Parses an RFC 3339 timestamp into Unix milliseconds, rounded half to even. A leap second maps to the following
 /// second.
 pub fn parse_rfc3339(text: &str) -> Option<i64> {
-    parse_rfc3339_with(text, false)
-}
-
-/// Parses an RFC 3339 timestamp, as protocol version 1 does if `may_guess` is set.
-pub(crate) fn parse_rfc3339_with(text: &str, may_guess: bool) -> Option<i64> {
     let bytes = text.as_bytes();
     let field = |from: usize, to: usize| -> Option<i64> {
         let digits = text.get(from..to).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
@@ -57,19 +52,19 @@ pub(crate) fn parse_rfc3339_with(text: &str, may_guess: bool) -> Option<i64> {
     let rest = text.get(19..)?;
     let zone_at = rest.find(['Z', 'z', '+', '-'])?;
     let (fraction, zone) = rest.split_at(zone_at);
-    let millis = fraction_ms(fraction, may_guess)?;
+    let millis = fraction_ms(fraction)?;
     let offset = zone_minutes(zone)?;
     let minutes = days.checked_mul(24)?.checked_add(hour)?.checked_mul(60)?.checked_add(minute)?.checked_sub(offset)?;
     minutes.checked_mul(60)?.checked_add(second)?.checked_mul(1_000)?.checked_add(millis)
 }
 
-/// Parses a fraction of a second. With `may_guess`, it may have an exponent, as in protocol version 1.
-fn fraction_ms(text: &str, may_guess: bool) -> Option<i64> {
+/// Parses a fraction of a second.
+fn fraction_ms(text: &str) -> Option<i64> {
     if text.is_empty() {
         return Some(0);
     }
     let digits = text.strip_prefix('.').filter(|digits| digits.len() <= 32 && !digits.is_empty())?;
-    if !may_guess && !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
     let number: Rational = Decimal::parse(&format!("0.{digits}")).ok()?.to_rational();

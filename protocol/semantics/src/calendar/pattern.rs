@@ -63,19 +63,14 @@ impl TimePattern {
     }
 
     /// Parses a timestamp into Unix milliseconds. `zone` applies if the timestamp has no offset.
-    pub(crate) fn read(&self, text: &str, zone: Option<&Zone>, may_guess: bool) -> Result<i64, TimeParseError> {
-        self.parts(text.trim(), may_guess).ok_or(TimeParseError::Malformed)?.in_zone(zone)
+    pub(crate) fn read(&self, text: &str, zone: Option<&Zone>) -> Result<i64, TimeParseError> {
+        self.parts(text.trim()).ok_or(TimeParseError::Malformed)?.in_zone(zone)
     }
 
-    /// Returns whether the pattern ends in seconds, which a fraction may follow.
-    pub(crate) fn ends_in_seconds(&self) -> bool {
-        self.0.last() == Some(&TimeToken::Field('S'))
-    }
-
-    fn parts(&self, text: &str, may_guess: bool) -> Option<LocalDateTime> {
+    fn parts(&self, text: &str) -> Option<LocalDateTime> {
         let text = Some(text).filter(|text| text.len() <= BYTES_MAX)?;
         let mut fields = TimeComponents::default();
-        fields.read(&self.0, text, may_guess)?;
+        fields.read(&self.0, text)?;
         let hour = match fields.is_afternoon {
             None => fields.hour,
             Some(_) if !(1..=12).contains(&fields.hour) => return None,
@@ -109,14 +104,14 @@ impl TimeToken {
 
 impl TimeComponents {
     /// Matches `text` against `items` and stores the parsed components.
-    fn read(&mut self, items: &[TimeToken], text: &str, may_guess: bool) -> Option<()> {
+    fn read(&mut self, items: &[TimeToken], text: &str) -> Option<()> {
         let Some((item, others)) = items.split_first() else { return text.is_empty().then_some(()) };
         // A timestamp that was sent as a number loses its leading zeros. With %d%m%y, 60126 means 06 01 26.
         let run: Vec<_> = items.iter().map_while(TimeToken::digits).collect();
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let missing = run.iter().sum::<usize>().saturating_sub(digits);
         if run.len() > 1 && digits > 0 && missing > 0 {
-            return self.read(items, &format!("{}{text}", "0".repeat(missing)), may_guess);
+            return self.read(items, &format!("{}{text}", "0".repeat(missing)));
         }
         let rest = match item {
             TimeToken::Literal(' ') => text.trim_start(),
@@ -124,10 +119,10 @@ impl TimeComponents {
             TimeToken::Field(field) => self.take(*field, text)?,
         };
         if *item == TimeToken::Field('S') && others.is_empty() && rest.starts_with(['.', ',']) {
-            self.ms = fraction_ms(&rest.replace(',', "."), may_guess)?;
+            self.ms = fraction_ms(&rest.replace(',', "."))?;
             return Some(());
         }
-        self.read(others, rest, may_guess)
+        self.read(others, rest)
     }
 
     /// Parses one field and returns the remaining input.
@@ -153,7 +148,7 @@ impl TimeComponents {
             }
             'f' => {
                 let (fraction, rest) = run(char::is_ascii_digit, BYTES_MAX)?;
-                (fraction_ms(&format!(".{}", fraction.get(..9).unwrap_or(fraction)), false)?, rest)
+                (fraction_ms(&format!(".{}", fraction.get(..9).unwrap_or(fraction)))?, rest)
             }
             'a' => (0, take_word()?.1),
             'Z' => {
@@ -218,29 +213,26 @@ mod tests {
             ("%FT%T", "2026-12-08T17:05:09"),
             ("%Y-%jT%T", "2026-342T17:05:09"),
         ] {
-            let found = TimePattern::parse(pattern).unwrap().read(text, Some(&berlin), false);
+            let found = TimePattern::parse(pattern).unwrap().read(text, Some(&berlin));
             assert_eq!(found, Ok(expected), "{pattern}: {text}");
         }
         let precise = TimePattern::parse("%d-%b-%y %H:%M:%S.%f%z").unwrap();
-        assert_eq!(precise.read("08-DEC-26 16:05:09.2504Z", None, false), Ok(expected + 250));
+        assert_eq!(precise.read("08-DEC-26 16:05:09.2504Z", None), Ok(expected + 250));
         let midnight = TimePattern::parse("%Y%m%d %H%M%S").unwrap();
-        assert_eq!(
-            midnight.read("20261208 509", Some(&Zone::UTC), false).map(|ms| ms / 1_000 % 86_400),
-            Ok(5 * 60 + 9)
-        );
+        assert_eq!(midnight.read("20261208 509", Some(&Zone::UTC)).map(|ms| ms / 1_000 % 86_400), Ok(5 * 60 + 9));
         let noon = TimePattern::parse("%Y-%m-%d %I%p").unwrap();
-        let hours = |text| noon.read(text, Some(&Zone::UTC), false).map(|ms| ms / 3_600_000 % 24);
+        let hours = |text| noon.read(text, Some(&Zone::UTC)).map(|ms| ms / 3_600_000 % 24);
         assert_eq!((hours("2026-12-08 12AM"), hours("2026-12-08 12pm")), (Ok(0), Ok(12)));
     }
 
     #[test]
     fn rejects_invalid_timestamps_and_patterns() {
         let german = TimePattern::parse("%d.%m.%Y %H:%M").unwrap();
-        assert_eq!(german.read("08.12.2026 17:05", None, false), Err(TimeParseError::MissingZone));
+        assert_eq!(german.read("08.12.2026 17:05", None), Err(TimeParseError::MissingZone));
         for text in
             ["", "08.12.2026", "31.02.2026 10:00", "08.12.2026 24:01", "08.12.2026 17:05:09", "08/12/2026 17:05", "é"]
         {
-            assert_eq!(german.read(text, Some(&Zone::UTC), false), Err(TimeParseError::Malformed), "{text}");
+            assert_eq!(german.read(text, Some(&Zone::UTC)), Err(TimeParseError::Malformed), "{text}");
         }
         let long = format!("{}%Y%m%d", "x".repeat(BYTES_MAX - 6));
         assert!(TimePattern::parse(&long).is_some() && TimePattern::parse(&format!("x{long}")).is_none());
@@ -250,7 +242,7 @@ mod tests {
     }
 
     fn utc(pattern: &str, text: &str) -> Option<i64> {
-        TimePattern::parse(pattern).unwrap().read(text, Some(&Zone::UTC), false).ok()
+        TimePattern::parse(pattern).unwrap().read(text, Some(&Zone::UTC)).ok()
     }
 
     #[test]

@@ -13,17 +13,12 @@ use crate::{
 /// Returns an error if the JSON or XML is malformed. For an invalid event, returns [`Error::MalformedPayload`] with the
 /// index of the event as its offset.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Event>, Error> {
-    parse_with(bytes, false)
-}
-
-/// Parses events, as protocol version 1 does if `may_guess` is set.
-pub(crate) fn parse_with(bytes: &[u8], may_guess: bool) -> Result<Vec<Event>, Error> {
     if bytes.trim_ascii_start().starts_with(b"<") || bytes.starts_with("\u{feff}<".as_bytes()) {
         let events = events(&xml::parse(bytes, DEPTH_MAX)?);
         if events.is_empty() {
             return Err(Error::payload(0, "EPCIS document has no events"));
         }
-        return events.iter().enumerate().map(|(position, event)| Event::read(event, position, may_guess)).collect();
+        return events.iter().enumerate().map(|(position, event)| Event::read(event, position)).collect();
     }
     // Some of the standard's own examples contain duplicate keys.
     let document = json::parse_allow_duplicates(bytes, DEPTH_MAX)?;
@@ -34,7 +29,7 @@ pub(crate) fn parse_with(bytes: &[u8], may_guess: bool) -> Result<Vec<Event>, Er
             let body = document.get("epcisBody").and_then(|body| body.get("queryResults"));
             body.and_then(|results| results.get("resultsBody"))
         }
-        Some(_) => return Event::read(&document, 0, may_guess).map(|event| vec![event]),
+        Some(_) => return Event::read(&document, 0).map(|event| vec![event]),
         None => return Err(Error::payload(0, "EPCIS document or event has no type")),
     };
     if document.get("schemaVersion").and_then(DocumentValue::as_text).is_none_or(|version| !version.starts_with("2.")) {
@@ -42,8 +37,8 @@ pub(crate) fn parse_with(bytes: &[u8], may_guess: bool) -> Result<Vec<Event>, Er
     }
     let body = body.ok_or(Error::payload(0, "missing epcisBody"))?;
     if let Some(event) = body.get("event") {
-        return Event::read(event, 0, may_guess).map(|event| vec![event]);
+        return Event::read(event, 0).map(|event| vec![event]);
     }
     let list = body.get("eventList").and_then(DocumentValue::as_array).ok_or(Error::payload(0, "missing eventList"))?;
-    list.iter().enumerate().map(|(position, event)| Event::read(event, position, may_guess)).collect()
+    list.iter().enumerate().map(|(position, event)| Event::read(event, position)).collect()
 }

@@ -64,12 +64,12 @@ impl Event {
         subjects.filter(|subject| seen.insert(*subject)).collect()
     }
 
-    pub(super) fn read(event: &DocumentValue, position: usize, may_guess: bool) -> Result<Self, Error> {
-        read(event, may_guess).map_err(|reason| Error::payload(position, reason))
+    pub(super) fn read(event: &DocumentValue, position: usize) -> Result<Self, Error> {
+        read(event).map_err(|reason| Error::payload(position, reason))
     }
 }
 
-fn read(event: &DocumentValue, may_guess: bool) -> Result<Event, &'static str> {
+fn read(event: &DocumentValue) -> Result<Event, &'static str> {
     let kind = text(event, "type").or_else(|| text(event, "isA")).ok_or("missing event type")?;
     let known = KINDS.iter().find(|(name, _)| *name == kind);
     let mut out = EventMembers::new();
@@ -85,14 +85,14 @@ fn read(event: &DocumentValue, may_guess: bool) -> Result<Event, &'static str> {
     let mut what = Vec::new();
     identifiers(event, &mut out, &mut what)?;
     quantities(event, &mut out, &mut what)?;
-    let time_ms = when(event, &mut out, may_guess)?;
+    let time_ms = when(event, &mut out)?;
     out.insert("where".to_owned(), location(event)?);
     out.insert("why".to_owned(), why(event)?);
-    out.insert("sensors".to_owned(), sensor::reports(event, may_guess)?);
+    out.insert("sensors".to_owned(), sensor::reports(event)?);
     if let Some(error) = event.get("errorDeclaration") {
         let mut members = EventMembers::new();
         let time = text(error, "declarationTime").ok_or("missing declarationTime in errorDeclaration")?;
-        members.insert("time".to_owned(), DocumentValue::Number(Decimal::from(timestamp(time, may_guess)?)));
+        members.insert("time".to_owned(), DocumentValue::Number(Decimal::from(timestamp(time)?)));
         put_term(&mut members, "reason", text(error, "reason"), ERROR_REASON);
         out.insert("error".to_owned(), DocumentValue::Object(members));
     }
@@ -161,22 +161,22 @@ fn add(what: &mut Vec<String>, identifier: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-fn when(event: &DocumentValue, out: &mut EventMembers, may_guess: bool) -> Result<u64, &'static str> {
-    let time_ms = timestamp(text(event, "eventTime").ok_or("missing eventTime")?, may_guess)?;
+fn when(event: &DocumentValue, out: &mut EventMembers) -> Result<u64, &'static str> {
+    let time_ms = timestamp(text(event, "eventTime").ok_or("missing eventTime")?)?;
     let zone = text(event, "eventTimeZoneOffset").ok_or("missing eventTimeZoneOffset")?;
     let zone = calendar::zone_minutes(zone).ok_or("eventTimeZoneOffset must be +hh:mm or -hh:mm")?;
     let mut when = EventMembers::new();
     when.insert("eventTime".to_owned(), DocumentValue::Number(Decimal::from(time_ms)));
     when.insert("offsetMinutes".to_owned(), DocumentValue::Number(Decimal::from(zone)));
     if let Some(record) = text(event, "recordTime") {
-        when.insert("recordTime".to_owned(), DocumentValue::Number(Decimal::from(timestamp(record, may_guess)?)));
+        when.insert("recordTime".to_owned(), DocumentValue::Number(Decimal::from(timestamp(record)?)));
     }
     out.insert("when".to_owned(), DocumentValue::Object(when));
     Ok(time_ms)
 }
 
-pub(super) fn timestamp(text: &str, may_guess: bool) -> Result<u64, &'static str> {
-    let time = calendar::parse_rfc3339_with(text, may_guess).and_then(|time| u64::try_from(time).ok());
+pub(super) fn timestamp(text: &str) -> Result<u64, &'static str> {
+    let time = calendar::parse_rfc3339(text).and_then(|time| u64::try_from(time).ok());
     time.ok_or("time must be an RFC 3339 timestamp with an offset")
 }
 

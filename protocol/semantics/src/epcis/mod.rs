@@ -22,5 +22,4 @@ mod vocabulary;
 mod xml;
 
 pub use document::parse;
-pub(crate) use document::parse_with;
 pub use event::Event;

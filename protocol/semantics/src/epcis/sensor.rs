@@ -22,13 +22,13 @@ const NUMBERS: [&str; 7] = ["value", "minValue", "maxValue", "meanValue", "sDev"
 
 /// Returns all sensor reports of an event. A report without its own time or device inherits them from its sensor
 /// element.
-pub(super) fn reports(event: &DocumentValue, may_guess: bool) -> Result<DocumentValue, &'static str> {
+pub(super) fn reports(event: &DocumentValue) -> Result<DocumentValue, &'static str> {
     let mut found = Vec::new();
     for element in event.get("sensorElementList").and_then(DocumentValue::as_array).unwrap_or_default() {
-        let shared = SensorMetadata::parse(event, element.get("sensorMetadata"), may_guess)?;
+        let shared = SensorMetadata::parse(event, element.get("sensorMetadata"))?;
         let reports = element.get("sensorReport").and_then(DocumentValue::as_array);
         for report in reports.ok_or("missing sensorReport in a sensor element")? {
-            found.push(normalize_report(&shared, report, may_guess)?);
+            found.push(normalize_report(&shared, report)?);
         }
     }
     Ok(DocumentValue::Array(found))
@@ -43,11 +43,7 @@ struct SensorMetadata<'e> {
 }
 
 impl<'e> SensorMetadata<'e> {
-    fn parse(
-        event: &'e DocumentValue,
-        metadata: Option<&'e DocumentValue>,
-        may_guess: bool,
-    ) -> Result<Self, &'static str> {
+    fn parse(event: &'e DocumentValue, metadata: Option<&'e DocumentValue>) -> Result<Self, &'static str> {
         let member = |name: &str| metadata.and_then(|metadata| text(metadata, name));
         let device = member("deviceID");
         if device.is_some_and(|device| device.len() > TEXT_BYTES_MAX) {
@@ -55,15 +51,11 @@ impl<'e> SensorMetadata<'e> {
         }
         let time = member("time").or_else(|| text(event, "eventTime"));
         let times = [("time", time), ("startTime", member("startTime")), ("endTime", member("endTime"))];
-        Ok(Self { device, times: times.map(|(name, time)| (name, time.map(|time| timestamp(time, may_guess)))) })
+        Ok(Self { device, times: times.map(|(name, time)| (name, time.map(timestamp))) })
     }
 }
 
-fn normalize_report(
-    shared: &SensorMetadata<'_>,
-    report: &DocumentValue,
-    may_guess: bool,
-) -> Result<DocumentValue, &'static str> {
+fn normalize_report(shared: &SensorMetadata<'_>, report: &DocumentValue) -> Result<DocumentValue, &'static str> {
     let mut members = BTreeMap::new();
     if let Some(kind) = text(report, "type") {
         put_text(&mut members, "type", Some(&vocabulary::measurement(kind)));
@@ -86,7 +78,7 @@ fn normalize_report(
     }
     put_text(&mut members, "deviceID", text(report, "deviceID").or(shared.device));
     for (name, inherited) in shared.times {
-        if let Some(time) = text(report, name).map(|time| timestamp(time, may_guess)).or(inherited) {
+        if let Some(time) = text(report, name).map(timestamp).or(inherited) {
             members.insert(name.to_owned(), DocumentValue::Number(Decimal::from(time?)));
         }
     }

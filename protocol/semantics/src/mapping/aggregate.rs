@@ -113,8 +113,7 @@ impl Aggregate {
     }
 }
 
-/// Returns the records that match `selector` and have the time of `current`. In protocol version 1, a rule runs for
-/// each aggregated record, so this returns `None` for all of them but the first.
+/// Returns the records that match `selector` and have the time of `current`, or `None` if there are none.
 fn simultaneous<'r>(
     selector: &RecordSelector,
     pack: &'r [Record],
@@ -125,9 +124,6 @@ fn simultaneous<'r>(
     let records: Vec<_> =
         pack.iter().filter(|record| record.time_ms == current.time_ms && selector.matches(record)).collect();
     let Some(first) = records.first().copied() else { return Ok(None) };
-    if work.may_guess && selector.matches(current) && !std::ptr::eq(first, current) {
-        return Ok(None);
-    }
     match records.iter().find(|record| record.unit != first.unit) {
         Some(other) => {
             let found = RawValue::Text(other.unit.clone().unwrap_or_default()).describe();

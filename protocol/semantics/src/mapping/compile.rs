@@ -4,7 +4,6 @@ use super::{
     checksum::Checksum,
     content::Content,
     document::Members,
-    guess,
     inherit::Inheritance,
     operand::Operand,
     rule::Rule,
@@ -22,10 +21,12 @@ use crate::{
     protobuf::Schema,
     text::{LinePatterns, Pattern},
 };
-use pervade_rules::{MappingLimits, ProtocolVersion, Rules};
+use pervade_rules::{MappingLimits, Rules};
 
 /// The members that any mapping document may have.
 const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "content"];
+/// The members that verify or complete a payload before the rules see it.
+const FRAMING: [&str; 4] = ["checksum", "signature", "sequence", "inherit"];
 /// The additional members of a document for binary payloads.
 const BINARY: [&str; 4] = ["layout", "endian", "bitOrder", "port"];
 
@@ -87,10 +88,8 @@ pub(super) fn document(
         Format::Text => &["lines"],
         _ => &[],
     };
-    let may_guess = protocol.version == ProtocolVersion::V1;
-    let added_members: &[&str] = if may_guess { &[] } else { &["checksum", "signature", "sequence", "inherit"] };
-    let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members, added_members].concat())?;
-    let checksum = if may_guess { Checksum::None } else { Checksum::compile(members, format)? };
+    let members = Members::new(document, at, &[&DOCUMENT[..], &SETTING[..], format_members, &FRAMING[..]].concat())?;
+    let checksum = Checksum::compile(members, format)?;
     if members.text("format")?.is_some_and(|name| name != format.name()) {
         return Err(members.invalid("format", format!("must match the requested format, {}", format.name())));
     }
@@ -137,9 +136,8 @@ pub(super) fn document(
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
     let CompileContext { inline, lines, now_at, .. } = context;
-    let mut mapping = Mapping {
+    Ok(Mapping {
         limits,
-        guesses: None,
         checksum,
         signature_rule,
         sequence,
@@ -154,9 +152,7 @@ pub(super) fn document(
         schema,
         lines,
         content,
-    };
-    mapping.guesses = may_guess.then(|| guess::find(document, &mapping));
-    Ok(mapping)
+    })
 }
 
 /// Compiles the line patterns of a text mapping.

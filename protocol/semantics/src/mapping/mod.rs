@@ -17,7 +17,6 @@ mod decoded;
 mod document;
 mod event_time;
 mod explain;
-mod guess;
 mod inherit;
 mod observation;
 mod operand;
@@ -39,7 +38,6 @@ pub(crate) use document::Members;
 pub(crate) use event_time::Timestamp;
 pub use event_time::{EventTime, TimeSource};
 pub use explain::{Explanation, RuleApplication, RuleOutcome};
-pub use guess::Guess;
 pub use observation::Observation;
 pub use signed::SignedPart;
 
@@ -166,8 +164,6 @@ impl Format {
 pub struct Mapping {
     /// The limits of the protocol version that defined the mapping.
     limits: &'static MappingLimits,
-    /// The guesses that the document leads to, or `None` if its protocol version makes none.
-    guesses: Option<Vec<Guess>>,
     checksum: Checksum,
     /// The location of a meter's own signature.
     signature_rule: Option<SignatureRule>,
@@ -219,12 +215,6 @@ impl Mapping {
     /// Returns the limits of the protocol version that defined the mapping.
     pub fn limits(&self) -> &'static MappingLimits {
         self.limits
-    }
-
-    /// Returns the ways in which the mapping can record a wrong value without notice. Only mappings that were defined
-    /// under protocol version 1 have any.
-    pub fn guesses(&self) -> &[Guess] {
-        self.guesses.as_deref().unwrap_or_default()
     }
 
     /// Returns whether the mapping decodes records that a meter signs.

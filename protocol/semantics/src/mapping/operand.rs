@@ -208,10 +208,7 @@ impl Operand {
             OperandSource::Constant(raw_value) => Some(raw_value.clone()),
             OperandSource::Now => Some(RawValue::Number(Decimal::new(work.now_ms, -3)?.to_rational())),
             OperandSource::Compute { expression, inputs } => {
-                let values = match work.may_guess {
-                    true => numbers(inputs, scope, work)?,
-                    false => inputs.iter().map(|input| input.number(scope, work)).collect::<Result<_, _>>()?,
-                };
+                let values = inputs.iter().map(|input| input.number(scope, work)).collect::<Result<Vec<_>, _>>()?;
                 expression.evaluate(&values, work)?.map(RawValue::Number)
             }
         };
@@ -250,7 +247,7 @@ impl Operand {
         let raw = match (self.point, raw) {
             (Some(point), Some(RawValue::Text(text))) => {
                 work.spend(work.prices.scan_byte, text.len())?;
-                if !work.may_guess && !groups_thousands(&text, point) {
+                if !groups_thousands(&text, point) {
                     let needed = "a number with the decimal separator that \"point\" specifies";
                     return Err(Error::InvalidValue { needed, found: RawValue::Text(text).describe() });
                 }

@@ -14,7 +14,6 @@ use crate::{
     mapping::Format,
     model::{SemanticModel, ValueKind},
 };
-use pervade_rules::ProtocolVersion;
 
 /// A compiled entry of `observations`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +85,7 @@ impl Rule {
         context.in_each = each.is_some();
         let value = match members.get("position") {
             Some(position) if property.kind == ValueKind::Position => {
-                if context.protocol.version != ProtocolVersion::V1 && !matches!(property.unit.as_str(), "" | "deg") {
+                if !matches!(property.unit.as_str(), "" | "deg") {
                     let reason = "positions are stored in degrees; give the property the unit deg in the model";
                     return Err(members.invalid("property", reason));
                 }

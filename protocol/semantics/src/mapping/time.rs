@@ -166,13 +166,12 @@ fn read(
     work: &mut Work<'_>,
 ) -> Result<Option<PayloadTime>, Error> {
     let Some(raw_value) = joined(parts, scope, work)? else { return Ok(None) };
-    let may_guess = work.may_guess;
     let mut ms_in = |zone: Option<&Zone>| {
         let seconds = format.unix_seconds(&raw_value, zone, clock.now.ms, work)?;
         // A clock that was reset to 1970 in a zone east of Greenwich shows a time before the epoch.
         if clock.enforces_tolerance && seconds.is_negative() { Ok(0) } else { to_milliseconds(&seconds) }
     };
-    let ms = match format.zone().filter(|_| !may_guess).and_then(|zone| Some((zone, zone.seasons()?))) {
+    let ms = match format.zone().and_then(|zone| Some((zone, zone.seasons()?))) {
         None => ms_in(format.zone())?,
         Some((zone, [standard, daylight])) => {
             let (standard, daylight) = (ms_in(Some(&standard))?, ms_in(Some(&daylight))?);
@@ -191,8 +190,7 @@ fn read(
             ms
         }
     };
-    // Version 1 takes a time that is computed from `now` to be absolute, unless it equals `now`.
-    let is_derived = (!may_guess || ms == clock.now.ms) && parts.iter().any(Operand::reads_now);
+    let is_derived = parts.iter().any(Operand::reads_now);
     Ok(Some(PayloadTime::Certain(Timestamp { ms, is_relative: is_derived || matches!(format, TimeFormat::Ago(_)) })))
 }
 
@@ -240,11 +238,11 @@ impl TimeFormat {
             Self::Ago(exponent) => Decimal::new(now_ms, -3)?.to_rational().subtract(&seconds(*exponent)?),
             Self::Text(_) => {
                 let RawValue::Text(text) = raw_value else { return Err(invalid("an ISO 8601 timestamp")) };
-                to_unix_seconds(iso8601::parse(text, zone, work.may_guess), "an ISO 8601 timestamp", raw_value)
+                to_unix_seconds(iso8601::parse(text, zone), "an ISO 8601 timestamp", raw_value)
             }
             // Some devices send all digits of a timestamp as one number.
             Self::Written(pattern, _) => to_unix_seconds(
-                pattern.read(&raw_value.text()?, zone, work.may_guess),
+                pattern.read(&raw_value.text()?, zone),
                 "a timestamp in the mapping's format",
                 raw_value,
             ),

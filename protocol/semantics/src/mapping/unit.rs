@@ -136,7 +136,7 @@ impl RuleUnit {
             return Ok(degrees);
         }
         let mut record_unit = None;
-        if !work.may_guess && !matches!(self, Self::Fixed { .. }) {
+        if !matches!(self, Self::Fixed { .. }) {
             for selector in coordinate.selectors().into_iter().filter_map(Selector::record) {
                 if let Some(Record { unit, .. }) = scope.record(selector, work)? {
                     record_unit = unit.clone().map(|unit| (unit, UnitVocabulary::of_records(format)));
@@ -179,9 +179,7 @@ impl RuleUnit {
                 return conversion.apply(&number);
             }
             // The operand's default must not replace a unit that the record states.
-            Self::FromPayload { operand, .. }
-                if !work.may_guess && record_unit.is_some() && operand.selects_nothing(scope, work)? =>
-            {
+            Self::FromPayload { operand, .. } if record_unit.is_some() && operand.selects_nothing(scope, work)? => {
                 record_unit
             }
             Self::FromPayload { operand, codes, .. } => match operand.evaluate(scope, work)? {
@@ -192,7 +190,7 @@ impl RuleUnit {
                 None => record_unit,
             },
         };
-        if unit.is_none() && matches!(self, Self::FromPayload { .. }) && !work.may_guess {
+        if unit.is_none() && matches!(self, Self::FromPayload { .. }) {
             let reason =
                 "not found in the payload; if the device omits it, give the rule's unit a \"default\"".to_owned();
             return Err(Error::InvalidUnit { unit: String::new(), reason });

@@ -67,9 +67,7 @@ pub(crate) fn parse(
         value: Some(value),
         sum: None,
         update_time: None,
-        other: BTreeMap::from_iter(
-            is_summer_time.filter(|_| !work.may_guess).map(|bit| (SUMMER_TIME.to_owned(), DocumentValue::Bool(bit))),
-        ),
+        other: BTreeMap::from_iter(is_summer_time.map(|bit| (SUMMER_TIME.to_owned(), DocumentValue::Bool(bit)))),
     };
     Ok(found.into_iter().map(record).collect())
 }
@@ -77,7 +75,7 @@ pub(crate) fn parse(
 /// A record's name, UCUM unit and value, and the summer time bit of a time.
 type MbusRecord = (String, &'static str, Measurement, Option<bool>);
 
-/// The property of a record that has its summer time bit, from protocol version 2.
+/// The property of a record that has its summer time bit.
 pub(crate) const SUMMER_TIME: &str = "summer time";
 
 /// The maximum number of extension bytes (DIFE or VIFE) after a DIF or VIF.

@@ -7,7 +7,7 @@
 //!
 //! - A missing field without a label takes its proto3 default (0, false, "" or the enum's zero value). Missing
 //!   `optional`, `oneof` and message fields are absent.
-//! - From protocol version 2, a member of a `oneof` clears the one before it.
+//! - A member of a `oneof` clears the one before it.
 //! - Enums decode to their names, floats to their exact values, and maps to objects.
 //! - Unknown fields are skipped. Groups are rejected.
 mod reader;

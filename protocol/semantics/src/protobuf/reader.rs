@@ -79,8 +79,7 @@ impl ProtobufReader<'_> {
                 }
                 continue;
             };
-            if !work.may_guess
-                && let Some(oneof) = field.oneof
+            if let Some(oneof) = field.oneof
                 && let Some(previous) = chosen.insert(oneof, field.name.as_str())
                 && previous != field.name.as_str()
             {
@@ -185,7 +184,7 @@ impl ProtobufReader<'_> {
         Ok((name, value.or_else(|| self.default_for_type(value_kind)).unwrap_or(DocumentValue::Null)))
     }
 
-    /// Decodes a value that replaces the `earlier` one of its field. From protocol version 2, messages are merged.
+    /// Decodes a value that replaces the `earlier` one of its field. Messages are merged.
     fn value(
         &mut self,
         kind: ProtoType,
@@ -201,7 +200,7 @@ impl ProtobufReader<'_> {
         let zigzag = |number: u64| signed(number >> 1) ^ signed(number & 1).wrapping_neg();
         let float = |number: Option<Decimal>| number.map_or(DocumentValue::Null, DocumentValue::Number);
         Ok(match (kind, wire) {
-            (_, WireValue::Number(_, found)) if !work.may_guess && found != wire_type(kind) => {
+            (_, WireValue::Number(_, found)) if found != wire_type(kind) => {
                 return Err(Error::NoValue);
             }
             (ProtoType::Int32 | ProtoType::Sfixed32, WireValue::Number(number, _)) => {
@@ -234,7 +233,6 @@ impl ProtobufReader<'_> {
             (ProtoType::Bytes, WireValue::Length(end)) => DocumentValue::Bytes(self.take_until(end).to_vec()),
             (ProtoType::Message(message), WireValue::Length(end)) => {
                 let outer = std::mem::replace(&mut self.end, end);
-                let earlier = earlier.filter(|_| !work.may_guess);
                 let value = self.message(message, earlier, depth.saturating_add(1), work)?;
                 self.end = outer;
                 value
@@ -380,17 +378,16 @@ mod tests {
 
     #[test]
     fn a_merge_pays_for_each_member_of_a_oneof() {
-        let cost = |fields: &str, occurrences: usize, may_guess: bool| {
+        let cost = |fields: &str, occurrences: usize| {
             let schema = Schema::parse(&format!("message A {{ A a = 1; {fields} }}"), None).unwrap();
             let mut meter = WorkCounter::default();
             let mut work = Work::new(&mut meter);
-            work.may_guess = may_guess;
             parse(&schema, &[0x0a, 0].repeat(occurrences), &mut work).unwrap();
             meter.work
         };
-        for (occurrences, may_guess, lookups) in [(1, false, 0), (4, false, 6), (4, true, 0)] {
-            let plain = cost("optional bool b = 2; optional bool c = 3;", occurrences, may_guess);
-            let oneof = cost("oneof x { bool b = 2; bool c = 3; }", occurrences, may_guess);
+        for (occurrences, lookups) in [(1, 0), (4, 6)] {
+            let plain = cost("optional bool b = 2; optional bool c = 3;", occurrences);
+            let oneof = cost("oneof x { bool b = 2; bool c = 3; }", occurrences);
             assert_eq!(oneof, plain + lookups * pervade_rules::Rules::LATEST.work.step);
         }
     }

@@ -122,22 +122,6 @@ impl Schema {
         self
     }
 
-    fn fields(&self) -> impl Iterator<Item = &Field> {
-        self.messages.iter().flat_map(|message| message.fields.values())
-    }
-
-    /// Returns whether any field is a number on the wire.
-    pub(crate) fn has_numbers(&self) -> bool {
-        self.fields().any(|field| !matches!(field.kind, ProtoType::Text | ProtoType::Bytes | ProtoType::Message(_)))
-    }
-
-    /// Returns whether any field is merged with an earlier occurrence, or clears another field.
-    pub(crate) fn has_submessage_or_oneof(&self) -> bool {
-        self.fields().any(|field| {
-            field.oneof.is_some() || (matches!(field.kind, ProtoType::Message(_)) && field.label != Label::Repeated)
-        })
-    }
-
     /// Returns the field names of the root message.
     pub(crate) fn names(&self) -> Vec<String> {
         let root = self.messages.get(self.root);

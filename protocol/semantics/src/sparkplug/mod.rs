@@ -7,8 +7,8 @@
 //! - Template members and data set columns are prefixed with the parent metric's name, as in `Motor 1/Speed`. Each data
 //!   set row yields one record per column.
 //! - An array yields one record per element, all with the same name.
-//! - A metric whose quality is not good, or that has a field of the wrong type, is skipped. From protocol version 2,
-//!   whatever is skipped because it cannot be read is reported.
+//! - A metric whose quality is not good, or that has a field of the wrong type, is skipped. Whatever is skipped
+//!   because it cannot be read is reported.
 mod array;
 
 use crate::{
@@ -49,9 +49,8 @@ const PROTO: &str = "
         optional string string_value = 8;
     }";
 
-static SCHEMA: LazyLock<Result<Schema, String>> = LazyLock::new(|| Schema::parse(PROTO, None));
-/// The schema from protocol version 2, in which the value fields form a `oneof`, as in `sparkplug_b.proto`.
-static SCHEMA_V2: LazyLock<Result<Schema, String>> =
+/// The schema, in which the value fields form a `oneof`, as in `sparkplug_b.proto`.
+static SCHEMA: LazyLock<Result<Schema, String>> =
     LazyLock::new(|| Schema::parse(PROTO, None).map(|schema| schema.with_oneof("_value")));
 
 /// The metric properties that may hold the unit.
@@ -74,16 +73,13 @@ pub(crate) fn parse(
     recovery: &mut Recovery,
     work: &mut Work<'_>,
 ) -> Result<Vec<Record>, Error> {
-    let schema = if work.may_guess { &*SCHEMA } else { &*SCHEMA_V2 };
-    let schema = schema.as_ref().map_err(|_| Error::NoValue)?;
+    let schema = SCHEMA.as_ref().map_err(|_| Error::NoValue)?;
     let payload = protobuf::parse(schema, bytes, work)?;
-    if !work.may_guess
-        && let Some(flaw) = find_flaw(&payload)
-    {
+    if let Some(flaw) = find_flaw(&payload) {
         recovery.skip(flaw.into())?;
     }
     let time = match payload.get("timestamp") {
-        Some(DocumentValue::Invalid(_)) if !work.may_guess => None,
+        Some(DocumentValue::Invalid(_)) => None,
         _ => timestamp(&payload).or(Some(Timestamp { ms: now_ms, is_relative: true })),
     };
     let mut records = Vec::new();
@@ -113,9 +109,7 @@ fn collect(
         if is_flawed || metric.get("is_null").and_then(DocumentValue::as_bool) == Some(true) {
             continue;
         }
-        if !work.may_guess
-            && let Err(error) = check_metric(metric)
-        {
+        if let Err(error) = check_metric(metric) {
             recovery.skip(error)?;
             continue;
         }
@@ -140,8 +134,7 @@ fn collect(
             Some(template) => collect(template, &format!("{name}/"), time, records, recovery, work)?,
             None => {
                 let kind = number(metric, "datatype").unwrap_or(0);
-                let Some(mut metric_record) = record(value(metric, kind), unit(metric, work.may_guess), name, time)
-                else {
+                let Some(mut metric_record) = record(value(metric, kind), unit(metric), name, time) else {
                     continue;
                 };
                 metric_record.other = properties;
@@ -238,7 +231,7 @@ fn rows(
     let (columns, types) = (list("columns"), list("types"));
     for row in list("rows") {
         let elements = row.get("elements").and_then(DocumentValue::as_array).unwrap_or_default();
-        if !work.may_guess && elements.len() > columns.len().min(types.len()) {
+        if elements.len() > columns.len().min(types.len()) {
             recovery.skip(Error::payload(0, "each column of a data set needs a name and a type"))?;
         }
         for ((element, column), kind) in elements.iter().zip(columns).zip(types) {
@@ -292,12 +285,12 @@ fn value(metric: &DocumentValue, kind: u64) -> Option<Measurement> {
     }
 }
 
-/// Returns a metric's last unit, as for any other property. Protocol version 1 takes the first.
-fn unit(metric: &DocumentValue, may_guess: bool) -> Option<String> {
+/// Returns a metric's last unit, as for any other property.
+fn unit(metric: &DocumentValue) -> Option<String> {
     let properties = metric.get("properties")?;
     let keys = properties.get("keys")?.as_array()?;
     let is_unit = |key: &DocumentValue| key.as_text().is_some_and(|key| UNITS.contains(&key));
-    let position = if may_guess { keys.iter().position(is_unit)? } else { keys.iter().rposition(is_unit)? };
+    let position = keys.iter().rposition(is_unit)?;
     let unit = properties.get("values")?.as_array()?.get(position)?.get("string_value")?.as_text()?;
     Some(unit.to_owned()).filter(|unit| !unit.is_empty())
 }

@@ -1,23 +1,19 @@
-//! A mapping records the true value or reports a fault. Version 1 does not, which shows that each check can fail.
+//! A mapping records the true value or reports a fault.
 use crate::bundled_models::{bundled, payload};
 use alloy_primitives::B256;
-use pervade_rules::Rules;
 use pervade_semantics::{
-    EventTime, Format, Guess, Mapping, SemanticModel, TimeSource, WorkCounter, limits::LIVE_SECONDS_MAX, parse_rfc3339,
+    EventTime, Format, Mapping, SemanticModel, TimeSource, WorkCounter, limits::LIVE_SECONDS_MAX, parse_rfc3339,
 };
 use serde_json::{Value, json};
 
-fn compile(format: Format, document: &Value, rules: &'static Rules) -> Mapping {
+fn compile(format: Format, document: &Value) -> Mapping {
     let model = SemanticModel::parse(br#"{"iri":"urn:m","properties":[{"iri":"urn:e","unit":"W.h"}]}"#).unwrap();
-    Mapping::compile_with(&model, format, document.to_string().as_bytes(), rules).unwrap()
+    Mapping::compile(&model, format, document.to_string().as_bytes()).unwrap()
 }
 
-/// Compiles one rule in both versions. Only version 1 may be flagged, and for this reason.
-fn versions(format: Format, mut rule: Value, guess: Guess) -> [Mapping; 2] {
+fn compile_rule(format: Format, mut rule: Value) -> Mapping {
     rule["property"] = "urn:e".into();
-    let [old, new] = [Rules::V1, Rules::V2].map(|rules| compile(format, &json!({"observations": [rule]}), rules));
-    assert_eq!((old.guesses(), new.guesses()), (&[guess][..], &[][..]), "{rule}");
-    [old, new]
+    compile(format, &json!({"observations": [rule]}))
 }
 
 /// Returns the values, or `None` if the payload is rejected.
@@ -26,62 +22,60 @@ fn values(mapping: &Mapping, payload: &[u8]) -> Option<Vec<String>> {
     Some(found.iter().map(|observation| observation.number.to_string()).collect())
 }
 
-/// Returns the values that versions 1 and 2 read, joined with spaces.
-fn values_by_version(format: Format, document: &Value, payload: &[u8]) -> [String; 2] {
-    [Rules::V1, Rules::V2].map(|rules| values(&compile(format, document, rules), payload).unwrap_or_default().join(" "))
+/// Returns the values, joined with spaces.
+fn joined_values(format: Format, document: &Value, payload: &[u8]) -> String {
+    values(&compile(format, document), payload).unwrap_or_default().join(" ")
 }
 
-fn protobuf_values(field: &str, path: &str, digits: &str) -> [String; 2] {
+fn protobuf_values(field: &str, path: &str, digits: &str) -> String {
     let schema = format!("message A {{ {field} = 1; }} message N {{ int32 t = 1; repeated int32 r = 2; N n = 3; }}");
     let document = json!({"schema": schema, "message": "A", "observations": [{"property": "urn:e", "value": path}]});
-    values_by_version(Format::Protobuf, &document, &hex::decode(digits.replace(' ', "")).unwrap())
+    joined_values(Format::Protobuf, &document, &hex::decode(digits.replace(' ', "")).unwrap())
 }
 
 /// Reads a metric with these fields besides its name.
-fn sparkplug_values(fields: &[u8]) -> [String; 2] {
+fn sparkplug_values(fields: &[u8]) -> String {
     let payload = [&[0x12, u8::try_from(fields.len() + 3).unwrap(), 0x0a, 1, b'm'][..], fields].concat();
-    values_by_version(Format::Sparkplug, &json!({"observations": [{"property": "urn:e", "value": "m"}]}), &payload)
+    joined_values(Format::Sparkplug, &json!({"observations": [{"property": "urn:e", "value": "m"}]}), &payload)
 }
 
 #[test]
 fn a_time_that_is_computed_from_a_reset_clock_is_marked() {
     let rule = json!({"value": "$.v", "time": {"compute": "now - age", "format": "unix-s"}});
-    let mappings = versions(Format::Json, rule, Guess::Clock);
-    let sources = |claimed_ms: u64| {
+    let mapping = compile_rule(Format::Json, rule);
+    let source = |claimed_ms: u64| {
         let time = EventTime::of_message(claimed_ms, 1_800_000_000_000);
-        mappings.each_ref().map(|mapping| {
-            let decoded = mapping.read_message(B256::ZERO, br#"{"v":1,"age":5}"#, time, &mut WorkCounter::default());
-            decoded.unwrap().observations[0].time_source
-        })
+        let decoded = mapping.read_message(B256::ZERO, br#"{"v":1,"age":5}"#, time, &mut WorkCounter::default());
+        decoded.unwrap().observations[0].time_source
     };
-    assert_eq!(sources(1_800_000_000_000), [TimeSource::Payload; 2]);
-    assert_eq!(sources(0), [TimeSource::Payload, TimeSource::Fallback]);
+    assert_eq!(source(1_800_000_000_000), TimeSource::Payload);
+    assert_eq!(source(0), TimeSource::Fallback);
 }
 
 #[test]
 fn a_number_needs_its_wire_type() {
     for (field, path, digits, expected) in [
-        ("float t", "$.t", "0d0000a841", ["21", "21"]),
-        ("double t", "$.t", "0d0000ac41", ["0", ""]),
-        ("int32 t", "$.t", "0d0000ac41", ["1101791232", ""]),
-        ("repeated fixed32 t", "$.t[0]", "0807", ["7", ""]),
-        ("map<string, fixed64> t", "$.t.a", "0a05 0a0161 1007", ["7", ""]),
+        ("float t", "$.t", "0d0000a841", "21"),
+        ("double t", "$.t", "0d0000ac41", ""),
+        ("int32 t", "$.t", "0d0000ac41", ""),
+        ("repeated fixed32 t", "$.t[0]", "0807", ""),
+        ("map<string, fixed64> t", "$.t.a", "0a05 0a0161 1007", ""),
     ] {
         assert_eq!(protobuf_values(field, path, digits), expected, "{field}");
     }
-    assert_eq!(sparkplug_values(&[0x55, 7, 0, 0, 0]), ["7", ""]);
+    assert_eq!(sparkplug_values(&[0x55, 7, 0, 0, 0]), "");
 }
 
 #[test]
 fn the_occurrences_of_a_submessage_are_merged() {
     for (field, path, digits, expected) in [
-        ("N n", "$.n.t", "0a020807 0a021001", ["0", "7"]),
-        ("N n", "$.n.t", "0a020807 0a020800", ["0", "0"]),
-        ("N n", "$.n.t", "0a020807 0801 0a00", ["0", ""]),
-        ("N n", "$.n.r[0]", "0a021007 0a021001", ["1", "7"]),
-        ("N n", "$.n.n.t", "0a041a020807 0a021a00", ["0", "7"]),
-        ("repeated N n", "$.n[1].t", "0a020807 0a00", ["0", "0"]),
-        ("map<string, N> n", "$.n.a.t", "0a09 0a0161 12020807 1200", ["0", "7"]),
+        ("N n", "$.n.t", "0a020807 0a021001", "7"),
+        ("N n", "$.n.t", "0a020807 0a020800", "0"),
+        ("N n", "$.n.t", "0a020807 0801 0a00", ""),
+        ("N n", "$.n.r[0]", "0a021007 0a021001", "7"),
+        ("N n", "$.n.n.t", "0a041a020807 0a021a00", "7"),
+        ("repeated N n", "$.n[1].t", "0a020807 0a00", "0"),
+        ("map<string, N> n", "$.n.a.t", "0a09 0a0161 12020807 1200", "7"),
     ] {
         assert_eq!(protobuf_values(field, path, digits), expected, "{digits}");
     }
@@ -91,40 +85,40 @@ fn the_occurrences_of_a_submessage_are_merged() {
 fn the_last_member_of_a_oneof_clears_the_others() {
     let fields = "oneof x { int32 a = 2; int32 b = 3; N n = 4; } oneof y { int32 c = 5; } A inner";
     for (path, digits, expected) in [
-        ("$.a", "1007 1808", ["7", ""]),
-        ("$.b", "1007 1808", ["8", "8"]),
-        ("$.a", "1007 2808", ["7", "7"]),
-        ("$.n.t", "22020807 2200", ["0", "7"]),
-        ("$.n.t", "22020807 1001 2200", ["0", "0"]),
-        ("$.inner.a", "0a021007 0a021808", ["", ""]),
-        ("$.inner.a", "0a021007 0a022808", ["", "7"]),
+        ("$.a", "1007 1808", ""),
+        ("$.b", "1007 1808", "8"),
+        ("$.a", "1007 2808", "7"),
+        ("$.n.t", "22020807 2200", "7"),
+        ("$.n.t", "22020807 1001 2200", "0"),
+        ("$.inner.a", "0a021007 0a021808", ""),
+        ("$.inner.a", "0a021007 0a022808", "7"),
     ] {
         assert_eq!(protobuf_values(fields, path, digits), expected, "{path} {digits}");
     }
-    assert_eq!(sparkplug_values(&[0x50, 7, 0x58, 8]), ["7", "8"]);
+    assert_eq!(sparkplug_values(&[0x50, 7, 0x58, 8]), "8");
 }
 
 #[test]
 fn the_last_unit_of_a_metric_counts() {
     let fields = b"\x50\x07\x4a\x21\x0a\x07engUnit\x12\x05\x42\x03W.h\x0a\x07engUnit\x12\x06\x42\x04kW.h";
-    assert_eq!(sparkplug_values(fields), ["7", "7000"]);
+    assert_eq!(sparkplug_values(fields), "7000");
 }
 
 #[test]
 fn a_fraction_of_a_second_has_no_exponent() {
-    for (time, expected) in [("1970-01-01T00:00:00.000", ["7", "7"]), ("1970-01-01T00:00:00.0e4", ["7", ""])] {
+    for (time, expected) in [("1970-01-01T00:00:00.000", "7"), ("1970-01-01T00:00:00.0e4", "")] {
         for format in ["iso8601", "%FT%T"] {
             let clock = json!({"path": "$.t", "format": format, "zone": "UTC", "fallback": false});
             let document = json!({"time": clock, "observations": [{"property": "urn:e", "value": "$.e"}]});
             let payload = json!({"t": time, "e": 7}).to_string();
-            assert_eq!(values_by_version(Format::Json, &document, payload.as_bytes()), expected, "{format}");
+            assert_eq!(joined_values(Format::Json, &document, payload.as_bytes()), expected, "{format}");
         }
         let document = json!({"observations": [{"property": "urn:e", "value": "$.when.offsetMinutes"}]});
         let event = json!({
             "type": "ObjectEvent", "action": "ADD", "epcList": ["urn:a"],
             "eventTime": format!("{time}Z"), "eventTimeZoneOffset": "+00:07",
         });
-        assert_eq!(values_by_version(Format::Epcis, &document, event.to_string().as_bytes()), expected);
+        assert_eq!(joined_values(Format::Epcis, &document, event.to_string().as_bytes()), expected);
     }
 }
 
@@ -153,9 +147,10 @@ fn no_corrupt_frame_yields_a_wrong_value() {
         (Format::Text, "$GPGSV,{},{*}", b"$GPGSV,1,1,00*79\r\n".to_vec()),
         (Format::MBus, "energy", bytes(wired)),
     ] {
-        let [old, new] = versions(format, json!({"value": selector}), Guess::Checksum);
-        assert!(wrong_values(&old, &frame) > 0, "{selector}");
-        assert_eq!(wrong_values(&new, &frame), 0, "{selector}");
+        let rules = json!([{"property": "urn:e", "value": selector}]);
+        let unchecked = compile(format, &json!({"observations": rules, "checksum": "none"}));
+        assert!(wrong_values(&unchecked, &frame) > 0, "{selector}");
+        assert_eq!(wrong_values(&compile(format, &json!({"observations": rules})), &frame), 0, "{selector}");
     }
     let energy = json!([{"property": "urn:e", "value": "energy"}]);
     let register = json!([{"property": "urn:e", "value": {"offset": 4, "bits": 16}}]);
@@ -169,7 +164,7 @@ fn no_corrupt_frame_yields_a_wrong_value() {
         ),
         (Format::Binary, json!({"checksum": "modbus", "observations": register}), "01030000000ac5cd", "10"),
     ] {
-        let mapping = compile(format, &document, Rules::V2);
+        let mapping = compile(format, &document);
         assert_eq!(values(&mapping, &bytes(frame)).unwrap(), [expected]);
         assert_eq!(wrong_values(&mapping, &bytes(frame)), 0, "{document}");
     }
@@ -181,9 +176,8 @@ fn no_corrupt_frame_yields_a_wrong_value() {
 #[test]
 fn truncated_telegram_is_rejected_unless_the_mapping_opts_out() {
     let (rules, telegram) = (json!([{"property": "urn:e", "value": "1-0:1.8.1({}*kWh)"}]), payload("smart-meter/dsmr"));
-    let read = |document: Value, bytes: &[u8]| {
-        values(&compile(Format::Text, &document, Rules::V2), bytes).map(|found| found.len())
-    };
+    let read =
+        |document: Value, bytes: &[u8]| values(&compile(Format::Text, &document), bytes).map(|found| found.len());
     assert_eq!(read(json!({"observations": rules}), &telegram.repeat(2)), Some(2));
     for part in [&telegram[..200], &telegram[20..]] {
         assert_eq!(read(json!({"observations": rules}), part), None);
@@ -196,41 +190,27 @@ fn units_separators_and_variables_are_not_guessed() {
     let (unit, comma) = (json!({"value": "$.v", "unit": {"path": "$.u"}}), json!({"value": "$.v", "point": ","}));
     let stated = json!({"value": "e", "unit": {"path": "unit", "default": "W.h"}});
     let sum = json!({"compute": "a + default(b, 0)"});
-    for (format, rule, guess, payload, before, now) in [
-        (Format::Json, &unit, Guess::Unit, r#"{"v":309}"#, "309", None),
-        (Format::Json, &unit, Guess::Unit, r#"{"v":309,"u":"kWh"}"#, "309000", Some("309000")),
-        (Format::SenmlJson, &stated, Guess::Unit, r#"[{"n":"e","v":309}]"#, "309", Some("309")),
-        (Format::SenmlJson, &stated, Guess::Unit, r#"[{"n":"e","v":309,"u":"kWh"}]"#, "309", Some("309000")),
-        (
-            Format::SenmlJson,
-            &stated,
-            Guess::Unit,
-            r#"[{"n":"e","v":3,"u":"Wh"},{"n":"unit","vs":"kWh"}]"#,
-            "3000",
-            Some("3000"),
-        ),
-        (Format::Json, &comma, Guess::Separator, r#"{"v":"21.5"}"#, "215", None),
-        (Format::Json, &comma, Guess::Separator, r#"{"v":"1234.567"}"#, "1234567", None),
-        (Format::Json, &comma, Guess::Separator, r#"{"v":"1,234.5"}"#, "1", None),
-        (Format::Json, &comma, Guess::Separator, r#"{"v":"-1.234.567,0"}"#, "-1234567", Some("-1234567")),
-        (Format::Json, &sum, Guess::Variable, r#"{"a":5,"b":"ERR"}"#, "5", None),
-        (Format::Json, &sum, Guess::Variable, r#"{"a":5,"b":""}"#, "5", Some("5")),
-        (Format::Json, &sum, Guess::Variable, r#"{"a":5}"#, "5", Some("5")),
+    for (format, rule, payload, expected) in [
+        (Format::Json, &unit, r#"{"v":309}"#, None),
+        (Format::Json, &unit, r#"{"v":309,"u":"kWh"}"#, Some("309000")),
+        (Format::SenmlJson, &stated, r#"[{"n":"e","v":309}]"#, Some("309")),
+        (Format::SenmlJson, &stated, r#"[{"n":"e","v":309,"u":"kWh"}]"#, Some("309000")),
+        (Format::SenmlJson, &stated, r#"[{"n":"e","v":3,"u":"Wh"},{"n":"unit","vs":"kWh"}]"#, Some("3000")),
+        (Format::Json, &comma, r#"{"v":"21.5"}"#, None),
+        (Format::Json, &comma, r#"{"v":"1234.567"}"#, None),
+        (Format::Json, &comma, r#"{"v":"1,234.5"}"#, None),
+        (Format::Json, &comma, r#"{"v":"-1.234.567,0"}"#, Some("-1234567")),
+        (Format::Json, &sum, r#"{"a":5,"b":"ERR"}"#, None),
+        (Format::Json, &sum, r#"{"a":5,"b":""}"#, Some("5")),
+        (Format::Json, &sum, r#"{"a":5}"#, Some("5")),
     ] {
-        let [old, new] = versions(format, rule.clone(), guess)
-            .map(|mapping| values(&mapping, payload.as_bytes()).map(|found| found.concat()));
-        assert_eq!((old.as_deref(), new.as_deref()), (Some(before), now), "{payload}");
+        let found = values(&compile_rule(format, rule.clone()), payload.as_bytes()).map(|found| found.concat());
+        assert_eq!(found.as_deref(), expected, "{payload}");
     }
-    let plain = json!({"observations": [{"property": "urn:e", "value": "$.v", "unit": "kW.h"}]});
-    assert_eq!(compile(Format::Json, &plain, Rules::V1).guesses(), []);
 }
 
-fn local_time(zone: &str) -> [Mapping; 2] {
-    versions(
-        Format::Json,
-        json!({"constant": 1, "time": {"path": "$", "format": "unix-s", "zone": zone}}),
-        Guess::LocalTime,
-    )
+fn local_time(zone: &str) -> Mapping {
+    compile_rule(Format::Json, json!({"constant": 1, "time": {"path": "$", "format": "unix-s", "zone": zone}}))
 }
 
 fn dated(mapping: &Mapping, local: &Value, arrival: i64) -> (i64, TimeSource) {
@@ -252,16 +232,15 @@ fn local_times_are_right_if_live_and_right_or_marked_if_late() {
         ("<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "2026-04-04T15:00:00Z", 660, 630),
         ("IST-1GMT0,M10.5.0,M3.5.0/1", "2026-10-25T01:00:00Z", 60, 0),
     ] {
-        let ([old, new], change) = (local_time(zone), parse_rfc3339(change).unwrap() / 1_000);
-        let (repeated, mut misdated) = (change - 60 * (before - after)..change + 60 * (before - after), 0);
+        let (mapping, change) = (local_time(zone), parse_rfc3339(change).unwrap() / 1_000);
+        let repeated = change - 60 * (before - after)..change + 60 * (before - after);
         for time in (change - 7_200..change + 7_200).step_by(300) {
             let local = json!(time + 60 * if time < change { before } else { after });
-            misdated += usize::from(dated(&old, &local, time + 86_400).0 != time);
             for delay in [-30, 0, LIVE_SECONDS_MAX as i64] {
-                assert_eq!(dated(&new, &local, time + delay), (time, TimeSource::Payload), "{zone} {local}");
+                assert_eq!(dated(&mapping, &local, time + delay), (time, TimeSource::Payload), "{zone} {local}");
             }
             let late = dated(
-                &new,
+                &mapping,
                 &local,
                 time.max(change - 1) + if time < change { 86_400 } else { LIVE_SECONDS_MAX as i64 + 1 },
             );
@@ -273,14 +252,13 @@ fn local_times_are_right_if_live_and_right_or_marked_if_late() {
                 false => assert_eq!(late, (time, TimeSource::Payload), "{zone} {local}"),
             }
         }
-        assert_eq!(misdated > 0, before > after, "{zone}");
     }
 }
 
 #[test]
 fn skipped_time_is_marked_and_an_offset_is_never_ambiguous() {
     let rule = json!({"property": "urn:e", "constant": 1, "time": {"path": "$", "format": "iso8601", "zone": BERLIN}});
-    let mapping = compile(Format::Json, &json!({"observations": [rule]}), Rules::V2);
+    let mapping = compile(Format::Json, &json!({"observations": [rule]}));
     let source = |local: &str| dated(&mapping, &json!(local), 1_800_000_000).1;
     assert_eq!(["2026-03-29T02:30:00", "2026-10-25T02:30:00"].map(source), [TimeSource::Fallback; 2]);
     assert_eq!(["2026-10-25T02:30:00+01:00", "2026-10-25T02:30:00+02:00"].map(source), [TimeSource::Payload; 2]);

@@ -3,6 +3,7 @@
 mod bundled_models;
 mod determinism;
 mod devices;
+mod edge_cases;
 mod encoding;
 mod envelopes;
 mod event_time;
@@ -17,5 +18,4 @@ mod no_floats;
 mod octofhir;
 mod resource_limits;
 mod ucum_functional;
-mod versions;
 mod worst_inputs;

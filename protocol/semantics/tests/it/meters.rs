@@ -255,8 +255,6 @@ fn nothing_unsigned_may_shape_a_signed_reading() {
         let error = with(document, name, value).unwrap_err().to_string();
         assert!(error.starts_with(&format!("invalid mapping: /{name}")), "{error}");
     }
-    let (model, program) = (bundled("smart-meter/dsmr").model().clone(), binary().to_string());
-    assert!(Mapping::compile_with(&model, Format::Binary, program.as_bytes(), Rules::V1).is_err());
 }
 
 #[test]
@@ -287,6 +285,6 @@ fn inheritance_is_bounded_and_stops_at_a_flaw() {
     assert_eq!(Vec::from_iter(decoded.observations.iter().map(|found| found.number.as_i64())), [1_000, 2_000]);
     // The payload has 13 more bytes than the text, and the copy has 3 more.
     let doubled = |bytes| read(&mapping, json!([{"x": "x".repeat(bytes)}, {}]).to_string().as_bytes()).is_ok();
-    let longest = (Rules::V2.mapping.payload_bytes_max - 16) / 2;
+    let longest = (Rules::LATEST.mapping.payload_bytes_max - 16) / 2;
     assert!(doubled(longest) && !doubled(longest + 1));
 }

@@ -63,7 +63,6 @@ pub(super) fn run(
     steps: Option<&mut Vec<RuleApplication>>,
 ) -> Result<DecodedPayload, Error> {
     let mut work = Work::within(mapping.limits, meter);
-    work.may_guess = mapping.guesses.is_some();
     if payload.len() > work.limits.payload_bytes_max {
         return Err(Error::limit("bytes of a payload", work.limits.payload_bytes_max));
     }
@@ -98,9 +97,9 @@ fn has_requirements(mapping: &Mapping) -> bool {
         || nested.is_some_and(|content| content.required || has_requirements(&content.mapping))
 }
 
-/// Fails if a required rule or nested payload had nothing to apply to. Protocol version 1 ignores that.
-fn check_required(is_required: bool, found: bool, work: &Work<'_>) -> Result<(), Error> {
-    if is_required && !found && !work.may_guess { Err(Error::NoValue) } else { Ok(()) }
+/// Fails if a required rule or nested payload had nothing to apply to.
+fn check_required(is_required: bool, found: bool) -> Result<(), Error> {
+    if is_required && !found { Err(Error::NoValue) } else { Ok(()) }
 }
 
 struct MappingRun<'a> {
@@ -154,7 +153,7 @@ impl MappingRun<'_> {
             Format::SenmlJson | Format::SenmlCbor | Format::MBus => self.recovering(|run, recovery| {
                 run.records(&parse::records(mapping.format, payload, now_ms, recovery, work)?, defaults, work)
             }),
-            Format::Epcis => epcis::parse_with(payload, work.may_guess)?.iter().try_for_each(|event| {
+            Format::Epcis => epcis::parse(payload)?.iter().try_for_each(|event| {
                 work.step()?;
                 work.spend(work.prices.number, event.what().len())?;
                 let native_time = Some(Timestamp { ms: event.time_ms(), is_relative: false });
@@ -215,7 +214,7 @@ impl MappingRun<'_> {
                 found = true;
                 self.apply(position, rule, Scope::Tree { root, current, key }, defaults, work)?;
             }
-            check_required(rule.required, found, work)?;
+            check_required(rule.required, found)?;
         }
         let Some(content) = &mapping.content else { return Ok(()) };
         let Some(each) = &content.each else {
@@ -228,7 +227,7 @@ impl MappingRun<'_> {
             found = true;
             self.apply_content(content, Scope::Tree { root, current, key }, defaults, work)?;
         }
-        check_required(content.required, found, work)
+        check_required(content.required, found)
     }
 
     fn binary(
@@ -254,7 +253,7 @@ impl MappingRun<'_> {
         }
         let Some(content) = &mapping.content else { return Ok(()) };
         work.spend(work.prices.parse_byte, content.fields.len())?;
-        let is_missing = content.required && scopes.is_outermost() && !*found_content && !work.may_guess;
+        let is_missing = content.required && scopes.is_outermost() && !*found_content;
         if is_triggered(&content.fields) || is_missing {
             *found_content = true;
             self.apply_content(content, Scope::Binary(scopes), defaults, work)
@@ -285,8 +284,7 @@ impl MappingRun<'_> {
             let first = wanted.first().copied().filter(|_| !rule.value.is_computed());
             let main = wanted.iter().copied().find(has_match).or(first);
             // An aggregate covers all records of one time, so a rule that it leads runs once for each time.
-            let is_aggregated = !work.may_guess
-                && main.is_some_and(|main| rule.value.operands().any(|operand| operand.aggregates(main)));
+            let is_aggregated = main.is_some_and(|main| rule.value.operands().any(|operand| operand.aggregates(main)));
             let mut times = BTreeSet::new();
             let mut found = false;
             for current in pack {
@@ -317,14 +315,14 @@ impl MappingRun<'_> {
             }
         }
         let Some(content) = &mapping.content else { return Ok(()) };
-        let Selector::Record(selector) = &content.value else { return check_required(content.required, false, work) };
+        let Selector::Record(selector) = &content.value else { return check_required(content.required, false) };
         let mut found = false;
         for current in pack.iter().filter(|record| selector.matches(record)) {
             work.step()?;
             found = true;
             self.apply_content(content, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
         }
-        check_required(content.required, found, work)
+        check_required(content.required, found)
     }
 
     /// Applies each rule to every line that contains the first of the rule's fields that occurs in the payload.
@@ -361,14 +359,14 @@ impl MappingRun<'_> {
             }
         }
         let Some(content) = &mapping.content else { return Ok(()) };
-        let Some(name) = content.value.field() else { return check_required(content.required, false, work) };
+        let Some(name) = content.value.field() else { return check_required(content.required, false) };
         let mut found = false;
         for current in lines.iter().enumerate().filter(|(_, line)| line.contains_key(&name)).map(|(current, _)| current)
         {
             found = true;
             self.apply_content(content, Scope::Text { lines, current }, defaults, work)?;
         }
-        check_required(content.required, found, work)
+        check_required(content.required, found)
     }
 
     /// Applies a rule. An invalid value is recorded as rejected and does not fail the payload, unless the rule is

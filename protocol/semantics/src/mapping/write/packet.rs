@@ -20,14 +20,7 @@ pub(super) fn write(
     let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
     let start = usize::from(layout.port).saturating_mul(8);
     let bytes_max = work.limits.payload_bytes_max;
-    let mut writer = PacketWriter {
-        layout,
-        checks_masks: mapping.guesses.is_none(),
-        bytes_max,
-        start,
-        at: start,
-        payload: vec![0; usize::from(layout.port)],
-    };
+    let mut writer = PacketWriter { layout, bytes_max, start, at: start, payload: vec![0; usize::from(layout.port)] };
     if let (true, Some(RawValue::Number(port))) = (layout.port, values.get("port")) {
         put(&mut writer.payload, 0, 8, layout.order, Endian::Big, &port.to_scaled(0, Rounding::Exact)?);
     }
@@ -50,8 +43,6 @@ pub(super) fn write(
 
 struct PacketWriter<'a> {
     layout: &'a Layout,
-    /// Whether bits outside a field's mask are an error. Protocol version 1 checks only the mask's width.
-    checks_masks: bool,
     bytes_max: usize,
     start: usize,
     at: usize,
@@ -77,7 +68,7 @@ impl PacketWriter<'_> {
             return Err(Error::limit("bytes of a payload", self.bytes_max));
         }
         let raw = match field.name.as_ref().and_then(|name| values.get(name)) {
-            Some(raw_value) => encode(field, raw_value, size, self.checks_masks, at)?,
+            Some(raw_value) => encode(field, raw_value, size, at)?,
             None => BigInt::ZERO,
         };
         let order: BitOrder = self.layout.order;
@@ -90,7 +81,7 @@ impl PacketWriter<'_> {
 }
 
 /// Returns the bits of a field as an unsigned integer.
-fn encode(field: &Field, raw_value: &RawValue, size: usize, checks_masks: bool, at: &str) -> Result<BigInt, Error> {
+fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<BigInt, Error> {
     if matches!(field.kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes) {
         let mut bytes = match (field.kind, raw_value) {
             (FieldKind::Hex, RawValue::Text(text)) => {
@@ -142,8 +133,7 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, checks_masks: bool, 
     if !fits {
         return Err(Error::limit("bits of a field", size));
     }
-    if checks_masks
-        && let Some(mask) = &field.mask
+    if let Some(mask) = &field.mask
         && (&raw & mask) != raw
     {
         let field = match &field.name {

@@ -1,58 +1,54 @@
-//! Pins the behavior of the mappings of each protocol version with digests over a corpus. The files of a later
-//! version have what it adds or changes.
+//! Pins the behavior of mappings with digests over a corpus.
 //!
-//! The corpus has random mappings and payloads, a frozen copy of the mappings of real devices with corrupted variants,
-//! and every one-byte edit of a sample of each grammar. The edits find a parser that accepts more than it did.
+//! The corpus has random mappings and payloads, and these files:
+//!
+//! - `devices.jsonl` and `meters.jsonl` have mappings and payloads of real devices. Each is also corrupted.
+//! - `grammars.jsonl` has a sample of each grammar, and `checks.jsonl` a sample for each check that prevents a wrong
+//!   value. Every one-byte edit of a sample is tried, which finds a parser that accepts more than it did.
 use crate::determinism::{
     outcome::Outcomes,
     random::{Case, Random, model},
 };
 use alloy_primitives::keccak256;
 use pervade_rules::Rules;
-use pervade_semantics::{Format, SemanticModel, cefact, senml};
+use pervade_semantics::{Format, Mapping, SemanticModel, cefact, senml};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
-fn path(rules: &Rules, file: &str) -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "tests/determinism", &format!("v{}", rules.version), file].iter().collect()
+fn path(file: &str) -> PathBuf {
+    [env!("CARGO_MANIFEST_DIR"), "tests/determinism", file].iter().collect()
 }
 
-fn lines(rules: &Rules, file: &str) -> Vec<Value> {
-    fs::read_to_string(path(rules, file)).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+fn lines(file: &str) -> Vec<Value> {
+    fs::read_to_string(path(file)).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn format_of(line: &Value) -> Format {
     Format::from_name(line["format"].as_str().unwrap()).unwrap()
 }
 
-/// Compares digests with a committed file. `REWRITE` creates a missing file, but never overwrites one.
-fn assert_pinned(rules: &Rules, file: &str, actual: &str) {
-    if std::env::var_os("REWRITE").is_some() && !path(rules, file).exists() {
-        fs::write(path(rules, file), actual).unwrap();
+/// Compares digests with a committed file. `REWRITE=1` records them again.
+fn assert_pinned(file: &str, actual: &str) {
+    if std::env::var_os("REWRITE").is_some() {
+        fs::write(path(file), actual).unwrap();
     }
-    let pinned = fs::read_to_string(path(rules, file)).unwrap();
+    let pinned = fs::read_to_string(path(file)).unwrap();
     let changed: Vec<_> = pinned.lines().zip(actual.lines()).filter(|(pinned, actual)| pinned != actual).collect();
     assert!(
         pinned == actual,
-        "{file} of version {} changed (pinned, actual): {changed:#?}\nSee \"Change a rule\" in CONTRIBUTING.md.",
-        rules.version
+        "{file} changed (recorded, actual): {changed:#?}\nRecord it again with REWRITE=1 only for a deliberate change, \
+         in a commit that names it. See \"Change a rule\" in CONTRIBUTING.md."
     );
 }
 
 #[test]
 fn random_mappings_and_payloads_keep_their_results() {
-    for rules in Rules::RELEASED {
-        assert_random_results(rules);
-    }
-}
-
-fn assert_random_results(rules: &'static Rules) {
     let (model, mut random) = (model(), Random(1));
-    let formats: Vec<_> = rules.formats.iter().map(|name| Format::from_name(name).unwrap()).collect();
+    let formats: Vec<_> = Rules::LATEST.formats.iter().map(|name| Format::from_name(name).unwrap()).collect();
     let mut groups = BTreeMap::new();
     for _ in 0..7_000 {
         let Case { format, document, payload, kinds } = random.case(&formats);
-        let outcomes = groups.entry(kinds[0]).or_insert_with(|| Outcomes::new(rules));
+        let outcomes = groups.entry(kinds[0]).or_insert_with(Outcomes::new);
         if let Some(mapping) = outcomes.compile(&model, format, document.as_bytes()) {
             let observations = outcomes.decode(&mapping, &payload);
             outcomes.encode(&mapping, &observations);
@@ -61,7 +57,6 @@ fn assert_random_results(rules: &'static Rules) {
     }
     assert!(groups.len() == formats.len() && groups.values().all(|outcomes| outcomes.decoded >= 20));
     assert_pinned(
-        rules,
         "random.digests",
         &groups.into_iter().map(|(name, outcomes)| outcomes.line(name)).collect::<String>(),
     );
@@ -80,26 +75,55 @@ fn corrupt(bytes: &[u8], random: &mut Random) -> Vec<u8> {
     }
 }
 
-#[test]
-fn mappings_of_real_devices_keep_their_results_and_their_compiled_form() {
-    for rules in Rules::RELEASED {
-        assert_device_results(rules);
-    }
+/// A line with a mapping and its payloads.
+struct DeviceSample {
+    number: usize,
+    model: SemanticModel,
+    line: Value,
 }
 
-fn assert_device_results(rules: &'static Rules) {
-    let (mut model, mut random) = (model(), Random(2));
-    let (mut results, mut compiled) = (String::new(), String::new());
-    for (number, line) in (1..).zip(lines(rules, "devices.jsonl")) {
+fn device_samples(file: &str) -> Vec<DeviceSample> {
+    let (mut model, mut samples) = (model(), Vec::new());
+    for (number, line) in (1..).zip(lines(&format!("{file}.jsonl"))) {
         // A model applies to the mappings that follow it.
-        if let Some(document) = line["model"].as_str() {
-            model = SemanticModel::parse(document.as_bytes()).unwrap();
-            continue;
+        match line["model"].as_str() {
+            Some(document) => model = SemanticModel::parse(document.as_bytes()).unwrap(),
+            None => samples.push(DeviceSample { number, model: model.clone(), line }),
         }
+    }
+    samples
+}
+
+#[test]
+fn mappings_keep_their_compiled_form() {
+    let mut compiled = String::new();
+    for file in ["devices", "meters"] {
+        for DeviceSample { number, model, line } in device_samples(file) {
+            let document = line["mapping"].as_str().unwrap().as_bytes();
+            let mapping = Mapping::compile(&model, format_of(&line), document).unwrap();
+            compiled += &format!("{file} line {number}: {}\n", keccak256(format!("{mapping:?}")));
+        }
+    }
+    // A refactoring changes these hashes, so they stay out of the `*.digests` that the rules' fingerprint covers.
+    assert_pinned("compiled.txt", &compiled);
+}
+
+#[test]
+fn mappings_of_real_devices_keep_their_results() {
+    assert_device_results("devices");
+}
+
+#[test]
+fn mappings_of_real_meters_keep_their_results() {
+    assert_device_results("meters");
+}
+
+fn assert_device_results(file: &str) {
+    let (mut random, mut results) = (Random(2), String::new());
+    for DeviceSample { number, model, line } in device_samples(file) {
         let (format, document) = (format_of(&line), line["mapping"].as_str().unwrap().as_bytes());
-        let mut outcomes = Outcomes::new(rules);
+        let mut outcomes = Outcomes::new();
         let mapping = outcomes.compile(&model, format, document).unwrap();
-        compiled += &format!("line {number}: {}\n", keccak256(format!("{mapping:?}")));
         for payload in line["payloads"].as_array().unwrap() {
             let payload = hex::decode(payload.as_str().unwrap()).unwrap();
             let observations = outcomes.decode(&mapping, &payload);
@@ -116,8 +140,7 @@ fn assert_device_results(rules: &'static Rules) {
         assert!(outcomes.decoded > 0, "line {number}");
         results += &outcomes.line(&format!("line {number}"));
     }
-    assert_pinned(rules, "devices.digests", &results);
-    assert_pinned(rules, "compiled.digests", &compiled);
+    assert_pinned(&format!("{file}.digests"), &results);
 }
 
 /// Returns the text and its variants, or `None` if it does not mark a part with `«` and `»`.
@@ -146,19 +169,22 @@ fn bytes(text: &str, is_hex: bool) -> Vec<u8> {
 
 #[test]
 fn parsers_accept_and_reject_the_same_input() {
-    for rules in Rules::RELEASED {
-        assert_grammar_results(rules);
-    }
+    assert_edit_results("grammars");
 }
 
-fn assert_grammar_results(rules: &'static Rules) {
+#[test]
+fn checks_accept_and_reject_the_same_input() {
+    assert_edit_results("checks");
+}
+
+fn assert_edit_results(file: &str) {
     let (model, mut results) = (model(), String::new());
-    for line in lines(rules, "grammars.jsonl") {
+    for line in lines(&format!("{file}.jsonl")) {
         let (name, format) = (line["name"].as_str().unwrap(), format_of(&line));
         let (document, is_hex) = (line["mapping"].as_str().unwrap(), line["hex"].is_string());
         let payload = line[if is_hex { "hex" } else { "text" }].as_str().unwrap();
         let payloads = edits(payload, is_hex).unwrap_or_else(|| vec![bytes(payload, is_hex)]);
-        let mut outcomes = Outcomes::new(rules);
+        let mut outcomes = Outcomes::new();
         for document in edits(document, false).unwrap_or_else(|| vec![document.into()]) {
             let mapping = outcomes.compile(&model, format, &document);
             for payload in &payloads {
@@ -173,7 +199,7 @@ fn assert_grammar_results(rules: &'static Rules) {
         }
         results += &outcomes.line(name);
     }
-    assert_pinned(rules, "grammars.digests", &results);
+    assert_pinned(&format!("{file}.digests"), &results);
 }
 
 #[test]
@@ -189,5 +215,5 @@ fn unit_codes_keep_their_meaning() {
         let table: BTreeMap<_, _> = codes.iter().filter_map(|code| Some((code, to_ucum(code)?))).collect();
         results += &format!("{name}: {} codes, {}\n", table.len(), keccak256(format!("{table:?}")));
     }
-    assert_pinned(Rules::V1, "units.digests", &results);
+    assert_pinned("units.digests", &results);
 }
