@@ -4,7 +4,7 @@ use pervade_rules::Rules;
 
 /// The maximum number of signatures in a COSE_Sign message. Each one may be verified against every issuer key of a
 /// policy.
-pub const SIGNATURES_MAX: usize = Rules::V1.attestation.policy_issuers_max;
+pub const SIGNATURES_MAX: usize = Rules::V3.attestation.policy_issuers_max;
 /// The maximum size of a COSE_Key, in bytes. It allows for two coordinates, a key ID and some ignored parameters.
 pub const KEY_BYTES_MAX: usize = 512;
 /// The maximum number of debug statuses in a policy. Only five are defined.
@@ -35,8 +35,8 @@ pub const CAR_HEADER_BYTES_MAX: usize = 32 * 1024;
 pub const CAR_SECTION_BYTES_MAX: usize = 2 * 1024 * 1024 + CONTENT_ID_BYTES_MAX;
 
 const _: () = {
-    assert!(KEY_BYTES_MAX * Rules::V1.attestation.policy_issuers_max <= Rules::V1.attestation.policy_bytes_max);
-    assert!(Rules::V1.attestation.policy_bytes_max <= Rules::V1.attestation.token_bytes_max);
+    assert!(KEY_BYTES_MAX * Rules::V3.attestation.policy_issuers_max <= Rules::V3.attestation.policy_bytes_max);
+    assert!(Rules::V3.attestation.policy_bytes_max <= Rules::V3.attestation.token_bytes_max);
     assert!(NONCE_BYTES_MIN <= 32 && 32 <= NONCE_BYTES_MAX, "a 32-byte digest must be a valid nonce");
-    assert!(Rules::V1.attestation.block_bytes_max <= CAR_SECTION_BYTES_MAX);
+    assert!(Rules::V3.attestation.block_bytes_max <= CAR_SECTION_BYTES_MAX);
 };
