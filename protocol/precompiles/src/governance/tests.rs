@@ -8,7 +8,10 @@ use super::{
 };
 use crate::counting_host::CountingHost;
 use alloy_primitives::{Address, B256};
-use pervade_chainspec::{MemberConfig, NodeId, PermissionRule, Rules, params::PERMISSIONS_ALL};
+use pervade_chainspec::{
+    Announcement, MemberConfig, NodeId, PermissionRule, ProtocolVersion, Rules, params::PERMISSIONS_ALL,
+};
+use std::num::NonZeroU16;
 
 const ADMIN: Address = Address::repeat_byte(1);
 const EMPLOYEE: Address = Address::repeat_byte(2);
@@ -123,4 +126,24 @@ fn compact_key_is_neither_proposed_nor_enacted() {
         assert_eq!(host.run(|frame| change.check(frame)).is_ok(), prefix == 3);
         assert_eq!(host.run(|frame| change.enact(frame)), outcome);
     }
+}
+
+#[test]
+fn upgrade_continues_from_the_version_of_the_genesis_file() {
+    let (mut host, first, next) = (CountingHost::new(), ProtocolVersion::LATEST, ProtocolVersion::TEST);
+    (host.chain.validators, host.chain.test_version) = (set_with(1), true);
+    let upgrade = |version| Upgrade { version, time: 0, readiness: IGovernance::Readiness::AllValidators };
+    for version in (0..=next.next().get()).map(ProtocolVersion::new) {
+        assert_eq!(host.run(|frame| upgrade(version).check(frame)).is_ok(), version == next, "{version}");
+    }
+    host.run(|frame| upgrade(next).schedule(frame));
+    for (announcement, version) in
+        [(None, first), (Some(Announcement { position: NonZeroU16::MIN, version: next }), next)]
+    {
+        host.run(|frame| advance_upgrades(frame, announcement));
+        assert_eq!(host.run(|frame| announced_version(frame, ADMIN)), version);
+        assert_eq!([0, 1].map(|number| host.run(|frame| version_at(frame, number)).version), [first, version]);
+    }
+    // Outdated nodes read this slot.
+    assert_eq!(host.run(|frame| frame.load(GOVERNANCE_ADDRESS, U256::from(18))), U256::from(next.get() - 1));
 }

@@ -16,7 +16,7 @@
 use super::{
     ACTIVATIONS, ANNOUNCED_VERSIONS,
     IGovernance::{self, ProposalFault, Readiness},
-    SCHEDULED_UPGRADE, UPGRADE_COUNT, Validation,
+    SCHEDULED_UPGRADE, VOTED_VERSION, Validation,
     actions::check_notice,
     invalid,
     validators::set_at,
@@ -114,7 +114,7 @@ pub fn scheduled_upgrade(frame: &mut Frame<'_>) -> Result<Option<Upgrade>> {
 
 /// Returns the newest activated version, even if it only applies from the next block.
 fn newest_version(frame: &mut Frame<'_>) -> Result<u16> {
-    let voted = frame.load(GOVERNANCE_ADDRESS, UPGRADE_COUNT)?.saturating_to::<u16>().saturating_add(1);
+    let voted = frame.load(GOVERNANCE_ADDRESS, VOTED_VERSION)?.saturating_to::<u16>().saturating_add(1);
     Ok(voted.max(frame.call().chain.protocol_version.get()))
 }
 
@@ -170,7 +170,7 @@ pub fn advance_upgrades(frame: &mut Frame<'_>, announcement: Option<Announcement
     }
     let slot = frame.mapping_of(ACTIVATIONS, U256::from(upgrade.version.get()))?;
     frame.store(GOVERNANCE_ADDRESS, slot, ACTIVATED_AT.set_u64(FIRST_BLOCK.set_u64(U256::ZERO, first_block), now))?;
-    frame.store(GOVERNANCE_ADDRESS, UPGRADE_COUNT, U256::from(upgrade.version.get().saturating_sub(1)))?;
+    frame.store(GOVERNANCE_ADDRESS, VOTED_VERSION, U256::from(upgrade.version.get().saturating_sub(1)))?;
     unschedule(frame)
 }
 
