@@ -14,7 +14,7 @@ use std::fmt::Write;
 /// The mnemonic that Ethereum development tools share.
 pub const MNEMONIC: &str = "test test test test test test test test test test test junk";
 /// The ID of the member that a development node acts for. Its admin is the [`validator`], and it has the funded
-/// accounts. A chain that starts with protocol version 1 has no member.
+/// accounts.
 pub const MEMBER_ID: u32 = 1;
 /// The number of wei in one ether.
 const ETHER: u128 = 1_000_000_000_000_000_000;
@@ -41,12 +41,20 @@ impl DevNetwork {
     /// # Errors
     /// Returns an error if the settings do not produce a valid genesis.
     pub fn new(config: &DevConfig) -> Result<Self, NodeError> {
+        Self::with_version(config, ProtocolVersion::LATEST)
+    }
+
+    /// Creates the network of an existing data directory, whose chain has started with this protocol version.
+    ///
+    /// # Errors
+    /// Returns the errors of [`Self::new`].
+    pub fn with_version(config: &DevConfig, version: ProtocolVersion) -> Result<Self, NodeError> {
         let accounts = mnemonic_accounts(config.accounts)?;
         let validator = validator()?;
         let balance = U256::from(ETHER).saturating_mul(U256::from(config.balance));
         // The validator needs funds because governance votes, such as adding a gateway, are ordinary transactions.
         let funded = accounts.iter().chain([&validator]).map(|account| (account.address(), balance)).collect();
-        let spec = genesis(config, &validator, funded)?;
+        let spec = genesis(config, version, &validator, funded)?;
         let genesis_json = serde_json::to_vec_pretty(spec.genesis())
             .map_err(|e| NodeError::Stopped { part: "development network", reason: e.to_string() })?;
         Ok(Self { spec, genesis_json, validator, accounts, pacing: pacing(config), balance_ether: config.balance })
@@ -114,13 +122,11 @@ fn member(validator: Address, funded: &[(Address, U256)]) -> MemberConfig {
 
 fn genesis(
     config: &DevConfig,
+    protocol_version: ProtocolVersion,
     validator: &PrivateKeySigner,
     funded: Vec<(Address, U256)>,
 ) -> Result<ChainSpec, NodeError> {
     let gas_limit = config.gaslimit;
-    let protocol_version = config.protocol_version.map_or(ProtocolVersion::LATEST, ProtocolVersion::new);
-    // The genesis of version 1 stays that of the first release, whose data directories must still open.
-    let members = (protocol_version > ProtocolVersion::V1).then(|| member(validator.address(), &funded));
     let validators = vec![ValidatorConfig {
         account: validator.address(),
         public_key: compressed_public_key(validator),
@@ -128,7 +134,7 @@ fn genesis(
     }];
     let network = NetworkParams {
         protocol_version,
-        members: members.into_iter().collect(),
+        members: vec![member(validator.address(), &funded)],
         funded,
         gas_limit,
         // Tools request a whole block's gas for a transaction when they detect a development network.
@@ -178,13 +184,6 @@ mod tests {
         let member_of = |index: usize| chain.members.id_of(network.accounts[index].address());
         assert_eq!([0, 254, 255].map(member_of), [Some(MEMBER_ID), Some(MEMBER_ID), None]);
         assert_eq!(chain.members.id_of(network.validator.address()), Some(MEMBER_ID));
-    }
-
-    #[test]
-    fn version_1_keeps_the_genesis_of_the_first_release() {
-        let config = DevConfig { protocol_version: Some(1), ..NodeOptions::default().dev.or_defaults(true) };
-        let hash = DevNetwork::new(&config).unwrap().spec.genesis_hash();
-        assert_eq!(hash.to_string(), "0x95d74129d36e6cce5c90ee58814af8d0d69092398232e6dd79e27e1c18c31d2b");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use clap::Args;
 use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_node::{
     NodeError, OpenedChain, bootstrap,
-    config::{DevConfig, LogOptions, NodeConfig, NodeOptions, VerbosityOptions},
+    config::{LogOptions, NodeConfig, NodeOptions, VerbosityOptions},
     datadir::DataDir,
     dev::{DevNetwork, mnemonic_accounts},
     files,
@@ -149,7 +149,7 @@ fn gateway_role(config: &NodeConfig, spec: &ChainSpec) -> Result<Option<GatewayR
 /// Returns an error if a file, the chain or the data directory is invalid.
 pub fn open(config: &NodeConfig) -> Result<(OpenedChain, Role, Option<String>), NodeError> {
     if config.dev.enabled {
-        let network = DevNetwork::new(&dev_config(config)?)?;
+        let network = dev_network(config)?;
         let banner = network.banner();
         let account = network.validator.address();
         let accounts = network.accounts.iter().chain([&network.validator]).cloned().collect();
@@ -189,12 +189,12 @@ impl NodeSetup {
     }
 }
 
-/// Returns the settings of the development network. An existing chain keeps the protocol version that it started with.
-fn dev_config(config: &NodeConfig) -> Result<DevConfig, NodeError> {
+/// Returns the development network. An existing chain keeps the protocol version that it started with.
+fn dev_network(config: &NodeConfig) -> Result<DevNetwork, NodeError> {
     let stored = config.chain.datadir.as_ref().map(|dir| DataDir::new(dir).genesis()).filter(|file| file.exists());
     let stored = stored.map(|file| ChainSpec::read(&file)).transpose()?;
-    let initial = stored.map(|spec| spec.version_of(spec.genesis_header()).get());
-    Ok(DevConfig { protocol_version: config.dev.protocol_version.or(initial), ..config.dev.clone() })
+    let version = stored.map_or(ProtocolVersion::LATEST, |spec| spec.version_of(spec.genesis_header()));
+    DevNetwork::with_version(&config.dev, version)
 }
 
 fn open_dev(config: &NodeConfig, network: DevNetwork) -> Result<OpenedChain, NodeError> {

@@ -2,7 +2,7 @@
 use super::genesis::{BASE_FEE_DEFAULT, base_fee};
 use crate::testnet::{CONFIG_FILE, GENESIS_FILE, Testnet, TestnetPlan};
 use clap::{Args, Subcommand};
-use pervade_chainspec::{BaseFeeRule, ProtocolVersion, params};
+use pervade_chainspec::{BaseFeeRule, params};
 use pervade_node::NodeError;
 use pervade_p2p::PORT_DEFAULT;
 use std::{
@@ -67,9 +67,6 @@ pub struct NetworkArgs {
     /// Base fee rule of a new network, in wei per gas: dynamic, dynamic:MINIMUM, fixed:VALUE or zero
     #[arg(long, value_name = "RULE", default_value = BASE_FEE_DEFAULT, value_parser = base_fee)]
     pub base_fee: BaseFeeRule,
-    /// Protocol version with which a new network starts. Choose an earlier one to rehearse an upgrade
-    #[arg(long, value_name = "VERSION", default_value_t = ProtocolVersion::LATEST.get())]
-    pub protocol_version: u16,
     /// Peer-to-peer port of the first node in a new network
     #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
     pub port: u16,
@@ -85,7 +82,6 @@ impl NetworkArgs {
             empty_block_period_ms: self.empty_block_period_ms,
             gas_limit: self.gas_limit,
             base_fee: self.base_fee,
-            protocol_version: ProtocolVersion::new(self.protocol_version),
             balance_ether: BALANCE_ETHER,
             public_accounts: true,
             member_accounts: false,

@@ -198,7 +198,6 @@ fn genesis(
         funded: funded.into_iter().map(|account| (account, balance)).collect(),
         gas_limit: plan.gas_limit,
         base_fee: plan.base_fee,
-        protocol_version: plan.protocol_version,
         block_period_ms: plan.block_period_ms,
         empty_block_period_ms: plan.empty_block_period_ms,
         precompiles: PrecompileActivations::all_from_genesis(),

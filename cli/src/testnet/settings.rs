@@ -3,7 +3,7 @@ use super::{
     AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE,
     PASSWORD_FILE,
 };
-use pervade_chainspec::{BaseFeeRule, ProtocolVersion};
+use pervade_chainspec::BaseFeeRule;
 use pervade_node::NodeError;
 use std::net::IpAddr;
 
@@ -22,8 +22,6 @@ pub struct TestnetPlan {
     pub gas_limit: u64,
     /// The rule that determines the base fee.
     pub base_fee: BaseFeeRule,
-    /// The protocol version with which the chain starts.
-    pub protocol_version: ProtocolVersion,
     /// The balance of each validator's and agent's account in ether.
     pub balance_ether: u64,
     /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local

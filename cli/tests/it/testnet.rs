@@ -22,7 +22,6 @@ fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
         empty_block_period_ms: 10_000,
         gas_limit: 200_000_000,
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
-        protocol_version: ProtocolVersion::LATEST,
         balance_ether: 7,
         public_accounts: hosts.is_empty(),
         member_accounts: false,

@@ -92,7 +92,7 @@ fn trusted_import_without_certificates_yields_same_validators() {
     assert_eq!(ledger.storage().certificate(head).unwrap(), None);
 }
 
-/// Simulates the incomplete validator change index that an import by an older version left behind.
+/// Simulates an incomplete validator change index.
 #[test]
 fn startup_rebuilds_stale_validator_change_index() {
     let voted = voted();

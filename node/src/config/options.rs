@@ -337,10 +337,7 @@ section! {
         /// Balance of each funded account in ether with --dev [default: 10000]
         balance: u64 ["dev.balance", "PERVADE_DEV_BALANCE", "ETHER"] = 10_000;
     }
-    optional {
-        /// Protocol version with which the chain of --dev starts [default: that of the data directory, or the latest]
-        protocol_version: u16 ["dev.protocol-version", "PERVADE_DEV_PROTOCOL_VERSION", "VERSION"];
-    }
+    optional {}
 }
 
 section! {

@@ -27,7 +27,7 @@ pub fn validators(spec: &ChainSpec, storage: &Storage, number: u64) -> Result<Ve
 
 impl Ledger {
     /// Checks that the indexed validator set for the next block matches the head, and rebuilds the index if it does
-    /// not. Older versions did not index changes in imported blocks.
+    /// not.
     ///
     /// # Errors
     /// Returns an error if the headers and the state also disagree, which means that the data is corrupt.

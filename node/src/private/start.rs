@@ -419,7 +419,7 @@ mod tests {
     #[test]
     fn peers_cannot_silence_a_node_while_deadlines_run() {
         let limits = &pervade_chainspec::Rules::LATEST.limits;
-        let halt = limits.heartbeat_seconds.unwrap() + limits.halt_seconds_min.unwrap();
+        let halt = limits.heartbeat_seconds + limits.halt_seconds_min;
         assert!(!lacks_blocks(true, halt) && lacks_blocks(true, halt + 1) && !lacks_blocks(false, u64::MAX));
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     datadir::{DataDir, write_atomically},
     ledger::{Ledger, body_matches_header, decode_block},
 };
-use pervade_chainspec::{ChainSpec, ProtocolVersion, Recovery, RecoveryBlock, check_validator_set, validator_set_hash};
+use pervade_chainspec::{ChainSpec, Recovery, RecoveryBlock, check_validator_set, validator_set_hash};
 use std::{fs, io};
 
 impl Plan {
@@ -88,7 +88,7 @@ impl Plan {
     /// Checks that the hash of the last block commits to the blocks and the validators, and returns them.
     fn recovery(&self, spec: &ChainSpec) -> Result<Recovery, NodeError> {
         check_origin(spec, self.format, self.genesis)?;
-        check_validator_set(&self.validators, ProtocolVersion::V2).map_err(rejected)?;
+        check_validator_set(&self.validators).map_err(rejected)?;
         let [first, last] = self.blocks.clone();
         let parent = decode_block(&first).map_err(rejected)?.header;
         let header = decode_block(&last).map_err(rejected)?.header;

@@ -19,7 +19,7 @@ pub use report::Report;
 
 use crate::{NodeError, ledger::Ledger};
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::{ChainSpec, ValidatorConfig, consensus_address, params};
+use pervade_chainspec::{ChainSpec, ValidatorConfig, params};
 use pervade_consensus::{ChainIdentity, PublicKey, ValidatorSet, wal::LockedBlock};
 use pervade_evm_ext::governance::validator_set;
 use serde::de::DeserializeOwned;
@@ -58,17 +58,14 @@ fn identity(spec: &ChainSpec) -> ChainIdentity {
 /// The validators of a block after the head.
 struct NextSet {
     members: Vec<ValidatorConfig>,
-    /// The set that consensus uses. It is `None` if version 1 has enacted a compact key, because no member then votes.
-    voters: Option<ValidatorSet>,
+    /// The set that consensus uses.
+    voters: ValidatorSet,
 }
 
 impl NextSet {
-    /// Returns the members whose keys can sign, with those keys.
+    /// Returns the members with their keys.
     fn signers(&self) -> impl Iterator<Item = (&ValidatorConfig, PublicKey)> {
-        self.members.iter().filter_map(|member| {
-            let key = PublicKey::try_from(&member.public_key[..]).ok()?;
-            consensus_address(&key).map(|_| (member, key))
-        })
+        self.members.iter().filter_map(|member| Some((member, PublicKey::try_from(&member.public_key[..]).ok()?)))
     }
 }
 
@@ -77,7 +74,7 @@ fn next_sets(ledger: &Ledger) -> Result<[NextSet; 2], NodeError> {
     let set = |ahead: u64| -> Result<NextSet, NodeError> {
         let number = ledger.head().number() + ahead;
         let members = validator_set(ledger.spec(), ledger.storage().latest_view(), number)?;
-        Ok(NextSet { voters: ValidatorSet::new(&members).ok(), members })
+        Ok(NextSet { voters: ValidatorSet::new(&members)?, members })
     };
     Ok([set(1)?, set(2)?])
 }
@@ -86,7 +83,7 @@ fn next_sets(ledger: &Ledger) -> Result<[NextSet; 2], NodeError> {
 fn verify_lock(ledger: &Ledger, polka: &Bytes, block: &Bytes) -> Result<LockedBlock, NodeError> {
     let (height, [set, _]) = (ledger.head().number() + 1, next_sets(ledger)?);
     let chain = identity(ledger.spec());
-    let lock = set.voters.and_then(|set| LockedBlock::verify(polka.0.clone(), block.0.clone(), height, &chain, &set));
+    let lock = LockedBlock::verify(polka.0.clone(), block.0.clone(), height, &chain, &set.voters);
     lock.ok_or_else(|| {
         rejected(format!("a locked block {height} lacks the prevotes of a quorum; its file was altered"))
     })

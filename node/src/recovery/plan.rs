@@ -1,12 +1,12 @@
 //! Builds the two blocks of a recovery. The same reports always give the same blocks.
-use super::{FORMAT, NextSet, Report, check_origin, next_sets, rejected, verify_lock};
+use super::{FORMAT, Report, check_origin, next_sets, rejected, verify_lock};
 use crate::{
     NodeError,
     ledger::{Ledger, decode_block},
 };
 use alloy_primitives::{B256, Bytes};
-use pervade_chainspec::{ChainSpec, ProtocolVersion, Recovery, ValidatorConfig, check_validator_set};
-use pervade_consensus::wal::LockedBlock;
+use pervade_chainspec::{ChainSpec, Recovery, ValidatorConfig, check_validator_set};
+use pervade_consensus::{ValidatorSet, wal::LockedBlock};
 use pervade_evm_ext::{
     ProposalAttributes, ProposalTransaction, TransactionSource, governance::validator_set, propose_block, upgrades,
 };
@@ -54,8 +54,8 @@ impl Plan {
     ) -> Result<Self, NodeError> {
         let (lock, [first, second]) = (latest_lock(ledger, reports)?, next_sets(ledger)?);
         // Without a lock, the first block was not decided, so the validators of the second one have not voted.
-        let is_covered =
-            meets_every_quorum(&first, reports) && (lock.is_none() || meets_every_quorum(&second, reports));
+        let is_covered = meets_every_quorum(&first.voters, reports)
+            && (lock.is_none() || meets_every_quorum(&second.voters, reports));
         if !is_covered && lost_blocks == LostBlocks::Reject {
             return Err(rejected(
                 "the validators that have reported all their votes have less than a third of the power, so the others \
@@ -73,7 +73,7 @@ impl Plan {
             return Err(rejected("no validator has reported; name the new ones with --validator"));
         }
         validators.sort_by_key(|validator| validator.account);
-        check_validator_set(&validators, ProtocolVersion::V2).map_err(rejected)?;
+        check_validator_set(&validators).map_err(rejected)?;
         Self::build(ledger, lock.as_ref(), validators)
     }
 
@@ -132,8 +132,7 @@ fn latest_lock(ledger: &Ledger, reports: &[Report]) -> Result<Option<LockedBlock
 }
 
 /// Returns whether every quorum of `set` has a validator that has reported all its votes.
-fn meets_every_quorum(set: &NextSet, reports: &[Report]) -> bool {
-    let Some(set) = &set.voters else { return true };
+fn meets_every_quorum(set: &ValidatorSet, reports: &[Report]) -> bool {
     let is_known = |key| reports.iter().any(|report| report.has_all_votes && report.validator == Some(key));
     let unknown = set.members().iter().filter(|member| !is_known(member.public_key));
     !set.is_quorum(unknown.map(|member| member.power).sum())

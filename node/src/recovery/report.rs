@@ -55,7 +55,7 @@ impl Report {
                 "this node has voted at height {voted}, but has only block {stored}; first sync or import its blocks"
             )));
         }
-        let lock = sets[0].voters.as_ref().and_then(|set| wal.locked_block(&chain, set)).filter(|_| wal.height == next);
+        let lock = wal.locked_block(&chain, &sets[0].voters).filter(|_| wal.height == next);
         let has_all_votes = match signed {
             Some(state) => {
                 let recorded = state.locked.filter(|_| state.height == next).map(|locked| locked.round);

@@ -63,7 +63,7 @@ impl Greeting {
     /// Decodes a greeting, and ignores the fields that later signers append.
     pub(super) fn decode(content: &[u8]) -> Option<Self> {
         let (public_key, rest) = content.split_first_chunk::<33>()?;
-        let supported_version = ProtocolVersion::new(u16::from_be_bytes(*rest.first_chunk()?).max(1));
+        let supported_version = ProtocolVersion::new(u16::from_be_bytes(*rest.first_chunk()?));
         Some(Self { public_key: PublicKey::from(*public_key), supported_version })
     }
 }

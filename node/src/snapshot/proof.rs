@@ -13,7 +13,7 @@ use alloy_primitives::{B256, Bytes};
 use alloy_rlp::{RlpDecodable, RlpEncodable};
 use pervade_chainspec::{ChainSpec, decode_validator_set, validator_set_hash};
 use pervade_light::{
-    CommitCertificate, LightError, LightState, LightStep, Secp256k1Verifier, ValidatorSet,
+    CommitCertificate, LightError, LightState, LightStep, Secp256k1Verifier,
     signing::{ChainIdentity, Verifier},
 };
 use pervade_storage::{Block, CertifiedChange, ExecutedBlock, Receipt, SnapshotHead, Storage, StorageError};
@@ -108,8 +108,6 @@ pub(super) struct HeadWalk<'a> {
     spec: &'a ChainSpec,
     verifier: Arc<dyn Verifier>,
     state: LightState,
-    /// The hash of the set that the last step names. `state` has that set, unless it cannot certify blocks.
-    set_hash: B256,
     anchor: Option<Anchor>,
     changes: Vec<CertifiedChange>,
 }
@@ -119,8 +117,8 @@ impl<'a> HeadWalk<'a> {
         check_chain(spec)?;
         let members = spec.pervade().map(|pervade| pervade.validators.as_slice()).unwrap_or_default();
         let state = LightState::from_trusted(0, spec.genesis_hash(), next_set_hash(spec.genesis_header()), members)?;
-        let (verifier, set_hash) = (Arc::new(Secp256k1Verifier::default()), state.validators.hash());
-        Ok(Self { spec, verifier, state, set_hash, anchor: None, changes: Vec::new() })
+        let verifier = Arc::new(Secp256k1Verifier::default());
+        Ok(Self { spec, verifier, state, anchor: None, changes: Vec::new() })
     }
 
     pub(super) fn with_verifier(self, verifier: Arc<dyn Verifier>) -> Self {
@@ -190,14 +188,8 @@ impl<'a> HeadWalk<'a> {
         };
         let rejected = |error: LightError| unverified(error.to_string());
         let certificate = CommitCertificate::decode_exact(certificate).map_err(rejected)?;
-        let (before, after) = (self.set_hash, next_set_hash(header));
-        // Version 1 can enact a set with a compact key. It signs nothing, so pass over it if a recovery follows.
-        let is_skipped = self.spec.recovery_block(height.saturating_add(1)).is_some()
-            && next_validators
-                .as_deref()
-                .is_some_and(|next| validator_set_hash(next) == after && ValidatorSet::new(next).is_err());
-        let extra_data = if is_skipped { self.state.validators.hash() } else { after };
-        let step = LightStep { height, block_hash, extra_data, certificate, next_validators };
+        let (before, after) = (self.state.validators.hash(), next_set_hash(header));
+        let step = LightStep { height, block_hash, extra_data: after, certificate, next_validators };
         let chain = ChainIdentity { chain_id: self.spec.chain_id(), genesis_hash: self.spec.genesis_hash() };
         if let Some(Anchor { checkpoint, next_validators }) = self.anchor
             && (self.state.height..height).contains(&checkpoint.number)
@@ -214,7 +206,7 @@ impl<'a> HeadWalk<'a> {
         match self.spec.recovery_block(height).filter(|_| height > self.state.height) {
             Some(planned) => {
                 check_planned(planned, height, block_hash, &step.certificate)?;
-                if is_skipped || after == before {
+                if after == before {
                     (self.state.height, self.state.block_hash) = (height, block_hash);
                 } else {
                     let next = step.next_validators.unwrap_or_default();
@@ -224,7 +216,6 @@ impl<'a> HeadWalk<'a> {
             }
             None => self.state.advance(&step, &chain, &*self.verifier).map_err(rejected)?,
         }
-        self.set_hash = after;
         Ok(after != before)
     }
 }

@@ -2,19 +2,17 @@
 use crate::network::{
     FixedSource,
     files::assert_consistent,
-    voted::{govern, identity, key, no_known_senders},
+    voted::{identity, key, no_known_senders},
 };
-use alloy_primitives::{B256, Bytes, U256};
-use alloy_sol_types::{SolCall, SolValue};
-use pervade_chainspec::{Activation, ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig};
+use alloy_primitives::{B256, Bytes};
+use pervade_chainspec::{ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig};
 use pervade_consensus::{
     CommitCertificate, CommitSignature, ConsensusFiles, DirectoryStore, MissingSignState, Secp256k1Signer, SignState,
     Signer, VoteKind,
     sign_state::{BlockAtRound, SignStateFile},
     signing::digest,
 };
-use pervade_contracts::IGovernance;
-use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, governance::validator_set};
+use pervade_evm_ext::{ProposalAttributes, governance::validator_set};
 use pervade_node::{
     NodeError,
     checkpoint::Checkpoint,
@@ -73,11 +71,7 @@ struct Node {
 
 impl Node {
     fn new(index: u8, head: u64) -> Self {
-        Self::with_params(params(), index, head)
-    }
-
-    fn with_params(params: NetworkParams, index: u8, head: u64) -> Self {
-        let (dir, datadir) = new_datadir(&serde_json::to_vec(&ChainSpec::new_network(params)).unwrap());
+        let (dir, datadir) = new_datadir(&serde_json::to_vec(&ChainSpec::new_network(params())).unwrap());
         let (spec, storage) = datadir.open_chain(None, StorageOptions::default()).unwrap();
         let node = Self { index, ledger: Ledger::open(spec, storage).unwrap(), datadir, _dir: dir };
         (0..head).for_each(|_| node.decide(1, OLD_QUORUM));
@@ -93,19 +87,13 @@ impl Node {
 
     /// Returns the block that follows the head after this many seconds.
     fn block(&self, seconds: u64) -> ProposedBlock {
-        self.block_with(seconds, Vec::new())
-    }
-
-    fn block_with(&self, seconds: u64, transactions: Vec<ProposalTransaction>) -> ProposedBlock {
         let attributes = ProposalAttributes {
             timestamp: self.ledger.head().header().timestamp + seconds,
             proposer: key(0).address(),
             supported_version: ProtocolVersion::LATEST,
             time_max: Duration::MAX,
         };
-        ClusterLedger::new(self.ledger.clone())
-            .propose(&attributes, &mut FixedSource(transactions.into_iter()))
-            .unwrap()
+        ClusterLedger::new(self.ledger.clone()).propose(&attributes, &mut FixedSource(Vec::new().into_iter())).unwrap()
     }
 
     fn votes(&self, kind: VoteKind, round: u32, block_hash: B256, voters: &[u8]) -> Bytes {
@@ -119,10 +107,7 @@ impl Node {
     }
 
     fn decide(&self, seconds: u64, voters: &[u8]) {
-        self.commit(self.block(seconds), voters);
-    }
-
-    fn commit(&self, ProposedBlock { hash, bytes, .. }: ProposedBlock, voters: &[u8]) {
+        let ProposedBlock { hash, bytes, .. } = self.block(seconds);
         let certificate = self.votes(VoteKind::Precommit, 0, hash, voters);
         ClusterLedger::new(self.ledger.clone()).decide(hash, &bytes, certificate, &no_known_senders).unwrap();
     }
@@ -292,43 +277,4 @@ fn only_nodes_that_have_accepted_cross_a_recovery_and_they_reject_the_old_keys()
     a.accept(&second).unwrap();
     a.decide(1, &[0]);
     a.seed(1, &[&second, &plan]).unwrap();
-}
-
-/// Returns a node of a version 1 chain whose block 1 adds a validator with a compact key, from block 3 on.
-fn with_compact_key(index: u8, head: u64) -> Node {
-    let mut params = NetworkParams { protocol_version: ProtocolVersion::V1, ..params() };
-    params.funded = OLD_QUORUM.iter().map(|index| (key(*index).address(), U256::from(u64::MAX))).collect();
-    params.precompiles.governance = Activation::Block(0);
-    let node = Node::with_params(params, index, 0);
-    let compact = Bytes::from([&[5_u8][..], &compressed_public_key(&key(9))[1..]].concat());
-    let arguments = (key(9).address(), compact.clone(), 1_u64).abi_encode_params().into();
-    let propose = IGovernance::proposeCall { action: IGovernance::Action::SetValidator, arguments, expiry: 5_000 };
-    let vote = IGovernance::voteCall { proposalId: U256::ONE, support: true };
-    let calls = OLD_QUORUM.iter().zip([propose.abi_encode(), vote.abi_encode(), vote.abi_encode()]);
-    let block = node.block_with(1, calls.map(|(index, call)| govern(&key(*index), 0, call)).collect());
-    assert_eq!(block.transactions, OLD_QUORUM.len(), "{:?}", block.rejected);
-    node.commit(block, OLD_QUORUM);
-    (1..head).for_each(|_| node.decide(1, OLD_QUORUM));
-    let enacted = validator_set(node.ledger.spec(), node.ledger.storage().latest_view(), 3).unwrap();
-    assert!(enacted.iter().any(|validator| validator.public_key == compact));
-    node
-}
-
-#[test]
-fn replaces_a_set_with_a_compact_key() {
-    for head in [1, 2] {
-        let [mut a, mut b] = [(0, head), (1, 1)].map(|(index, head)| with_compact_key(index, head));
-        // Nobody can have decided block 3, so one report is enough after block 2.
-        assert_eq!(a.plan(a.report()).is_ok(), head == 2);
-        let plan = a.plan(b.report()).unwrap();
-        assert_eq!(plan.validators, validators(SURVIVORS));
-        a.accept(&plan).unwrap();
-        a.decide(1, SURVIVORS);
-        b.accept(&plan).unwrap();
-        b.import_blocks(&a).unwrap();
-        assert!(a.seed(1, &[]).is_err());
-        for blocks in 1..=3 {
-            a.seed(blocks, &[&plan]).unwrap();
-        }
-    }
 }

@@ -33,7 +33,7 @@ fn service(directory: &Path) -> Result<Arc<SignerService>, NodeError> {
     Ok(Arc::new(SignerService::open(
         key,
         CHAIN,
-        pervade_chainspec::ProtocolVersion::V1,
+        pervade_chainspec::ProtocolVersion::LATEST,
         SignStateDirectory::open(directory)?,
         missing,
     )?))

@@ -58,7 +58,7 @@ pub(super) fn decide(node: &TestNode, certificate: &'static [u8], next: &[Valida
     let attributes = ProposalAttributes {
         timestamp: parent.header().timestamp + 1,
         proposer: Address::ZERO,
-        supported_version: ProtocolVersion::V1,
+        supported_version: ProtocolVersion::LATEST,
         time_max: Duration::from_secs(10),
     };
     let view = node.storage.latest_view();

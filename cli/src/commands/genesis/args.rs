@@ -4,7 +4,7 @@ use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::{
     Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NetworkParams, PermissionRule, PrecompileActivations,
-    ProtocolVersion, ValidatorConfig, params,
+    ValidatorConfig, params,
 };
 use std::path::PathBuf;
 
@@ -64,9 +64,6 @@ pub struct NewArgs {
     /// same address on every chain
     #[arg(long, value_enum, value_name = "SWITCH", num_args = 0..=1, default_value_t = Switch::On, default_missing_value = "on")]
     pub create2_deployer: Switch,
-    /// Protocol version with which the network starts. Choose an earlier one only if some nodes run an older release
-    #[arg(long, value_name = "VERSION", default_value_t = ProtocolVersion::LATEST.get())]
-    pub protocol_version: u16,
     /// Timestamp of the genesis block in Unix seconds [default: now]
     #[arg(long, value_name = "SECONDS")]
     pub timestamp: Option<u64>,
@@ -110,7 +107,6 @@ impl NewArgs {
     pub fn into_network(self, now: u64) -> NetworkParams {
         let mut network = NetworkParams::new(self.chain_id, self.validators);
         network.timestamp = self.timestamp.unwrap_or(now);
-        network.protocol_version = ProtocolVersion::new(self.protocol_version);
         network.members = self.members;
         network.funded = self.funded;
         for MemberFile { member, validator, .. } in self.founders {

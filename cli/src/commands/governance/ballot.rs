@@ -124,7 +124,7 @@ pub(super) fn key_account(public_key: &Bytes) -> Option<Address> {
     FixedBytes::<33>::try_from(&public_key[..]).ok().and_then(|key| consensus_address(&key))
 }
 
-/// Rejects a change to a key that consensus cannot use. Protocol version 1 would enact a compact key, and then halt.
+/// Rejects a change to a key that consensus cannot use. The chain would reject it too, but without the fix.
 pub(super) fn ensure_usable_key(change: &GovernanceChange) -> Result<(), String> {
     match change.key() {
         Some(key) if key_account(key).is_none() => {

@@ -109,7 +109,6 @@ async fn vote(args: &VoteArgs) -> Result<(), NodeError> {
     let voter = voter(&args.account).await?;
     if !args.against {
         let ballot = ballot::load_summary(&voter.node, args.proposal, Vec::new(), now_s()).await?;
-        ballot::ensure_usable_key(&ballot.change).map_err(|reason| voter.node.error(reason))?;
         if !args.force {
             quorum::ensure_quorum(&voter.node, &ballot.change).await?;
         }

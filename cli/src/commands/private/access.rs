@@ -4,38 +4,11 @@ use crate::{
     remote::Remote,
 };
 use alloy_primitives::B256;
-use pervade_chainspec::{
-    ProtocolVersion,
-    params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS},
-};
-use pervade_contracts::{IGovernance, IPrivateStreams, fleet, private::PrivateStream};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IPrivateStreams, fleet, private::PrivateStream};
 use pervade_node::NodeError;
 use pervade_rpc_types::{PrivateStatus, PrivateStreamStatus};
 use serde_json::json;
-
-/// Checks that the chain has private streams.
-///
-/// # Errors
-/// Returns an error that explains the upgrade if the chain's protocol version is too old.
-pub(in crate::commands) async fn check_chain(node: &Remote) -> Result<(), NodeError> {
-    require_version_2(node, "private streams").await
-}
-
-/// Checks that the chain is at protocol version 2 or later. `features` names what needs it, in the plural.
-///
-/// # Errors
-/// Returns an error that explains the upgrade otherwise.
-pub(in crate::commands) async fn require_version_2(node: &Remote, features: &str) -> Result<(), NodeError> {
-    let version = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::protocolVersionCall {}).await?.version;
-    let needed = ProtocolVersion::V2.get();
-    if version >= needed {
-        return Ok(());
-    }
-    Err(node.error(format!(
-        "{features} need protocol version {needed}, but the chain is at version {version}. One validator proposes \
-         the upgrade with `pervade governance propose upgrade {needed}`, and the others run `pervade governance vote`"
-    )))
-}
 
 /// Returns the status of the node's private streams. The request contains nothing private.
 ///
@@ -66,7 +39,6 @@ pub(super) struct StreamAccess {
 impl StreamAccess {
     /// Finds a stream by its ID or identifier. If a retired stream had the same ID, the active one is meant.
     pub(super) async fn find(node: &Remote, name: &str) -> Result<Self, NodeError> {
-        check_chain(node).await?;
         let (all, identifier) = (node_status(node).await?.streams, names::parse_identifier(name));
         let mut found = Vec::new();
         for status in all.into_iter().filter(|it| Some(it.stream) == identifier || it.id.as_deref() == Some(name)) {

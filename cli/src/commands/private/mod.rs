@@ -7,7 +7,7 @@ mod status;
 pub(super) mod terms;
 mod triggers;
 
-pub(super) use access::{Members, check_chain, node_status, require_version_2, stream_on_chain};
+pub(super) use access::{Members, node_status, stream_on_chain};
 pub(super) use pinned_key::check_pinned_keys;
 pub(super) use readers::set_reader;
 

@@ -1,6 +1,6 @@
 //! `pervade private status`.
 use super::{
-    access::{Members, check_chain, describe_device, node_status, stream_on_chain},
+    access::{Members, describe_device, node_status, stream_on_chain},
     erasure::describe_days,
     format_time, print_field, readers,
 };
@@ -9,7 +9,6 @@ use pervade_node::NodeError;
 use pervade_rpc_types::PrivateStreamStatus;
 
 pub(super) async fn run(node: &Remote) -> Result<(), NodeError> {
-    check_chain(node).await?;
     let (status, members) = (node_status(node).await?, Members::read(node).await?);
     match status.member {
         Some(member) => print_field("member", &members.name(member)),

@@ -1,6 +1,6 @@
 //! `pervade private triggers`, `approve` and `prove`.
 use super::{
-    access::{Members, StreamAccess, check_chain, describe_device, node_status},
+    access::{Members, StreamAccess, describe_device, node_status},
     confirm, format_time, now, print_field,
     terms::{self, Quantity},
 };
@@ -112,10 +112,7 @@ pub(super) async fn list(args: &TriggersArgs) -> Result<(), NodeError> {
     let node = Remote::new(&args.remote.rpc);
     let streams = match &args.stream {
         Some(name) => vec![StreamAccess::find(&node, name).await?.status],
-        None => {
-            check_chain(&node).await?;
-            node_status(&node).await?.streams
-        }
+        None => node_status(&node).await?.streams,
     };
     let (members, mut ids) = (Members::read(&node).await?, BTreeSet::new());
     for stream in streams {
@@ -142,7 +139,6 @@ pub(super) async fn list(args: &TriggersArgs) -> Result<(), NodeError> {
 
 pub(super) async fn approve(args: &TriggerArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    check_chain(&account.node).await?;
     let (members, mut waiting) = (Members::read(&account.node).await?, Vec::new());
     for id in args.triggers.iter().collect::<BTreeSet<_>>() {
         let trigger = Trigger::require(&account.node, *id).await?;
@@ -165,7 +161,6 @@ pub(super) async fn approve(args: &TriggerArgs) -> Result<(), NodeError> {
 pub(super) async fn prove(args: &TriggerArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let node = &account.node;
-    check_chain(node).await?;
     for id in &args.triggers {
         print_field("trigger", &format!("{id}  {}", Trigger::require(node, *id).await?.state()));
         let mut sent = Vec::new();

@@ -171,7 +171,6 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), NodeError> {
         }
         Some(proposal) => {
             let account = Account::open(&args.account).await?;
-            options::check(&account, &args.options).await?;
             print_field("account", &account.address().to_string());
             let private = Registration::prepare(&account, args, &proposal.draft()).await?;
             let gateways = gateways(&account, args).await?;
@@ -198,7 +197,6 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let draft = describe(args, args.mapping.as_ref().map(|_| B256::ZERO))?;
     meter_keys::check(args)?;
     let account = Account::open(&args.account).await?;
-    options::check(&account, &args.options).await?;
     print_field("account", &account.address().to_string());
     let mut private = Registration::prepare(&account, args, &draft).await?;
     let gateways = gateways(&account, args).await?;

@@ -6,8 +6,7 @@ use super::print_field;
 use crate::account::Account;
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
-use pervade_chainspec::params::GOVERNANCE_ADDRESS;
-use pervade_contracts::{IGovernance, fleet};
+use pervade_contracts::fleet;
 use pervade_gateway::{
     Bindings, COMMAND_TERM, DescriptionOrigin, Failure, FailureCode, MessageDelivery, Operation, ProbeReport, Tenants,
     Thing, limits::ATTEMPT_TIMEOUT,
@@ -26,8 +25,6 @@ const CHECK_TIME_MAX: Duration = ATTEMPT_TIMEOUT.saturating_add(Duration::from_s
 const POLL: Duration = Duration::from_millis(25);
 const SOLE_GATEWAY: &str = "with one gateway, a reboot ends open commands as unknown unless it sets never_rolled_back, \
                             and a return to a snapshot can repeat one; a second gateway limits both to the one in flight";
-const COPIED_CLAIMS: &str = "with several gateways in protocol version 1, any account can block a command by copying \
-                             its claim; use one gateway, or upgrade the chain";
 
 /// The arguments that control the connection check.
 #[derive(Debug, Args)]
@@ -58,12 +55,8 @@ pub(super) async fn probe(
     }
     // A property is writable by default, so that alone does not show that the thing will be commanded.
     let has_actions = thing.commandable().iter().any(|(operation, _)| *operation == Operation::InvokeAction);
-    if has_actions || description.contains(COMMAND_TERM) {
-        if gateways.len() == 1 {
-            print_field("warning", SOLE_GATEWAY);
-        } else if account.view(GOVERNANCE_ADDRESS, &IGovernance::protocolVersionCall {}).await?.version == 1 {
-            print_field("warning", COPIED_CLAIMS);
-        }
+    if gateways.len() == 1 && (has_actions || description.contains(COMMAND_TERM)) {
+        print_field("warning", SOLE_GATEWAY);
     }
     if args.no_check {
         if description.contains(COMMAND_TERM) {

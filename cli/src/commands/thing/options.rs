@@ -1,6 +1,6 @@
 //! The options of a thing or fleet that trade speed for cost.
 use super::{names, print_field};
-use crate::{account::Account, commands::private::require_version_2};
+use crate::account::Account;
 use alloy_primitives::B256;
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -18,17 +18,6 @@ pub struct OptionArgs {
     /// The value of `pervade fleet add --no-latest`.
     #[arg(skip)]
     pub no_latest: bool,
-}
-
-/// Refuses options that the chain does not have. Call it before the first transaction.
-pub(super) async fn check(account: &Account, args: &OptionArgs) -> Result<(), NodeError> {
-    if args.urgent == Some(true) {
-        require_version_2(&account.node, "things with --urgent").await?;
-    }
-    if args.no_latest {
-        require_version_2(&account.node, "fleets with --no-latest").await?;
-    }
-    Ok(())
 }
 
 /// Changes the options that the arguments name, keeps the others, and prints those in effect.

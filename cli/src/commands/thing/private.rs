@@ -7,7 +7,7 @@ use crate::{
     account::Account,
     commands::{
         mapping::load,
-        private::{Members, check_chain, node_status, now, set_reader, stream_on_chain},
+        private::{Members, node_status, now, set_reader, stream_on_chain},
     },
     remote::Remote,
 };
@@ -274,7 +274,6 @@ async fn check_node(account: &Account, args: &AddArgs, members: &Members) -> Res
                       pass --allow-plain-http if a VPN or tunnel encrypts the connection";
         return Err(invalid("rpc", reason));
     }
-    check_chain(node).await?;
     let member = account.view(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account: owner }).await?;
     if !member.active {
         let reason = format!(

@@ -284,7 +284,7 @@ impl Round<'_> {
         }
         let head = &mut self.head;
         let committed = |batch| head.batch(id, batch).map(|header| Committed { batch, time: header.blockTime });
-        let capacity = Rules::LATEST.limits.private_challenges_max.unwrap_or_default();
+        let capacity = Rules::LATEST.limits.private_challenges_max;
         let awaited = report.awaited.iter().take(capacity).map(committed).collect::<Result<Vec<_>>>()?;
         let (delay, instant, now) = (service.settings.challenge_delay.0, self.instant, self.now);
         let situation = Situation { report, is_healthy, open: &open, awaited: &awaited, capacity, delay, instant, now };

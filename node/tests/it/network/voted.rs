@@ -145,7 +145,7 @@ pub fn propose(cluster: &mut ClusterLedger, transactions: Vec<ProposalTransactio
     let attributes = ProposalAttributes {
         timestamp,
         proposer: account().address(),
-        supported_version: ProtocolVersion::V1,
+        supported_version: ProtocolVersion::LATEST,
         time_max: Duration::from_secs(10),
     };
     let block = cluster.propose(&attributes, &mut FixedSource(transactions.into_iter())).unwrap();
