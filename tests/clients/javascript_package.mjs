@@ -63,8 +63,8 @@ async function call(address, abi, functionName, args, value) {
 await step('the SDK knows the newest protocol version, and reads it from a header', async () => {
   const { protocol } = await reader.request({ method: 'pervade_nodeStatus' });
   assert.deepEqual([PROTOCOL_VERSION, await client.getProtocolVersion()], [protocol.supported, protocol.version]);
-  const upgraded = createPublicClient({ transport: custom({ request: async () => ({ nonce: '0x0002000000010004' }) }) }).extend(pervadeActions);
-  assert.equal(await upgraded.getProtocolVersion(), 3);
+  const upgraded = createPublicClient({ transport: custom({ request: async () => ({ nonce: '0x0003000000010005' }) }) }).extend(pervadeActions);
+  assert.equal(await upgraded.getProtocolVersion(), 4);
 });
 
 await step('signs the shared test vectors', async () => {

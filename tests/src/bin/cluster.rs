@@ -5,14 +5,13 @@
 //! cluster latency   [--seconds 30] [--rate 100]              time from submission to the receipt on another node
 //! cluster one-dead  [--blocks 50]                            block time with one of four validators down
 //! cluster rejoin    [--blocks 10000]                         restart a validator without its data directory
-//! cluster catch-up  [--blocks 30000] [--old FILE]            block sync rate on empty blocks
+//! cluster catch-up  [--blocks 30000]                         block sync rate on empty blocks
 //! cluster snapshot  [--accounts 1000000] [--blocks 200000]   snapshot sync compared with full sync
 //! cluster partition [--seconds 20]                           2/2 and 1/3 network partitions (needs root)
 //! cluster lossy     [--devices 20]                           light clients with 50% packet loss (needs root)
 //! cluster twins     [--rounds 1000] [--rate 50]              two nodes with one key and one signer (needs root)
 //! cluster recovery                                           manual recovery after half of the disks are lost
 //! cluster members   [--rate 50]                              add a follower, add and remove validators by vote
-//! cluster upgrade   --old FILE [--rate 50]                   rolling upgrade and downgrade
 //! cluster content                                            repair lost Contract Database blobs
 //! cluster flips     [--rounds 300] [--seed N]                flip single bits in a validator's files
 //! cluster hostile   [--seconds 20] [--seed N]                attacks by peers
@@ -22,9 +21,9 @@ use clap::{Parser, Subcommand};
 use eyre::{bail, ensure};
 use pervade_tests::cluster::{
     AbuseBounds, StepsReport, abuse, catch_up, flips, hostile, kill_under_load, latency, lossy, lost_content, members,
-    one_dead, partition, recovery, rejoin, snapshot, twins, upgrade,
+    one_dead, partition, recovery, rejoin, snapshot, twins,
 };
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 /// Run a scenario against four validator processes and print the results
 #[derive(Debug, Parser)]
@@ -91,15 +90,6 @@ enum Scenario {
         #[arg(long, default_value_t = 50)]
         rate: u32,
     },
-    /// Upgrade the validators one at a time, then downgrade them again, under load
-    Upgrade {
-        /// Binary of the version to upgrade from
-        #[arg(long)]
-        old: PathBuf,
-        /// Transfers per second
-        #[arg(long, default_value_t = 50)]
-        rate: u32,
-    },
     /// Repair lost Contract Database blobs while a peer serves forged ones
     Content,
     /// Flip one bit in a stopped validator's files and restart it
@@ -146,10 +136,7 @@ enum Scenario {
         /// Number of blocks in the chain
         #[arg(long, default_value_t = 200_000)]
         blocks: u64,
-        /// Older binary whose block sync rate is the baseline [default: 800 blocks per second]
-        #[arg(long)]
-        old: Option<PathBuf>,
-        /// Minimum speedup over the baseline when the peers already have a snapshot
+        /// Minimum speedup over 800 blocks per second when the peers already have a snapshot
         #[arg(long, default_value_t = 20.0)]
         speedup: f64,
         /// Maximum memory of a node that starts from a snapshot, in MiB
@@ -161,10 +148,7 @@ enum Scenario {
         /// Number of blocks in the chain
         #[arg(long, default_value_t = 30_000)]
         blocks: u64,
-        /// Older binary whose block sync rate is the baseline [default: 800 blocks per second]
-        #[arg(long)]
-        old: Option<PathBuf>,
-        /// Minimum speedup over the baseline
+        /// Minimum speedup over 800 blocks per second
         #[arg(long, default_value_t = 3.0)]
         speedup: f64,
     },
@@ -212,8 +196,8 @@ async fn main() -> eyre::Result<()> {
                 report.elapsed.as_secs_f64()
             );
         }
-        Scenario::Snapshot { accounts, blocks, old, speedup, memory } => {
-            let report = snapshot(dir.path(), accounts, blocks, old.as_deref()).await?;
+        Scenario::Snapshot { accounts, blocks, speedup, memory } => {
+            let report = snapshot(dir.path(), accounts, blocks).await?;
             println!("{report}");
             for node in [report.first, report.snap, report.hindered] {
                 ensure!(
@@ -224,14 +208,13 @@ async fn main() -> eyre::Result<()> {
             }
             ensure!(report.speedup(&report.snap) >= speedup, "the speedup is below --speedup {speedup}");
         }
-        Scenario::CatchUp { blocks, old, speedup } => {
-            let report = catch_up(dir.path(), blocks, old.as_deref()).await?;
+        Scenario::CatchUp { blocks, speedup } => {
+            let report = catch_up(dir.path(), blocks).await?;
             println!("{report}");
             ensure!(report.speedup() >= speedup, "the speedup is below --speedup {speedup}");
         }
         Scenario::Rejoin { blocks } => println!("{}", rejoin(dir.path(), blocks).await?),
         Scenario::Members { rate } => print_and_check(&members(dir.path(), rate).await?)?,
-        Scenario::Upgrade { old, rate } => print_and_check(&upgrade(dir.path(), &old, rate).await?)?,
         Scenario::Content => println!("{}", lost_content(dir.path()).await?),
         Scenario::Flips { rounds, seed } => {
             let report = flips(dir.path(), rounds, seed_or_random(seed)).await?;

@@ -6,7 +6,6 @@
 //!   scenario    kills under load, wiped validators, and one of four validators down
 //!   snapshot    snapshot sync compared with full sync
 //!   members     new followers, and validator set changes by vote
-//!   upgrade     rolling upgrade and downgrade
 //!   partition   network partitions, using network namespaces
 //!   twins       two nodes with the same key and remote signer
 //!   lossy       light clients with 50% packet loss
@@ -31,7 +30,6 @@ mod scenario;
 mod snapshot;
 mod steps;
 mod twins;
-mod upgrade;
 
 pub use abuse::{AbuseBounds, AbuseReport, AbuseRow, abuse};
 pub use content::{LostContentReport, lost_content};
@@ -47,4 +45,3 @@ pub use scenario::{KillReport, PaceReport, RejoinReport, kill_under_load, latenc
 pub use snapshot::{CatchUpReport, NewNode, SnapshotReport, catch_up, snapshot};
 pub use steps::StepsReport;
 pub use twins::{TwinsReport, twins};
-pub use upgrade::upgrade;

@@ -75,12 +75,11 @@ impl LocalCluster {
     }
 
     /// Like [`Self::create`], but uses `binary` to create the files and run the validators, because another version may
-    /// be unable to read this version's settings and genesis files. `None` selects the binary under test.
+    /// be unable to read this version's settings and genesis files.
     ///
     /// # Errors
     /// Returns an error if `testnet init` fails.
-    pub fn create_by(binary: Option<&Path>, dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
-        let Some(binary) = binary else { return Self::create(dir, validators, block_period_ms) };
+    pub fn create_by(binary: &Path, dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
         let binary = binary.canonicalize().wrap_err_with(|| binary.display().to_string())?;
         let plan = plan(validators, block_period_ms, Vec::new(), free_port_range(validators)?);
         let output = Command::new(&binary)
@@ -219,11 +218,6 @@ impl LocalCluster {
     /// Returns [`Self::options`] plus the extra arguments of the validator's last start.
     fn all_options(&self, index: usize) -> NodeOptions {
         self.arguments[index].iter().fold(self.options(index), |options, argument| options.arg(argument))
-    }
-
-    /// Sets the binary for future starts. `None` selects the binary under test.
-    pub fn set_binary(&mut self, binary: Option<&Path>) {
-        self.binary = binary.map(Path::to_owned);
     }
 
     /// Starts these validators concurrently and waits until all of them serve RPC requests.

@@ -149,7 +149,7 @@ impl BenchChain {
         let attributes = ProposalAttributes {
             timestamp,
             proposer: Address::ZERO,
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(600),
         };
         let mut source = TransactionList(transactions.into_iter());

@@ -7,7 +7,6 @@ use super::{
 };
 use crate::journey::request;
 use alloy_primitives::{B256, U256};
-use eyre::OptionExt;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IFleetCommands as abi, IThings, Rules, fleet::instance_name, thing_name};
 
@@ -18,7 +17,7 @@ const COMMANDS: usize = 16;
 
 pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let (fleet, limits) = (thing_name(bench.caller, ID), &Rules::LATEST.limits);
-    let count = limits.command_devices_max.ok_or_eyre("no fleet commands")?;
+    let count = limits.command_devices_max;
     let values: Vec<_> = (0..count).map(|number| vec![number.to_string()]).collect();
     let devices = values.iter().map(|values| instance_name(fleet, &ID.replace("{{N}}", &values[0]))).collect();
     let command = request(fleet, IThings::Operation::InvokeAction, "stop", B256::ZERO, LATER).request_;

@@ -5,7 +5,6 @@ use super::{
     fleets::encoded,
 };
 use alloy_primitives::{Bytes, I256, U256};
-use eyre::OptionExt;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IMeasurements::{self as abi, MeasurementTerms},
@@ -66,7 +65,7 @@ fn statements(bench: &mut GasBench, private: &MeasurementTerms) -> eyre::Result<
 pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
     register(bench, ID)?;
     let (limits, members) = (&Rules::LATEST.limits, super::governance::members(bench.caller));
-    let (slots, count) = limits.measured_slots_max.zip(limits.thing_measurements_max).ok_or_eyre("no measurements")?;
+    let (slots, count) = (limits.measured_slots_max, limits.thing_measurements_max);
     let now = bench.chain.storage.head().header().timestamp;
     let start = now.max(DAY.into());
     let public = MeasurementTerms {

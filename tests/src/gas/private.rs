@@ -140,7 +140,7 @@ fn reader(stream: B256, device: B256, to_time: u64) -> Bytes {
 /// Returns the cases that establish facts. A fact that is established already touches only warm slots.
 fn facts(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
     let limits = &Rules::LATEST.limits;
-    let items = limits.private_items_max.ok_or_eyre("no private streams")? as u64;
+    let items = limits.private_items_max as u64;
     let first = open(bench, &[threshold.clone(), silence(threshold.thing)])?;
     let [threshold_id, silence_id] = [0, 1].map(|index| first + U256::from(index));
     let marks = |call: u64| {
@@ -165,7 +165,7 @@ fn facts(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>
 /// Returns the cases that read all open triggers of a stream. Only the first call of a transaction finds them cold,
 /// unless it reverts.
 fn holds(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>> {
-    let count = Rules::LATEST.limits.private_triggers_max.ok_or_eyre("no private streams")?;
+    let count = Rules::LATEST.limits.private_triggers_max;
     let stream = private::stream_name(bench.caller, word(HELD_STREAM));
     bench.call(THINGS_ADDRESS, &[encoded(&registration(bench, HELD_STREAM)), commitment(stream, 1, word(1))], 1)?;
     let trigger = open(bench, &vec![Trigger { thing: stream, ..threshold.clone() }; count])?;
@@ -198,7 +198,7 @@ fn holds(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCase>
 /// Returns the cases that need time to pass. They follow [`cases`], and all others that depend on the clock.
 pub(super) fn overdue_cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let limits = &Rules::LATEST.limits;
-    let (count, seconds) = limits.private_challenges_max.zip(limits.challenge_seconds).ok_or_eyre("no challenges")?;
+    let (count, seconds) = (limits.private_challenges_max, limits.challenge_seconds);
     let [held, stream] = [HELD_STREAM, HELD_STREAM + 1].map(|number| private::stream_name(bench.caller, word(number)));
     bench.call(THINGS_ADDRESS, &[encoded(&registration(bench, HELD_STREAM + 1))], 1)?;
     let triggers = vec![silence(stream); count];

@@ -1,4 +1,4 @@
-//! Benchmark cases for the messages that write nothing in version 2: replayed records, and a fleet's normal readings.
+//! Benchmark cases for the messages that write nothing: replayed records, and a fleet's normal readings.
 use super::{
     GasCase,
     bench_chain::{GasBench, StorageLoop},

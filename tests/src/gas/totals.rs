@@ -6,7 +6,6 @@ use super::{
 };
 use alloy_primitives::{Address, B256, Bytes, I256, U256, hex, keccak256};
 use alloy_sol_types::SolValue;
-use eyre::OptionExt;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     IMeasurements::approveMeasurementCall,
@@ -84,7 +83,7 @@ fn private_totals(bench: &GasBench, mapping: B256, tariff: &Tariff, meters: &[Me
 pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     super::measurements::register(bench, ID)?;
     let (thing, mapping, limits) = (thing_name(bench.caller, ID), define_mapping(bench)?, &Rules::LATEST.limits);
-    let (weights, meters) = limits.tariff_weights_max.zip(limits.total_meters_max).ok_or_eyre("no totals")?;
+    let (weights, meters) = (limits.tariff_weights_max, limits.total_meters_max);
     let now = bench.chain.storage.head().header().timestamp;
     let (short, long) = (tariff(now, WINDOWS, 1), tariff(now, weights as u64, 86_400));
     let (sole, many) = (vec![Meter::unsigned(thing)], (1..=meters).map(|it| Meter::unsigned(U256::from(it).into())));

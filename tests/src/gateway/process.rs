@@ -16,7 +16,6 @@ const POLL: Duration = Duration::from_millis(10);
 /// A standalone gateway. It is killed when dropped.
 #[derive(Debug)]
 pub struct GatewayProcess {
-    binary: PathBuf,
     dir: PathBuf,
     rpc: String,
     metrics: u16,
@@ -29,18 +28,10 @@ impl GatewayProcess {
     /// # Errors
     /// Returns an error if the gateway exits or does not respond.
     pub async fn start(dir: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
-        Self::start_by(&pervade_binary()?, dir, index, rpc, config).await
-    }
-
-    /// Like [`Self::start`], but runs another `pervade` binary.
-    ///
-    /// # Errors
-    /// See [`Self::start`].
-    pub async fn start_by(binary: &Path, dir: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
         write_gateway(dir, index, config)?;
         let [metrics] = free_ports()?;
-        let child = run(binary, dir, rpc, metrics)?;
-        let mut gateway = Self { binary: binary.to_owned(), dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, child };
+        let child = run(dir, rpc, metrics)?;
+        let mut gateway = Self { dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, child };
         gateway.wait().await?;
         Ok(gateway)
     }
@@ -91,24 +82,22 @@ impl GatewayProcess {
         Ok(())
     }
 
-    /// Restarts the gateway after [`Self::kill`].
+    /// Restarts the gateway after [`Self::kill`] or [`Self::stop`].
     ///
     /// # Errors
     /// Returns an error if the gateway exits or does not respond.
     pub async fn restart(&mut self) -> eyre::Result<()> {
-        self.child = run(&self.binary, &self.dir, &self.rpc, self.metrics)?;
+        self.child = run(&self.dir, &self.rpc, self.metrics)?;
         self.wait().await
     }
 
-    /// Stops the gateway with SIGTERM, and starts another binary on its files.
+    /// Stops the gateway with SIGTERM.
     ///
     /// # Errors
-    /// Returns an error if the gateway does not stop, or the new one does not respond.
-    pub async fn upgrade(&mut self, binary: &Path) -> eyre::Result<()> {
+    /// Returns an error if the gateway does not stop.
+    pub async fn stop(&mut self) -> eyre::Result<()> {
         terminate(self.pid())?;
-        wait_until("the gateway to stop", async || Ok(self.child.try_wait()?.is_some())).await?;
-        binary.clone_into(&mut self.binary);
-        self.restart().await
+        wait_until("the gateway to stop", async || Ok(self.child.try_wait()?.is_some())).await
     }
 
     /// Returns the gateway's log output.
@@ -117,9 +106,9 @@ impl GatewayProcess {
     }
 }
 
-fn run(binary: &Path, dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
+fn run(dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
     let log = File::options().create(true).append(true).open(dir.join("gateway.log"))?;
-    let mut command = Command::new(binary);
+    let mut command = Command::new(pervade_binary()?);
     command.current_dir(dir).args(["gateway", "--rpc", rpc, "--config", CONFIG_FILE, "--key", KEY_FILE]);
     command.args(["--journal-dir", "journal"]);
     command.args(["--password", PASSWORD_FILE, "--metrics", &format!("127.0.0.1:{metrics}")]);

@@ -159,7 +159,7 @@ impl InProcessChain {
         let attributes = ProposalAttributes {
             timestamp: self.now_s() + 1,
             proposer: PROPOSER,
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(60),
         };
         let proposal =

@@ -224,7 +224,7 @@ fn latency(url: &str, options: &SpeedOptions) -> eyre::Result<Figure> {
 /// Measures four validators, of which the first receives all requests.
 fn cluster(binary: &Path, options: &SpeedOptions) -> eyre::Result<Vec<Figure>> {
     let (runtime, directory) = (Runtime::new()?, tempfile::Builder::new().prefix("pervade-bench-").tempdir()?);
-    let mut cluster = LocalCluster::create_by(Some(binary), directory.path(), 4, CLUSTER_PERIOD_MS)?;
+    let mut cluster = LocalCluster::create_by(binary, directory.path(), 4, CLUSTER_PERIOD_MS)?;
     runtime.block_on(cluster.start_all())?;
     let first = cluster.node(0);
     runtime.block_on(first.wait_for_height(1, BLOCK_MAX))?;

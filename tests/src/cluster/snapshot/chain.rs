@@ -30,17 +30,9 @@ impl<I: Iterator<Item = ProposalTransaction>> TransactionSource for Candidates<I
     fn skip_sender(&mut self) {}
 }
 
-/// Starts validators of this version on a chain of `blocks` blocks. The first blocks create the accounts, and the rest
-/// are empty. The genesis file is compatible with the binary `old`.
-pub(super) async fn start(
-    dir: &Path,
-    old: Option<&Path>,
-    accounts: u64,
-    blocks: u64,
-    progress: &Progress,
-) -> eyre::Result<LocalCluster> {
-    let mut cluster = LocalCluster::create_by(old, dir, VALIDATORS, 0)?;
-    cluster.set_binary(None);
+/// Starts validators on a chain of `blocks` blocks. The first blocks create the accounts, and the rest are empty.
+pub(super) async fn start(dir: &Path, accounts: u64, blocks: u64, progress: &Progress) -> eyre::Result<LocalCluster> {
+    let mut cluster = LocalCluster::create(dir, VALIDATORS, 0)?;
     build(&cluster, accounts, blocks, progress)?;
     for index in 1..VALIDATORS {
         let (from, to) = (DataDir::new(cluster.datadir(0)).database(), cluster.datadir(index));
@@ -73,7 +65,7 @@ fn build(cluster: &LocalCluster, accounts: u64, blocks: u64, progress: &Progress
         let attributes = ProposalAttributes {
             timestamp,
             proposer: signers[height as usize % QUORUM].0,
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::MAX,
         };
         let count = transactions.len().min(TRANSACTIONS_MAX);

@@ -15,14 +15,12 @@ use serde_json::json;
 use std::{
     fmt, fs,
     path::Path,
-    process::Command,
     time::{Duration, Instant},
 };
 
 /// The maximum wait for a new node to sync.
 const JOIN_MAX: Duration = Duration::from_secs(3_600);
-/// The baseline if no older binary is given. It is the rate at which two cores sync empty blocks with one fsync per
-/// block.
+/// The rate at which two cores sync empty blocks with one fsync per block.
 const BASELINE_BLOCKS_PER_SECOND: f64 = 800.0;
 /// The interval at which a node's snapshot progress is polled.
 const POLL: Duration = Duration::from_millis(10);
@@ -64,8 +62,6 @@ pub struct SnapshotReport {
     pub hindered: NewNode,
     /// Full sync (`--syncmode full`).
     pub full: NewNode,
-    /// Full sync with the older binary.
-    pub old: Option<NewNode>,
     /// The peak memory of a validator before and after it served the new nodes, in MiB.
     pub validator_mib: [f64; 2],
 }
@@ -74,9 +70,9 @@ pub struct SnapshotReport {
 ///
 /// # Errors
 /// Returns an error if a node does not reach the head.
-pub async fn snapshot(dir: &Path, accounts: u64, blocks: u64, old: Option<&Path>) -> eyre::Result<SnapshotReport> {
+pub async fn snapshot(dir: &Path, accounts: u64, blocks: u64) -> eyre::Result<SnapshotReport> {
     let progress = Progress::start("snapshot");
-    let cluster = chain::start(dir, old, accounts, blocks, &progress).await?;
+    let cluster = chain::start(dir, accounts, blocks, &progress).await?;
     let before = peak_mib(cluster.node(0))?;
     let report = |label: &str, node: NewNode| {
         progress.print(format_args!("{label}: {:.1} s, {:.0} MiB", node.elapsed.as_secs_f64(), node.memory_mib));
@@ -97,20 +93,7 @@ pub async fn snapshot(dir: &Path, accounts: u64, blocks: u64, old: Option<&Path>
     }
     let full = report("full sync", join(&cluster, &options("full", "full"), 0).await?);
     let validator_mib = [before, peak_mib(cluster.node(0))?];
-    let old = join_old(&cluster, old).await?;
-    Ok(SnapshotReport { accounts, blocks, first, snap, hindered, full, old, validator_mib })
-}
-
-/// Runs a full sync with another binary, if one is given.
-async fn join_old(cluster: &LocalCluster, binary: Option<&Path>) -> eyre::Result<Option<NewNode>> {
-    let Some(binary) = binary else { return Ok(None) };
-    let binary = binary.canonicalize()?;
-    let help = Command::new(&binary).args(["node", "--help"]).output()?.stdout;
-    let mut options = cluster.follower_options("old").binary(&binary);
-    if String::from_utf8_lossy(&help).contains("--syncmode") {
-        options = options.arg("--syncmode").arg("full");
-    }
-    join(cluster, &options, 0).await.map(Some)
+    Ok(SnapshotReport { accounts, blocks, first, snap, hindered, full, validator_mib })
 }
 
 /// Returns the fraction of the snapshot that a node has downloaded, from 0 to 1.
@@ -158,19 +141,15 @@ fn peak_mib(node: &RunningNode) -> eyre::Result<f64> {
 }
 
 impl SnapshotReport {
-    /// Returns a node's sync rate relative to that of the old binary, or to 800 blocks per second if there is none.
+    /// Returns a node's sync rate relative to the baseline of 800 blocks per second.
     pub fn speedup(&self, node: &NewNode) -> f64 {
-        node.rate() / self.baseline()
-    }
-
-    fn baseline(&self) -> f64 {
-        self.old.map_or(BASELINE_BLOCKS_PER_SECOND, |old| old.rate())
+        node.rate() / BASELINE_BLOCKS_PER_SECOND
     }
 }
 
 impl fmt::Display for SnapshotReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { accounts, blocks, first, snap, hindered, full, old, validator_mib: [before, after] } = self;
+        let Self { accounts, blocks, first, snap, hindered, full, validator_mib: [before, after] } = self;
         writeln!(f, "| {accounts} accounts, {blocks} blocks | time to sync | vs. full sync | vs. baseline | memory |")?;
         writeln!(f, "|---|---|---|---|---|")?;
         let hindered_by = format!("snapshot, half of the peers corrupt, killed {KILLS} times");
@@ -179,16 +158,13 @@ impl fmt::Display for SnapshotReport {
             ("snapshot, existing", snap),
             (hindered_by.as_str(), hindered),
             ("full sync", full),
-        ]
-        .into_iter()
-        .chain(old.iter().map(|old| ("full sync, old binary", old)))
-        {
+        ] {
             let seconds = node.elapsed.as_secs_f64();
             let ratio = full.elapsed.as_secs_f64() / seconds;
             let (speedup, memory) = (self.speedup(node), node.memory_mib);
             writeln!(f, "| {name} | {seconds:.1} s | {ratio:.1} times | {speedup:.1} times | {memory:.0} MiB |")?;
         }
-        writeln!(f, "Block sync: {:.0} blocks/s. Baseline: {:.0} blocks/s.", full.rate(), self.baseline())?;
+        writeln!(f, "Block sync: {:.0} blocks/s. Baseline: {BASELINE_BLOCKS_PER_SECOND:.0} blocks/s.", full.rate())?;
         write!(f, "Peak validator memory: {before:.0} MiB before and {after:.0} MiB after serving the snapshot.")
     }
 }

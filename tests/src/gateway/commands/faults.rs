@@ -47,7 +47,7 @@ pub(super) async fn inject(
     devices.sort_unstable();
     devices.dedup();
     if matches!(kind, FaultKind::MosquittoRestart | FaultKind::RabbitMqRestart) && !devices.is_empty() {
-        site.issue_to_all(&devices, "dispense").await?;
+        site.issue_fleet(&devices, "dispense", LIFETIME_SECONDS).await?;
     }
     sleep(Duration::from_millis(rng.random_range(0..100_u64) * site.gateways.len() as u64)).await;
     let outage = Duration::from_millis(rng.random_range(0..=OUTAGE_MS_MAX));

@@ -42,9 +42,6 @@ pub struct CommandOptions {
     /// Number of gateways of each site. The sites are independent, run at once, and share the commands and faults
     #[arg(long, value_delimiter = ',', default_value = "1")]
     pub gateways: Vec<u32>,
-    /// Protocol version of the chain. Version 1 has no fleet commands
-    #[arg(long, default_value_t = 2)]
-    pub protocol_version: u16,
     /// Number of devices for each protocol. Modbus and OPC UA need a process each, and get at most two
     #[arg(long, default_value_t = 16)]
     pub devices: usize,
@@ -129,7 +126,7 @@ async fn run_site(dir: &Path, options: &CommandOptions, gateways: u32) -> eyre::
         _ => vec![*protocol; options.devices],
     };
     let protocols: Vec<_> = options.protocols.iter().flat_map(copies).collect();
-    let mut site = CommandSite::start(dir, &protocols, gateways, options.protocol_version).await?;
+    let mut site = CommandSite::start(dir, &protocols, gateways).await?;
     for actuator in &mut site.actuators {
         actuator.wake().await?;
     }
@@ -193,6 +190,6 @@ async fn issue_round(site: &mut CommandSite, protocols: &[ActuatorProtocol], rng
     devices[..ROUND / 2].fill(busiest);
     site.issue(&devices.map(|device| (device, affordance(rng))), LIFETIME_SECONDS).await?;
     let fleet = fleets.choose_weighted(rng, Vec::len)?;
-    site.issue_to_all(fleet, affordance(rng)).await?;
+    site.issue_fleet(fleet, affordance(rng), LIFETIME_SECONDS).await?;
     Ok(busiest)
 }

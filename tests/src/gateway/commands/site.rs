@@ -1,6 +1,5 @@
 //! A node, gateways, brokers and actuators, with a contract that commands them.
 use super::{
-    LIFETIME_SECONDS,
     actuator::{Actuator, ActuatorProtocol, HOST},
     checker::{self, ContractOutcome, Issued},
 };
@@ -53,7 +52,6 @@ pub struct CommandSite {
     /// The commands of each request that has not ended, as indexes of `issued`.
     open: BTreeMap<u64, Range<usize>>,
     requests: u64,
-    version: u16,
     options: NodeOptions,
     dir: PathBuf,
     owner: AccountClient,
@@ -92,12 +90,7 @@ impl CommandSite {
     ///
     /// # Errors
     /// Returns an error if a process fails to start.
-    pub async fn start(
-        dir: &Path,
-        protocols: &[ActuatorProtocol],
-        gateway_count: u32,
-        version: u16,
-    ) -> eyre::Result<Self> {
+    pub async fn start(dir: &Path, protocols: &[ActuatorProtocol], gateway_count: u32) -> eyre::Result<Self> {
         std::fs::create_dir_all(dir)?;
         let mosquitto = Mosquitto::start(dir)?;
         let rabbitmq =
@@ -121,11 +114,7 @@ impl CommandSite {
                 dir.join(format!("{index}.log")),
             ));
         }
-        let node = NodeOptions::dev(&dir.join("node"))
-            .arg("--dev.period")
-            .arg("100ms")
-            .arg("--dev.protocol-version")
-            .arg(version.to_string());
+        let node = NodeOptions::dev(&dir.join("node")).arg("--dev.period").arg("100ms");
         let options = node.arg("--dev.gaslimit").arg("200000000");
         let node = RunningNode::start(&options).await?;
         let mut gateways = Vec::new();
@@ -162,7 +151,6 @@ impl CommandSite {
             rabbitmq,
             open: BTreeMap::new(),
             requests: 0,
-            version,
             options,
             dir: dir.to_owned(),
             owner,
@@ -190,14 +178,6 @@ impl CommandSite {
 
     pub(super) fn issued_to(&self, device: usize) -> Vec<Issued> {
         self.issued.iter().filter(|command| command.device == device).copied().collect()
-    }
-
-    /// Commands devices with the same protocol, with one request if the chain has fleet commands.
-    pub(super) async fn issue_to_all(&mut self, devices: &[usize], affordance: &str) -> eyre::Result<()> {
-        if self.version > 1 {
-            return self.issue_fleet(devices, affordance, LIFETIME_SECONDS).await;
-        }
-        self.issue(&Vec::from_iter(devices.iter().map(|device| (*device, affordance))), LIFETIME_SECONDS).await
     }
 
     /// Issues commands, each given as a device and an affordance. The values count from 1 for each device.

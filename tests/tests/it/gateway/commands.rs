@@ -24,7 +24,7 @@ const SHORT: u64 = 8;
 
 async fn start(protocols: &[ActuatorProtocol], awake: usize) -> eyre::Result<(TempDir, CommandSite)> {
     let dir = tempfile::tempdir()?;
-    let mut site = CommandSite::start(dir.path(), protocols, 1, 2).await?;
+    let mut site = CommandSite::start(dir.path(), protocols, 1).await?;
     for actuator in &mut site.actuators[..awake] {
         actuator.wake().await?;
     }
@@ -246,7 +246,7 @@ async fn slow_only_the_heat_pumps_that_obey_are_confirmed_even_if_they_wake_late
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_amqp_connection_stays_open_while_a_command_is_claimed() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut site = CommandSite::start(dir.path(), &[Amqp], 2, 2).await?;
+    let mut site = CommandSite::start(dir.path(), &[Amqp], 2).await?;
     site.actuators[0].wake().await?;
     site.issue(&[(0, "dispense"); 20], LONG).await?;
     site.check().await?;
@@ -256,22 +256,9 @@ async fn slow_amqp_connection_stays_open_while_a_command_is_claimed() -> eyre::R
     Ok(())
 }
 
-async fn run(
-    protocols: &[ActuatorProtocol],
-    protocol_version: u16,
-    gateways: u32,
-    count: usize,
-    faults: usize,
-) -> eyre::Result<()> {
-    let options = CommandOptions {
-        count,
-        faults,
-        gateways: vec![gateways],
-        protocol_version,
-        devices: 2,
-        protocols: protocols.to_vec(),
-        seed: 1,
-    };
+async fn run(protocols: &[ActuatorProtocol], gateways: u32, count: usize, faults: usize) -> eyre::Result<()> {
+    let options =
+        CommandOptions { count, faults, gateways: vec![gateways], devices: 2, protocols: protocols.to_vec(), seed: 1 };
     let report = command_faults(tempfile::tempdir()?.path(), &options).await?;
     println!("{report}");
     assert!(report.outcomes.contains_key(&Confirmed));
@@ -280,18 +267,17 @@ async fn run(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_gateways_confirm_every_command_that_is_not_replaced_or_refused() -> eyre::Result<()> {
-    run(&[Mqtt, Http, Coap], 2, 2, 40, 0).await
+    run(&[Mqtt, Http, Coap], 2, 40, 0).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn guarantees_hold_under_faults_in_both_protocol_versions() -> eyre::Result<()> {
-    let on_version = |version| Box::pin(run(&[Mqtt, Http, Coap], version, 1, 60, 6));
-    tokio::try_join!(on_version(1), on_version(2)).map(drop)
+async fn guarantees_hold_under_faults() -> eyre::Result<()> {
+    run(&[Mqtt, Http, Coap], 1, 60, 6).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_guarantees_hold_for_all_bindings_and_three_gateways() -> eyre::Result<()> {
-    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 2, 3, 300, 12).await
+    run(&[Mqtt, Amqp, Http, Coap, Modbus, Opcua], 3, 300, 12).await
 }
 
 /// Responds like each platform's documentation. A message about something else precedes the decisive one.
@@ -431,18 +417,15 @@ async fn limits_of_the_guarantees_are_shown_for_a_fleet_and_without_a_connection
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn owner_of_several_gateways_is_warned_of_copied_claims_only_in_version_1() -> eyre::Result<()> {
-    for version in ["1", "2"] {
-        let dir = tempfile::tempdir()?;
-        let node = RunningNode::start(&NodeOptions::dev(dir.path()).arg("--dev.protocol-version").arg(version)).await?;
-        let ([first, second], rpc) = ([0, 1].map(|index| gateway_key(index).address()), node.rpc.url());
-        let line = format!(
-            "thing add urn:x:plug --mqtt mqtt://a.test/tele/plug/SENSOR --commands tasmota --no-check \
-             --gateway {first} --gateway {second} --rpc {rpc}"
-        );
-        let added = run_command(line.split(' '))?;
-        assert!(added.status.success() && !added.stdout.contains("snapshot"), "{}{}", added.stdout, added.stderr);
-        assert_eq!(added.stdout.contains("copying its claim"), version == "1", "{}", added.stdout);
-    }
+async fn owner_of_several_gateways_is_not_warned_of_snapshots() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let node = RunningNode::start(&NodeOptions::dev(dir.path())).await?;
+    let ([first, second], rpc) = ([0, 1].map(|index| gateway_key(index).address()), node.rpc.url());
+    let line = format!(
+        "thing add urn:x:plug --mqtt mqtt://a.test/tele/plug/SENSOR --commands tasmota --no-check \
+         --gateway {first} --gateway {second} --rpc {rpc}"
+    );
+    let added = run_command(line.split(' '))?;
+    assert!(added.status.success() && !added.stdout.contains("snapshot"), "{}{}", added.stdout, added.stderr);
     Ok(())
 }

@@ -2,7 +2,7 @@
 use alloy_primitives::{Address, U64};
 use alloy_signer::SignerSync;
 use pervade_gateway::service::{NodeConnector, NodeDialer};
-use pervade_link::{Call, GatewayEnd, Hello, ToGateway, ToNode};
+use pervade_link::{Call, GatewayEnd, Hello, LinkRules, ToGateway, ToNode};
 use pervade_rpc_types::{GatewayContact, SourceState};
 use pervade_tests::{
     gateway::{
@@ -114,7 +114,7 @@ async fn traffic_depends_only_on_the_site_and_its_node_sees_its_faults() -> eyre
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_need_no_round_trips() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut site = CommandSite::start(dir.path(), &[ActuatorProtocol::Mqtt], 1, 2).await?;
+    let mut site = CommandSite::start(dir.path(), &[ActuatorProtocol::Mqtt], 1).await?;
     site.actuators[0].wake().await?;
     let mut totals = Vec::new();
     for _ in 0..5 {
@@ -131,7 +131,9 @@ async fn commands_need_no_round_trips() -> eyre::Result<()> {
 async fn greet(link: &mut GatewayEnd, account: Address) -> eyre::Result<Option<ToGateway>> {
     let Some(ToGateway::Challenge(challenge)) = link.receiver.recv().await else { eyre::bail!("no challenge") };
     let signature = gateway_key(0).sign_hash_sync(&challenge.digest())?.as_bytes().into();
-    link.sender.send(ToNode::Hello(Hello { account, signature, ..Hello::default() })).await?;
+    link.sender
+        .send(ToNode::Hello(Hello { account, signature, rules: LinkRules::supported(), ..Hello::default() }))
+        .await?;
     Ok(link.receiver.recv().await)
 }
 

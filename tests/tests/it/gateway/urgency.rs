@@ -6,10 +6,10 @@ use pervade_contracts::{IThings, OPTION_URGENT, thing_name};
 use pervade_tests::{
     cluster::LocalCluster,
     gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until},
-    harness::{DEV_CHAIN_ID, Fees, NodeOptions, RunningNode, dev_account, pervade_binary, sign_call},
+    harness::{DEV_CHAIN_ID, Fees, dev_account, sign_call},
 };
 use serde_json::json;
-use std::{process::Command, time::Duration};
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn urgent_readings_do_not_wait_for_the_batch_delay() -> eyre::Result<()> {
@@ -33,34 +33,6 @@ async fn urgent_readings_do_not_wait_for_the_batch_delay() -> eyre::Result<()> {
             assert_eq!((shown.contains("urgent"), shown.contains("no latest")), (is_urgent, true), "{shown}");
         }
     }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn version_1_refuses_options_before_any_transaction() -> eyre::Result<()> {
-    let (dir, owner) = (tempfile::tempdir()?, dev_account(0).address());
-    let node = RunningNode::start(&NodeOptions::dev(dir.path()).arg("--dev.protocol-version").arg("1")).await?;
-    let (binary, gateway) = (pervade_binary()?, dev_account(1).address());
-    let run = |add: &str, flags: &str| {
-        let line = format!("{add} --gateway {gateway} --no-check {flags}");
-        Command::new(&binary).args(line.split_whitespace()).env("PERVADE_RPC", node.rpc.url()).output()
-    };
-    let nonce = async || node.rpc.call("eth_getTransactionCount", json!([owner, "pending"])).await;
-    let thing = "thing add urn:x:a --mqtt mqtt://broker/a";
-    let fleet = "fleet add urn:y:{{N}} --mqtt mqtt://broker/y/{{N}}";
-    let before = nonce().await?;
-    for (add, flag) in [(thing, "--urgent"), (fleet, "--urgent"), (fleet, "--no-latest")] {
-        let output = run(add, flag)?;
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && error.contains(&format!("{flag} need protocol version 2")), "{error}");
-        assert_eq!(nonce().await?, before);
-    }
-    for (add, flags) in [(thing, ""), (fleet, ""), (fleet, "--urgent=false")] {
-        let output = run(add, flags)?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && !text.contains("urgent") && !text.contains("no latest"), "{output:?}");
-    }
-    assert_ne!(nonce().await?, before);
     Ok(())
 }
 

@@ -212,7 +212,6 @@ async fn start(root: &Path, sources: &[Source]) -> eyre::Result<(LocalCluster, M
     devices::write_mapping(root)?;
     let config = sources.iter().fold(GATEWAY_SETTINGS.to_owned(), |config, it| config + &it.gateway_rule(&broker));
     let (cluster, members) = network::start(root, [config.as_str(); 2]).await?;
-    network::upgrade(&members).await?;
     let [north, south, retailer, auditor] = members;
     Ok((cluster, Market { broker, north, south, retailer, auditor }))
 }

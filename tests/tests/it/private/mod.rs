@@ -180,7 +180,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Starts the network, upgrades it and registers the streams.
+/// Starts the network and registers the streams.
 async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster, GatewayProcess, Spy, Schedule)> {
     std::fs::create_dir(root.join("broker"))?;
     let broker = Mosquitto::start(&root.join("broker"))?;
@@ -192,12 +192,7 @@ async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster
     };
     let configs = [config(&[&north_source]), config(&[&south_source])];
     let (cluster, members) = network::start(root, configs.each_ref().map(String::as_str)).await?;
-    let add_fleet = north_source.add(&broker, "--private --reader retailer");
-    let too_early = members[0].fails(&add_fleet, "pervade governance propose upgrade 2").await;
-    steps.record("version 1 has no private streams", too_early);
     let spy = Spy::join(root, &cluster, &members[1]).await?;
-    network::upgrade(&members).await?;
-    steps.record("the validators upgrade to version 2", Ok(()));
 
     let ([north, south, retailer, auditor], started) = (members, Instant::now());
     let separate = config(&[&stopped_source, &public_source]);

@@ -4,11 +4,8 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use eyre::{ContextCompat, ensure};
-use pervade_chainspec::{
-    ProtocolVersion,
-    params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS},
-};
-use pervade_cli::testnet::{API_KEYS_FILE, GENESIS_FILE, member_keystore};
+use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
+use pervade_cli::testnet::{API_KEYS_FILE, member_keystore};
 use pervade_contracts::{IGovernance, JoinMember, digest};
 use pervade_tests::{
     cluster::LocalCluster,
@@ -180,20 +177,13 @@ fn hex_data(call: &impl SolCall) -> String {
     format!("0x{}", hex::encode(call.abi_encode()))
 }
 
-/// Starts the network at protocol version 1. Each carrier's node runs a gateway with its configuration in `gateways`.
+/// Starts the network. Each carrier's node runs a gateway with its configuration in `gateways`.
 /// The node of `south` does not endorse anything.
 pub async fn start(root: &Path, gateways: [&str; 2]) -> eyre::Result<(LocalCluster, [Member; 4])> {
     let mut cluster = LocalCluster::create_with(root, MEMBERS.len(), 250, |plan| {
-        plan.protocol_version = ProtocolVersion::V1;
         plan.members = MEMBERS.map(str::to_owned).to_vec();
         plan.member_accounts = true;
     })?;
-    // This allows an upgrade without days of notice.
-    let mut genesis: Value = serde_json::from_slice(&fs::read(cluster.genesis())?)?;
-    genesis["config"]["pervade"]["testVersion"] = true.into();
-    for dir in (0..MEMBERS.len()).map(|index| cluster.node_dir(index)).chain([root.to_owned()]) {
-        fs::write(dir.join(GENESIS_FILE), genesis.to_string())?;
-    }
     for (index, config) in gateways.into_iter().enumerate() {
         write_gateway(&cluster.node_dir(index), index as u32, config)?;
     }
@@ -215,22 +205,12 @@ pub async fn start(root: &Path, gateways: [&str; 2]) -> eyre::Result<(LocalClust
             .call(GOVERNANCE_ADDRESS, &add, U256::ZERO)
             .await?;
     }
-    Ok((cluster, members))
-}
-
-/// Upgrades the chain to protocol version 2 by vote.
-pub async fn upgrade(members: &[Member; 4]) -> eyre::Result<()> {
-    members[0].run_as_admin("governance propose upgrade 2 --in 1s").await?;
-    for voter in &members[1..3] {
-        voter.catch_up_with(&members[0]).await?;
-        voter.run_as_admin("governance vote 1").await?;
-    }
-    for member in members {
+    for member in &members {
         member
             .wait_for_output("private status", |text| text.contains(member.name) && !text.contains("warning"))
             .await?;
     }
-    Ok(())
+    Ok((cluster, members))
 }
 
 /// Returns the current time in Unix seconds.

@@ -3,7 +3,7 @@ use alloy_primitives::{Address, B256, U256};
 use eyre::{ContextCompat, ensure};
 use pervade_tests::{
     gateway::{Broker, BrokerProtocol, GatewayProcess, allow, gateway_key, printed_id, wait_until},
-    harness::{DEV_CHAIN_ID, Fees, Rpc, dev_account, parse_quantity, sign_transfer},
+    harness::{DEV_CHAIN_ID, Fees, Rpc, dev_account, parse_quantity, pervade_binary, sign_transfer},
 };
 use serde_json::{Value, json};
 use std::{
@@ -25,17 +25,16 @@ const BURST_PERIOD: Duration = Duration::from_millis(200);
 /// The number of readings that a device publishes at once.
 const BURST: u64 = 5;
 
-/// A broker, and the binary that runs its gateways and registers its devices.
+/// A broker, and the directory of its gateways.
 pub struct Site {
     dir: PathBuf,
-    binary: PathBuf,
     broker: Arc<Broker>,
 }
 
 impl Site {
-    pub async fn new(dir: &Path, binary: &Path) -> eyre::Result<Self> {
+    pub async fn new(dir: &Path) -> eyre::Result<Self> {
         let broker = Arc::new(Broker::start(BrokerProtocol::Mqtt, &dir.join("broker")).await?);
-        Ok(Self { dir: dir.to_owned(), binary: binary.to_owned(), broker })
+        Ok(Self { dir: dir.to_owned(), broker })
     }
 
     pub fn gateway_config(&self) -> String {
@@ -44,7 +43,7 @@ impl Site {
 
     pub async fn gateway(&self, index: u32, node: &Rpc) -> eyre::Result<GatewayProcess> {
         let dir = self.dir.join(format!("gateway{index}"));
-        GatewayProcess::start_by(&self.binary, &dir, index, node.url(), &self.gateway_config()).await
+        GatewayProcess::start(&dir, index, node.url(), &self.gateway_config()).await
     }
 }
 
@@ -106,7 +105,7 @@ impl Load {
 
 impl Device {
     async fn start(site: &Site, topic: String, node: &Rpc, gateways: &[u32]) -> eyre::Result<Self> {
-        let Site { dir, binary, broker } = site;
+        let Site { dir, broker } = site;
         std::fs::write(dir.join("model.json"), MODEL)?;
         std::fs::write(dir.join("mapping.json"), MAPPING)?;
         let (port, trust) = (broker.port(), if gateways.len() > 1 { "quorum" } else { "gateway" });
@@ -115,7 +114,11 @@ impl Device {
             node.url()
         );
         let gateways = gateways.iter().map(|index| format!("--gateway={}", gateway_key(*index).address()));
-        let added = Command::new(binary).args(line.split(' ')).arg(dir.join("mapping.json")).args(gateways).output()?;
+        let added = Command::new(pervade_binary()?)
+            .args(line.split(' '))
+            .arg(dir.join("mapping.json"))
+            .args(gateways)
+            .output()?;
         ensure!(added.status.success(), "pervade {line}: {}", String::from_utf8_lossy(&added.stderr));
         let device = Self { thing: printed_id(&String::from_utf8(added.stdout)?, "thing")?, topic };
         // The broker drops messages until the gateway has subscribed. The value 0 does not count as a reading.

@@ -1,26 +1,29 @@
 //! Takes a network of real processes from one protocol version to the next, under load.
 //!
 //! One binary plays both builds. The genesis file enables the test version, and [`OLD`] hides it from a process.
+mod gateways;
 mod load;
-mod release;
 
 use alloy_primitives::Bytes;
 use eyre::{ContextCompat, ensure};
 use load::{Load, Site};
+use pervade_chainspec::ProtocolVersion;
 use pervade_light::CommitCertificate;
 use pervade_tests::{
     cluster::LocalCluster,
     gateway::{GatewayProcess, wait_until},
     harness::{
         NodeOptions, Rpc, RunningNode, SIGNER_NEW_KEY, SIGNER_SOCKET, SIGNER_WITH_KEYSTORE, Signer, parse_quantity,
-        pervade_binary, run_command, take_key,
+        run_command, take_key,
     },
 };
 use serde_json::{Value, json};
 use std::{fs, path::Path, time::Duration};
 
 /// The arguments that make a node or signer behave like the old build.
-const OLD: [&str; 2] = ["--max-protocol-version", "2"];
+const OLD: [&str; 2] = ["--max-protocol-version", "3"];
+/// The version that the validators vote for.
+const NEXT: ProtocolVersion = ProtocolVersion::TEST;
 /// The validator that has a remote signer.
 const WITH_SIGNER: usize = 3;
 const WAIT: Duration = Duration::from_secs(120);
@@ -30,13 +33,14 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let mut cluster = create(dir.path())?;
     let signer_dir = cluster.node_dir(WITH_SIGNER);
+    take_key(&signer_dir, &format!("signer = {SIGNER_SOCKET:?}"))?;
     let signer = Signer::start(&signer_dir, &[&SIGNER_WITH_KEYSTORE[..], &SIGNER_NEW_KEY, &OLD].concat(), &[])?;
     cluster.start_with(&[0, 1, 2, 3], &OLD).await?;
     cluster.node(0).wait_for_height(2, WAIT).await?;
     let fifth_options = cluster.follower_options("fifth").arg("--metrics").arg("127.0.0.1:0");
     let fifth = RunningNode::start(&as_old(&fifth_options)).await?;
     let validators = (0..4).map(|index| Rpc::new(cluster.node(index).rpc.url())).collect();
-    let site = Site::new(dir.path(), &pervade_binary()?).await?;
+    let site = Site::new(dir.path()).await?;
     let gateways = [site.gateway(0, &cluster.node(0).rpc).await?, site.gateway(1, &fifth.rpc).await?];
     let load = Load::start(site, validators, &[&[0], &[1]]).await?;
     // The peers create a snapshot for this node, and keep offering it after the upgrade.
@@ -50,16 +54,17 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
         cluster.restart_in_place(index).await?;
         wait_for_proposal(&cluster, index).await?;
     }
-    vote(&cluster, 3)?;
+    vote(&cluster)?;
     // The time has come, but the signer of one validator is still old.
     wait_for_proposal(&cluster, WITH_SIGNER).await?;
     let text = pervade(&["status", "--rpc", cluster.node(0).rpc.url()])?;
     ensure!(text.contains("power 3 of 4 is ready"), "{text}");
     let unready = format!("{:#x}", cluster.signer(WITH_SIGNER)?.address());
-    ensure!(text.lines().any(|line| line.contains(&unready) && line.contains("NOT READY for version 3")), "{text}");
+    let verdict = format!("NOT READY for version {NEXT}");
+    ensure!(text.lines().any(|line| line.contains(&unready) && line.contains(&verdict)), "{text}");
     wait_until("the warning", async || Ok(fifth.log().contains("scheduled a protocol version that this build")))
         .await?;
-    ensure!(metrics(&fifth).await?.contains("pervade_protocol_scheduled_version 3\n"));
+    ensure!(metrics(&fifth).await?.contains(&format!("pervade_protocol_scheduled_version {NEXT}\n")));
 
     drop(signer);
     let _signer = Signer::start(&signer_dir, &SIGNER_WITH_KEYSTORE, &[])?;
@@ -98,20 +103,13 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
 /// Creates a network that has the test version and starts without Osaka, which that version activates.
 fn create(dir: &Path) -> eyre::Result<LocalCluster> {
     let cluster = LocalCluster::create(dir, 4, 200)?;
-    edit_genesis(&cluster, |config| config.as_object_mut()?.remove("osakaTime"))?;
-    take_key(&cluster.node_dir(WITH_SIGNER), &format!("signer = {SIGNER_SOCKET:?}"))?;
-    Ok(cluster)
-}
-
-/// Allows upgrades without notice, and removes a field from the `config` of all genesis files.
-fn edit_genesis(cluster: &LocalCluster, remove: impl FnOnce(&mut Value) -> Option<Value>) -> eyre::Result<()> {
     let mut genesis: Value = serde_json::from_slice(&fs::read(cluster.genesis())?)?;
     genesis["config"]["pervade"]["testVersion"] = true.into();
-    remove(&mut genesis["config"]);
+    genesis["config"].as_object_mut().wrap_err("no config")?.remove("osakaTime");
     for file in (0..4).map(|index| cluster.node_dir(index).join("genesis.json")).chain([cluster.genesis().to_owned()]) {
         fs::write(file, genesis.to_string())?;
     }
-    Ok(())
+    Ok(cluster)
 }
 
 fn as_old(options: &NodeOptions) -> NodeOptions {
@@ -119,8 +117,8 @@ fn as_old(options: &NodeOptions) -> NodeOptions {
 }
 
 /// Proposes the upgrade and votes for it, as the operators do.
-fn vote(cluster: &LocalCluster, version: u16) -> eyre::Result<()> {
-    let proposal = format!("propose upgrade {version} --in 1s");
+fn vote(cluster: &LocalCluster) -> eyre::Result<()> {
+    let proposal = format!("propose upgrade {NEXT} --in 1s");
     for (index, command) in [proposal.as_str(), "vote 1", "vote 1"].into_iter().enumerate() {
         let file = |name| cluster.node_dir(index).join(name).display().to_string();
         let (key, password) = (file("validator.json"), file("password.txt"));
@@ -164,7 +162,7 @@ async fn check_outdated(node: &RunningNode, last: u64, gateway: &GatewayProcess)
 
 /// Checks that the headers, calls and fork ID change after block `last_old`.
 async fn check_rules_changed(node: &RunningNode, last_old: u64) -> eyre::Result<()> {
-    for (number, upgrades) in [(last_old, "0x0001"), (last_old + 1, "0x0002")] {
+    for (number, upgrades) in [(last_old, "0x0002"), (last_old + 1, "0x0003")] {
         ensure!(block(node, number).await?["nonce"].as_str().is_some_and(|nonce| nonce.starts_with(upgrades)));
         // `CLZ` exists from Osaka on.
         let called = node.rpc.call("eth_call", json!([{ "data": "0x5f1e" }, format!("{number:#x}")])).await;
