@@ -141,7 +141,7 @@ pub fn start(
                 let node = Arc::new(Link::new(LocalNode(calls.clone())));
                 let gateway = Gateway::new(node, bindings, role.key.clone(), journal.clone(), status.clone());
                 tokio::select! {
-                    () = Box::pin(gateway.run()) => return,
+                    () = gateway.run() => return,
                     Some(updated) = updates.recv() => bindings = updated,
                 }
             }

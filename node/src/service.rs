@@ -27,6 +27,7 @@ use crate::{
 };
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use pervade_chainspec::ChainSpec;
 use pervade_gateway::service::StatusBoard;
 use pervade_p2p::{NetworkConfig, NetworkHandle};
@@ -135,7 +136,18 @@ impl Node {
     ///
     /// # Errors
     /// Returns an error if the stored chain is corrupt or an address cannot be bound.
-    pub async fn start(
+    pub fn start(
+        config: &NodeConfig,
+        chain: OpenedChain,
+        role: Role,
+        gateway: Option<GatewayRole>,
+        shutdown: Shutdown,
+    ) -> LocalBoxFuture<'_, Result<Self, NodeError>> {
+        // With an `async fn`, each crate that polls it would compile all of the node's tasks again.
+        Box::pin(Self::assemble(config, chain, role, gateway, shutdown))
+    }
+
+    async fn assemble(
         config: &NodeConfig,
         chain: OpenedChain,
         role: Role,
@@ -297,7 +309,11 @@ impl Node {
     ///
     /// # Errors
     /// Returns the fatal error that stopped the node.
-    pub async fn run(mut self) -> Result<(), NodeError> {
+    pub fn run(self) -> BoxFuture<'static, Result<(), NodeError>> {
+        Box::pin(self.supervise())
+    }
+
+    async fn supervise(mut self) -> Result<(), NodeError> {
         let blocks = self.blocks.take();
         let shutdown = self.shutdown.clone();
         let produced = async move {

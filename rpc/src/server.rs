@@ -17,7 +17,7 @@ use crate::{
     reference::openrpc,
     threads::RpcRuntime,
 };
-use futures_util::future::Either;
+use futures_util::future::{BoxFuture, Either};
 use hyper::{Method, header::ORIGIN};
 use jsonrpsee::{
     Methods,
@@ -72,20 +72,24 @@ impl RpcHandle {
 
 /// Binds the listeners and serves requests on a dedicated runtime until it is stopped.
 ///
+/// The future is boxed, because an `async fn` would be compiled again in each crate that polls it.
+///
 /// # Errors
 /// Returns an error if an address cannot be bound or a namespace does not exist.
-pub async fn serve(config: RpcConfig, context: RpcContext) -> Result<RpcHandle, io::Error> {
-    for name in config.http_api.iter().chain(&config.ws_api) {
-        if !NAMESPACES.contains(&name.as_str()) {
-            let reason =
-                format!("unknown API namespace {name:?}; the available namespaces are {}", NAMESPACES.join(", "));
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+pub fn serve(config: RpcConfig, context: RpcContext) -> BoxFuture<'static, Result<RpcHandle, io::Error>> {
+    Box::pin(async move {
+        for name in config.http_api.iter().chain(&config.ws_api) {
+            if !NAMESPACES.contains(&name.as_str()) {
+                let reason =
+                    format!("unknown API namespace {name:?}; the available namespaces are {}", NAMESPACES.join(", "));
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+            }
         }
-    }
-    let threads = RpcRuntime::start()?;
-    let started = threads.spawn(start(config, context)).await.map_err(io::Error::other)??;
-    let RunningServers { http, ws, local, access, servers } = started;
-    Ok(RpcHandle { http, ws, local, access, servers, threads })
+        let threads = RpcRuntime::start()?;
+        let started = threads.spawn(start(config, context)).await.map_err(io::Error::other)??;
+        let RunningServers { http, ws, local, access, servers } = started;
+        Ok(RpcHandle { http, ws, local, access, servers, threads })
+    })
 }
 
 /// The servers that have been started on the RPC runtime.

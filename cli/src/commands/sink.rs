@@ -64,13 +64,13 @@ async fn deliver(args: RunArgs) -> Result<(), NodeError> {
     let node = Arc::new(Remote::new(args.remote.rpc).client(PAGE_TIMEOUT)?);
     let sink = Sink::new(args.sink, None).map_err(sink_error)?;
     if args.once {
-        return Box::pin(sink.catch_up(node)).await.map_err(sink_error);
+        return sink.catch_up(node).await.map_err(sink_error);
     }
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
     tokio::select! {
         () = shutdown.triggered() => {}
-        () = Box::pin(sink.run(node)) => {}
+        () = sink.run(node) => {}
     }
     tracing::info!("sink stopped");
     Ok(())

@@ -4,6 +4,7 @@
 mod pages;
 
 use clap::{ArgGroup, Args};
+use futures_util::future::LocalBoxFuture;
 use pervade_gateway::{
     Bindings, GatewayConfig, GatewayError, JOURNAL_MEGABYTES_DEFAULT, Journal, SystemResolver, Tenant,
     service::{Gateway, Link, NodeDialer, StatusBoard},
@@ -85,7 +86,11 @@ pub enum StartError {
 ///
 /// # Errors
 /// Returns an error if it cannot start. An unreachable node is not an error.
-pub async fn run(args: &RunArgs, stop: impl Future<Output = ()>) -> Result<(), StartError> {
+pub fn run<'a>(args: &'a RunArgs, stop: LocalBoxFuture<'a, ()>) -> LocalBoxFuture<'a, Result<(), StartError>> {
+    Box::pin(run_until(args, stop))
+}
+
+async fn run_until(args: &RunArgs, stop: LocalBoxFuture<'_, ()>) -> Result<(), StartError> {
     let config = GatewayConfig::from_flags(args.config.as_deref(), &args.allow, &args.tenants, args.webhooks)?;
     let bindings = Bindings::new(config, SystemResolver)?;
     let read = |file: &PathBuf| {
@@ -105,7 +110,7 @@ pub async fn run(args: &RunArgs, stop: impl Future<Output = ()>) -> Result<(), S
     tracing::info!(account = %gateway.account(), "gateway started");
     tokio::select! {
         () = stop => {}
-        () = Box::pin(gateway.run()) => {}
+        () = gateway.run() => {}
     }
     tracing::info!("gateway stopped");
     Ok(())

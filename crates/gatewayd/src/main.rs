@@ -41,5 +41,5 @@ async fn run(cli: &Cli) -> Result<(), Box<dyn Error>> {
             _ = terminate.recv() => {}
         }
     };
-    Ok(Box::pin(pervade_gatewayd::run(&cli.run, stop)).await?)
+    Ok(pervade_gatewayd::run(&cli.run, Box::pin(stop)).await?)
 }

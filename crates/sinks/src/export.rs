@@ -27,19 +27,20 @@ pub enum ExportFormat {
 }
 
 /// A buffered writer of readings.
-pub struct ReadingWriter<W: Write>(Output<W>);
+pub struct ReadingWriter<'a>(Output<Box<dyn Write + 'a>>);
 
 enum Output<W: Write> {
     Csv(csv::Writer<W>),
     Jsonl(BufWriter<W>),
 }
 
-impl<W: Write> ReadingWriter<W> {
+impl<'a> ReadingWriter<'a> {
     /// Starts a file.
     ///
     /// # Errors
     /// Returns an error if the header cannot be written.
-    pub fn new(output: W, format: ExportFormat) -> io::Result<Self> {
+    pub fn new(output: impl Write + 'a, format: ExportFormat) -> io::Result<Self> {
+        let output: Box<dyn Write + 'a> = Box::new(output);
         if format == ExportFormat::Jsonl {
             return Ok(Self(Output::Jsonl(BufWriter::new(output))));
         }

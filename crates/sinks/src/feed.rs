@@ -7,6 +7,7 @@ use crate::{
 };
 use alloy_primitives::{B256, map::B256Map};
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
 use pervade_contracts::private::day_of;
 use pervade_rpc_types::{
@@ -127,8 +128,8 @@ impl Feed {
     ///
     /// # Errors
     /// Returns an error if the node does not respond or has no observation index.
-    pub async fn extent(node: &dyn NodeClient) -> Result<EventPage, SinkError> {
-        Ok(call(node, "pervade_getEvents", json!([{}])).await?)
+    pub fn extent(node: &dyn NodeClient) -> BoxFuture<'_, Result<EventPage, SinkError>> {
+        Box::pin(async move { Ok(call(node, "pervade_getEvents", json!([{}])).await?) })
     }
 
     /// Returns the next events from `from` on. The batch is empty if there are none yet, or if the node still
@@ -136,8 +137,8 @@ impl Feed {
     ///
     /// # Errors
     /// Returns an error if the node does not respond or has pruned the block.
-    pub async fn read(&mut self, from: EventId) -> Result<Batch, SinkError> {
-        self.read_with(self.filter.clone(), from).await
+    pub fn read(&mut self, from: EventId) -> BoxFuture<'_, Result<Batch, SinkError>> {
+        Box::pin(self.read_with(self.filter.clone(), from))
     }
 
     /// Returns the next batches from a cursor on, and moves the cursor past them. Unlike [`Self::read`], it passes the

@@ -9,6 +9,7 @@ use crate::{
     feed::call,
 };
 use alloy_primitives::{B256, U64};
+use futures_util::future::BoxFuture;
 use pervade_client::ClientError;
 use pervade_rpc_types::{EventFilter, EventKind, SinkProblem, SinkReport, check_sink_name};
 use serde_json::json;
@@ -89,19 +90,24 @@ impl Sink {
     }
 
     /// Delivers events forever, and retries after every error. The future can be dropped at any time.
-    pub async fn run(mut self, node: Arc<dyn NodeClient>) {
-        tracing::info!(sink = self.name, target = self.destination.describe(), "sink started");
-        loop {
-            let Err(error) = self.session(&node, None).await else { continue };
-            let is_logged = |(known, logged): &(SinkError, Instant)| *known == error && logged.elapsed() < LOG_PERIOD;
-            if !self.failure.as_ref().is_some_and(is_logged) {
-                tracing::error!(sink = self.name, %error, "sink cannot deliver; retrying");
-                self.failure = Some((error, Instant::now()));
+    ///
+    /// It is boxed, because an `async fn` would be compiled again in each crate that polls it.
+    pub fn run(mut self, node: Arc<dyn NodeClient>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            tracing::info!(sink = self.name, target = self.destination.describe(), "sink started");
+            loop {
+                let Err(error) = self.session(&node, None).await else { continue };
+                let is_logged =
+                    |(known, logged): &(SinkError, Instant)| *known == error && logged.elapsed() < LOG_PERIOD;
+                if !self.failure.as_ref().is_some_and(is_logged) {
+                    tracing::error!(sink = self.name, %error, "sink cannot deliver; retrying");
+                    self.failure = Some((error, Instant::now()));
+                }
+                self.report(&*node, None).await;
+                sleep(self.retry_delay).await;
+                self.retry_delay = (self.retry_delay * 2).min(RETRY_DELAY_MAX);
             }
-            self.report(&*node, None).await;
-            sleep(self.retry_delay).await;
-            self.retry_delay = (self.retry_delay * 2).min(RETRY_DELAY_MAX);
-        }
+        })
     }
 
     /// Delivers the events up to the node's current head. The node holds blocks for later runs only if the sink has an
@@ -109,10 +115,12 @@ impl Sink {
     ///
     /// # Errors
     /// Returns the first error. The next run continues where this one ended.
-    pub async fn catch_up(mut self, node: Arc<dyn NodeClient>) -> Result<(), SinkError> {
-        self.is_registered = self.config.name.is_some();
-        let head = Feed::extent(&*node).await?.head.to();
-        self.session(&node, Some(head)).await
+    pub fn catch_up(mut self, node: Arc<dyn NodeClient>) -> BoxFuture<'static, Result<(), SinkError>> {
+        Box::pin(async move {
+            self.is_registered = self.config.name.is_some();
+            let head = Feed::extent(&*node).await?.head.to();
+            self.session(&node, Some(head)).await
+        })
     }
 
     /// Connects and delivers until an error occurs or block `last` has been delivered.

@@ -70,6 +70,7 @@ pub use status::{
 use crate::{Bindings, GatewayError, Journal};
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
+use futures_util::future::BoxFuture;
 use limits::{NODE_BOOT_WAIT, NODE_RETRY, NODE_RETRY_MAX, NODE_STABLE_AFTER};
 use session::{ServiceState, Session};
 use std::{sync::Arc, time::Instant};
@@ -105,14 +106,18 @@ impl Gateway {
     }
 
     /// Runs the gateway until the future is dropped, retrying after node errors.
-    pub async fn run(self) {
-        let (journal, status) = (self.journal.clone(), self.status.clone());
-        let bindings = self.bindings.clone();
-        status.update(|status| status.webhook_url.clear());
-        let servers = bindings.serve(|url| status.update(|status| status.webhook_url = url));
-        let receipts = private::expire_receipts(&journal);
-        let reports = link::report_status(self.node.link(), &status);
-        tokio::join!(reports, backlog::report(&journal, &status), receipts, servers, Box::pin(self.serve()));
+    ///
+    /// The future is boxed, because an `async fn` would be compiled again in each crate that polls it.
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let (journal, status) = (self.journal.clone(), self.status.clone());
+            let bindings = self.bindings.clone();
+            status.update(|status| status.webhook_url.clear());
+            let servers = bindings.serve(|url| status.update(|status| status.webhook_url = url));
+            let receipts = private::expire_receipts(&journal);
+            let reports = link::report_status(self.node.link(), &status);
+            tokio::join!(reports, backlog::report(&journal, &status), receipts, servers, Box::pin(self.serve()));
+        })
     }
 
     async fn connect(&self) -> Result<(), GatewayError> {

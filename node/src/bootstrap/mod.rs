@@ -20,6 +20,7 @@ use crate::{
     shutdown::Shutdown,
     snapshot::SnapshotJoin,
 };
+use futures_util::future::LocalBoxFuture;
 use pervade_chainspec::ChainSpec;
 use pervade_p2p::{MemberPeers, NetworkConfig};
 use pervade_storage::{Restore, RestoreStatus};
@@ -48,27 +49,30 @@ struct SnapshotPlan {
 ///
 /// # Errors
 /// Returns an error if the network cannot listen or the directory cannot be written.
-pub async fn prepare(
-    config: &NodeConfig,
-    datadir: &DataDir,
-    spec: &Arc<ChainSpec>,
-    shutdown: &Shutdown,
-) -> Result<(), NodeError> {
-    let options = config.storage_options()?;
-    let restore_status = Restore::status(&datadir.database(), &options)?;
-    let Some(plan) = plan(config, datadir, spec, restore_status) else { return Ok(()) };
-    datadir.prepare_for_snapshot(spec, config.chain.chain.as_deref(), restore_status)?;
-    let network = NetworkConfig { members: MemberPeers::at_genesis(spec), ..config.network_config(datadir.root())? };
-    let ancestry = config.network.checkpoint.map(|checkpoint| Ancestry::new(checkpoint, datadir)).transpose()?;
-    let mut join =
-        SnapshotJoin::start(spec.clone(), datadir.clone(), options, restore_status, network, shutdown.clone())?
-            .with_ancestry(ancestry);
-    let downloaded = download_snapshot(config, spec, plan, restore_status, &mut join).await;
-    join.stop().await;
-    if downloaded?.is_none() && !shutdown.is_triggered() {
-        tracing::info!("starting from genesis");
-    }
-    Ok(())
+pub fn prepare<'a>(
+    config: &'a NodeConfig,
+    datadir: &'a DataDir,
+    spec: &'a Arc<ChainSpec>,
+    shutdown: &'a Shutdown,
+) -> LocalBoxFuture<'a, Result<(), NodeError>> {
+    Box::pin(async move {
+        let options = config.storage_options()?;
+        let restore_status = Restore::status(&datadir.database(), &options)?;
+        let Some(plan) = plan(config, datadir, spec, restore_status) else { return Ok(()) };
+        datadir.prepare_for_snapshot(spec, config.chain.chain.as_deref(), restore_status)?;
+        let network =
+            NetworkConfig { members: MemberPeers::at_genesis(spec), ..config.network_config(datadir.root())? };
+        let ancestry = config.network.checkpoint.map(|checkpoint| Ancestry::new(checkpoint, datadir)).transpose()?;
+        let mut join =
+            SnapshotJoin::start(spec.clone(), datadir.clone(), options, restore_status, network, shutdown.clone())?
+                .with_ancestry(ancestry);
+        let downloaded = download_snapshot(config, spec, plan, restore_status, &mut join).await;
+        join.stop().await;
+        if downloaded?.is_none() && !shutdown.is_triggered() {
+            tracing::info!("starting from genesis");
+        }
+        Ok(())
+    })
 }
 
 async fn download_snapshot(

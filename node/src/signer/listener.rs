@@ -4,6 +4,7 @@ use super::{
     protocol::{SignerStream, receive, send},
 };
 use crate::{NodeError, shutdown::Shutdown};
+use futures_util::future::BoxFuture;
 use pervade_rpc::bind_private;
 use std::{fs, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
@@ -77,37 +78,39 @@ impl SignerListener {
     ///
     /// # Errors
     /// Returns an error if the sign state cannot be written.
-    pub async fn serve(self, service: Arc<SignerService>, shutdown: Shutdown) -> Result<(), NodeError> {
-        let mut connections = JoinSet::new();
-        let result = loop {
-            let accepted = tokio::select! {
-                () = shutdown.triggered() => break Ok(()),
-                Some(result) = connections.join_next() => match result {
-                    Ok(Err(fatal)) => break Err(fatal),
-                    _ => continue,
-                },
-                accepted = self.accept() => accepted,
+    pub fn serve(self, service: Arc<SignerService>, shutdown: Shutdown) -> BoxFuture<'static, Result<(), NodeError>> {
+        Box::pin(async move {
+            let mut connections = JoinSet::new();
+            let result = loop {
+                let accepted = tokio::select! {
+                    () = shutdown.triggered() => break Ok(()),
+                    Some(result) = connections.join_next() => match result {
+                        Ok(Err(fatal)) => break Err(fatal),
+                        _ => continue,
+                    },
+                    accepted = self.accept() => accepted,
+                };
+                match accepted {
+                    Ok(raw) if connections.len() < CONNECTIONS_MAX => {
+                        connections.spawn(serve_connection(raw, service.clone()));
+                    }
+                    Ok(_) => tracing::warn!(
+                        connections = CONNECTIONS_MAX,
+                        "connection limit reached; closing the new connection"
+                    ),
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to accept connection");
+                        sleep(ACCEPT_PAUSE).await;
+                    }
+                }
             };
-            match accepted {
-                Ok(raw) if connections.len() < CONNECTIONS_MAX => {
-                    connections.spawn(serve_connection(raw, service.clone()));
-                }
-                Ok(_) => tracing::warn!(
-                    connections = CONNECTIONS_MAX,
-                    "connection limit reached; closing the new connection"
-                ),
-                Err(error) => {
-                    tracing::warn!(%error, "failed to accept connection");
-                    sleep(ACCEPT_PAUSE).await;
-                }
+            connections.shutdown().await;
+            if let ListenSocket::Unix(_, path) = &self.socket {
+                // A failure is harmless, because the next signer replaces the file.
+                let _ = fs::remove_file(path);
             }
-        };
-        connections.shutdown().await;
-        if let ListenSocket::Unix(_, path) = &self.socket {
-            // A failure is harmless, because the next signer replaces the file.
-            let _ = fs::remove_file(path);
-        }
-        result
+            result
+        })
     }
 
     async fn accept(&self) -> io::Result<AcceptedStream> {

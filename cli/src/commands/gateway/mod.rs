@@ -56,7 +56,7 @@ pub fn run(args: &GatewayArgs) -> Result<(), NodeError> {
 async fn serve(args: &GatewayArgs) -> Result<(), NodeError> {
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
-    Box::pin(pervade_gatewayd::run(&args.run, shutdown.triggered())).await.map_err(|error| match error {
+    pervade_gatewayd::run(&args.run, Box::pin(shutdown.triggered())).await.map_err(|error| match error {
         StartError::Gateway(error) => NodeError::Gateway(Box::new(error)),
         StartError::Secret(error) => error.into(),
         StartError::Metrics(address, source) => {

@@ -114,8 +114,7 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     } else {
         TryOperation::Read
     }));
-    let (target, address) =
-        Box::pin(bindings.locate(&thing, operation, &args.affordance, &input)).await.map_err(failed)?;
+    let (target, address) = bindings.locate(&thing, operation, &args.affordance, &input).await.map_err(failed)?;
     println!("form       {target}, allowed, at {address}");
     let (kind, body) = Box::pin(exchange(&bindings, &thing, operation, args, &input)).await.map_err(failed)?;
     println!("response   {}, {} bytes", kind.as_deref().unwrap_or("no media type"), body.len());

@@ -1,4 +1,8 @@
 //! The entry point to the protocol bindings. Selects a form, then executes a request or starts a subscription.
+mod probe;
+
+pub use probe::ProbeReport;
+
 use crate::{
     DescriptionOrigin, Input, Operation, Thing,
     binding::Call,
@@ -12,7 +16,7 @@ use crate::{
     identity::{StreamPosition, fingerprint},
     ipfs::{self, IpfsContent},
     mqtt,
-    policy::{Admitted, Policy, Resolve, SystemResolver},
+    policy::{Admitted, Policy, Resolve},
     profile::{MessageDelivery, Profile},
     registry::{binding, locate},
     subscription::{Subscription, SubscriptionSink},
@@ -22,20 +26,9 @@ use crate::{
     tls::Tls,
 };
 use alloy_primitives::{hex, keccak256};
-use futures_util::future::join_all;
-use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
+use futures_util::future::{BoxFuture, join_all};
+use std::{collections::BTreeSet, sync::Arc};
 use tokio::time::{Instant, timeout_at};
-
-/// The result of a successful connection check.
-#[derive(Debug, Clone)]
-pub struct ProbeReport {
-    /// The URL of the selected form.
-    pub url: String,
-    /// The properties of the form's binding.
-    pub profile: &'static Profile,
-    /// The things that work, but may surprise.
-    pub warnings: Vec<String>,
-}
 
 /// The gateway's protocol bindings, restricted by the operator's policy.
 #[derive(Clone)]
@@ -105,62 +98,6 @@ impl Bindings {
         join_all(Profile::all().map(|profile| binding(profile).serve(&context, &announce))).await;
     }
 
-    /// Checks that an operation would work, without commanding the device or consuming a message.
-    ///
-    /// # Errors
-    /// Returns a [`Failure`] that says what is wrong.
-    pub async fn probe(&self, thing: &Thing, operation: Operation, affordance: &str) -> Result<ProbeReport, Failure> {
-        DeviceField::of(thing, operation, affordance)?;
-        let probe = async {
-            let context = self.context_of(thing, operation);
-            let (admitted, exchange) = context.choose(thing, operation, affordance, &Input::default(), [0; 32]).await?;
-            let (target, context) = (admitted.target(), &context.for_form(admitted.target(), &exchange.form));
-            let warnings =
-                binding(target.scheme.profile()).probe(Call { context, admitted: &admitted, exchange: &exchange });
-            Ok(ProbeReport { url: target.to_string(), profile: target.scheme.profile(), warnings: warnings.await? })
-        };
-        let probe = Box::pin(tokio::time::timeout(self.config.attempt_timeout, probe));
-        probe.await.unwrap_or_else(|_| Err(Failure::timeout()))
-    }
-
-    /// Works like [`Self::probe`] without an operator's policy or credentials. It is meant for a user who checks their
-    /// own description from their own machine.
-    ///
-    /// # Errors
-    /// Returns a [`Failure`] that says what is wrong. Its code is `NotAllowed` if the form needs credentials.
-    pub async fn probe_directly(thing: &Thing, operation: Operation, affordance: &str) -> Result<ProbeReport, Failure> {
-        Self::unrestricted()?.probe(thing, operation, affordance).await
-    }
-
-    /// Returns bindings that connect to any address and have no credentials, for a user's own machine. A gateway must
-    /// never use them.
-    ///
-    /// # Errors
-    /// Returns a `NotAllowed` failure if the bindings cannot be created.
-    pub fn unrestricted() -> Result<Self, Failure> {
-        let mut config = GatewayConfig::default();
-        (config.is_unrestricted, config.attempt_timeout) = (true, crate::limits::DIRECT_PROBE_TIMEOUT);
-        Self::new(config, SystemResolver).map_err(|error| Failure::not_allowed(error.to_string()))
-    }
-
-    /// Browses a server, starting at the resource of a readable property. Returns the `properties` and `actions` of a
-    /// description. The allow list is matched only against the start, so this is not offered to tenants.
-    ///
-    /// # Errors
-    /// Returns a [`Failure`] if the protocol cannot be browsed, or after [`crate::limits::DISCOVERY_TIMEOUT`].
-    pub async fn discover(&self, thing: &Thing, property: &str) -> Result<serde_json::Value, Failure> {
-        let discovery = async {
-            let (operation, input) = (Operation::ReadProperty, Input::default());
-            let context = &self.context_of(thing, operation);
-            let (admitted, exchange) = context.choose(thing, operation, property, &input, [0; 32]).await?;
-            binding(admitted.target().scheme.profile())
-                .discover(Call { context, admitted: &admitted, exchange: &exchange })
-                .await
-        };
-        let discovery = Box::pin(tokio::time::timeout(crate::limits::DISCOVERY_TIMEOUT, discovery));
-        discovery.await.unwrap_or_else(|_| Err(Failure::timeout()))
-    }
-
     /// Checks that some binding understands a form of an affordance, whatever the policy. This performs no I/O.
     ///
     /// # Errors
@@ -211,23 +148,6 @@ impl Bindings {
         context.choose_by(thing, operation, affordance, &input, [0; 32], check).await.map(drop)
     }
 
-    /// Selects the form for an operation without connecting. Returns the URL that the allow list is matched against and
-    /// the socket address that would be used.
-    ///
-    /// # Errors
-    /// Returns the most informative [`Failure`] if no form is usable.
-    pub async fn locate(
-        &self,
-        thing: &Thing,
-        operation: Operation,
-        affordance: &str,
-        input: &Input,
-    ) -> Result<(String, SocketAddr), Failure> {
-        let context = self.context(thing.origin, operation);
-        let (admitted, _) = context.choose(thing, operation, affordance, input, [0; 32]).await?;
-        Ok((admitted.target().to_string(), admitted.address()))
-    }
-
     /// Makes one attempt at an operation, using the first form that the gateway supports and the operator allows.
     ///
     /// The attempt times out after [`crate::limits::ATTEMPT_TIMEOUT`] or the configured shorter limit. `key` is the
@@ -235,15 +155,15 @@ impl Bindings {
     ///
     /// # Errors
     /// Returns a [`Failure`] with the code to report on chain.
-    pub async fn perform(
-        &self,
-        thing: &Thing,
+    pub fn perform<'a>(
+        &'a self,
+        thing: &'a Thing,
         operation: Operation,
-        affordance: &str,
-        input: &Input,
+        affordance: &'a str,
+        input: &'a Input,
         key: [u8; 32],
-    ) -> Result<BindingResponse, Failure> {
-        self.perform_with(thing, operation, affordance, input, key, Handover::default()).await
+    ) -> BoxFuture<'a, Result<BindingResponse, Failure>> {
+        Box::pin(self.perform_with(thing, operation, affordance, input, key, Handover::default()))
     }
 
     /// Works like [`Self::perform`]. A command passes the gate of `handover`, and records its progress there.
@@ -291,17 +211,19 @@ impl Bindings {
     /// # Errors
     /// Returns [`FailureCode::Malformed`] if the data does not match the CID, and [`FailureCode::TooLarge`] if the
     /// proof exceeds [`crate::limits::CONTENT_BYTES_MAX`].
-    pub async fn content(
-        &self,
+    pub fn content<'a>(
+        &'a self,
         principal: Principal,
-        id: &[u8],
+        id: &'a [u8],
         offset: u64,
         length: u64,
-    ) -> Result<IpfsContent, Failure> {
-        let range = ipfs::ContentRequest::parse(id, offset, length)?;
-        let context = self.context(Some(DescriptionOrigin::Owner(principal)), Operation::ReadProperty);
-        let attempt = Box::pin(tokio::time::timeout(self.config.attempt_timeout, ipfs::fetch(&context, &range)));
-        attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
+    ) -> BoxFuture<'a, Result<IpfsContent, Failure>> {
+        Box::pin(async move {
+            let range = ipfs::ContentRequest::parse(id, offset, length)?;
+            let context = self.context(Some(DescriptionOrigin::Owner(principal)), Operation::ReadProperty);
+            let attempt = Box::pin(tokio::time::timeout(self.config.attempt_timeout, ipfs::fetch(&context, &range)));
+            attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
+        })
     }
 
     /// Subscribes to a property ([`Operation::ObserveProperty`]) or an event ([`Operation::SubscribeEvent`]).
@@ -347,36 +269,38 @@ impl Bindings {
     ///
     /// # Errors
     /// Returns a [`Failure`] if no form is usable.
-    pub async fn resume(
-        &self,
-        thing: &Thing,
+    pub fn resume<'a>(
+        &'a self,
+        thing: &'a Thing,
         operation: Operation,
-        affordance: &str,
-        gateway: &str,
+        affordance: &'a str,
+        gateway: &'a str,
         position: Option<StreamPosition>,
-    ) -> Result<Subscription, Failure> {
-        if !operation.is_subscription() {
-            return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
-        }
-        self.check(thing, operation, affordance).await?;
-        let decryptor =
-            Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default(), locate)?;
-        let context = Arc::new(self.context_of(thing, operation));
-        let device_field = DeviceField::of(thing, operation, affordance)?;
-        let decompresses = compression::is_enabled(thing, operation, affordance);
-        let (thing, affordance) = (thing.clone(), affordance.to_owned());
-        let session = session_name(gateway, &thing, operation, &affordance);
-        Ok(Subscription::start(position, move |mut sink| {
-            let (context, thing, affordance, session) =
-                (context.clone(), thing.clone(), affordance.clone(), session.clone());
-            async move {
-                let failure = context.run_subscription(&thing, operation, &affordance, &session, &mut sink).await;
-                (sink, failure)
+    ) -> BoxFuture<'a, Result<Subscription, Failure>> {
+        Box::pin(async move {
+            if !operation.is_subscription() {
+                return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
             }
+            self.check(thing, operation, affordance).await?;
+            let decryptor =
+                Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default(), locate)?;
+            let context = Arc::new(self.context_of(thing, operation));
+            let device_field = DeviceField::of(thing, operation, affordance)?;
+            let decompresses = compression::is_enabled(thing, operation, affordance);
+            let (thing, affordance) = (thing.clone(), affordance.to_owned());
+            let session = session_name(gateway, &thing, operation, &affordance);
+            Ok(Subscription::start(position, move |mut sink| {
+                let (context, thing, affordance, session) =
+                    (context.clone(), thing.clone(), affordance.clone(), session.clone());
+                async move {
+                    let failure = context.run_subscription(&thing, operation, &affordance, &session, &mut sink).await;
+                    (sink, failure)
+                }
+            })
+            .with_decompression(decompresses)
+            .with_decryptor(decryptor)
+            .with_device_field(device_field))
         })
-        .with_decompression(decompresses)
-        .with_decryptor(decryptor)
-        .with_device_field(device_field))
     }
 }
 
