@@ -9,16 +9,19 @@
 //! # Invariants
 //! - Each [`Update`] covers exactly the blocks since the previous one.
 //! - A reply or a relayed message follows the update for the newest block that it can reflect.
+//! - The link ends if its sides have different [rules](LinkRules) for the chain's protocol version.
 //! - The node starts calls in the order in which they arrive.
 //!
 //! The embedded gateway exchanges the same messages through a [`Channel`], without encoding them.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod messages;
+mod rules;
 mod socket;
 mod update;
 
 pub use messages::{Call, CallError, Challenge, Hello, RelayMessage, Relayed, ToGateway, ToNode};
+pub use rules::{LinkRules, LinkRulesError};
 pub use socket::{KEEPALIVE, Meter, PROTOCOL, SILENCE_MAX, Unmetered, Wire, pump, socket_config};
 pub use update::{BatchPage, Grant, Head, IngestedBatch, Receipt, ThingsLog, Update, fingerprint};
 

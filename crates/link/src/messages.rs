@@ -1,5 +1,5 @@
 //! The messages in both directions.
-use crate::{Update, Wire};
+use crate::{LinkRules, Update, Wire};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, Signature, eip191_hash_message};
 use pervade_rpc_types::{GatewayStatus, RelayedMessage, SignedStreamMessage};
 use serde::{Deserialize, Serialize};
@@ -87,6 +87,9 @@ pub struct Hello {
     pub tenants: Option<Vec<Address>>,
     /// The tenants that need a funded allowance.
     pub payers: Vec<Address>,
+    /// The rules that the gateway knows. A hello without them is decoded, so that the node can explain its refusal.
+    #[serde(default)]
+    pub rules: Vec<LinkRules>,
 }
 
 impl Hello {

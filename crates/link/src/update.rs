@@ -1,4 +1,5 @@
 //! The part of the chain that concerns one gateway.
+use crate::LinkRules;
 use alloy_primitives::{Address, B64, B256, Bytes, U256, keccak256};
 use pervade_rpc_types::{RegisteredThing, ThingRequest};
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct Update {
     /// The last block that the update covers.
     pub head: Head,
+    /// The node's rules for the next block. Only the first update has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<LinkRules>,
     /// The time for which the node has withheld that block, in milliseconds.
     pub age_ms: u64,
     /// Whether changes were left out, so that the gateway must load its state again.

@@ -4,7 +4,7 @@ use super::{
     queries::{CONTENT_BYTES_MAX, receipt},
 };
 use crate::{
-    RpcError,
+    ProtocolStatus, RpcError,
     api::{Api, json},
     block_id::BlockId,
     eth::view_things,
@@ -62,7 +62,7 @@ pub(super) struct Advance {
     pub(super) update: Update,
     /// Whether the update must be sent now. Otherwise the next one can replace it.
     pub(super) is_news: bool,
-    pub(super) needs_upgrade: bool,
+    pub(super) protocol: ProtocolStatus,
 }
 
 /// The things and grants that the gateway holds.
@@ -126,7 +126,7 @@ impl Feed {
         let update = Update { head, ..scan.update };
         let is_empty = update.logs.is_empty() && update.batches.is_empty() && update.receipts.is_empty();
         let is_news = update.invalidates || !is_empty || !has_same_account;
-        Ok(Advance { update, is_news, needs_upgrade: protocol_status(api.spec(), &view)?.upgrade_required })
+        Ok(Advance { update, is_news, protocol: protocol_status(api.spec(), &view)? })
     }
 }
 

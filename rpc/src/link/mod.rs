@@ -20,7 +20,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use interests::Interests;
 use jsonrpsee::types::ErrorObjectOwned;
 use parking_lot::Mutex;
-use pervade_link::{Call, CallError, Challenge, NodeEnd, ToGateway, ToNode, Update};
+use pervade_link::{Call, CallError, Challenge, LinkRules, LinkRulesError, NodeEnd, ToGateway, ToNode, Update};
 use pervade_storage::StateReader;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -47,6 +47,8 @@ const QUICK_BLOCK_GAS_MAX: u64 = 10_000_000;
 const QUICK_PAYERS_MAX: usize = 4;
 /// The maximum number of tenants and of payers.
 const TENANTS_MAX: usize = 256;
+/// The maximum number of protocol versions that a gateway names.
+const VERSIONS_MAX: usize = 256;
 
 type CallResult = Result<Json, CallError>;
 
@@ -58,7 +60,9 @@ pub(crate) type Dispatch = Box<dyn Fn(Call) -> BoxFuture<'static, CallResult> + 
 enum LinkError {
     #[error("the gateway has disconnected")]
     Disconnected,
-    #[error("expected a hello with the gateway's signature and at most {TENANTS_MAX} tenants")]
+    #[error(
+        "expected a hello with the gateway's signature and at most {TENANTS_MAX} tenants and {VERSIONS_MAX} versions"
+    )]
     Hello,
     #[error("this chain has no gateways")]
     NoGateways,
@@ -66,6 +70,8 @@ enum LinkError {
     UpgradeRequired,
     #[error("the node has not caught up with the chain since its start; wait, check its peers or use another node")]
     CatchingUp,
+    #[error(transparent)]
+    Rules(#[from] LinkRulesError),
     #[error(transparent)]
     Rpc(#[from] RpcError),
 }
@@ -99,6 +105,7 @@ async fn run(api: Arc<Api>, caller: Option<Caller>, dispatch: Dispatch, mut end:
         dispatch,
         interests,
         sender: end.sender,
+        checked_version: None,
         withheld: None,
         pushed_at: Instant::now(),
         calls: JoinSet::new(),
@@ -152,7 +159,8 @@ async fn authenticate(end: &mut NodeEnd) -> Result<Interests, LinkError> {
     let Ok(Some(ToNode::Hello(hello))) = timeout(HELLO_TIME_MAX, end.receiver.recv()).await else {
         return Err(LinkError::Hello);
     };
-    let fits = hello.payers.len().max(hello.tenants.as_ref().map_or(0, Vec::len)) <= TENANTS_MAX;
+    let fits = hello.payers.len().max(hello.tenants.as_ref().map_or(0, Vec::len)) <= TENANTS_MAX
+        && hello.rules.len() <= VERSIONS_MAX;
     if fits && hello.answers(challenge) { Ok(Interests::new(hello)) } else { Err(LinkError::Hello) }
 }
 
@@ -178,6 +186,8 @@ struct Link {
     interests: Arc<Interests>,
     feed: Arc<Mutex<Feed>>,
     sender: mpsc::Sender<ToGateway>,
+    /// The protocol version for which the gateway's rules have been checked.
+    checked_version: Option<u16>,
     /// An update that has nothing but a newer head, and the time at which it was made.
     withheld: Option<(Update, Instant)>,
     pushed_at: Instant,
@@ -193,12 +203,18 @@ impl Link {
         let (api, feed) = (self.api.clone(), self.feed.clone());
         let advance = move || feed.lock().advance(&api);
         let read = if self.is_quick() { advance()? } else { self.api.heavy.run(self.caller.as_ref(), advance).await? };
-        self.withheld = Some((read.update, Instant::now()));
-        match (read.needs_upgrade, read.is_news) {
-            (true, _) => Err(LinkError::UpgradeRequired),
-            (false, true) => self.flush().await,
-            (false, false) => Ok(()),
+        if read.protocol.upgrade_required {
+            return Err(LinkError::UpgradeRequired);
         }
+        let (mut update, version) = (read.update, read.protocol.version);
+        let previous = self.checked_version.replace(version);
+        if previous != Some(version) {
+            let rules = LinkRules::for_version(version).ok_or(LinkError::UpgradeRequired)?;
+            rules.check_gateway(&self.interests.hello.rules)?;
+            update.rules = previous.is_none().then_some(rules);
+        }
+        self.withheld = Some((update, Instant::now()));
+        if read.is_news { self.flush().await } else { Ok(()) }
     }
 
     /// Returns whether only one small block is unread. It need not wait for the threads of heavy calls, which a busy

@@ -1,12 +1,14 @@
-//! Tests that a gateway gets nothing from a node that has not caught up.
+//! Tests that a gateway gets nothing from a node that has not caught up or has other rules.
 use crate::{
     cluster::{FixedCluster, validators},
     harness::{CHAIN_ID, TestNode, config, signer},
 };
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{B256, Bytes, U256};
 use alloy_signer::SignerSync;
 use pervade_chainspec::{ChainSpec, NetworkParams};
-use pervade_link::{GatewayEnd, Hello, PROTOCOL, RelayMessage, Relayed, ToGateway, ToNode, Unmetered, channel, pump};
+use pervade_link::{
+    GatewayEnd, Hello, LinkRules, PROTOCOL, RelayMessage, Relayed, ToGateway, ToNode, Unmetered, channel, pump,
+};
 use pervade_rpc::GatewayRelay;
 use pervade_storage::StorageOptions;
 use std::sync::Arc;
@@ -55,10 +57,15 @@ async fn dial(node: &TestNode) -> GatewayEnd {
 }
 
 /// Answers the challenge, and returns the node's next message.
-async fn greet(mut end: GatewayEnd) -> ToGateway {
+async fn greet(end: GatewayEnd) -> ToGateway {
+    greet_with(end, LinkRules::supported()).await
+}
+
+async fn greet_with(mut end: GatewayEnd, rules: Vec<LinkRules>) -> ToGateway {
     let Some(ToGateway::Challenge(challenge)) = end.receiver.recv().await else { panic!("expected a challenge") };
     let signature = signer().sign_hash_sync(&challenge.digest()).unwrap();
-    let hello = Hello { account: signer().address(), signature: signature.as_bytes().into(), ..Hello::default() };
+    let hello =
+        Hello { account: signer().address(), signature: signature.as_bytes().into(), rules, ..Hello::default() };
     end.sender.send(ToNode::Hello(hello)).await.unwrap();
     end.receiver.recv().await.unwrap()
 }
@@ -78,4 +85,21 @@ async fn standalone_gateway_is_rejected_until_the_node_has_caught_up() {
     assert!(matches!(&first, ToGateway::Closed(reason) if reason.contains("has not caught up")), "{first:?}");
     let second = greet(dial(&node).await).await;
     assert!(matches!(second, ToGateway::Update(_)), "{second:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_with_other_rules_is_refused_unless_it_only_knows_earlier_versions() {
+    let (node, _) = start(0).await;
+    let own = LinkRules::supported().pop().unwrap();
+    let other = LinkRules { digest: B256::ZERO, ..own };
+    for (rules, expected) in
+        [(Vec::new(), "0.2.0 or older"), (vec![other], "different rules"), (vec![own; 257], "256 versions")]
+    {
+        let first = greet_with(dial(&node).await, rules).await;
+        assert!(matches!(&first, ToGateway::Closed(reason) if reason.contains(expected)), "{first:?}");
+    }
+    for rules in [vec![own; 256], vec![LinkRules { version: own.version - 1, ..other }]] {
+        let first = greet_with(dial(&node).await, rules).await;
+        assert!(matches!(&first, ToGateway::Update(update) if update.rules == Some(own)), "{first:?}");
+    }
 }

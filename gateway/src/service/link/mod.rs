@@ -19,7 +19,7 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use pervade_link::{Call, CallError, GatewayEnd, Hello, ToGateway, ToNode, Update};
+use pervade_link::{Call, CallError, GatewayEnd, Hello, LinkRules, LinkRulesError, ToGateway, ToNode, Update};
 use serde_json::{
     Value, json,
     value::{RawValue, to_raw_value},
@@ -200,10 +200,15 @@ async fn greet(end: &mut GatewayEnd, key: &PrivateKeySigner, tenants: &Tenants) 
                     signature: signature.as_bytes().into(),
                     tenants: accounts.iter().map(|named| named.map(|(account, _)| account)).collect(),
                     payers: accounts.iter().flatten().filter_map(|(account, pays)| pays.then_some(*account)).collect(),
+                    rules: LinkRules::supported(),
                 };
                 send(&end.sender, ToNode::Hello(hello)).await?;
             }
-            Some(ToGateway::Update(first)) => return Ok(*first),
+            Some(ToGateway::Update(first)) => {
+                let rules = first.rules.ok_or(LinkRulesError::OutdatedNode);
+                let checked = rules.and_then(|rules| rules.check_gateway(&LinkRules::supported()));
+                return checked.map(|()| *first).map_err(|error| link_error(error.to_string()));
+            }
             Some(ToGateway::Closed(reason)) => return Err(link_error(reason)),
             _ => return Err(link_error(CLOSED)),
         }

@@ -31,7 +31,8 @@ fn update(number: u64) -> Update {
 fn link(heads: &[u64]) -> (Arc<Link>, Vec<NodeEnd>) {
     let (ours, nodes): (Vec<_>, Vec<_>) = heads.iter().map(|_| channel(8)).unzip();
     for (node, head) in nodes.iter().zip(heads) {
-        node.sender.try_send(ToGateway::Update(Box::new(update(*head)))).unwrap();
+        let first = Update { rules: LinkRules::supported().pop(), ..update(*head) };
+        node.sender.try_send(ToGateway::Update(Box::new(first))).unwrap();
     }
     (Arc::new(Link::new(Prepared(Mutex::new(ours)))), nodes)
 }
@@ -55,6 +56,19 @@ async fn answer(node: &mut NodeEnd, results: &[Value]) -> Vec<Option<u64>> {
         nonces.push(nonce);
     }
     nonces
+}
+
+#[tokio::test]
+async fn refuses_a_node_with_other_rules_but_not_a_newer_version() {
+    let greeted_with = async |rules: Option<LinkRules>| {
+        let (ours, node) = channel(8);
+        node.sender.try_send(ToGateway::Update(Box::new(Update { rules, ..update(1) }))).unwrap();
+        connect(&Link::new(Prepared(Mutex::new(vec![ours])))).await.map_err(|error| error.to_string())
+    };
+    let other = LinkRules { digest: B256::ZERO, ..LinkRules::supported().pop().unwrap() };
+    assert!(greeted_with(None).await.unwrap_err().contains(pervade_chainspec::NEW_CHAIN_ADVICE));
+    assert!(greeted_with(Some(other)).await.unwrap_err().contains("different rules"));
+    assert_eq!(greeted_with(Some(LinkRules { version: other.version + 1, ..other })).await, Ok(()));
 }
 
 #[tokio::test]
