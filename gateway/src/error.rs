@@ -1,5 +1,6 @@
 //! Error types: failures of device requests, and errors of the gateway itself.
 use crate::identity::Variables;
+use pervade_chainspec::NEW_CHAIN_ADVICE;
 use std::path::PathBuf;
 
 /// The reason why a request produced no result. These codes are part of the protocol and are visible to contracts.
@@ -175,6 +176,12 @@ pub enum JournalError {
         /// The gateway's value.
         expected: String,
     },
+    /// The journal belongs to a chain whose rules this program does not have.
+    #[error(
+        "the journal in {} has no FORMAT file, so it is from release 0.2.0 or older; {NEW_CHAIN_ADVICE}",
+        .0.display()
+    )]
+    Outdated(PathBuf),
     /// The journal has a format that this program does not support.
     #[error("the journal has format version {0}; run the version of Pervade that wrote it until it is empty")]
     Version(u64),

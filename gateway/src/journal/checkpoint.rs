@@ -12,7 +12,7 @@ use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHand
 use std::{collections::BTreeMap, ops::Bound};
 
 /// The version of the files and their encodings.
-pub(super) const FORMAT_VERSION: u64 = 2;
+pub(super) const FORMAT_VERSION: u64 = 3;
 /// The number of changes after which a checkpoint commits. Each can copy a page.
 const COMMIT_CHANGES_MAX: usize = if cfg!(test) { 64 } else { 1_024 };
 /// The keys in [`Table::META`] that are never changed through the log.
@@ -34,11 +34,17 @@ impl Tables {
     pub(super) fn open(database: Database) -> Result<(Self, u64), JournalError> {
         let transaction = database.begin_write()?;
         let (version, salt) = (number(&transaction, VERSION)?, number(&transaction, SALT)?);
-        drop(transaction);
-        let salt = match (version, salt) {
-            (0..=FORMAT_VERSION, 0) => convert(&database)?,
-            (FORMAT_VERSION, salt) => salt,
-            (version, _) => return Err(JournalError::Version(version)),
+        let salt = match version {
+            // The database is new.
+            0 => {
+                set_number(&transaction, VERSION, FORMAT_VERSION)?;
+                restart_log(transaction)?
+            }
+            FORMAT_VERSION => {
+                drop(transaction);
+                salt
+            }
+            _ => return Err(JournalError::Version(version)),
         };
         let (snapshot, mut by_name) = (database.begin_read()?, BTreeMap::new());
         for table in snapshot.list_tables()? {
@@ -139,33 +145,6 @@ fn restart_log(transaction: WriteTransaction) -> Result<u64, JournalError> {
     set_number(&transaction, SALT, salt)?;
     transaction.commit()?;
     Ok(salt)
-}
-
-/// Prepares a new database, or converts one of version 1, whose entries had typed keys. It resumes after a crash.
-fn convert(database: &Database) -> Result<u64, JournalError> {
-    loop {
-        let transaction = database.begin_write()?;
-        set_number(&transaction, VERSION, FORMAT_VERSION)?;
-        for index in ["entries_by_source", "entries_by_thing"] {
-            transaction.delete_table(definition(index))?;
-        }
-        let mut old = transaction.open_table(TableDefinition::<u64, &[u8]>::new("entries"))?;
-        for _ in 0..COMMIT_CHANGES_MAX {
-            let Some((number, encoded)) = old.pop_first()? else { break };
-            let (number, encoded) = (number.value(), encoded.value());
-            transaction.open_table(definition(Table::MESSAGES.0))?.insert(number.to_be_bytes().as_slice(), encoded)?;
-            for (table, key) in index_rows(&JournaledMessage::decode(number, encoded)?) {
-                transaction.open_table(definition(table.0))?.insert(key.as_slice(), [].as_slice())?;
-            }
-        }
-        let is_done = old.first()?.is_none();
-        drop(old);
-        if is_done {
-            transaction.delete_table(definition("entries"))?;
-            return restart_log(transaction);
-        }
-        transaction.commit()?;
-    }
 }
 
 fn number(transaction: &WriteTransaction, key: &[u8]) -> Result<u64, JournalError> {

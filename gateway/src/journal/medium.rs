@@ -1,7 +1,7 @@
 //! The files of a journal.
 use super::{
     JournalError, Transaction,
-    checkpoint::Tables,
+    checkpoint::{FORMAT_VERSION, Tables},
     keyring::{KEY_BYTES, KeyBytes, Keyring},
     log::{Log, PAGE_BYTES},
     spans::Boot,
@@ -23,6 +23,8 @@ const CACHE_BYTES: usize = 8 << 20;
 /// The disk space that is set aside for removing entries from a full disk.
 const RESERVE_BYTES: u64 = 8 << 20;
 
+/// The file that repeats the database's format version, because opening a database changes it.
+const FORMAT_FILE: &str = "FORMAT";
 const DATABASE_FILE: &str = "journal.redb";
 const LOG_FILE: &str = "journal.log";
 const KEYS_FILE: &str = "keys";
@@ -74,6 +76,7 @@ impl Directory {
     pub(super) fn lock(path: &Path) -> Result<Self, JournalError> {
         let failed = |error: io::Error| JournalError::Storage(format!("{}: {error}", path.display()));
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+        check_format(path)?;
         let lock = File::create(path.join(LOCK_FILE)).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => Ok(Self { path: path.canonicalize().map_err(failed)?, lock }),
@@ -98,7 +101,7 @@ impl super::Journal {
     /// writes, so it works on a copy in the file `scratch`. Returns a warning if the log is absent or cut short.
     ///
     /// # Errors
-    /// Returns an error if the journal is in use, cannot be read or is corrupt.
+    /// Returns an error if the journal is in use, has another format, cannot be read or is corrupt.
     pub fn check(directory: &Path, scratch: &Path) -> Result<Option<String>, JournalError> {
         let path = directory.join(DATABASE_FILE);
         if !path.try_exists()? {
@@ -125,7 +128,7 @@ impl super::Journal {
         let log = directory.join(LOG_FILE);
         // The log never shrinks, every start writes to it, and a kill interrupts a write only between pages.
         let warning = if !log.try_exists()? {
-            "is absent; that is normal only if this release has never run the gateway"
+            "is absent; that is normal only if the gateway's first start was interrupted"
         } else if chunks.is_empty() {
             "is empty; that is normal only if the gateway's first start was interrupted"
         } else if !chunks.len().is_multiple_of(PAGE_BYTES) {
@@ -134,6 +137,25 @@ impl super::Journal {
             return Ok(None);
         };
         Ok(Some(format!("{} {warning}", log.display())))
+    }
+}
+
+/// Checks that a directory has no journal of another format. It writes nothing.
+fn check_format(directory: &Path) -> Result<(), JournalError> {
+    // The format file is durable before these files are created.
+    let has_journal = [DATABASE_FILE, LOG_FILE, KEYS_FILE].iter().any(|name| directory.join(name).exists());
+    let path = directory.join(FORMAT_FILE);
+    match fs::read(&path) {
+        Ok(bytes) => match String::from_utf8_lossy(&bytes).strip_suffix('\n').map(str::parse::<u64>) {
+            Some(Ok(FORMAT_VERSION)) => Ok(()),
+            Some(Ok(version)) => Err(JournalError::Version(version)),
+            _ => Err(JournalError::Corrupt("format")),
+        },
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(JournalError::Storage(format!("{}: {error}", path.display())))
+        }
+        Err(_) if has_journal => Err(JournalError::Outdated(directory.to_owned())),
+        Err(_) => Ok(()),
     }
 }
 
@@ -154,6 +176,7 @@ impl Medium for Directory {
         let mut builder = Database::builder();
         builder.set_cache_size(CACHE_BYTES);
         if !path.try_exists()? {
+            pervade_fs::replace(&self.path.join(FORMAT_FILE), format!("{FORMAT_VERSION}\n").as_bytes())?;
             // A crash while the database is initialized must not leave a file that cannot be opened.
             let new = path.with_extension("new");
             File::create(&new)?;

@@ -177,7 +177,8 @@ impl Journal {
     /// the database is checked after a crash.
     ///
     /// # Errors
-    /// Returns an error if the directory is in use or cannot be written.
+    /// Returns an error if the directory is in use or cannot be written. A journal of another format is refused and
+    /// left untouched.
     pub fn open(directory: &Path, megabytes: u64, account: Address) -> Result<Self, JournalError> {
         let journal = Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)?;
         crate::tls::note_time(journal.now_ms());

@@ -1,4 +1,4 @@
-//! Tests of the log, of checkpoints and of the conversion of older journals.
+//! Tests of the log and of checkpoints.
 use super::*;
 use crate::journal::log::{Change, Log, PAGE_BYTES};
 
@@ -95,7 +95,9 @@ async fn check_reads_the_log_of_a_killed_gateway() {
     let [running, killed] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let journal = Journal::open(running.path(), 1, ACCOUNT).unwrap();
     journal.push(JournaledMessage::default()).await;
-    std::fs::copy(running.path().join("journal.redb"), killed.path().join("journal.redb")).unwrap();
+    for name in ["FORMAT", "journal.redb"] {
+        std::fs::copy(running.path().join(name), killed.path().join(name)).unwrap();
+    }
     let mut log = std::fs::read(running.path().join("journal.log")).unwrap();
     for expected in [None, Some(JournalError::Corrupt("log"))] {
         std::fs::write(killed.path().join("journal.log"), &log).unwrap();
@@ -141,36 +143,6 @@ fn chunk_matches_golden_bytes() {
     let mut golden = hex!("0000000000000007 0000000e 340dc745 0c2c 0174016b010176 0174016b00").to_vec();
     golden.resize(PAGE_BYTES, 0);
     assert_eq!(disk.0.lock().log, golden);
-}
-
-#[tokio::test]
-async fn converts_version_1_wherever_that_is_interrupted() {
-    let entries = Vec::from_iter((1..=150).map(|number| JournaledMessage { number, ..JournaledMessage::default() }));
-    for operations in (0..).step_by(5) {
-        let mut disk = Disk::new(operations.into());
-        let database = disk.open().unwrap();
-        let old = database.begin_write().unwrap();
-        for entry in &entries {
-            let table = redb::TableDefinition::<u64, &[u8]>::new("entries");
-            old.open_table(table).unwrap().insert(entry.number, entry.encode().as_slice()).unwrap();
-            let index = redb::TableDefinition::<(&[u8; 32], u64), ()>::new("entries_by_thing");
-            old.open_table(index).unwrap().insert((&entry.thing.0, entry.number), ()).unwrap();
-        }
-        for (key, value) in [("version", 1_u64), ("last_number", 150)] {
-            let mut meta = old.open_table(checkpoint::definition("meta")).unwrap();
-            meta.insert(key.as_bytes(), value.to_be_bytes().as_slice()).unwrap();
-        }
-        old.commit().unwrap();
-        drop(database);
-        disk.0.lock().fails_in = Some(operations);
-        let journal = open(&disk, u64::MAX);
-        let is_undisturbed = disk.0.lock().fails_in.take().is_some();
-        let indexed = journal.transact(|transaction| transaction.of_thing(B256::ZERO, ALL)).await.unwrap();
-        assert!(indexed == entries && journal.push(JournaledMessage::default()).await == 151);
-        if is_undisturbed {
-            break;
-        }
-    }
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Tests of the journal, and helpers for the tests of its users.
 mod disk;
+mod format;
 mod log;
 mod private;
 
@@ -398,7 +399,7 @@ async fn format_is_stable() {
         "08011214{tenant}1a14{owner}2220{source}2a20{thing}3201643a016e3a01764220{mapping}4a026f6e\
          510800000000000000590700000000000000600168017504000000"
     );
-    assert_eq!((checkpoint::FORMAT_VERSION, hex::encode(entry.encode())), (2, golden));
+    assert_eq!((checkpoint::FORMAT_VERSION, hex::encode(entry.encode())), (3, golden));
     let state = FeedState {
         endpoint: 1,
         first_receipt: 2,
