@@ -106,7 +106,7 @@ pub(crate) enum MetricValue {
     Template(Vec<u8>),
 }
 
-/// All value fields of a metric in their wire order, because the mapping's protocol version decides which ones count.
+/// All value fields of a metric in their wire order, because a mapping merges repeated data sets and templates.
 /// It has the methods that `prost` calls on a `oneof`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct MetricValues(Vec<MetricValue>);

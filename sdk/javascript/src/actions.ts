@@ -13,7 +13,7 @@ import { SEMANTICS_ADDRESS } from './observed.js';
 import { formats, propertyOf, type Model } from './vocabulary.js';
 
 /** The highest protocol version that this SDK knows. */
-export const PROTOCOL_VERSION = 2;
+export const PROTOCOL_VERSION = 3;
 
 /** The transaction gas limit that every chain allows (EIP-7825). */
 export const TRANSACTION_GAS_MAX = 1n << 24n;

@@ -18,7 +18,7 @@ from .outbox import Delivery, Outbox, OutboxFull
 from .pervade import Pervade, RequestResult
 from .proofs import ProvedAccount, ProvedLog, ProvedReceipt
 
-PROTOCOL_VERSION = 2
+PROTOCOL_VERSION = 3
 """The highest protocol version that this SDK knows."""
 
 __all__ = [

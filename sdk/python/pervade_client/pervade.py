@@ -83,22 +83,22 @@ class Pervade(Module):
 
     @cached_property
     def private_streams(self) -> Contract:
-        """The functions of the Things precompile for private streams. They exist from protocol version 2."""
+        """The functions of the Things precompile for private streams."""
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IPrivateStreams"])
 
     @cached_property
     def measurements(self) -> Contract:
-        """The functions of the Things precompile for measurements. They exist from protocol version 2."""
+        """The functions of the Things precompile for measurements."""
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IMeasurements"])
 
     @cached_property
     def fleet_commands(self) -> Contract:
-        """The functions of the Things precompile for fleet commands. They exist from protocol version 2."""
+        """The functions of the Things precompile for fleet commands."""
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IFleetCommands"])
 
     @cached_property
     def totals(self) -> Contract:
-        """The functions of the Things precompile for the totals of meters. They exist from protocol version 2."""
+        """The functions of the Things precompile for the totals of meters."""
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["ITotals"])
 
     @cached_property

@@ -1,6 +1,6 @@
 /** Private streams: the form for an API key, the list of the node's streams, and the notice of missing readings. */
 import { count, dateTime } from "../format";
-import { useLive, useQuery } from "../live";
+import { useQuery } from "../live";
 import { link } from "../router";
 import { NodeError, ROLE_REQUIRED, apiKey, call, readsPrivate, setApiKey } from "../rpc";
 import type { Hex, HistoryGap } from "../types";
@@ -38,9 +38,8 @@ export function KeyForm() {
 
 /** Lists the streams that the node's member owns or may read. */
 export function PrivateStreams() {
-  const hasStreams = (useLive().status?.protocol.version ?? 0) >= 2;
   const { value, error } = useQuery("private streams", () => call<{ streams: { stream: Hex; id: string | null; missing: number }[] }>("pervade_privateStatus"), false, REFRESH_MS);
-  if (hasStreams && needsKey(error)) return <KeyForm />;
+  if (needsKey(error)) return <KeyForm />;
   if (!value || (value.streams.length === 0 && !apiKey())) return null;
   return (
     <Panel title="Private streams" more={apiKey() && <button type="button" class="small" onClick={() => setApiKey(null)}>Forget key</button>}>
