@@ -107,7 +107,7 @@ impl Destination {
 pub(crate) fn other_chain(cursor: &str, node: B256) -> SinkError {
     SinkError::config(format!(
         "the cursor belongs to the chain with genesis {cursor}, but the node has {node}; use another node, or a new \
-         --schema or --cursor"
+         --schema or --cursor if the chain was replaced, as after a breaking release"
     ))
 }
 
