@@ -133,6 +133,9 @@ pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], s
     let state_bytes = earlier.iter().map(|(executed, _)| executed.state.bytes()).sum();
     store.queue.wait_for_capacity(store, blocks.len(), state_bytes)?;
     metrics::counter!("pervade_storage_block_written_bytes").increment(batch.size_bytes() as u64);
+    if store.has_validators {
+        committing.rules.extend_to(last.block.header(), &store.database)?;
+    }
     store.database.write(batch, sync)?;
     if sync {
         record_durable_head(store, &mut committing, number, &hash)?;

@@ -1,6 +1,6 @@
 //! Defines [`Store`], the state that the handle, views and background writer of one data directory share.
 use crate::{
-    ExecutedBlock, StorageError, StorageOptions,
+    ExecutedBlock, RulesStamp, StorageError, StorageOptions,
     backend::Database,
     block_watch::BlockNumberWatch,
     codec::{block::decode_header_prefix, key::block_key},
@@ -69,12 +69,14 @@ pub(crate) struct Store {
 pub(crate) struct CommitState {
     pub(crate) subscribers: Vec<Sender<ExecutedBlock>>,
     pub(crate) head_marker: DurableHeadMarker,
+    pub(crate) rules: RulesStamp,
 }
 
 /// The markers that are read when a directory is opened.
 pub(crate) struct Markers {
     pub(crate) genesis_hash: B256,
     pub(crate) has_validators: bool,
+    pub(crate) rules: RulesStamp,
     /// The latest block whose state is written.
     pub(crate) state: u64,
     pub(crate) first_state: u64,
@@ -106,7 +108,7 @@ impl Store {
             tip: RwLock::new(Arc::new(tip)),
             recent: RecentBlocks::default(),
             queue: WriteQueue::default(),
-            committing: Mutex::new(CommitState { subscribers: Vec::new(), head_marker }),
+            committing: Mutex::new(CommitState { subscribers: Vec::new(), head_marker, rules: markers.rules }),
             writing_to: AtomicU64::new(markers.state),
             first_state: AtomicU64::new(markers.first_state),
             held_state: AtomicU64::new(u64::MAX),

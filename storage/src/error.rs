@@ -1,4 +1,5 @@
 //! The error type of this crate.
+use crate::RulesMismatch;
 use alloy_primitives::B256;
 use std::{path::PathBuf, sync::Once};
 
@@ -81,18 +82,13 @@ pub enum StorageError {
         /// The newest format version that this version supports.
         supported: u32,
     },
-    /// The directory was opened read-only but needs a format upgrade.
-    #[error(
-        "data directory {path} has format {found}, but this version requires {supported}; start a node on it \
-         once to upgrade it"
-    )]
-    OlderFormat {
+    /// The directory was written under rules that this build does not have.
+    #[error("the database in {path} {mismatch}")]
+    OtherRules {
         /// The data directory.
         path: PathBuf,
-        /// The format version of the directory.
-        found: u32,
-        /// The format version that this version requires.
-        supported: u32,
+        /// The way in which the rules differ.
+        mismatch: RulesMismatch,
     },
     /// The state root in the genesis header does not match the genesis accounts.
     #[error("genesis: stateRoot is {expected}, but the root of the accounts in alloc is {computed}")]

@@ -27,6 +27,7 @@
 //! - An update has the same state root as a Merkle Patricia trie built from scratch. Its cost depends on the size of
 //!   the update, not of the state: upper branches are cached, leaves are rebuilt from the flat state, and any other
 //!   node takes a read of a few kilobytes.
+//! - A directory that was written under other rules is refused before any of its files changes. See [`RulesStamp`].
 //! - After a write or sync fails, all further writes are rejected. See [`Storage::watch_failure`].
 //! - Dropping the last [`Storage`] handle joins the background writer, which is the only thread that this crate owns.
 //!
@@ -77,6 +78,7 @@ mod records;
 mod seal;
 mod snapshot;
 mod staged;
+mod stamp;
 mod state_cache;
 mod storage;
 pub mod trie;
@@ -111,6 +113,7 @@ pub use snapshot::{
     StatePart,
 };
 pub use staged::{STAGED_BLOCKS_MAX, StagedBlocks};
+pub use stamp::{RulesMismatch, RulesStamp};
 pub use storage::{SUBSCRIBER_BLOCKS_MAX, Storage};
 pub use update::StateUpdate;
 pub use view::{ACCOUNT_PREIMAGES_MAX, HashedAccount, HashedSlot, SLOT_PREIMAGES_MAX, StateView};

@@ -3,13 +3,14 @@
 //! ```text
 //! <datadir>/db        RocksDB, whose LOCK file excludes other processes
 //! <datadir>/head      the durable-head marker
+//! <datadir>/rules     the stamp of the rules under which the blocks were executed
 //! <datadir>/remains   an incomplete database that is being deleted
 //! ```
 //!
-//! Opening checks, in order: the lock, the format version, the genesis hash, the head against the durable-head marker,
-//! the head against its header, and the state against the head.
+//! Opening checks, in order: the rules, the lock, the format version, the genesis hash, the head against the
+//! durable-head marker, the head against its header, and the state against the head.
 use crate::{
-    HistoryMode, StorageError, StorageOptions,
+    HistoryMode, RulesMismatch, RulesStamp, StorageError, StorageOptions,
     backend::Database,
     blocks::read_block,
     codec::{FORMAT_VERSION, block::decode_header, key::block_key, meta},
@@ -20,6 +21,7 @@ use crate::{
     memory_disk::MemoryDisk,
     observations::ObservationsState,
     overlay::Tip,
+    stamp,
     writer::WriteQueue,
 };
 use alloy_primitives::B256;
@@ -126,7 +128,9 @@ fn load(
     }
     let genesis_hash = spec.genesis_hash();
     let has_validators = spec.pervade().is_some();
-    let markers = Markers { genesis_hash, has_validators, state, first_state, first_block, observations };
+    let rules = RulesStamp::new(spec, tip.head.header());
+    rules.record(&database)?;
+    let markers = Markers { genesis_hash, has_validators, rules, state, first_state, first_block, observations };
     let store = Store::new(dir.into(), options, database, markers, tip, head_marker);
     raise_first_state(&store, state);
     Ok(store)
@@ -206,27 +210,11 @@ fn read_genesis(database: &Database, dir: &Path) -> Result<Option<B256>, Storage
             return Err(StorageError::NewerFormat { path: dir.into(), found, supported: FORMAT_VERSION });
         }
         if found < FORMAT_VERSION {
-            upgrade(database, dir, found)?;
+            return Err(StorageError::OtherRules { path: dir.into(), mismatch: RulesMismatch::OldRelease });
         }
     }
     let record = database.get(Column::Meta, meta::GENESIS)?;
     record.map(|record| meta::decode_hash(&record)).transpose()
-}
-
-/// Upgrades an older format. Opening has already created the new columns. An observation index from before format 4 is
-/// marked as absent, so that the node builds it in the current layout.
-fn upgrade(database: &Database, dir: &Path, found: u32) -> Result<(), StorageError> {
-    if database.is_read_only() {
-        return Err(StorageError::OlderFormat { path: dir.into(), found, supported: FORMAT_VERSION });
-    }
-    let mut batch = database.batch();
-    if found < 4 {
-        batch.delete(Column::Meta, meta::OBSERVED)?;
-    }
-    batch.put(Column::Meta, meta::FORMAT, &FORMAT_VERSION.to_be_bytes())?;
-    database.write(batch, true)?;
-    tracing::info!(from = found, to = FORMAT_VERSION, "upgraded the data directory format");
-    Ok(())
 }
 
 /// Writes the genesis state after deleting any leftovers of an interrupted attempt, which may be from another chain.
@@ -283,11 +271,15 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     if options.read_only && !exists {
         return Err(StorageError::NoDatabase { path: dir.into() });
     }
+    RulesStamp::check_directory(dir)?;
     if !options.read_only {
         let failed = |source| StorageError::Directory { path: path.clone(), source };
         fs::create_dir_all(&path).map_err(failed)?;
         // RocksDB syncs the entries within its directory, but not the directory's own entry.
         File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)?;
+        if !exists {
+            stamp::write_blank(dir)?;
+        }
     }
     let cache = block_cache(options.block_cache_bytes);
     let database_options = database_options(options);
@@ -297,11 +289,8 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     let stored =
         list().or_else(|error| if error.kind() == ErrorKind::Corruption && repair() { list() } else { Err(error) });
     let stored = stored.map_err(|error| open_error(error, dir))?;
-    // A writer creates the columns that an older format lacks. A reader cannot, and fails when it checks the format.
-    let known =
-        Column::ALL.iter().filter(|column| !options.read_only || stored.iter().any(|name| name == column.name()));
     let mut columns: Vec<_> =
-        known.map(|column| ColumnFamilyDescriptor::new(column.name(), column.options(&cache))).collect();
+        Column::ALL.iter().map(|column| ColumnFamilyDescriptor::new(column.name(), column.options(&cache))).collect();
     columns.extend(unknown_columns(stored));
     let opened = match options.read_only {
         true => DB::open_cf_descriptors_read_only(&database_options, &path, columns, false),

@@ -55,8 +55,8 @@ impl Storage {
     ///
     /// # Errors
     /// - [`StorageError::DataDirectoryInUse`] if another process holds the lock.
-    /// - [`StorageError::WrongChain`], [`StorageError::NewerFormat`] or [`StorageError::GenesisState`] if the directory
-    ///   or the genesis is incompatible.
+    /// - [`StorageError::OtherRules`], [`StorageError::WrongChain`], [`StorageError::NewerFormat`] or
+    ///   [`StorageError::GenesisState`] if the directory or the genesis is incompatible.
     /// - [`StorageError::NoDatabase`] if a directory opened read-only has no database.
     /// - [`StorageError::Corrupt`] if the database is inconsistent or has lost durable blocks.
     /// - [`StorageError::Directory`] or [`StorageError::Database`] for I/O errors.

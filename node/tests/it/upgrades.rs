@@ -12,7 +12,7 @@ use pervade_node::{
     dev::DevNetwork,
     ledger::{BlockValidation, ClusterLedger, Ledger},
 };
-use pervade_storage::Transaction;
+use pervade_storage::{RulesStamp, Transaction};
 use pervade_txpool::{MemoryJournal, PoolConfig, TxPool};
 use std::{sync::Arc, time::Duration};
 
@@ -102,6 +102,9 @@ fn old_build_rejects_transactions_after_the_activation_and_data_of_the_new_versi
     assert!(admit(&old_spec).unwrap_err().starts_with(&expected));
     assert_eq!(admit(new.spec()), Ok(()));
 
+    let stamped = || RulesStamp::check_directory(&dir.path().join("db")).unwrap().unwrap().last;
+    assert_eq!(stamped(), ProtocolVersion::LATEST);
     produce(Vec::new());
     assert!(matches!(open_old(), Err(NodeError::UpgradeRequired(_))));
+    assert_eq!(stamped(), ProtocolVersion::TEST);
 }

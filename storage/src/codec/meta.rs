@@ -15,7 +15,6 @@
 //! | `first_observed` | The be8 number of the first block whose observations are retained. |
 //! | `observed_backfill_start` | The be8 number of the first backfilled block that is indexed but not yet visible. |
 //! | `observed_backfill_end` | The be8 number of the next backfilled block to index. |
-//! | `observed_lead` | The most by which an observation was ahead of its block, as be8 milliseconds. Only release 0.1.0 writes it. |
 //! | `rolled_up` | The be8 number of the first block that rollups do not cover yet. Absent if they cover none. |
 //! | `postdated`, scope | The first block, latest time and largest lead of postdated observations, as compact integers. |
 //! | `content_mark` | The 32-byte blob hash at which the next scrub resumes. If absent, all blobs are scrubbed. |
@@ -37,7 +36,6 @@ pub(crate) const OBSERVED: &[u8] = b"observed";
 pub(crate) const FIRST_OBSERVED: &[u8] = b"first_observed";
 pub(crate) const OBSERVED_BACKFILL_START: &[u8] = b"observed_backfill_start";
 pub(crate) const OBSERVED_BACKFILL_END: &[u8] = b"observed_backfill_end";
-pub(crate) const OBSERVED_LEAD: &[u8] = b"observed_lead";
 pub(crate) const ROLLED_UP: &[u8] = b"rolled_up";
 pub(crate) const POSTDATED: &[u8] = b"postdated";
 pub(crate) const SOUGHT_CONTENT: &[u8] = b"sought_content";

@@ -12,19 +12,8 @@ pub(crate) mod rollup;
 
 use crate::StorageError;
 
-/// The version of the on-disk format.
-///
-/// 1. The initial format.
-/// 2. Adds the columns `certificates`, `validator_changes` and `evidence`.
-/// 3. Adds the columns `observations`, `observation_index`, `bindings`, `content` and `content_refs`. Blobs that were
-///    stored earlier remain in the `code` column.
-/// 4. Stores observations as compact rows, and adds the columns `observation_blocks`, `observation_directory` and
-///    `observation_names`.
-/// 5. Stores most previous versions of branch nodes as patches.
-/// 6. Adds the column `observation_rollups`.
-///
-/// An older directory is upgraded when it is opened for writing.
-pub const FORMAT_VERSION: u32 = 6;
+/// The version of the on-disk format. A directory with any other version is refused.
+pub const FORMAT_VERSION: u32 = 7;
 
 /// A sequential decoder for one record.
 pub(crate) struct RecordCursor<'a> {

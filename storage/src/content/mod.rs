@@ -205,14 +205,9 @@ fn any_key(
     Ok(false)
 }
 
-/// Reads a blob. Falls back to the `code` column, where formats before version 3 stored blobs.
+/// Reads a blob.
 pub(crate) fn find(database: &Database, hash: &B256) -> Result<Option<Bytes>, StorageError> {
-    for column in [Column::Content, Column::Code] {
-        if let Some(record) = database.get(column, hash.as_slice())? {
-            return Ok(Some(Bytes::copy_from_slice(&record)));
-        }
-    }
-    Ok(None)
+    Ok(database.get(Column::Content, hash.as_slice())?.map(|record| Bytes::copy_from_slice(&record)))
 }
 
 impl ContentRef {

@@ -156,22 +156,19 @@ pub(crate) struct ObservationsState {
     first: AtomicU64,
     /// The backfilled blocks below `first` that have been indexed so far.
     backfilled: Mutex<Range<u64>>,
-    /// The most by which an observation without a record in [`retention`] can be ahead of its block.
-    lead_ms: u64,
     writer: Mutex<IndexWriter>,
 }
 
 impl ObservationsState {
     pub(crate) fn load(database: &Database) -> Result<Self, StorageError> {
-        let marker = |key, default| match database.get(Column::Meta, key)? {
+        let marker = |key| match database.get(Column::Meta, key)? {
             Some(record) => meta::decode_u64(&record),
-            None => Ok(default),
+            None => Ok(0),
         };
         Ok(Self {
-            next: BlockNumberWatch::new(marker(meta::OBSERVED, 0)?),
-            first: AtomicU64::new(marker(meta::FIRST_OBSERVED, 0)?),
-            backfilled: Mutex::new(marker(meta::OBSERVED_BACKFILL_START, 0)?..marker(meta::OBSERVED_BACKFILL_END, 0)?),
-            lead_ms: marker(meta::OBSERVED_LEAD, retention::LEAD_MS_MAX)?,
+            next: BlockNumberWatch::new(marker(meta::OBSERVED)?),
+            first: AtomicU64::new(marker(meta::FIRST_OBSERVED)?),
+            backfilled: Mutex::new(marker(meta::OBSERVED_BACKFILL_START)?..marker(meta::OBSERVED_BACKFILL_END)?),
             writer: Mutex::default(),
         })
     }

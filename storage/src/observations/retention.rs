@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 /// The most by which an observation is normally ahead of its block. A message may be ahead of its block, and by default
 /// a timestamp in its payload may be ahead of the message by the same amount. Blocks that this node has never indexed
 /// are assumed to stay within this limit.
-pub(super) const LEAD_MS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max.saturating_mul(2);
+const LEAD_MS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max.saturating_mul(2);
 
 /// The start of the history on a node that lacks the earlier blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,8 +153,7 @@ impl Storage {
                     let block_ms = header.timestamp.saturating_mul(1_000);
                     let postdated_ms = latest_pruned_ms(&store.database, filter, block, block_ms)?;
                     let postdated_ms = if postdated_ms > last_ms { 0 } else { postdated_ms };
-                    let time_ms =
-                        block_ms.saturating_add(store.observations.lead_ms).max(postdated_ms).saturating_add(1);
+                    let time_ms = block_ms.saturating_add(LEAD_MS_MAX).max(postdated_ms).saturating_add(1);
                     return Ok(Some(RetainedHistory { block, time_ms }));
                 }
                 // The block was pruned just now.

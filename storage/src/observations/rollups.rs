@@ -194,7 +194,7 @@ pub(super) fn next_block(database: &Database) -> Result<u64, StorageError> {
     database.get(Column::Meta, meta::ROLLED_UP)?.map_or(Ok(0), |record| meta::decode_u64(&record))
 }
 
-/// Rolls up the next spans within the `indexed` blocks. More than one is due after an upgrade or a backfill.
+/// Rolls up the next spans within the `indexed` blocks. More than one is due after a backfill.
 pub(super) fn advance(database: &Database, indexed: Range<u64>) -> Result<(), StorageError> {
     let start = next_block(database)?.max(indexed.start);
     let (mut next, mut rows) = (start, 0_usize);

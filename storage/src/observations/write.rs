@@ -62,7 +62,6 @@ impl Storage {
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
         batch.delete(Column::Meta, meta::ROLLED_UP)?;
         // The new index records postdated observations by name instead.
-        batch.delete(Column::Meta, meta::OBSERVED_LEAD)?;
         set_backfilled(store, &mut batch, 0..0)?;
         database.write(batch, true)?;
         store.observations.next.set(0);

@@ -14,7 +14,7 @@
 //! the directory valid, is written last and synced.
 use super::{ReferencedContent, StatePart, part::position};
 use crate::{
-    ExecutedBlock, MemoryDisk, StorageError, StorageOptions,
+    ExecutedBlock, MemoryDisk, RulesStamp, StorageError, StorageOptions,
     backend::{Database, DatabaseBatch},
     codec::{
         FORMAT_VERSION,
@@ -336,6 +336,7 @@ impl Restore {
         let database = &self.database;
         self.check_complete()?;
         let block = &head.block.block;
+        RulesStamp::new(spec, block.header()).record(database)?;
         let (number, total_difficulty) = (block.number(), &head.block.total_difficulty);
         let changed = head.changes.iter().map(|change| &change.header).filter(|header| header.number != number);
         for header in head.ancestors.iter().chain(changed) {

@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_storage::{
     AGGREGATES_MAX, AggregateQuery, BindingChange, BlockObservations, Enrollment, HistoryMode, OBSERVATION_STEPS_MAX,
     ObservationFilter, ObservationOrder, ObservationOrigin, ObservationQuery, ObservationRecord, StateChanges, Storage,
-    StorageError, StorageOptions,
+    StorageError,
 };
 use rocksdb::{DB, IteratorMode, Options};
 use std::{num::NonZeroU64, path::Path, time::Duration};
@@ -307,31 +307,6 @@ fn unwind_removes_observations_and_bindings() {
     assert!(!long.storage().wait_for_block_after(17, Duration::ZERO));
     commit(long.storage());
     long.storage().put_observations(18, &block_observations(18)).unwrap();
-}
-
-#[test]
-fn upgraded_directory_has_no_index_until_one_is_built() {
-    let mut chain = chain(HistoryMode::Archive, 3);
-    chain.storage().sync().unwrap();
-    chain.storage = None;
-    {
-        let path = chain.dir.path().join("db");
-        let names = DB::list_cf(&Options::default(), &path).unwrap();
-        let mut database = DB::open_cf(&Options::default(), &path, names).unwrap();
-        for column in ["observation_blocks", "observation_directory", "observation_names"] {
-            database.drop_cf(column).unwrap();
-        }
-        database.put_cf(database.cf_handle("meta").unwrap(), "format", 3u32.to_be_bytes()).unwrap();
-    }
-    let read_only = StorageOptions { read_only: true, ..StorageOptions::default() };
-    let error = Storage::open(chain.dir.path(), &chain.spec, read_only).unwrap_err();
-    assert!(matches!(error, StorageError::OlderFormat { found: 3, .. }), "{error}");
-    chain.open();
-    assert_eq!(chain.storage().next_unindexed_block(), None);
-    chain.storage().clear_observations().unwrap();
-    chain.storage().start_observation_index(1).unwrap();
-    chain.storage().put_observations(1, &block_observations(1)).unwrap();
-    assert_eq!(all(chain.storage()), [(1, record(1, 1, 1))]);
 }
 
 #[test]

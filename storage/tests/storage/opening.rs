@@ -3,8 +3,10 @@ use crate::{
     chain::{Chain, spec},
     model::{Model, Operation, address},
 };
-use alloy_primitives::{Address, U256};
-use pervade_storage::{FORMAT_VERSION, HistoryMode, StateReader, Storage, StorageError, StorageOptions};
+use alloy_primitives::{Address, B256, U256};
+use pervade_storage::{
+    FORMAT_VERSION, HistoryMode, Restore, RulesStamp, StateReader, Storage, StorageError, StorageOptions,
+};
 use rocksdb::{DB, Options};
 use std::fs;
 
@@ -154,12 +156,55 @@ fn reports_newer_format_despite_unknown_columns() {
 }
 
 #[test]
-fn upgrade_from_format_4_keeps_the_observation_index() {
+fn rejects_older_format() {
     let mut chain = Chain::new(HistoryMode::Archive);
-    chain.storage().start_observation_index(1).unwrap();
-    put_meta(&mut chain, "format", &4_u32.to_be_bytes(), None);
-    chain.open();
-    assert!(matches!(chain.storage().start_observation_index(1), Err(StorageError::Inconsistent { .. })));
+    put_meta(&mut chain, "format", &(FORMAT_VERSION - 1).to_be_bytes(), None);
+    let error = Storage::open(chain.dir.path(), &chain.spec, StorageOptions::default()).unwrap_err();
+    assert!(error.to_string().ends_with(pervade_chainspec::NEW_CHAIN_ADVICE), "{error}");
+}
+
+#[test]
+fn database_without_a_stamp_is_refused_before_rocksdb_opens_it() {
+    // The lock is still held, so an attempt to open the database for writing would fail with another error.
+    let chain = Chain::new(HistoryMode::Archive);
+    let (dir, options) = (chain.dir.path(), StorageOptions::default());
+    fs::remove_file(dir.join("rules")).unwrap();
+    for error in [
+        Storage::open(dir, &chain.spec, options.clone()).err(),
+        Storage::open(dir, &chain.spec, read_only()).err(),
+        Restore::open(dir, &options, B256::ZERO, B256::ZERO).err(),
+    ] {
+        assert!(matches!(error, Some(StorageError::OtherRules { .. })), "{error:?}");
+    }
+    assert!(!dir.join("rules").exists());
+}
+
+#[test]
+fn damaged_stamp_is_not_taken_for_other_rules() {
+    let chain = Chain::new(HistoryMode::Archive);
+    let file = chain.dir.path().join("rules");
+    let intact = fs::read(&file).unwrap();
+    for index in 0..RulesStamp::BYTES {
+        let mut flipped = intact.clone();
+        flipped[index] ^= 1;
+        for bytes in [&flipped[..], &intact[..index]] {
+            fs::write(&file, bytes).unwrap();
+            assert!(matches!(RulesStamp::check_directory(chain.dir.path()), Err(StorageError::Corrupt { .. })));
+        }
+    }
+}
+
+#[test]
+fn first_start_continues_after_kills_before_the_stamp_is_complete() {
+    let (dir, spec, options) = (tempfile::tempdir().unwrap(), spec(""), StorageOptions::default());
+    let dir = dir.path();
+    fs::create_dir(dir.join("db")).unwrap();
+    fs::write(dir.join("rules.tmp"), "torn").unwrap();
+    // This leaves a database without a genesis block.
+    Restore::open(dir, &options, B256::ZERO, B256::ZERO).unwrap().abandon().unwrap();
+    assert_eq!(RulesStamp::check_directory(dir).unwrap(), None);
+    Storage::open(dir, &spec, options).unwrap();
+    assert_eq!(RulesStamp::check_directory(dir).unwrap(), Some(RulesStamp::new(&spec, spec.genesis_header())));
 }
 
 #[test]

@@ -65,7 +65,7 @@ impl Fleets {
 }
 
 #[test]
-fn rollups_include_late_readings_and_are_added_to_an_older_directory() {
+fn rollups_include_late_readings_and_catch_up_with_the_index() {
     let mut fleets = Fleets::new();
     fleets.extend_to(2_047, |block| vec![reading(7, block * 60_000), reading(7, block), reading(8, block)]);
     let mut hourly = query(7, 1_792, 4 * QUARTER_MS);
@@ -81,7 +81,6 @@ fn rollups_include_late_readings_and_are_added_to_an_older_directory() {
         let mut database = DB::open_cf(&Options::default(), &path, names).unwrap();
         database.drop_cf("observation_rollups").unwrap();
         database.delete_cf(database.cf_handle("meta").unwrap(), "rolled_up").unwrap();
-        database.put_cf(database.cf_handle("meta").unwrap(), "format", 5u32.to_be_bytes()).unwrap();
     }
     fleets.chain.open();
     // Each new block rolls up 1,024 old ones.

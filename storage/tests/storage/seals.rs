@@ -1,15 +1,11 @@
 //! Tests of commit certificates, validator set changes and equivocation evidence.
-use crate::{
-    chain::{Chain, block, copy_directory},
-    model::Operation,
-};
+use crate::chain::{Chain, block, copy_directory};
 use alloy_primitives::{Address, Bytes, hex, keccak256};
 use pervade_chainspec::{ChainSpec, NetworkParams, ValidatorConfig};
 use pervade_storage::{
     EQUIVOCATIONS_PER_HEIGHT_MAX, ExecutedBlock, HistoryMode, RecoveredBlock, StateChanges, Storage, StorageError,
     StorageOptions, ValidatorChange,
 };
-use rocksdb::{DB, Options};
 use std::sync::Arc;
 
 /// Creates a chain whose headers commit to a validator set.
@@ -150,36 +146,4 @@ fn evidence_is_deduplicated_and_limited_per_height() {
     let last = storage.equivocations(8, 10).unwrap();
     assert_eq!((last.len(), last[0].height, &last[0].proof[..]), (1, 8, &b"twice"[..]));
     assert_eq!(storage.equivocations(0, 3).unwrap().len(), 3);
-}
-
-/// Downgrades a directory to format 1, which lacks three columns of format 2.
-fn make_format_1(chain: &mut Chain) {
-    chain.storage = None;
-    let path = chain.dir.path().join("db");
-    let names = DB::list_cf(&Options::default(), &path).unwrap();
-    let mut database = DB::open_cf(&Options::default(), &path, names).unwrap();
-    for column in ["certificates", "validator_changes", "evidence"] {
-        database.drop_cf(column).unwrap();
-    }
-    database.put_cf(database.cf_handle("meta").unwrap(), "format", 1u32.to_be_bytes()).unwrap();
-}
-
-#[test]
-fn upgrades_format_1() {
-    let mut chain = Chain::new(HistoryMode::Archive);
-    chain.commit(&[Operation::Set(crate::model::address(0), 1, 1)]);
-    chain.storage().sync().unwrap();
-    make_format_1(&mut chain);
-
-    let read_only = StorageOptions { read_only: true, ..StorageOptions::default() };
-    let error = Storage::open(chain.dir.path(), &chain.spec, read_only.clone()).unwrap_err();
-    assert!(matches!(error, StorageError::OlderFormat { found: 1, .. }), "{error}");
-    assert!(error.to_string().contains("start a node on it once"), "{error}");
-
-    chain.open();
-    chain.assert_history();
-    commit_certified(chain.storage(), b"c");
-    chain.storage = None;
-    let storage = Storage::open(chain.dir.path(), &chain.spec, read_only).unwrap();
-    assert_eq!(storage.certificate(2).unwrap(), Some(Bytes::from_static(b"c")));
 }
