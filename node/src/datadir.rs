@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DIR/genesis.json   a copy of the genesis file, so that later starts do not need --chain
-//! DIR/db/            RocksDB: blocks, receipts, state; and the checkpoint that they are known to lead through
+//! DIR/db/            RocksDB: blocks, receipts, state; their rules, and the checkpoint that they lead through
 //! DIR/txpool/        the transaction pool's journal
 //! DIR/gateway/       the embedded gateway's journal of device messages
 //! DIR/private/       the batches and definitions of private streams
@@ -17,7 +17,7 @@
 //! ```
 use crate::{NodeError, cluster::restored_head, private::describe_absences, recovery, sinks};
 use alloy_primitives::B256;
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, NEW_CHAIN_ADVICE};
 use pervade_consensus::{
     DirectoryStore,
     sign_state::{SIGN_STATE_FILE, SignStateFile},
@@ -26,7 +26,7 @@ use pervade_consensus::{
 use pervade_gateway::{Journal, JournalError, service::damaged_dead_letters};
 use pervade_p2p::{check_address_book, load_or_create_node_key};
 use pervade_private_streams::{Inventory, Store};
-use pervade_storage::{Restore, RestoreStatus, Storage, StorageError, StorageOptions};
+use pervade_storage::{Restore, RestoreStatus, RulesStamp, Storage, StorageError, StorageOptions};
 use pervade_txpool::TxPool;
 use rustix::{
     fs::{FlockOperation, fcntl_lock},
@@ -77,6 +77,25 @@ impl DataDir {
     /// Creates a handle for the directory `root`, which does not have to exist yet.
     pub fn new(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
+    }
+
+    /// Like [`Self::new`], but refuses the data of a build with other rules. It only reads, and every command calls it
+    /// before it writes to the directory.
+    ///
+    /// # Errors
+    /// Returns an error if this build does not have the rules of the database or of the stored genesis file. Damage is
+    /// left for the reader of each file to report, so that it does not prevent a backup or a restore.
+    pub fn checked(root: impl Into<PathBuf>) -> Result<Self, NodeError> {
+        let datadir = Self::new(root);
+        match RulesStamp::check_directory(&datadir.database()) {
+            Ok(Some(_)) => Ok(datadir),
+            Err(error @ StorageError::OtherRules { .. }) => Err(error.into()),
+            // The other stores remain when the database is moved aside, and --chain overrides the stored genesis file.
+            Ok(None) | Err(_) => match ChainSpec::read(&datadir.genesis()) {
+                Err(error) if error.to_string().ends_with(NEW_CHAIN_ADVICE) => Err(error.into()),
+                _ => Ok(datadir),
+            },
+        }
     }
 
     /// Returns the path of the directory itself.

@@ -69,17 +69,17 @@ impl DataDirArgs {
     /// Returns the data directory.
     ///
     /// # Errors
-    /// Returns an error if `--datadir` is not set.
+    /// Returns an error if `--datadir` is not set, or was written under other rules.
     pub fn datadir(&self) -> Result<DataDir, NodeError> {
         let missing =
             || NodeError::Setting { setting: "datadir", reason: "is required; specify a data directory".into() };
-        self.chain.datadir.clone().map(DataDir::new).ok_or_else(missing)
+        DataDir::checked(self.chain.datadir.as_ref().ok_or_else(missing)?)
     }
 
     /// Returns the data directory for writing. Logs a warning if root is about to write into another user's directory.
     ///
     /// # Errors
-    /// Returns an error if `--datadir` is not set, or names the directory of a node's settings instead.
+    /// Returns the errors of [`Self::datadir`], or an error if it is the directory of a node's settings instead.
     pub fn datadir_to_write(&self) -> Result<DataDir, NodeError> {
         let datadir = self.datadir()?;
         // The genesis file beside the settings would make their directory pass for a new data directory.

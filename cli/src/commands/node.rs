@@ -55,6 +55,10 @@ pub fn run(args: NodeArgs, log: LogOptions, verbosity: Option<u8>) -> Result<(),
         print!("{text}");
         return Ok(());
     }
+    // This comes first, because even the log file can be in the data directory.
+    if let Some(root) = &config.chain.datadir {
+        DataDir::checked(root)?;
+    }
     logging::init(&config.log, config.verbosity.verbosity)?;
     files::raise_limit(config.network.max_peers)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();

@@ -4,6 +4,7 @@ use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use pervade_consensus::{ChainIdentity, MissingSignState, Secp256k1Signer};
 use pervade_node::{
     NodeError,
+    datadir::DataDir,
     keys::{read_keystore, read_password},
     shutdown::Shutdown,
     signer::{
@@ -81,6 +82,10 @@ pub fn run(args: &SignerArgs) -> Result<(), NodeError> {
     let spec = ChainSpec::read(&args.chain)?;
     let spec = spec.limited_to(ProtocolVersion::new(args.max_protocol_version.unwrap_or(u16::MAX)));
     let chain = ChainIdentity { chain_id: spec.chain_id(), genesis_hash: spec.genesis_hash() };
+    let beside = DataDir::new(pervade_fs::parent(&args.sign_state));
+    if beside.consensus() == args.sign_state {
+        DataDir::checked(beside.root())?;
+    }
     let directory = SignStateDirectory::open(&args.sign_state)?;
     let key = args.signing_key()?;
     let missing = match args.silent_through {

@@ -9,6 +9,7 @@ mod import;
 #[path = "../../../node/tests/it/network/mod.rs"]
 mod network;
 mod observations;
+mod other_rules;
 mod process;
 mod recovery;
 mod testnet;

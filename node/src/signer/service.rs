@@ -7,7 +7,7 @@ use super::{
 use crate::NodeError;
 use alloy_primitives::Bytes;
 use parking_lot::Mutex;
-use pervade_chainspec::ProtocolVersion;
+use pervade_chainspec::{NEW_CHAIN_ADVICE, ProtocolVersion};
 use pervade_consensus::{ChainIdentity, ConsensusError, DirectoryStore, MissingSignState, ProtectedSigner, Signature};
 use std::{
     fs::{File, TryLockError},
@@ -38,7 +38,7 @@ impl SignStateDirectory {
             Err(TryLockError::WouldBlock) => {
                 let reason =
                     format!("another signer is using {}; only one signer may use a sign state", directory.display());
-                Err(NodeError::Setting { setting: "record", reason })
+                Err(NodeError::Setting { setting: "sign-state", reason })
             }
             Err(TryLockError::Error(error)) => Err(NodeError::file("lock", path)(error)),
         }
@@ -78,7 +78,11 @@ impl SignerService {
                      has never signed, pass --silent-through 0. If the file is lost, pass a height two above the other \
                      validators' head instead"
                 );
-                Err(NodeError::Setting { setting: "record", reason })
+                Err(NodeError::Setting { setting: "sign-state", reason })
+            }
+            Err(error @ ConsensusError::SignStateMismatch { .. }) => {
+                let reason = format!("{error}, so it is for another key or another chain; {NEW_CHAIN_ADVICE}");
+                Err(NodeError::Setting { setting: "sign-state", reason })
             }
             Err(error) => Err(error.into()),
         }

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::NodeError;
 use pervade_chainspec::ChainSpec;
-use pervade_storage::{StateItem, Storage, StorageError};
+use pervade_storage::{RulesStamp, StateItem, Storage, StorageError};
 use std::io::Write;
 
 /// Writes the oldest retained state and all later blocks to `output`, and returns the writer. The node may add blocks
@@ -52,7 +52,8 @@ pub(super) fn export_state<W: Write>(
     let (block, changes) = collect(spec, storage, number)?;
     let mut summary = SnapshotSummary::new(number, block.block.header.hash_slow());
     let mut progress = Progress::new("exporting");
-    let mut writer = SnapshotWriter::new(output, name, &spec.genesis_hash(), number)?;
+    let rules = RulesStamp::new(spec, storage.head().header());
+    let mut writer = SnapshotWriter::new(output, name, &spec.genesis_hash(), number, &rules)?;
     for change in changes {
         writer.put(RecordKind::Change, &alloy_rlp::encode(&change))?;
     }

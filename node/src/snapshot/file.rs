@@ -3,10 +3,11 @@
 //! ```text
 //! offset  bytes  header, integers are big-endian
 //!      0      8  "PVSNAPSH"
-//!      8      4  version, 1
+//!      8      4  version, 2
 //!     12     32  genesis block hash
 //!     44      8  number of the snapshot's block
-//!     52      …  records, each:
+//!     52     44  stamp of the rules
+//!     96      …  records, each:
 //!                  1  kind
 //!                  4  content length n
 //!                  n  content
@@ -18,11 +19,12 @@
 use crate::NodeError;
 use alloy_primitives::{B256, Keccak256};
 use alloy_rlp::Decodable;
-use pervade_storage::StorageError;
+use pervade_storage::{RulesMismatch, RulesStamp, StorageError};
 use std::io::{self, Read, Write};
 
 const MAGIC: [u8; 8] = *b"PVSNAPSH";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
+/// The size of the header up to the stamp.
 const HEADER_BYTES: usize = 52;
 /// The size of a record's kind and length fields.
 const RECORD_HEADER_BYTES: usize = 5;
@@ -70,12 +72,13 @@ impl<W: Write> SnapshotWriter<W> {
     ///
     /// # Errors
     /// Returns an error if writing fails.
-    pub fn new(output: W, name: &str, genesis_hash: &B256, number: u64) -> Result<Self, NodeError> {
+    pub fn new(output: W, name: &str, genesis_hash: &B256, number: u64, rules: &RulesStamp) -> Result<Self, NodeError> {
         let mut writer = Self { output, name: name.into() };
         writer.write(&MAGIC)?;
         writer.write(&VERSION.to_be_bytes())?;
         writer.write(genesis_hash.as_slice())?;
         writer.write(&number.to_be_bytes())?;
+        writer.write(&rules.encoded())?;
         Ok(writer)
     }
 
@@ -145,7 +148,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Reads the file header and checks that it matches `genesis_hash`. `name` identifies the file in errors.
     ///
     /// # Errors
-    /// Returns an error if the input is not a snapshot, has a newer format version, or belongs to another chain.
+    /// Returns an error if the input is not a snapshot, has another format or other rules, or belongs to another chain.
     pub fn open(input: R, name: &str, genesis_hash: &B256) -> Result<Self, NodeError> {
         let mut reader = Self::without_header(input, name);
         let mut header = [0; HEADER_BYTES];
@@ -156,9 +159,16 @@ impl<R: Read> SnapshotReader<R> {
         if magic != MAGIC {
             return Err(reader.malformed("not a snapshot file: specify a file written by `pervade snapshot export`"));
         }
+        if version < VERSION.to_be_bytes().as_slice() {
+            return Err(reader.refused(RulesMismatch::OldRelease));
+        }
         if version != VERSION.to_be_bytes() {
             return Err(reader.malformed("the file was written by a newer version: upgrade pervade"));
         }
+        let mut stamp = [0; RulesStamp::BYTES];
+        reader.fill(&mut stamp)?;
+        let rules = RulesStamp::decode(&stamp).ok_or_else(|| reader.corrupt())?;
+        rules.check().map_err(|mismatch| reader.refused(mismatch))?;
         reader.file.genesis_hash = B256::from_slice(genesis);
         reader.file.number = number.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte));
         if reader.file.genesis_hash != *genesis_hash {
@@ -235,6 +245,10 @@ impl<R: Read> SnapshotReader<R> {
         }
     }
 
+    fn refused(&self, mismatch: RulesMismatch) -> NodeError {
+        self.malformed(&format!("the snapshot {mismatch}"))
+    }
+
     fn corrupt(&self) -> NodeError {
         self.malformed("the file is corrupt: copy it again, or export a new snapshot")
     }
@@ -258,11 +272,16 @@ impl<R: Read> SnapshotReader<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pervade_chainspec::ProtocolVersion;
 
     const GENESIS: B256 = B256::repeat_byte(0xaa);
 
+    fn rules() -> RulesStamp {
+        RulesStamp::for_versions(ProtocolVersion::LATEST, ProtocolVersion::LATEST)
+    }
+
     fn file() -> Vec<u8> {
-        let mut writer = SnapshotWriter::new(Vec::new(), "file", &GENESIS, 0x0102).unwrap();
+        let mut writer = SnapshotWriter::new(Vec::new(), "file", &GENESIS, 0x0102, &rules()).unwrap();
         writer.put(RecordKind::Code, b"abc").unwrap();
         writer.finish().unwrap()
     }
@@ -277,9 +296,10 @@ mod tests {
     #[test]
     fn file_matches_golden_bytes() {
         let bytes = hex::encode(file());
-        let header = format!("5056534e4150534800000001{}0000000000000102", "aa".repeat(32));
+        let header =
+            format!("5056534e4150534800000002{}0000000000000102{}", "aa".repeat(32), hex::encode(rules().encoded()));
         assert!(bytes.starts_with(&format!("{header}0400000003616263")), "{bytes}");
-        assert_eq!(bytes.len(), 2 * (HEADER_BYTES + 5 + 3 + 8 + 5 + 8));
+        assert_eq!(bytes.len(), 2 * (96 + 5 + 3 + 8 + 5 + 8));
         let (found, content) = read(&file()).unwrap();
         assert_eq!(found, SnapshotFile { genesis_hash: GENESIS, number: 0x0102 });
         assert_eq!(content, b"abc");

@@ -1,8 +1,9 @@
 //! The manifest of a backup, by which a restore detects missing and damaged files.
 use super::{DATA_PART, NODE_PART, invalid, names_in};
 use crate::commands::private::{format_time, now};
-use alloy_primitives::{B256, Keccak256};
+use alloy_primitives::{B256, Bytes, Keccak256};
 use pervade_node::NodeError;
+use pervade_storage::{RulesMismatch, RulesStamp};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -12,7 +13,7 @@ use std::{
 };
 
 const FILE: &str = "manifest.json";
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Manifest {
@@ -20,6 +21,9 @@ pub(super) struct Manifest {
     /// The time of the backup, in Unix seconds.
     time: u64,
     pub(super) genesis: B256,
+    /// The encoded [`RulesStamp`]. It has a default so that a manifest without it is refused for its format.
+    #[serde(default)]
+    rules: Bytes,
     /// The number of the node's latest block, or 0 if it is unknown.
     pub(super) head: u64,
     /// The keccak-256 hash of each file, by its path in the backup.
@@ -28,8 +32,9 @@ pub(super) struct Manifest {
 
 impl Manifest {
     /// Completes a backup.
-    pub(super) fn write(backup: &Path, genesis: B256, head: u64) -> Result<Self, NodeError> {
-        let manifest = Self { format: FORMAT, time: now(), genesis, head, files: hash_files(backup)? };
+    pub(super) fn write(backup: &Path, genesis: B256, rules: &RulesStamp, head: u64) -> Result<Self, NodeError> {
+        let rules = Bytes::from(rules.encoded());
+        let manifest = Self { format: FORMAT, time: now(), genesis, rules, head, files: hash_files(backup)? };
         let json = serde_json::to_vec_pretty(&manifest).map_err(|error| invalid(error.to_string()))?;
         pervade_fs::replace(&backup.join(FILE), &json).map_err(NodeError::file("write", backup.join(FILE)))?;
         Ok(manifest)
@@ -39,9 +44,15 @@ impl Manifest {
     pub(super) fn verify(backup: &Path) -> Result<Self, NodeError> {
         let manifest = fs::read(backup.join(FILE)).and_then(|json| Ok(serde_json::from_slice::<Self>(&json)?));
         let manifest = manifest.map_err(|error| invalid(format!("is not a complete backup: {FILE}: {error}")))?;
-        if manifest.format != FORMAT {
+        if manifest.format < FORMAT {
+            return Err(invalid(RulesMismatch::OldRelease.to_string()));
+        }
+        if manifest.format > FORMAT {
             return Err(invalid(format!("has format {}, not {FORMAT}; upgrade pervade", manifest.format)));
         }
+        let damaged = || invalid(format!("{FILE} is damaged; use another backup"));
+        let rules = RulesStamp::decode(&manifest.rules).ok_or_else(damaged)?;
+        rules.check().map_err(|mismatch| invalid(mismatch.to_string()))?;
         let found = hash_files(backup)?;
         if let Some((name, _)) = manifest.files.iter().find(|(name, hash)| found.get(*name) != Some(*hash)) {
             return Err(invalid(format!("{} is missing or damaged; use another backup", name.display())));

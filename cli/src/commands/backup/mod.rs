@@ -1,7 +1,7 @@
 //! `pervade backup` and `pervade restore`: copy what a node cannot get back from its peers.
 //!
 //! ```text
-//! BACKUP/manifest.json   the chain, its head, and the hash of every file; written last
+//! BACKUP/manifest.json   the chain, its rules, its head, and the hash of every file; written last
 //! BACKUP/node/           the directory of the settings and keys
 //! BACKUP/data/           the private store, the sinks' cursors, accepted recoveries, and any node key
 //! ```
@@ -27,7 +27,7 @@ use pervade_node::{
     datadir::DataDir,
 };
 use pervade_private_streams::Store;
-use pervade_storage::StorageOptions;
+use pervade_storage::{RulesStamp, StorageOptions};
 use std::{
     fs::{self, File},
     io,
@@ -60,7 +60,7 @@ impl BackupArgs {
         let chain = ChainOptions { chain: None, datadir: named.clone() };
         let config = NodeOptions { chain, ..NodeOptions::default() }.resolve(Some(file))?;
         let datadir = named.unwrap_or_else(|| self.node.dir.join(config.chain.datadir.clone().unwrap_or_default()));
-        Ok((config, DataDir::new(datadir)))
+        Ok((config, DataDir::checked(datadir)?))
     }
 }
 
@@ -127,7 +127,11 @@ fn write(dir: &Path, datadir: &DataDir, backup: &Path, head: u64) -> Result<Mani
     if datadir.private().exists() {
         Store::backup(&datadir.private(), &copy.private()).map_err(|error| invalid(error.to_string()))?;
     }
-    Manifest::write(backup, datadir.read_chain(None)?.genesis_hash(), head)
+    let spec = datadir.read_chain(None)?;
+    // If the database has failed, only the version of the genesis block is known.
+    let rules = RulesStamp::check_directory(&datadir.database()).ok().flatten();
+    let rules = rules.unwrap_or_else(|| RulesStamp::new(&spec, spec.genesis_header()));
+    Manifest::write(backup, spec.genesis_hash(), &rules, head)
 }
 
 /// Returns the files that the settings name and that the chain cannot replace.

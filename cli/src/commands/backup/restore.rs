@@ -35,6 +35,8 @@ pub struct RestoreArgs {
 pub fn run(args: &RestoreArgs) -> Result<(), NodeError> {
     let BackupArgs { backup, node, .. } = &args.paths;
     let manifest = Manifest::verify(backup)?;
+    // The directory of the settings has a genesis file too.
+    DataDir::checked(&node.dir)?;
     let (settings, saved) = (node.dir.join(CONFIG_FILE), backup.join(NODE_PART).join(CONFIG_FILE));
     let (_, datadir) = args.paths.settings(if settings.exists() { &settings } else { &saved })?;
     if datadir.genesis().exists() && datadir.read_chain(None)?.genesis_hash() != manifest.genesis {

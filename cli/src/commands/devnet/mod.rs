@@ -10,7 +10,9 @@ mod display;
 mod gateway;
 
 use super::testnet::{NetworkArgs, unix_time};
-use crate::testnet::{API_KEYS_FILE, FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore};
+use crate::testnet::{
+    API_KEYS_FILE, DATA_DIR, FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore, validator_dir,
+};
 use alloy_primitives::hex;
 use child::Validator;
 use clap::Args;
@@ -18,6 +20,7 @@ use display::StatusDisplay;
 use gateway::DevnetGatewayArgs;
 use pervade_node::{
     NodeError,
+    datadir::DataDir,
     dev::{MNEMONIC, mnemonic_accounts},
     shutdown::Shutdown,
 };
@@ -103,6 +106,15 @@ fn lock(args: &DevnetArgs) -> Result<File, NodeError> {
 
 /// Opens the network in the directory, or creates it.
 fn open(args: &DevnetArgs) -> Result<Testnet, NodeError> {
+    // The validators check their own data, but only after this process has opened their log files.
+    let datadirs = (0..args.network.validators).map(|index| validator_dir(&args.dir, index));
+    let datadirs = datadirs.take_while(|dir| dir.exists()).map(|dir| dir.join(DATA_DIR));
+    for dir in datadirs.chain([args.dir.clone()]) {
+        DataDir::checked(dir).map_err(|error| NodeError::Setting {
+            setting: "dir",
+            reason: format!("{error}. For a new network, move {} away or choose another directory", args.dir.display()),
+        })?;
+    }
     match Testnet::open(&args.dir)? {
         None => {
             let plan = TestnetPlan { member_accounts: true, ..args.network.plan(args.http_port) };

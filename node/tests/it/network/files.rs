@@ -4,7 +4,7 @@ use pervade_node::{
     ledger::{Certificates, Ledger},
     snapshot::{RecordKind, SnapshotReader, SnapshotWriter, export},
 };
-use pervade_storage::{HistoryMode, Storage, StorageOptions};
+use pervade_storage::{HistoryMode, RulesStamp, Storage, StorageOptions};
 use std::path::Path;
 
 /// Exports a snapshot that covers the latest `blocks` blocks. The chain stays open, as on a running node.
@@ -42,7 +42,8 @@ pub fn records(voted: &Voted, file: &[u8]) -> Vec<Record> {
 
 /// Encodes records as a snapshot file with valid checksums.
 pub fn encode_file(voted: &Voted, number: u64, records: &[Record]) -> Vec<u8> {
-    let mut writer = SnapshotWriter::new(Vec::new(), "file", &voted.spec.genesis_hash(), number).unwrap();
+    let rules = RulesStamp::new(&voted.spec, voted.storage().head().header());
+    let mut writer = SnapshotWriter::new(Vec::new(), "file", &voted.spec.genesis_hash(), number, &rules).unwrap();
     records.iter().for_each(|(kind, content)| writer.put(*kind, content).unwrap());
     writer.finish().unwrap()
 }

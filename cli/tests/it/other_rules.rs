@@ -1,0 +1,135 @@
+//! Tests that every command refuses the data of a build with other rules, and changes no file.
+use crate::{access::succeed, founding::fail};
+use alloy_primitives::{B256, Bytes, keccak256};
+use pervade_chainspec::{ChainSpec, NEW_CHAIN_ADVICE, ProtocolVersion};
+use pervade_node::{datadir::DataDir, recovery::Plan, snapshot::SnapshotWriter};
+use pervade_storage::{Block, RulesStamp, StorageOptions};
+use serde_json::{Value, json};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
+use tempfile::TempDir;
+
+const DATA: &str = "devnet/node0/data";
+
+/// Creates a network whose validator has a database, and beside it a backup and a copy of the genesis file.
+fn network() -> TempDir {
+    let root = tempfile::tempdir().unwrap();
+    let (dir, genesis) = (root.path(), root.path().join("new.json"));
+    succeed(dir, "testnet init --validators 1 --dir devnet");
+    fs::copy(dir.join("devnet/genesis.json"), &genesis).unwrap();
+    DataDir::new(dir.join(DATA)).open_chain(Some(&genesis), StorageOptions::default()).unwrap();
+    succeed(dir, "backup backup --dir devnet/node0");
+    root
+}
+
+fn other_rules() -> RulesStamp {
+    RulesStamp { first: ProtocolVersion::LATEST, last: ProtocolVersion::LATEST, digest: B256::ZERO }
+}
+
+fn edit_json(file: &Path, edit: impl FnOnce(&mut Value)) {
+    let mut value: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
+    edit(&mut value);
+    fs::write(file, value.to_string()).unwrap();
+}
+
+/// Returns every path below `dir`, with the hash of its contents if it is a file.
+fn hashes(dir: &Path) -> BTreeMap<PathBuf, Option<B256>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            found.extend(hashes(&path));
+        }
+        let hash = path.is_file().then(|| keccak256(fs::read(&path).unwrap()));
+        found.insert(path, hash);
+    }
+    found
+}
+
+fn assert_refused(dir: &Path, command: &str) {
+    let before = hashes(dir);
+    fail(dir, command, NEW_CHAIN_ADVICE);
+    assert_eq!(hashes(dir), before, "{command}");
+}
+
+fn assert_every_command_refuses(dir: &Path) {
+    let block = Bytes::from(alloy_rlp::encode(Block::default()));
+    let blocks = [block.clone(), block];
+    let plan = Plan { format: 1, genesis: B256::ZERO, validators: Vec::new(), polka: None, blocks };
+    fs::write(dir.join("plan.json"), serde_json::to_vec(&plan).unwrap()).unwrap();
+    let accept = format!("recovery accept plan.json --checkpoint 1:{}", B256::repeat_byte(1));
+    for command in [
+        "node",
+        "import blocks.rlp",
+        "export blocks.rlp",
+        "snapshot import snapshot",
+        "snapshot export snapshot",
+        "datadir stats",
+        "datadir check",
+        "datadir prune --keep 1",
+        "datadir reindex",
+        "recovery report report.json",
+        accept.as_str(),
+    ] {
+        assert_refused(dir, &format!("{command} --datadir {DATA}"));
+        assert_refused(dir, &format!("{command} --datadir {DATA} --chain new.json"));
+    }
+    assert_refused(dir, &format!("node --dev --datadir {DATA} --log.file {DATA}/node.log"));
+    assert_refused(dir, "devnet --validators 1");
+    assert_refused(dir, "backup second --dir devnet/node0");
+    assert_refused(dir, "restore backup --dir devnet/node0 --yes");
+    assert_refused(
+        dir,
+        &format!("signer --listen unix:socket --key key --chain new.json --sign-state {DATA}/consensus"),
+    );
+}
+
+#[test]
+fn database_of_an_old_release_is_left_untouched() {
+    let dir = network();
+    fs::remove_file(dir.path().join(DATA).join("db/rules")).unwrap();
+    assert_every_command_refuses(dir.path());
+}
+
+#[test]
+fn directory_of_an_old_release_is_left_untouched_without_its_database() {
+    let dir = network();
+    let data = dir.path().join(DATA);
+    fs::remove_dir_all(data.join("db")).unwrap();
+    edit_json(&data.join("genesis.json"), |genesis| genesis["config"]["pervade"]["protocolVersion"] = json!(2));
+    assert_every_command_refuses(dir.path());
+}
+
+#[test]
+fn database_with_other_rules_under_the_same_number_is_left_untouched() {
+    let dir = network();
+    fs::write(dir.path().join(DATA).join("db/rules"), other_rules().encoded()).unwrap();
+    assert_every_command_refuses(dir.path());
+}
+
+#[test]
+fn backup_with_other_rules_restores_nothing() {
+    let dir = network();
+    let file = dir.path().join("backup/manifest.json");
+    edit_json(&file, |manifest| manifest["rules"] = json!(Bytes::from(other_rules().encoded())));
+    assert_refused(dir.path(), "restore backup --dir new --yes");
+    edit_json(&file, |manifest| {
+        manifest["format"] = json!(1);
+        manifest.as_object_mut().unwrap().remove("rules");
+    });
+    assert_refused(dir.path(), "restore backup --dir new --yes");
+}
+
+#[test]
+fn snapshot_with_other_rules_creates_no_directory() {
+    let dir = network();
+    let genesis = ChainSpec::read(&dir.path().join("new.json")).unwrap().genesis_hash();
+    let other = SnapshotWriter::new(Vec::new(), "snapshot", &genesis, 1, &other_rules()).unwrap().finish().unwrap();
+    let old = [&b"PVSNAPSH"[..], &1_u32.to_be_bytes(), &[0; 40]].concat();
+    for snapshot in [other, old] {
+        fs::write(dir.path().join("snapshot"), snapshot).unwrap();
+        assert_refused(dir.path(), "snapshot import snapshot --chain new.json --datadir new");
+    }
+}
