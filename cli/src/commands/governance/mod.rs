@@ -107,11 +107,9 @@ async fn propose(voter: &Account, change: &GovernanceChange, fund: U256, args: &
 
 async fn vote(args: &VoteArgs) -> Result<(), NodeError> {
     let voter = voter(&args.account).await?;
-    if !args.against {
+    if !args.against && !args.force {
         let ballot = ballot::load_summary(&voter.node, args.proposal, Vec::new(), now_s()).await?;
-        if !args.force {
-            quorum::ensure_quorum(&voter.node, &ballot.change).await?;
-        }
+        quorum::ensure_quorum(&voter.node, &ballot.change).await?;
     }
     let call = IGovernance::voteCall { proposalId: args.proposal, support: !args.against };
     let receipt = voter.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
