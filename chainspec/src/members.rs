@@ -125,11 +125,11 @@ pub fn is_member_name(name: &str) -> bool {
 }
 
 /// Validates the names, accounts and nodes of the members in a genesis file.
-pub(crate) fn check(members: &[MemberConfig]) -> Result<(), FieldError> {
+pub(crate) fn check(members: &[MemberConfig], rules: &Rules) -> Result<(), FieldError> {
     const PATH: &str = "config.pervade.members";
     let too_many = |count: usize, max: usize| format!("{count} entries; at most {max} are allowed");
-    if members.len() > Rules::V1.limits.members_max {
-        return Err(FieldError::new(PATH, too_many(members.len(), Rules::V1.limits.members_max)));
+    if members.len() > rules.limits.members_max {
+        return Err(FieldError::new(PATH, too_many(members.len(), rules.limits.members_max)));
     }
     let (mut names, mut accounts) = (BTreeSet::new(), BTreeMap::new());
     for (index, member) in members.iter().enumerate() {
@@ -144,10 +144,10 @@ pub(crate) fn check(members: &[MemberConfig]) -> Result<(), FieldError> {
         if member.permissions > params::PERMISSIONS_ALL {
             return reject("permissions", format!("must be 0 to {}", params::PERMISSIONS_ALL));
         }
-        if member.accounts.len() >= Rules::V1.limits.member_accounts_max {
+        if member.accounts.len() >= rules.limits.member_accounts_max {
             return reject(
                 "accounts",
-                too_many(member.accounts.len(), Rules::V1.limits.member_accounts_max.saturating_sub(1)),
+                too_many(member.accounts.len(), rules.limits.member_accounts_max.saturating_sub(1)),
             );
         }
         for (position, account) in member.all_accounts().enumerate() {
@@ -160,8 +160,8 @@ pub(crate) fn check(members: &[MemberConfig]) -> Result<(), FieldError> {
                 return reject(field, format!("{account} already belongs to members[{first}]; list it only once"));
             }
         }
-        if member.nodes.len() > Rules::V1.limits.member_nodes_max {
-            return reject("nodes", too_many(member.nodes.len(), Rules::V1.limits.member_nodes_max));
+        if member.nodes.len() > rules.limits.member_nodes_max {
+            return reject("nodes", too_many(member.nodes.len(), rules.limits.member_nodes_max));
         }
         if member.nodes.iter().collect::<BTreeSet<_>>().len() != member.nodes.len() {
             return reject("nodes", "a node is listed twice; list it only once".to_owned());
@@ -199,11 +199,11 @@ mod tests {
             (1..Rules::LATEST.limits.member_accounts_max).map(|number| account(1_000 + number)).collect();
         members[0].nodes =
             (0..Rules::LATEST.limits.member_nodes_max).map(|number| NodeId(U256::from(number).into())).collect();
-        assert!(check(&members).is_ok());
+        assert!(check(&members, Rules::LATEST).is_ok());
         let rejected = |change: &dyn Fn(&mut Vec<MemberConfig>)| {
             let mut members = members.clone();
             change(&mut members);
-            check(&members).unwrap_err().field.replace("config.pervade.members", "")
+            check(&members, Rules::LATEST).unwrap_err().field.replace("config.pervade.members", "")
         };
         assert_eq!(rejected(&|members| members.push(member(999))), "");
         assert_eq!(rejected(&|members| members[0].name.push('a')), "[0].name");
@@ -219,6 +219,9 @@ mod tests {
         assert_eq!(rejected(&|members| members[1].nodes = vec![NodeId(B256::ZERO); 2]), "[1].nodes");
         let max = members[0].accounts.len();
         members[0].accounts.push(account(5_000));
-        assert_eq!(check(&members).unwrap_err().reason, format!("{} entries; at most {max} are allowed", max + 1));
+        assert_eq!(
+            check(&members, Rules::LATEST).unwrap_err().reason,
+            format!("{} entries; at most {max} are allowed", max + 1)
+        );
     }
 }

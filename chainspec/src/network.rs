@@ -104,7 +104,7 @@ impl ChainSpec {
             extra_data: Bytes::from(validator_set_hash(&pervade.validators)),
             gas_limit: network.gas_limit,
             base_fee_per_gas: Some(u128::from(pervade.base_fee.initial())),
-            alloc: alloc(&network.funded, network.create2_deployer, network.protocol_version),
+            alloc: alloc(&network.funded, network.create2_deployer),
             ..Default::default()
         }
     }
@@ -146,27 +146,7 @@ fn config_with_all_forks(chain_id: u64) -> ChainConfig {
     config
 }
 
-/// Returns the code of the precompiles' accounts in a new chain. Only an EVM that lacks the precompile runs it, so after
-/// version 1 it reverts with an `Error(string)` that says so.
-pub(crate) fn precompile_code(version: ProtocolVersion) -> Bytes {
-    if version == ProtocolVersion::V1 {
-        return params::PRECOMPILE_CODE.clone();
-    }
-    let reason = b"This Pervade precompile is inactive, or missing from a local EVM such as that of forge script. \
-        Send the call with cast send, or test with PervadeTest.";
-    // CODECOPY(0, 9, 228) and REVERT(0, 228), followed by the error's selector.
-    let mut code = alloy_primitives::hex!("60e48060095f395ffd" "08c379a0").to_vec();
-    code.extend([32, reason.len()].into_iter().flat_map(|word| U256::from(word).to_be_bytes::<32>()));
-    code.extend(reason);
-    code.resize(9 + 228, 0);
-    code.into()
-}
-
-fn alloc(
-    funded: &[(Address, U256)],
-    create2_deployer: bool,
-    version: ProtocolVersion,
-) -> BTreeMap<Address, GenesisAccount> {
+fn alloc(funded: &[(Address, U256)], create2_deployer: bool) -> BTreeMap<Address, GenesisAccount> {
     let mut alloc = BTreeMap::<_, GenesisAccount>::new();
     for (address, balance) in funded {
         let account = alloc.entry(*address).or_default();
@@ -185,7 +165,7 @@ fn alloc(
     for address in params::PRECOMPILE_ADDRESSES {
         let account = alloc.entry(address).or_default();
         account.nonce = Some(params::PRECOMPILE_NONCE);
-        account.code = Some(precompile_code(version));
+        account.code = Some(params::PRECOMPILE_CODE.clone());
     }
     alloc
 }

@@ -1,6 +1,7 @@
 //! Additional validation for a genesis that has a `config.pervade` section.
 use crate::{
-    Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, PermissionRule, PervadeConfig, ProtocolVersion, Rules,
+    Activation, BaseFeeRule, BeneficiaryRule, ForkSchedule, NEW_CHAIN_ADVICE, PermissionRule, PervadeConfig,
+    ProtocolVersion, Rules,
     error::FieldError,
     members,
     network::{SYSTEM_CONTRACTS, SystemContract},
@@ -21,33 +22,43 @@ pub(crate) fn check(genesis: &Genesis, pervade: &PervadeConfig, forks: &ForkSche
     check_accounts(genesis)
 }
 
-fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), FieldError> {
-    // No chain can start with a key that only version 1 accepts.
-    validators::check(&pervade.validators, "config.pervade.validators", ProtocolVersion::V2)?;
-    members::check(&pervade.members)?;
-    let reject = |field: &str, reason: String| Err(FieldError::new(format!("config.pervade.{field}"), reason));
-    if !(ProtocolVersion::V1..=ProtocolVersion::LATEST).contains(&pervade.protocol_version) {
+/// Returns the rules of the version that a genesis file names, if a chain can start with it.
+fn initial_rules(version: ProtocolVersion) -> Result<&'static Rules, FieldError> {
+    Rules::SUPPORTED.iter().copied().find(|rules| rules.version == version).ok_or_else(|| {
         let latest = ProtocolVersion::LATEST;
-        let reason = format!("must be between 1 and {latest}; a later version needs a newer release");
-        return reject("protocolVersion", reason);
-    }
+        let reason = if version > latest {
+            format!("must be at most {latest}; a later version needs a newer release")
+        } else {
+            format!(
+                "this release cannot run version {version}, and new chains use version {latest}; {NEW_CHAIN_ADVICE}"
+            )
+        };
+        FieldError::new("config.pervade.protocolVersion", reason)
+    })
+}
+
+fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), FieldError> {
+    let rules = initial_rules(pervade.protocol_version)?;
+    validators::check(&pervade.validators, "config.pervade.validators")?;
+    members::check(&pervade.members, rules)?;
+    let reject = |field: &str, reason: String| Err(FieldError::new(format!("config.pervade.{field}"), reason));
     let (period, empty) = (pervade.block_period_ms, pervade.empty_block_period_ms);
-    if period > Rules::V1.limits.block_period_ms_max {
+    if period > rules.limits.block_period_ms_max {
         return reject(
             "blockPeriodMs",
-            format!("{period} ms; at most {} are allowed", Rules::V1.limits.block_period_ms_max),
+            format!("{period} ms; at most {} are allowed", rules.limits.block_period_ms_max),
         );
     }
-    if empty > Rules::V1.limits.empty_block_period_ms_max {
-        let max = Rules::V1.limits.empty_block_period_ms_max;
+    if empty > rules.limits.empty_block_period_ms_max {
+        let max = rules.limits.empty_block_period_ms_max;
         return reject("emptyBlockPeriodMs", format!("{empty} ms; at most {max} are allowed"));
     }
     if empty != 0 && empty < period {
         let reason = format!("{empty} ms, below blockPeriodMs of {period}; raise it, or set 0 to disable empty blocks");
         return reject("emptyBlockPeriodMs", reason);
     }
-    if !(Rules::V1.limits.gas_limit_min..=Rules::V1.limits.gas_limit_max).contains(&pervade.gas_limit) {
-        let (min, max) = (Rules::V1.limits.gas_limit_min, Rules::V1.limits.gas_limit_max);
+    if !(rules.limits.gas_limit_min..=rules.limits.gas_limit_max).contains(&pervade.gas_limit) {
+        let (min, max) = (rules.limits.gas_limit_min, rules.limits.gas_limit_max);
         return reject("gasLimit", format!("{} gas; must be between {min} and {max}", pervade.gas_limit));
     }
     if pervade.gas_limit != genesis.gas_limit {
@@ -55,7 +66,7 @@ fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), Field
         return reject("gasLimit", format!("{reason}; make them equal, or omit this field"));
     }
     let cap = pervade.transaction_gas_limit;
-    let (min, max) = (params::TRANSACTION_GAS_MAX, Rules::V1.limits.transaction_gas_limit_max);
+    let (min, max) = (params::TRANSACTION_GAS_MAX, rules.limits.transaction_gas_limit_max);
     if !(min..=max).contains(&cap) {
         return reject("transactionGasLimit", format!("{cap} gas; must be between {min} and {max}"));
     }
@@ -67,7 +78,7 @@ fn check_section(pervade: &PervadeConfig, genesis: &Genesis) -> Result<(), Field
         return reject("transactionGasLimit", reason);
     }
     let share = pervade.system_gas_share_percent;
-    let (min, max) = (Rules::V1.limits.system_gas_share_percent_min, Rules::V1.limits.system_gas_share_percent_max);
+    let (min, max) = (rules.limits.system_gas_share_percent_min, rules.limits.system_gas_share_percent_max);
     if !(min..=max).contains(&share) {
         return reject("systemGasSharePercent", format!("{share} %; must be between {min} and {max}"));
     }
@@ -219,9 +230,8 @@ fn check_accounts(genesis: &Genesis) -> Result<(), FieldError> {
     }
     for address in params::PRECOMPILE_ADDRESSES {
         let account = genesis.alloc.get(&address);
-        let codes = [ProtocolVersion::V1, ProtocolVersion::LATEST].map(crate::network::precompile_code);
-        if !account.and_then(GenesisAccount::non_empty_code).is_some_and(|code| codes.contains(code)) {
-            let reason = format!("a precompile's account must have the code {}", params::PRECOMPILE_CODE);
+        if account.and_then(GenesisAccount::non_empty_code) != Some(&params::PRECOMPILE_CODE) {
+            let reason = "a precompile's account must have the code that the protocol specifies";
             return Err(FieldError::new(path(&address), format!("{reason}; {GENERATE_HINT}")));
         }
         if account.and_then(|account| account.nonce) != Some(params::PRECOMPILE_NONCE) {

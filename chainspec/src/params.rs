@@ -14,9 +14,22 @@ pub use pervade_light::limits::*;
 /// The genesis nonce of a precompile account. It is nonzero so that EIP-161 never treats the account as empty and
 /// deletes it with its storage.
 pub const PRECOMPILE_NONCE: u64 = 1;
-/// The code of a precompile account: `PUSH0 PUSH0 REVERT`. It satisfies Solidity's check that the callee has code, and
-/// makes calls revert while the precompile is inactive.
-pub static PRECOMPILE_CODE: Bytes = bytes!("5f5ffd");
+/// The code of a precompile account. It satisfies Solidity's check that the callee has code, and makes calls revert
+/// while the precompile is inactive.
+///
+/// Only an EVM that lacks the precompile runs it. It executes `CODECOPY(0, 9, 228)` and `REVERT(0, 228)`, and the rest
+/// is an `Error(string)` that explains the failure.
+pub static PRECOMPILE_CODE: Bytes = bytes!(
+    "60e48060095f395ffd"
+    "08c379a0"
+    "0000000000000000000000000000000000000000000000000000000000000020"
+    "0000000000000000000000000000000000000000000000000000000000000096"
+    "54686973205065727661646520707265636f6d70696c6520697320696e616374"
+    "6976652c206f72206d697373696e672066726f6d2061206c6f63616c2045564d"
+    "20737563682061732074686174206f6620666f726765207363726970742e2053"
+    "656e64207468652063616c6c207769746820636173742073656e642c206f7220"
+    "7465737420776974682050657276616465546573742e00000000000000000000"
+);
 
 /// The address of the deterministic deployment proxy, which is the same on every chain. A contract deployed through it
 /// with `CREATE2` and a given salt has the same address everywhere. Foundry, Hardhat Ignition and Safe use it.
@@ -134,7 +147,7 @@ pub const DEV_CHAIN_ID: u64 = 1337;
 pub const CHAIN_ID_MAX: u64 = u64::MAX / 2 - 36;
 
 const _: () = {
-    let limits = &Rules::V1.limits;
+    let limits = &Rules::LATEST.limits;
     assert!(TOTAL_POWER_MAX <= u64::MAX / 3, "two thirds are computed as 3 * power > 2 * total");
     assert!(TOTAL_POWER_MAX >= VALIDATORS_MAX as u64);
     assert!(POWER_DEFAULT >= 1);
@@ -157,7 +170,7 @@ const _: () = {
     assert!(limits.callback_gas_max as u64 + limits.callback_overhead_gas < TRANSACTION_GAS_MAX);
     assert!(
         limits.system_gas_min
-            >= limits.callback_gas_max as u64 + limits.callback_overhead_gas + Rules::V1.gas.scheduled_intrinsic
+            >= limits.callback_gas_max as u64 + limits.callback_overhead_gas + Rules::LATEST.gas.scheduled_intrinsic
     );
     assert!(limits.system_gas_min + TRANSACTION_GAS_MAX <= limits.gas_limit_min);
     assert!(limits.gateways_max <= limits.request_gateways_max);

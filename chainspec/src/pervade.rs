@@ -33,17 +33,13 @@ pub struct PervadeConfig {
     pub precompiles: PrecompileActivations,
     /// The rule that determines the fee recipient of a block.
     pub beneficiary: BeneficiaryRule,
-    /// The protocol version with which the chain starts. Version 1 is omitted, so that the first release reads the file.
-    #[serde(skip_serializing_if = "is_first_version", serialize_with = "version_number")]
+    /// The protocol version with which the chain starts. A genesis file must name it.
+    #[serde(serialize_with = "version_number")]
     pub protocol_version: ProtocolVersion,
     /// Whether the chain exists to test upgrades. Only then do nodes support [`crate::ProtocolVersion::TEST`]. Such a
     /// chain needs no notice period for upgrades and may start without Osaka.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub test_version: bool,
-}
-
-fn is_first_version(version: &ProtocolVersion) -> bool {
-    *version == ProtocolVersion::V1
 }
 
 fn version_number<S: Serializer>(version: &ProtocolVersion, serializer: S) -> Result<S::Ok, S::Error> {
@@ -147,7 +143,7 @@ impl PervadeConfig {
             permissions: PermissionRule::default(),
             precompiles: PrecompileActivations::default(),
             beneficiary: BeneficiaryRule::default(),
-            protocol_version: ProtocolVersion::V1,
+            protocol_version: ProtocolVersion::LATEST,
             test_version: false,
         }
     }

@@ -3,7 +3,7 @@
 //! Unknown fields are rejected. A misspelled field would otherwise silently use its default, and nodes with different
 //! settings disagree on blocks.
 use crate::{
-    Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NodeId, PermissionRule, PervadeConfig,
+    Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NEW_CHAIN_ADVICE, NodeId, PermissionRule, PervadeConfig,
     PrecompileActivations, ProtocolVersion, ValidatorConfig,
     error::FieldError,
     json::{JsonObject, JsonValue},
@@ -41,13 +41,22 @@ pub(crate) fn read(section: &JsonValue<'_>, gas_limit: u64) -> Result<PervadeCon
     read_into(&mut config.permissions, &mut object, "permissions", permissions)?;
     read_into(&mut config.precompiles, &mut object, "precompiles", precompiles)?;
     read_into(&mut config.beneficiary, &mut object, "beneficiary", beneficiary)?;
-    // Validation rejects the numbers that do not fit.
-    read_into(&mut config.protocol_version, &mut object, "protocolVersion", |value| {
-        Ok(ProtocolVersion::new(u16::try_from(value.u64()?).unwrap_or(u16::MAX)))
-    })?;
+    let version = object.read("protocolVersion", JsonValue::u64)?;
     read_into(&mut config.test_version, &mut object, "testVersion", JsonValue::bool)?;
     object.reject_unknown_fields(FIELDS)?;
+    let version = version.ok_or_else(missing_version)?;
+    // Validation rejects the numbers that do not fit.
+    config.protocol_version = ProtocolVersion::new(u16::try_from(version).unwrap_or(u16::MAX));
     Ok(config)
+}
+
+fn missing_version() -> FieldError {
+    let reason = format!(
+        "required, but missing; new chains use version {}, and this release cannot run a chain that started without \
+         this field; {NEW_CHAIN_ADVICE}",
+        ProtocolVersion::LATEST
+    );
+    FieldError::new("config.pervade.protocolVersion", reason)
 }
 
 fn read_into<'a, T>(

@@ -2,9 +2,7 @@
 //!
 //! `docs/reference/genesis.md` specifies the encoding. A setting that is added later must leave it unchanged at its
 //! default, or every existing network would get another genesis hash.
-use crate::{
-    Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations, ProtocolVersion,
-};
+use crate::{Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations};
 use alloy_primitives::{B256, Keccak256, U256};
 
 /// Returns the hash of the chain ID and of `config.pervade`.
@@ -56,9 +54,7 @@ pub(crate) fn settings_hash(chain_id: u64, config: &PervadeConfig) -> B256 {
     if *test_version {
         words.numbers([1]);
     }
-    if *protocol_version != ProtocolVersion::V1 {
-        words.numbers([2, protocol_version.get().into()]);
-    }
+    words.numbers([2, protocol_version.get().into()]);
     words.0.finalize()
 }
 

@@ -145,7 +145,7 @@ impl ChainSpec {
     /// Returns the same chain as seen by an older build, which supports no version after `version`.
     #[must_use]
     pub fn limited_to(&self, version: ProtocolVersion) -> Self {
-        Self { supported_version: self.supported_version.min(version).max(ProtocolVersion::V1), ..self.clone() }
+        Self { supported_version: self.supported_version.min(version).max(ProtocolVersion::V3), ..self.clone() }
     }
 
     /// Returns the same chain with a recovery from a lost quorum.
@@ -184,11 +184,12 @@ impl ChainSpec {
         if version <= supported { Ok(()) } else { Err(UpgradeRequired { number, version, supported }) }
     }
 
-    /// Returns the protocol version that a header names. It is always 1 if this is not a Pervade network.
+    /// Returns the protocol version that a header names. A plain Ethereum chain always has the oldest version, which
+    /// activates no fork.
     pub fn version_of(&self, header: &Header) -> ProtocolVersion {
         match self.pervade {
             Some(_) => ProtocolVersion::new(pervade_light::protocol_version(header.nonce.0)),
-            None => ProtocolVersion::V1,
+            None => ProtocolVersion::V3,
         }
     }
 
@@ -200,7 +201,7 @@ impl ChainSpec {
     /// Returns the fork rules that the genesis file sets for a block. Use [`BlockForks::with_version`] to add those of
     /// a later protocol version.
     pub fn forks_at(&self, number: u64, timestamp: u64, merged: bool) -> BlockForks<'_> {
-        BlockForks { schedule: &self.forks, number, timestamp, merged, version: ProtocolVersion::V1 }
+        BlockForks { schedule: &self.forks, number, timestamp, merged, version: ProtocolVersion::V3 }
     }
 
     /// Returns the total difficulty at which proof of work ends, or `None` if it never ends.

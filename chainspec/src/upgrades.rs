@@ -20,7 +20,7 @@ use std::num::NonZeroU16;
 const _: () = assert!(pervade_light::PROTOCOL_VERSION == ProtocolVersion::LATEST.get());
 
 /// The Ethereum fork that each version activates. A version without an entry keeps the forks of its predecessor, and
-/// version 1 has those of the genesis file.
+/// the oldest version has those of the genesis file.
 const ETHEREUM_FORKS: &[(ProtocolVersion, EthereumHardfork)] = &[(ProtocolVersion::TEST, EthereumHardfork::Osaka)];
 
 /// Returns whether a protocol version or one of its predecessors activates an Ethereum fork.
@@ -105,8 +105,8 @@ mod tests {
 
     #[test]
     fn nonce_matches_golden_bytes() {
-        let plain = HeaderVersions { version: ProtocolVersion::V1, announcement: None };
-        assert_eq!(plain.encode(), B64::ZERO);
+        let plain = HeaderVersions { version: ProtocolVersion::V3, announcement: None };
+        assert_eq!(plain.encode(), B64::from(0x0002_0000_0000_0000_u64));
         let announcement =
             Announcement { position: NonZeroU16::new(0x0304).unwrap(), version: ProtocolVersion::new(0x0506) };
         let full = HeaderVersions { version: ProtocolVersion::new(0x0103), announcement: Some(announcement) };

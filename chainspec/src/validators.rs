@@ -1,5 +1,5 @@
 //! Validates and decodes validator sets.
-use crate::{ChainSpecError, ProtocolVersion, ValidatorConfig, error::FieldError, params};
+use crate::{ChainSpecError, ValidatorConfig, error::FieldError, params};
 use alloy_primitives::Address;
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ const COMPACT_PREFIX: u8 = 5;
 ///
 /// # Errors
 /// Returns a message that identifies the invalid validator and the problem.
-pub fn check_validator_set(validators: &[ValidatorConfig], version: ProtocolVersion) -> Result<(), String> {
-    check(validators, "validators", version).map_err(|error| format!("{}: {}", error.field, error.reason))
+pub fn check_validator_set(validators: &[ValidatorConfig]) -> Result<(), String> {
+    check(validators, "validators").map_err(|error| format!("{}: {}", error.field, error.reason))
 }
 
-/// Decodes a set written by [`encode_validator_set`] and validates it. It accepts the sets of every protocol version.
+/// Decodes a set written by [`encode_validator_set`] and validates it.
 ///
 /// # Errors
 /// Returns [`ChainSpecError::Field`] if the length, version, order, keys or powers are invalid.
@@ -25,12 +25,12 @@ pub fn decode_validator_set(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, ChainS
 fn decode(bytes: &[u8]) -> Result<Vec<ValidatorConfig>, FieldError> {
     let validators = pervade_light::decode_validator_set(bytes);
     let validators = validators.map_err(|error| FieldError::new("validators", error.to_string()))?;
-    check(&validators, "validators", ProtocolVersion::V1)?;
+    check(&validators, "validators")?;
     Ok(validators)
 }
 
 /// Validates the size, keys and powers of a set and checks for duplicates. `path` is the JSON path of the list.
-pub(crate) fn check(validators: &[ValidatorConfig], path: &str, version: ProtocolVersion) -> Result<(), FieldError> {
+pub(crate) fn check(validators: &[ValidatorConfig], path: &str) -> Result<(), FieldError> {
     if validators.is_empty() {
         return Err(FieldError::new(
             path,
@@ -60,7 +60,7 @@ pub(crate) fn check(validators: &[ValidatorConfig], path: &str, version: Protoco
         if let Some(first) = accounts.insert(validator.account, index) {
             return reject("account", format!("already the account of validators[{first}]; accounts must be unique"));
         }
-        if let Err(reason) = check_public_key(&validator.public_key, version) {
+        if let Err(reason) = check_public_key(&validator.public_key) {
             return reject("publicKey", reason);
         }
         if let Some(first) = keys.insert(&validator.public_key, index) {
@@ -77,7 +77,7 @@ pub(crate) fn check(validators: &[ValidatorConfig], path: &str, version: Protoco
     Ok(())
 }
 
-fn check_public_key(key: &[u8], version: ProtocolVersion) -> Result<(), String> {
+fn check_public_key(key: &[u8]) -> Result<(), String> {
     if key.len() != params::PUBLIC_KEY_BYTES {
         return Err(format!(
             "{} bytes; a compressed secp256k1 key has {} (as printed by `pervade keys show`)",
@@ -85,7 +85,7 @@ fn check_public_key(key: &[u8], version: ProtocolVersion) -> Result<(), String> 
             params::PUBLIC_KEY_BYTES
         ));
     }
-    if version >= ProtocolVersion::V2 && key.first() == Some(&COMPACT_PREFIX) {
+    if key.first() == Some(&COMPACT_PREFIX) {
         return Err("must start with 0x02 or 0x03; copy the key that `pervade keys show` prints".to_owned());
     }
     k256::PublicKey::from_sec1_bytes(key)
@@ -145,14 +145,13 @@ mod tests {
     }
 
     #[test]
-    fn only_version_1_accepts_a_compact_key() {
+    fn accepts_only_compressed_keys() {
         for prefix in 0..=u8::MAX {
             let mut set = set();
             set[0].public_key = [&[prefix][..], &set[0].public_key[1..]].concat().into();
-            let is_valid = |version| check_validator_set(&set, version).is_ok();
-            assert_eq!(is_valid(ProtocolVersion::V1), matches!(prefix, 2 | 3 | 5), "{prefix}");
-            assert_eq!(is_valid(ProtocolVersion::V2), matches!(prefix, 2 | 3), "{prefix}");
-            assert_eq!(decode_validator_set(&encode_validator_set(&set)).is_ok(), is_valid(ProtocolVersion::V1));
+            let is_valid = matches!(prefix, 2 | 3);
+            assert_eq!(check_validator_set(&set).is_ok(), is_valid, "{prefix}");
+            assert_eq!(decode_validator_set(&encode_validator_set(&set)).is_ok(), is_valid, "{prefix}");
         }
     }
 }

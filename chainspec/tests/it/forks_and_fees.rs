@@ -196,7 +196,7 @@ fn schedule_handles_maximum_block_number_and_timestamp() {
 #[test]
 fn protocol_version_activates_its_fork_and_no_later_one() {
     let spec = chain();
-    for (version, expected) in [(ProtocolVersion::V1, [false, false]), (ProtocolVersion::TEST, [true, false])] {
+    for (version, expected) in [(ProtocolVersion::LATEST, [false, false]), (ProtocolVersion::TEST, [true, false])] {
         let forks = spec.forks_at(50, 450, true).with_version(version);
         assert_eq!([EthereumHardfork::Osaka, EthereumHardfork::Bpo1].map(|fork| forks.is_active(fork)), expected);
     }

@@ -2,7 +2,7 @@
 
 use crate::network::{KEYS, network, pervade_json};
 use crate::rejection::{assert_rejected, with_field};
-use pervade_chainspec::{ChainSpec, NetworkParams, Rules, params};
+use pervade_chainspec::{ChainSpec, NEW_CHAIN_ADVICE, NetworkParams, Rules, params};
 use serde_json::{Value, json};
 
 #[test]
@@ -323,7 +323,7 @@ fn rejects_genesis_inconsistent_with_pervade_section() {
             alloc(things),
             None,
             format!("alloc.0x{things}"),
-            "must have the code 0x5f5ffd; `pervade genesis new` generates it",
+            "must have the code that the protocol specifies; `pervade genesis new` generates it",
         ),
         (
             alloc(things),
@@ -333,7 +333,7 @@ fn rejects_genesis_inconsistent_with_pervade_section() {
         ),
         (
             alloc(things),
-            Some(json!({"balance": "0x0", "code": "0x5f5ffd"})),
+            Some(json!({"balance": "0x0", "code": params::PRECOMPILE_CODE.to_string()})),
             format!("alloc.0x{things}.nonce"),
             "must have the nonce 1",
         ),
@@ -346,6 +346,22 @@ fn rejects_genesis_inconsistent_with_pervade_section() {
         (alloc(&system), Some(json!({"balance": "0x0", "code": "0x00"})), format!("alloc.0x{system}"), "without code"),
     ] {
         assert_rejected(&with_field(pervade_json(network()), &pointer, value), &field, reason);
+    }
+}
+
+#[test]
+fn genesis_of_an_earlier_release_is_refused_with_advice() {
+    let mut genesis = pervade_json(network());
+    // Such a file may also have other code, which must not hide the advice.
+    genesis["alloc"][format!("{:#x}", params::THINGS_ADDRESS)]["code"] = json!("0x5f5ffd");
+    for (version, reason) in [
+        (None, "required, but missing"),
+        (Some(json!(1)), "cannot run version 1"),
+        (Some(json!(2)), "cannot run version 2"),
+    ] {
+        let file = with_field(genesis.clone(), "/config/pervade/protocolVersion", version);
+        assert_rejected(&file, "config.pervade.protocolVersion", reason);
+        assert_rejected(&file, "config.pervade.protocolVersion", NEW_CHAIN_ADVICE);
     }
 }
 

@@ -47,7 +47,10 @@ fn the_genesis_header_has_the_fields_of_osaka() {
 #[test]
 fn omitted_fields_use_defaults() {
     let mut genesis = pervade_json(network());
-    genesis["config"]["pervade"] = json!({"validators": [{"account": validator(0).account, "publicKey": KEYS[0]}]});
+    genesis["config"]["pervade"] = json!({
+        "validators": [{"account": validator(0).account, "publicKey": KEYS[0]}],
+        "protocolVersion": ProtocolVersion::LATEST.get(),
+    });
     let spec = ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap();
     assert_eq!(spec.pervade(), Some(&PervadeConfig::new(vec![validator(0)], params::GAS_LIMIT_DEFAULT)));
 }
@@ -121,7 +124,7 @@ fn limits_are_enforced_at_their_boundaries() {
         network.protocol_version = ProtocolVersion::new(value.try_into().unwrap());
     };
     let latest = ProtocolVersion::LATEST.get().into();
-    assert_boundaries("config.pervade.protocolVersion", version, [1, latest], &[0, latest + 1]);
+    assert_boundaries("config.pervade.protocolVersion", version, [3, latest], &[0, 2, latest + 1]);
     let timestamp = |network: &mut NetworkParams, value| network.timestamp = value;
     assert_boundaries("timestamp", timestamp, [0, GENESIS_SECONDS_MAX], &[GENESIS_SECONDS_MAX + 1, u64::MAX]);
     let time = |network: &mut NetworkParams, value| network.precompiles.semantics = Activation::Time(value);
@@ -216,19 +219,19 @@ fn precompiles_are_active_from_their_activation() {
 #[test]
 fn largest_transaction_fits_next_to_the_system_share() {
     let mut config = PervadeConfig::new(vec![validator(0)], Rules::LATEST.limits.gas_limit_min);
-    assert_eq!(config.system_gas(Rules::V1), Rules::LATEST.limits.gas_limit_min / 5);
+    assert_eq!(config.system_gas(Rules::LATEST), Rules::LATEST.limits.gas_limit_min / 5);
     config.system_gas_share_percent = Rules::LATEST.limits.system_gas_share_percent_max;
-    assert!(config.gas_limit - config.system_gas(Rules::V1) >= params::TRANSACTION_GAS_MAX);
-    assert!((0..=Rules::LATEST.limits.open_block_interval).all(|number| !config.is_open_block(number, Rules::V1)));
+    assert!(config.gas_limit - config.system_gas(Rules::LATEST) >= params::TRANSACTION_GAS_MAX);
+    assert!((0..=Rules::LATEST.limits.open_block_interval).all(|number| !config.is_open_block(number, Rules::LATEST)));
 }
 
 #[test]
 fn every_eighth_block_is_open_for_oversized_transactions() {
     let mut config = PervadeConfig::new(vec![validator(0)], Rules::LATEST.limits.gas_limit_min);
-    config.transaction_gas_limit = config.gas_limit - config.system_gas(Rules::V1);
-    assert!(!config.is_open_block(8, Rules::V1), "the largest transaction fits in every block");
+    config.transaction_gas_limit = config.gas_limit - config.system_gas(Rules::LATEST);
+    assert!(!config.is_open_block(8, Rules::LATEST), "the largest transaction fits in every block");
     config.transaction_gas_limit += 1;
-    let open: Vec<_> = (1..=17).filter(|number| config.is_open_block(*number, Rules::V1)).collect();
+    let open: Vec<_> = (1..=17).filter(|number| config.is_open_block(*number, Rules::LATEST)).collect();
     assert_eq!(open, [8, 16]);
 }
 
@@ -251,16 +254,12 @@ fn funding_an_account_twice_sums_the_balances() {
 }
 
 #[test]
-fn block_0_names_the_protocol_version_and_a_file_without_one_starts_with_version_1() {
-    assert!(pervade_json(network())["config"]["pervade"].get("protocolVersion").is_none());
-    for (version, nonce) in [(1, 0), (2, 1 << 48)] {
-        let mut genesis = pervade_json(network());
-        genesis["config"]["pervade"]["protocolVersion"] = json!(version);
-        let spec = ChainSpec::from_json("test.json", genesis.to_string().as_bytes()).unwrap();
-        assert_eq!(u64::from(spec.genesis_header().nonce), nonce);
-        assert_eq!(spec.pervade().unwrap().initial_rules().version.get(), version);
-        assert_eq!(spec.genesis_hash() == read(network()).genesis_hash(), version == 1);
-    }
+fn genesis_file_and_block_0_name_the_protocol_version() {
+    let network = NetworkParams { protocol_version: ProtocolVersion::V3, ..network() };
+    assert_eq!(pervade_json(network.clone())["config"]["pervade"]["protocolVersion"], 3);
+    let spec = read(network);
+    assert_eq!(u64::from(spec.genesis_header().nonce), 2 << 48);
+    assert_eq!(spec.pervade().unwrap().initial_rules(), Rules::V3);
 }
 
 #[test]
@@ -271,7 +270,7 @@ fn the_genesis_hash_covers_every_setting() {
         vec![member]
     }
     let changes: &[fn(&mut NetworkParams)] = &[
-        |network| network.protocol_version = ProtocolVersion::LATEST,
+        |network| network.test_version = true,
         |_| {},
         |network| network.chain_id += 1,
         |network| network.block_period_ms += 1,
@@ -309,10 +308,11 @@ fn the_genesis_hash_covers_every_setting() {
 
 #[test]
 fn settings_hash_has_the_documented_encoding() {
-    for (permissions, flag, version, suffix) in
-        [(PermissionRule::Off, 0, 1, vec![]), (PermissionRule::On, 1, 2, vec![2, 2])]
+    for (permissions, flag, test_version, suffix) in
+        [(PermissionRule::Off, 0, false, vec![2, 3]), (PermissionRule::On, 1, true, vec![1, 2, 3])]
     {
-        let mut network = NetworkParams { permissions, protocol_version: ProtocolVersion::new(version), ..network() };
+        let mut network =
+            NetworkParams { permissions, protocol_version: ProtocolVersion::V3, test_version, ..network() };
         network.precompiles.semantics = Activation::Time(7);
         network.precompiles.governance = Activation::Block(0);
         let words: [Vec<u64>; 5] = [
@@ -324,18 +324,20 @@ fn settings_hash_has_the_documented_encoding() {
         ];
         let bytes: Vec<u8> =
             words.into_iter().flatten().flat_map(|word| U256::from(word).to_be_bytes::<32>()).collect();
-        assert_eq!(read(network).genesis_header().mix_hash, keccak256(bytes), "version {version}");
+        assert_eq!(read(network).genesis_header().mix_hash, keccak256(bytes), "{permissions:?}");
     }
 }
 
 #[test]
-fn code_of_precompile_accounts_has_a_message_after_version_1() {
-    let code = |protocol_version| {
-        let spec = read(NetworkParams { protocol_version, ..network() });
-        spec.genesis().alloc[&params::THINGS_ADDRESS].code.clone().unwrap()
-    };
-    assert_eq!(hex::encode(code(ProtocolVersion::V1)), "5f5ffd");
-    assert!(String::from_utf8_lossy(&code(ProtocolVersion::LATEST)).contains("precompile is inactive"));
+fn code_of_precompile_accounts_reverts_with_a_message() {
+    let reason = b"This Pervade precompile is inactive, or missing from a local EVM such as that of forge script. \
+        Send the call with cast send, or test with PervadeTest.";
+    let mut expected = hex!("60e48060095f395ffd" "08c379a0").to_vec();
+    expected.extend([32, reason.len()].into_iter().flat_map(|word| U256::from(word).to_be_bytes::<32>()));
+    expected.extend(reason);
+    expected.resize(9 + 228, 0);
+    let code = read(network()).genesis().alloc[&params::THINGS_ADDRESS].code.clone().unwrap();
+    assert_eq!(code.to_vec(), expected);
 }
 
 #[test]

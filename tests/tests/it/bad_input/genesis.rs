@@ -55,6 +55,7 @@ async fn malformed_genesis_is_rejected_with_file_and_field() {
         "/config/pervade/validators/0/account",
         "/config/pervade/validators/0/publicKey",
         "/config/pervade/baseFee/kind",
+        "/config/pervade/protocolVersion",
         "/alloc/0x0000000000000000000000000000000000000aaa/balance",
     ];
     for mutant in missing_fields(&valid, &required) {
