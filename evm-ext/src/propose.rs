@@ -88,7 +88,7 @@ pub fn propose_block(
 ) -> Result<Proposal, BlockError> {
     let mut state = BlockState::new(view);
     let governed = governed(spec, &mut state, parent.number.saturating_add(1))?;
-    let version = governed.as_ref().map_or(ProtocolVersion::V1, |governed| governed.version);
+    let version = governed.as_ref().map_or(spec.version_of(parent), |governed| governed.version);
     let mut header = header_template(spec, parent, parent_hash, attributes, version)?;
     let mut next_validators = None;
     if let Some(governed) = governed {

@@ -16,7 +16,7 @@ pub(crate) fn active_rules<R: StateReader>(
     state: &mut BlockState<R>,
     number: u64,
 ) -> Result<&'static Rules, StateError> {
-    let Some(chain) = spec.pervade() else { return Ok(Rules::V1) };
+    let Some(chain) = spec.pervade() else { return Ok(Rules::V3) };
     // All versions record upgrades in the same way, so the rules of this frame do not matter.
     let call = PrecompileCall::new(chain, GOVERNANCE_ADDRESS, &[]);
     let active =

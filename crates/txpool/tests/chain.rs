@@ -61,7 +61,7 @@ impl TestNode {
         let attributes = ProposalAttributes {
             timestamp: head.header().timestamp + 1,
             proposer: VALIDATOR,
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(10),
         };
         let view = self.storage.latest_view();

@@ -179,7 +179,7 @@ mod tests {
 
     const ACCOUNT: Address = Address::repeat_byte(0x71);
 
-    /// Returns a context of version 1 in which slot 0 of [`ACCOUNT`] is set.
+    /// Returns a context with the default rules in which slot 0 of [`ACCOUNT`] is set.
     fn context() -> PervadeContext<MemoryState> {
         let state = MemoryState::default().with(ACCOUNT, 1, 0, &[]).with_slot(ACCOUNT, 0, 1);
         PervadeContext::new(BlockState::new(state), SpecId::OSAKA)
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn charges_accounts_by_warmth_and_logs_and_content_by_size() {
-        let (mut context, prices) = (context(), &Rules::V1.gas);
+        let (mut context, prices) = (context(), &Rules::LATEST.gas);
         let mut host = JournalHost::new(&mut context, 100_000, true);
         let mut spent = 0;
         let mut assert_charged =
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn spent_gas_is_net_of_refunds() {
-        let (mut context, prices) = (context(), &Rules::V1.gas);
+        let (mut context, prices) = (context(), &Rules::LATEST.gas);
         let mut host = JournalHost::new(&mut context, 100_000, true);
         host.store(ACCOUNT, U256::ZERO, U256::ZERO).unwrap();
         assert_eq!(host.gas_spent(), prices.cold_slot + prices.slot_reset - prices.slot_clear_refund);
@@ -232,8 +232,8 @@ mod tests {
     }
 
     #[test]
-    fn version_1_prices_a_write_like_sstore_in_osaka() {
-        let (prices, osaka) = (&Rules::V1.gas, GasParams::new_spec(SpecId::OSAKA));
+    fn prices_a_write_like_sstore_in_osaka() {
+        let (prices, osaka) = (&Rules::LATEST.gas, GasParams::new_spec(SpecId::OSAKA));
         for case in 0..54_u32 {
             let [original_value, present_value, new_value] =
                 [case, case / 3, case / 9].map(|digit| U256::from(digit % 3));

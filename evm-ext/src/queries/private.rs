@@ -24,7 +24,7 @@ pub use pervade_precompiles::things::private::{
 /// The private streams in the state after one block.
 ///
 /// Every method returns an error only if the state cannot be read. An unknown stream or trigger yields `None` or an
-/// empty result, and so does every stream before protocol version 2.
+/// empty result.
 pub struct PrivateState<'a, S> {
     spec: &'a ChainSpec,
     state: BlockState<S>,

@@ -1,7 +1,7 @@
 //! Queries of the protocol version, the scheduled upgrade and the validators' announcements.
 //!
 //! For a query about block `number`, `state` must be the state after its parent or a later one. A chain that is not a
-//! Pervade network always has version 1.
+//! Pervade network always has the oldest version.
 use super::governance::query;
 use crate::state::{BlockState, StateError};
 use alloy_primitives::Address;
@@ -59,7 +59,7 @@ pub fn scheduled(
 pub fn announced(spec: &ChainSpec, state: impl StateReader, account: Address) -> Result<ProtocolVersion, StorageError> {
     let announced =
         query(spec, &mut BlockState::new(state), 0, |frame, _| governance::announced_version(frame, account));
-    Ok(announced?.unwrap_or(ProtocolVersion::V1))
+    Ok(announced?.unwrap_or(ProtocolVersion::V3))
 }
 
 /// Like [`version`], but on the state of a block that is being executed.
@@ -68,7 +68,7 @@ pub(crate) fn version_in<R: StateReader>(
     state: &mut BlockState<R>,
     number: u64,
 ) -> Result<ProtocolVersion, StateError> {
-    Ok(query(spec, state, number, version_at)?.map_or(ProtocolVersion::V1, |active| active.version))
+    Ok(query(spec, state, number, version_at)?.map_or(ProtocolVersion::V3, |active| active.version))
 }
 
 /// Returns the announcement for the header of block `number`, or `None` if the state already has `version` for the

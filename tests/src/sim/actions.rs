@@ -160,7 +160,7 @@ impl SimNode {
         let mut attributes = ProposalAttributes {
             timestamp: unix_s.max(parent_s),
             proposer: self.key.account,
-            supported_version: ProtocolVersion::V1,
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::MAX,
         };
         let proposal = match process.ledger.propose(&attributes, &mut process.pool.best(Some(0))) {

@@ -55,7 +55,7 @@ pub(super) fn rules_of(fork: SpecId) -> NextBlockRules {
     let number = FORKS.iter().position(|known| *known == fork).unwrap() as u64;
     NextBlockRules {
         parent_gas: 0,
-        version: pervade_chainspec::ProtocolVersion::V1,
+        version: pervade_chainspec::ProtocolVersion::LATEST,
         spec: if fork == SpecId::OSAKA { PERVADE.clone() } else { ETHEREUM.clone() },
         number,
         timestamp: number,

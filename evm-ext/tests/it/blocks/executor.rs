@@ -14,7 +14,7 @@ use alloy_evm::eth::dao_fork::{DAO_HARDFORK_ACCOUNTS, DAO_HARDFORK_BENEFICIARY};
 use alloy_primitives::{Address, B256, Bytes, Signature, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use pervade_chainspec::{
-    Activation, ChainSpec, ProtocolVersion,
+    Activation, ChainSpec,
     params::{SYSTEM_ACCOUNT, THINGS_ADDRESS},
 };
 use pervade_evm_ext::{BlockError, BlockExecutor, BlockState, TransactionError, is_merged, test_utils::MemoryState};
@@ -143,10 +143,7 @@ fn beacon_root_and_parent_hash_are_stored_from_their_forks_on_but_not_in_block_z
 #[test]
 fn things_counts_uptime_from_its_activation_on_but_not_in_block_zero() {
     for (activation, expected) in [(0, [false, true, true]), (2, [false, false, true])] {
-        let network = Network::with(|params| {
-            params.protocol_version = ProtocolVersion::LATEST;
-            params.precompiles.things = Activation::Block(activation);
-        });
+        let network = Network::with(|params| params.precompiles.things = Activation::Block(activation));
         let (spec, view) = (&network.spec, network.storage.latest_view());
         let changes_things = |number| {
             let header = Header { number, beneficiary: PROPOSER, ..spec.genesis_header().clone() };

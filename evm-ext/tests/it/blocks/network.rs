@@ -69,7 +69,7 @@ impl Network {
         let attributes = ProposalAttributes {
             timestamp,
             proposer: PROPOSER,
-            supported_version: self.spec.pervade().map_or(ProtocolVersion::V1, |chain| chain.protocol_version),
+            supported_version: ProtocolVersion::LATEST,
             time_max: Duration::from_secs(60),
         };
         let view = self.storage.latest_view();

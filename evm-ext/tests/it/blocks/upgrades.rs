@@ -191,7 +191,7 @@ fn upgrade_waits_for_its_time_and_for_every_validator() {
 
 #[test]
 fn chain_starts_with_the_version_of_its_genesis() {
-    for rules in Rules::RELEASED {
+    for rules in Rules::SUPPORTED {
         let chain = Validators::new(&[1], |params| params.protocol_version = rules.version);
         let (spec, version) = (&chain.network.spec, rules.version);
         assert_eq!(spec.version_of(spec.genesis_header()), version);
@@ -265,8 +265,9 @@ fn old_build_executes_the_activating_block_and_stops_at_the_next() {
         assert!(matches!(error, BlockError::UpgradeRequired(found) if found == expected), "{error}");
     }
     let mut stale = first;
-    stale.header.nonce = B64::ZERO;
-    assert!(chain.validate(new, stale).unwrap_err().to_string().starts_with("nonce: names protocol version 1"));
+    stale.header.nonce = new.genesis_header().nonce;
+    let error = chain.validate(new, stale).unwrap_err().to_string();
+    assert!(error.starts_with(&format!("nonce: names protocol version {OLD}")), "{error}");
 }
 
 #[test]
@@ -372,6 +373,7 @@ fn header_announces_only_a_change_and_only_for_its_proposer() {
         (plain | 0x0001_0002, "which is not the proposer"),
         (plain | 0x0003_0002, "for validator 3 of 2"),
         (plain | 0x0002_0000, "not a valid encoding"),
+        (0, "names protocol version 1"),
         (old << 48, &format!("names protocol version {NEW}")),
     ] {
         let mut block = chain.build(spec, 1, OLD, START, Vec::new()).unwrap();

@@ -6,7 +6,7 @@ use crate::blocks::{
 };
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256};
 use alloy_sol_types::SolCall;
-use pervade_chainspec::{Activation, ProtocolVersion, Rules, params::THINGS_ADDRESS};
+use pervade_chainspec::{Activation, Rules, params::THINGS_ADDRESS};
 use pervade_contracts::{
     IFleetCommands, IPrivateStreams,
     IThings::{self, Message, Operation, Trigger, TriggerKind},
@@ -50,7 +50,6 @@ fn a_large_batch_is_bulk_unless_it_is_full() {
 #[test]
 fn readings_and_the_steps_before_a_command_follow_their_things_option() {
     let network = Network::with(|params| {
-        params.protocol_version = ProtocolVersion::V2;
         params.precompiles.things = Activation::Block(0);
         params.precompiles.governance = Activation::Block(0);
     });
