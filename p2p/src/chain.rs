@@ -3,6 +3,7 @@ use crate::status::{HandshakeResult, PeerHead, Status};
 use alloy_eips::eip2124::{self, ForkFilter, ForkFilterKey, ForkId};
 use alloy_primitives::{B256, U256, keccak256};
 use pervade_chainspec::{Activation, ChainSpec, ForkCondition, ProtocolVersion, Rules};
+use std::collections::BTreeMap;
 
 /// The properties that a peer must share with this node: the chain ID, the genesis hash, a compatible fork schedule,
 /// and the same rules for every protocol version that both support.
@@ -17,8 +18,8 @@ pub struct ChainIdentity {
     chain_id: u64,
     genesis_hash: B256,
     forks: ForkFilter,
-    /// For each supported version from 1, the digest of its rules and those of its predecessors.
-    rules: Vec<B256>,
+    /// For each supported version, the digest of its rules and those of its predecessors.
+    rules: BTreeMap<ProtocolVersion, B256>,
 }
 
 impl ChainIdentity {
@@ -39,17 +40,14 @@ impl ChainIdentity {
         });
         let pervade = pervade.chain(spec.recoveries().iter().map(|recovery| ForkFilterKey::Block(recovery.first())));
         let time = spec.genesis_header().timestamp;
-        let versions = (1..=spec.supported_version().get()).map(ProtocolVersion::new);
-        let rules = versions.map_while(Rules::for_version).scan(B256::ZERO, |digest, rules| {
-            *digest = keccak256([digest.0, rules.digest().0].as_flattened());
-            Some(*digest)
-        });
+        let known = Rules::SUPPORTED.iter().copied().chain([Rules::TEST]);
+        let rules = digests(known.filter(|rules| rules.version <= spec.supported_version()));
         let identity = Self::with_forks(spec.chain_id(), spec.genesis_hash(), time, ethereum.chain(pervade));
-        Self { rules: rules.collect(), ..identity }
+        Self { rules, ..identity }
     }
 
     /// Creates an identity from its parts. `genesis_timestamp` is in Unix seconds. The forks may be in any order, and
-    /// those that are active at genesis are ignored. It supports one protocol version, whose digest is zero.
+    /// those that are active at genesis are ignored. It supports only the latest version, with a digest of zero.
     pub fn with_forks(
         chain_id: u64,
         genesis_hash: B256,
@@ -61,7 +59,7 @@ impl ChainIdentity {
             chain_id,
             genesis_hash,
             forks: ForkFilter::new(head, genesis_hash, genesis_timestamp, forks),
-            rules: vec![B256::ZERO],
+            rules: BTreeMap::from([(ProtocolVersion::LATEST, B256::ZERO)]),
         }
     }
 
@@ -89,13 +87,14 @@ impl ChainIdentity {
             total_difficulty: U256::ZERO,
             timestamp: head.timestamp,
         });
+        let newest = self.rules.last_key_value();
         Status {
             chain_id: self.chain_id,
             genesis_hash: self.genesis_hash,
             fork_id: self.fork_id(),
             head,
-            supported_version: u16::try_from(self.rules.len()).unwrap_or(u16::MAX),
-            rules_digest: self.rules.last().copied().unwrap_or_default(),
+            supported_version: newest.map_or(0, |(version, _)| version.get()),
+            rules_digest: newest.map_or(B256::ZERO, |(_, digest)| *digest),
         }
     }
 
@@ -104,19 +103,35 @@ impl ChainIdentity {
         if status.chain_id != self.chain_id {
             return HandshakeResult::ChainIdMismatch;
         }
+        // An incompatible release usually has another genesis hash too, but a new genesis file would not help it.
+        if self.has_other_rules(status) {
+            return HandshakeResult::RulesMismatch;
+        }
         if status.genesis_hash != self.genesis_hash {
             return HandshakeResult::GenesisMismatch;
-        }
-        // If the peer supports more versions, it makes this comparison and reports the result.
-        let common = self.rules.get(usize::from(status.supported_version.saturating_sub(1)));
-        if common.is_some_and(|digest| *digest != status.rules_digest) {
-            return HandshakeResult::RulesMismatch;
         }
         match self.forks.validate(status.fork_id) {
             Ok(()) => HandshakeResult::Accepted,
             Err(_) => HandshakeResult::ForkMismatch,
         }
     }
+
+    /// Returns whether a peer's highest version is one that this build has dropped, or has other rules for.
+    fn has_other_rules(&self, status: &Status) -> bool {
+        let version = ProtocolVersion::new(status.supported_version);
+        // If the peer supports a later version, it makes this comparison and reports the result.
+        let is_newer = self.rules.keys().all(|own| *own < version);
+        !is_newer && self.rules.get(&version) != Some(&status.rules_digest)
+    }
+}
+
+/// Chains the digests of consecutive versions, which are given oldest first.
+fn digests<'a>(versions: impl IntoIterator<Item = &'a Rules>) -> BTreeMap<ProtocolVersion, B256> {
+    let chained = versions.into_iter().scan(B256::ZERO, |digest, rules| {
+        *digest = keccak256([digest.0, rules.digest().0].as_flattened());
+        Some((rules.version, *digest))
+    });
+    chained.collect()
 }
 
 #[cfg(test)]
@@ -167,7 +182,7 @@ mod tests {
     #[test]
     fn newer_node_compares_the_rules_of_the_versions_that_both_support() {
         let build = |digests: &[u8]| ChainIdentity {
-            rules: digests.iter().copied().map(B256::repeat_byte).collect(),
+            rules: (3..).map(ProtocolVersion::new).zip(digests.iter().copied().map(B256::repeat_byte)).collect(),
             ..chain(1, 1, &[])
         };
         for (own, other, expected) in [
@@ -179,6 +194,37 @@ mod tests {
             (&[1, 2], &[1, 9], HandshakeResult::RulesMismatch),
         ] {
             assert_eq!(build(own).check_status(&build(other).status(at(0))), expected, "{own:?} {other:?}");
+        }
+    }
+
+    fn this_build() -> ChainIdentity {
+        let genesis = br#"{"config":{"chainId":7},"difficulty":"0x1","gasLimit":"0x1c9c380","alloc":{}}"#;
+        ChainIdentity::new(&ChainSpec::from_json("genesis.json", genesis).unwrap())
+    }
+
+    #[test]
+    fn rejects_peer_that_supports_only_dropped_versions() {
+        let mut own = this_build();
+        let same = own.status(at(0));
+        assert_eq!(same.supported_version, ProtocolVersion::LATEST.get());
+        assert_eq!(own.check_status(&same), HandshakeResult::Accepted);
+        for supported_version in 0..=2 {
+            for genesis_hash in [same.genesis_hash, B256::ZERO] {
+                let old = Status { supported_version, genesis_hash, ..same };
+                assert_eq!(own.check_status(&old), HandshakeResult::RulesMismatch, "{old:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn builds_that_behave_differently_under_one_number_reject_each_other() {
+        let build = |versions: &[&Rules]| ChainIdentity { rules: digests(versions.iter().copied()), ..this_build() };
+        let fixed = Rules { fingerprint: "0x00", ..*Rules::LATEST };
+        for (mut own, mut other) in
+            [(this_build(), build(&[&fixed])), (build(&[Rules::LATEST, Rules::TEST]), build(&[&fixed, Rules::TEST]))]
+        {
+            assert_eq!(own.check_status(&other.status(at(0))), HandshakeResult::RulesMismatch);
+            assert_eq!(other.check_status(&own.status(at(0))), HandshakeResult::RulesMismatch);
         }
     }
 

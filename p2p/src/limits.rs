@@ -35,7 +35,7 @@ pub const REPEATED_CONTENTS_MAX: usize = 16_384;
 
 // --- Requests -------------------------------------------------------------------------------------------
 
-/// The maximum size of a status message. Version 1 has 109 bytes, and later versions may append fields.
+/// The maximum size of a status message. Version 1 has 143 bytes, and later versions may append fields.
 pub const STATUS_BYTES_MAX: usize = 512;
 /// The maximum size of a peer exchange request, which contains only a version.
 pub const PEERS_REQUEST_BYTES_MAX: usize = 16;

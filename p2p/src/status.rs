@@ -134,7 +134,8 @@ impl HandshakeResult {
                 "fork schedule mismatch; one of the nodes needs an upgrade, another genesis file or a recovery plan"
             }
             Self::RulesMismatch => {
-                "the nodes have different rules for the same protocol version; run official releases"
+                "rules mismatch; the builds have no protocol version in common, or different rules for one; run the \
+                 same release on both nodes"
             }
         }
     }

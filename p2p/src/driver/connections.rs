@@ -172,6 +172,8 @@ impl Driver {
                 own_chain_id = self.status.chain_id, peer_chain_id = status.chain_id,
                 own_genesis_hash = %self.status.genesis_hash, peer_genesis_hash = %status.genesis_hash,
                 own_fork = ?self.status.fork_id, peer_fork = ?status.fork_id,
+                own_version = self.status.supported_version, peer_version = status.supported_version,
+                own_rules = %self.status.rules_digest, peer_rules = %status.rules_digest,
                 "rejected peer from another chain"
             );
             self.book.mark_unusable(&peer, Instant::now());

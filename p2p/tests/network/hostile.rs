@@ -3,6 +3,7 @@
 use crate::node::{CHAIN_ID, GENESIS, TestNode, eventually, within};
 use crate::raw_peer::{RawOutcome, RawPeer, frame, status};
 use libp2p::{Multiaddr, PeerId};
+use pervade_chainspec::ProtocolVersion;
 use pervade_p2p::{GossipVerdict, NetworkEvent, Topic, limits};
 use rand::{Rng, RngCore, SeedableRng, rngs::StdRng};
 use std::{
@@ -130,6 +131,32 @@ async fn rejects_peer_from_another_chain_with_reason() {
     assert_eq!(right.dial(&node.tcp()).await, RawOutcome::Connected);
     let response = within("a response", right.handshake(&node.id())).await;
     assert_eq!(response, RawOutcome::Response(frame(&[&[0], &status(CHAIN_ID, GENESIS.0)[..]].concat())));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejects_peer_with_other_rules_whichever_side_dials() {
+    // Release 0.2.0 supports up to version 2. Like it, the raw peer accepts a node that supports a later one.
+    for (version, digest) in [(2, [0; 32]), (ProtocolVersion::LATEST.get(), [9; 32])] {
+        let mut node = TestNode::start().await;
+        let other = [&status(CHAIN_ID, GENESIS.0)[..109], &version.to_be_bytes()[..], &digest[..]].concat();
+
+        let mut dialer = RawPeer::new(other.clone(), PROTOCOLS[0]);
+        assert_eq!(dialer.dial(&node.tcp()).await, RawOutcome::Connected);
+        // Without a response, the node has detected the mismatch through its own status request.
+        if let RawOutcome::Response(response) = within("a response", dialer.handshake(&node.id())).await {
+            assert_eq!(response[4], 4);
+            within("the connection closes", dialer.closed()).await;
+        }
+
+        let mut listener = RawPeer::new(other, PROTOCOLS[0]);
+        node.handle.add_peer(listener.listen().await).await.unwrap();
+        within("the connection closes", listener.closed()).await;
+
+        let honest = TestNode::start().await;
+        node.handle.add_peer(honest.tcp()).await.unwrap();
+        let first = node.wait("a peer connects", |event| matches!(event, NetworkEvent::PeerConnected { .. })).await;
+        assert!(matches!(first, NetworkEvent::PeerConnected { peer, .. } if peer == honest.id()), "version {version}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

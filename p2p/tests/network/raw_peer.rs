@@ -100,7 +100,7 @@ pub fn status(chain_id: u64, genesis: [u8; 32]) -> Vec<u8> {
     bytes.extend(fork_hash);
     bytes.extend([0; 8 + 8 + 32 + 8 + 8]);
     // The highest protocol version, and the digest of its rules.
-    bytes.extend(1_u16.to_be_bytes());
+    bytes.extend(pervade_chainspec::ProtocolVersion::LATEST.get().to_be_bytes());
     bytes.extend([0; 32]);
     bytes
 }
@@ -132,6 +132,16 @@ impl RawPeer {
                 SwarmEvent::ConnectionEstablished { .. } => return RawOutcome::Connected,
                 SwarmEvent::OutgoingConnectionError { .. } => return RawOutcome::Closed,
                 event => drop(self.handle_event(event)),
+            }
+        }
+    }
+
+    /// Listens on a free loopback port, and returns the address at which a node can dial this peer.
+    pub async fn listen(&mut self) -> Multiaddr {
+        self.swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap()).unwrap();
+        loop {
+            if let SwarmEvent::NewListenAddr { address, .. } = self.swarm.select_next_some().await {
+                return address.with_p2p(*self.swarm.local_peer_id()).unwrap();
             }
         }
     }
