@@ -1,17 +1,14 @@
-//! The stored chains, and the list of their released files.
-use crate::replay::recorder::Recorder;
-use alloy_primitives::keccak256;
+//! The stored chains.
+use crate::replay::{RECORDING_ADVICE, recorder::Recorder};
 use alloy_rlp::Decodable;
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use pervade_storage::Block;
 use std::{
-    collections::BTreeMap,
+    collections::BTreeSet,
     fs,
     io::{Read, Write},
     path::{Path, PathBuf},
 };
-
-const RELEASES: &str = "released.txt";
 
 /// A chain that consists of a genesis file and segments.
 pub(crate) struct Network {
@@ -40,7 +37,7 @@ fn path(name: &str) -> PathBuf {
 }
 
 fn read(name: &str) -> Vec<u8> {
-    fs::read(path(name)).unwrap_or_else(|error| panic!("{name}: {error}; `make replay-record` records new segments"))
+    fs::read(path(name)).unwrap_or_else(|error| panic!("{name}: {error}. {RECORDING_ADVICE}"))
 }
 
 fn read_text(name: &str) -> String {
@@ -55,6 +52,10 @@ impl Network {
     /// Returns the names of the file with the blocks and of the file with the effects.
     fn files(&self, segment: &Segment) -> [String; 2] {
         ["rlp.gz", "txt"].map(|extension| format!("{}/{}.{extension}", self.name, segment.name))
+    }
+
+    pub(crate) fn all_files(&self) -> Vec<String> {
+        self.segments.iter().flat_map(|segment| self.files(segment)).chain([self.genesis_file()]).collect()
     }
 
     pub(crate) fn read_genesis(&self) -> String {
@@ -90,42 +91,13 @@ impl Network {
     }
 }
 
-/// The Keccak-256 hash of each released file, by name.
-pub(crate) struct Releases(BTreeMap<String, String>);
-
-impl Releases {
-    pub(crate) fn read() -> Self {
-        let text = read_text(RELEASES);
-        let entries = text.lines().filter(|line| !line.starts_with('#')).map(|line| line.split_once(' ').unwrap());
-        Self(entries.map(|(hash, name)| (name.to_owned(), hash.to_owned())).collect())
-    }
-
-    /// Asserts that every released file is unchanged and still part of its network.
-    pub(crate) fn check(&self) {
-        let replayed: Vec<_> = crate::replay::script::NETWORKS.into_iter().flat_map(all_files).collect();
-        for (name, hash) in &self.0 {
-            assert!(replayed.contains(name), "{name} is released, so its segment must stay in script/mod.rs");
-            assert_eq!(keccak256(read(name)).to_string(), *hash, "{name} is released and must never change");
+/// Returns the names of the files of all stored chains.
+pub(crate) fn stored() -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for network in fs::read_dir(path("")).unwrap().map(Result::unwrap) {
+        for file in fs::read_dir(network.path()).unwrap().map(Result::unwrap) {
+            names.insert(format!("{}/{}", network.file_name().to_string_lossy(), file.file_name().to_string_lossy()));
         }
     }
-
-    pub(crate) fn contains(&self, network: &Network, segment: &Segment) -> bool {
-        network.files(segment).iter().any(|name| self.0.contains_key(name))
-    }
-
-    pub(crate) fn add(&mut self, network: &Network) {
-        for name in all_files(network) {
-            self.0.insert(name.clone(), keccak256(read(&name)).to_string());
-        }
-    }
-
-    pub(crate) fn write(&self) {
-        let lines: String = self.0.iter().map(|(name, hash)| format!("{hash} {name}\n")).collect();
-        let heading = "# The released files and their hashes. `make replay-release` adds lines. Never change one.";
-        fs::write(path(RELEASES), format!("{heading}\n{lines}")).unwrap();
-    }
-}
-
-fn all_files(network: &Network) -> Vec<String> {
-    network.segments.iter().flat_map(|segment| network.files(segment)).chain([network.genesis_file()]).collect()
+    names
 }

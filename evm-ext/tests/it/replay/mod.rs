@@ -15,10 +15,14 @@ mod recorder;
 mod script;
 mod sweep;
 
-use files::{Network, Releases};
+use files::Network;
 use node::Node;
 use recorder::Recorder;
-use script::{NETWORKS, OPEN, PERMISSIONED, STARTED_AT_2, UPGRADED};
+use script::{DEADLINES, NETWORKS, OPEN, PERMISSIONED, PRIVATE, UPGRADED};
+
+/// The end of every failure that a new recording would silence.
+const RECORDING_ADVICE: &str = "Record the chains again, with `make record-rules`, only for a deliberate change, in a \
+    commit that names it. See \"The replay chains\" in docs/development/testing.md.";
 
 fn replay(network: &Network) {
     let mut node = Node::new(&network.read_genesis());
@@ -43,52 +47,37 @@ fn upgraded_network_replays() {
 }
 
 #[test]
-fn network_that_starts_at_version_2_replays() {
-    replay(&STARTED_AT_2);
+fn private_network_replays() {
+    replay(&PRIVATE);
 }
 
-/// `make replay-record` and `make replay-release` run this test with `REPLAY` set, to write the files first.
 #[test]
-fn released_files_are_unchanged() {
-    match std::env::var("REPLAY").as_deref() {
-        Ok("record") => record(),
-        Ok("release") => release(),
-        _ => {}
-    }
-    Releases::read().check();
+fn network_with_deadlines_replays() {
+    replay(&DEADLINES);
 }
 
-/// Records all unreleased segments again.
+/// Checks that each script has a recording, and each recording a script. With `REPLAY=record`, it runs all scripts and
+/// writes the files first.
+#[test]
+fn recorded_chains_match_their_scripts() {
+    if std::env::var("REPLAY").is_ok_and(|mode| mode == "record") {
+        record();
+    }
+    let expected = NETWORKS.into_iter().flat_map(Network::all_files).collect();
+    let stored = files::stored();
+    let odd: Vec<_> = stored.symmetric_difference(&expected).collect();
+    assert!(odd.is_empty(), "{odd:?} are missing, or have no script and must be deleted. {RECORDING_ADVICE}");
+}
+
 fn record() {
-    let releases = Releases::read();
-    releases.check();
     let mut surprises = 0;
     for network in NETWORKS {
-        let released = network.segments.iter().take_while(|segment| releases.contains(network, segment)).count();
-        if released == 0 {
-            network.write_genesis();
-        }
-        let mut node = Node::new(&network.read_genesis());
-        for segment in &network.segments[..released] {
-            node.replay(&network.read(segment));
-        }
-        let mut recorder = Recorder::new(node);
-        for segment in &network.segments[released..] {
-            assert!(!releases.contains(network, segment), "{} is released; add segments at the end", segment.name);
+        network.write_genesis();
+        let mut recorder = Recorder::new(Node::new(&network.read_genesis()));
+        for segment in network.segments {
             network.write(segment, &recorder.record(segment));
         }
         surprises += recorder.surprises;
     }
     assert_eq!(surprises, 0, "some transactions did not do what their script expects");
-}
-
-/// Makes the recorded segments permanent.
-fn release() {
-    let mut releases = Releases::read();
-    releases.check();
-    for network in NETWORKS {
-        replay(network);
-        releases.add(network);
-    }
-    releases.write();
 }

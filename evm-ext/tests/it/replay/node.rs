@@ -1,5 +1,6 @@
 //! Imports blocks as a node does, and compares the effects of their transactions with the recorded ones.
 use crate::replay::{
+    RECORDING_ADVICE,
     effects::{self, Effects, EventNames},
     files::Recording,
     interfaces::INTERFACES,
@@ -99,8 +100,7 @@ impl Node {
             };
             if let Some(problem) = problem {
                 panic!(
-                    "block {} no longer replays: {problem}{}\nThis change would fork existing networks. \
-                     See \"The replay chains\" in docs/development/testing.md.",
+                    "block {} no longer replays: {problem}{}\nThe consensus rules have changed. {RECORDING_ADVICE}",
                     block.number(),
                     self.explain(&block, recorded)
                 );

@@ -88,7 +88,7 @@ impl Recorder {
         Self {
             now: node.storage.head().header().timestamp,
             node,
-            announced: ProtocolVersion::V1,
+            announced: ProtocolVersion::LATEST,
             random: Random::new(""),
             surprises: 0,
             waiting: Vec::new(),

@@ -1,6 +1,5 @@
 //! Ownership, tables, indexes and time series in the Contract Database.
 use super::*;
-use crate::replay::recorder::Recorder;
 use pervade_contracts::IContractDatabase::*;
 
 pub(super) fn record(chain: &mut Recorder) {

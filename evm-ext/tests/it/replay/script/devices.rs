@@ -1,6 +1,5 @@
 //! The devices, descriptions and mappings that several scripts use.
 use super::*;
-use crate::replay::recorder::Recorder;
 use alloy_sol_types::SolCall;
 use p256::ecdsa::signature::{Signer as _, hazmat::PrehashSigner as _};
 use pervade_contracts::{

@@ -4,10 +4,10 @@ use super::{
     triggers::{create, leave, position, publish, published, trigger},
     *,
 };
-use crate::replay::recorder::Recorder;
 use pervade_contracts::IThings::{TriggerKind::*, *};
 
 pub(super) fn record(chain: &mut Recorder) {
+    finish_recovery(chain);
     let telemetry = Telemetry::define(chain);
     chain.send(OWNER, fundCall { account: consumer(0).address() }).value(ETHER * uint(10));
     periods(chain, telemetry);
@@ -35,7 +35,7 @@ fn periods(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry) {
     for payload in [r#"{"t":1,"id":"probe"}"#, r#"{"t":1}"#] {
         chain.block();
         chain.send(GATEWAYS[0], publishCall { message: message(chain, thing, mapping, payload) });
-        chain.wait(20);
+        run(chain, 20);
     }
     chain.send(OWNER, retireCall { thing });
 }
@@ -98,7 +98,7 @@ fn funds(chain: &mut Recorder) {
             chain.send(owner, deleteTriggerCall { triggerId: id });
         }
     }
-    chain.wait(100);
+    run(chain, 100);
     chain.block();
     // A timer that cannot be paid for is parked until its trigger is resumed.
     chain.send(OWNER, fundCall { account: owner.address() }).value(ETHER);

@@ -1,6 +1,6 @@
 //! Votes on validators, gateways, parameters, members and upgrades, and the functions of a member's admin.
 use super::*;
-use crate::replay::{recorder::Recorder, sweep};
+use crate::replay::sweep;
 use alloy_primitives::TxKind;
 use alloy_sol_types::SolValue;
 use pervade_chainspec::{ProtocolVersion, params::SYSTEM_ACCOUNT};
@@ -158,6 +158,9 @@ fn validators(chain: &mut Recorder) {
     reject(chain, set_validator(validator(newcomer, 0)), "ProposalFault.NotValidator");
     let keyless = ValidatorConfig { public_key: bytes([9; 33]), ..validator(newcomer, 1) };
     reject(chain, set_validator(keyless), "ProposalFault.InvalidValidatorSet");
+    let compact = bytes([&[5][..], &newcomer.public_key()[1..]].concat());
+    let compact = ValidatorConfig { public_key: compact, ..validator(newcomer, 1) };
+    reject(chain, set_validator(compact), "ProposalFault.InvalidValidatorSet");
     reject(chain, set_validator(validator(newcomer, 14)), "ProposalFault.PowerChangeTooLarge");
     propose(chain, set_validator(validator(newcomer, 13)));
     // Together they change too much power, so a system transaction enacts the second one.
@@ -291,18 +294,18 @@ fn members(chain: &mut Recorder) {
     }
 }
 
-/// Schedules version 2, which never activates because only one validator announces it.
+/// Schedules the next version, which never activates because only one validator announces it.
 fn upgrades(chain: &mut Recorder) {
     let cancel = Change { action: Action::CancelUpgrade, arguments: Vec::new() };
-    let time = chain.now + 3_600;
+    let (next, time) = (ProtocolVersion::LATEST.next().get(), chain.now + 3_600);
     reject(chain, cancel.clone(), "ProposalFault.NoUpgradeScheduled");
-    reject(chain, schedule_upgrade(2, time - 1, Readiness::TwoThirds), "ProposalFault.ForkTooSoon");
-    for version in [1, 3] {
+    reject(chain, schedule_upgrade(next, time - 1, Readiness::TwoThirds), "ProposalFault.ForkTooSoon");
+    for version in [next - 1, next + 1] {
         reject(chain, schedule_upgrade(version, time, Readiness::TwoThirds), "ProposalFault.NotNextVersion");
     }
-    chain.announced = ProtocolVersion::new(2);
+    chain.announced = ProtocolVersion::new(next);
     for readiness in [Readiness::AllValidators, Readiness::TwoThirds] {
-        enact(chain, schedule_upgrade(2, chain.now + 3_600, readiness));
+        enact(chain, schedule_upgrade(next, chain.now + 3_600, readiness));
         chain.wait(3_600);
         chain.blocks(2);
         chain.send(OTHER, scheduledUpgradeCall {});
@@ -312,7 +315,7 @@ fn upgrades(chain: &mut Recorder) {
         }
         enact(chain, cancel.clone());
     }
-    chain.announced = ProtocolVersion::V1;
+    chain.announced = ProtocolVersion::LATEST;
 }
 
 /// Calls each precompile without a function, and Ethereum's precompiles, which a new version of the EVM could change.

@@ -1,6 +1,6 @@
 //! The edges of what mappings, queries and payloads may contain: nesting, sizes, and features in each format.
 use super::{devices::*, registry::variants, *};
-use crate::replay::{recorder::Recorder, sweep};
+use crate::replay::sweep;
 use alloy_sol_types::SolValue;
 use pervade_contracts::ISemantics::*;
 use serde_json::{Value, json};

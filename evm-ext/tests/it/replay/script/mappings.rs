@@ -1,6 +1,5 @@
 //! The features of the mapping language that the bundled mappings do not use.
 use super::{devices::*, semantics::exercise, *};
-use crate::replay::recorder::Recorder;
 use alloy_sol_types::SolValue;
 use pervade_contracts::ISemantics::*;
 use serde_json::{Value, json};
@@ -356,6 +355,8 @@ fn records(examples: &mut Examples<'_>) {
         "0d13c21234",
         "0d13d112",
         "2f2f0213 0100 0f0102",
+        // Only the first of these frames has the right checksum.
+        "6813136808007278563412 2440 0107 55000000 0213 0100 6516",
         "6813136808007278563412 2440 0107 55000000 0213 0100 4a16",
     ];
     let others = others.map(|telegram| hex::decode(telegram.replace(' ', "")).unwrap());
@@ -375,7 +376,10 @@ oneof o { bool g = 7; string h = 8; } optional bytes i = 9 [deprecated = true]; 
     let message = hex!(
         "08ffffffffffffffffff01 1005 1dfeffffff 21000000000000f83f 2a020304 2801 32050a016b1002 3801 420161 4a01ff 52020809 6001"
     );
-    examples.exercise(Format::Protobuf, json!({"schema": schema, "observations": observations}), &message);
+    let document = json!({"schema": schema, "observations": observations});
+    examples.exercise(Format::Protobuf, document.clone(), &message);
+    // The other member of the `oneof` is last, a number has the wrong wire type, and a submessage occurs twice.
+    examples.decode(Format::Protobuf, document, [&hex!("420161 3801")[..], &hex!("1805"), &hex!("52020809 52021001")]);
 
     let signature = "f(string s, (uint8 n, bytes x)[] list, int16[2] pair, address, bytes3 b)";
     let list = vec![(7u16, bytes([1, 2]))];

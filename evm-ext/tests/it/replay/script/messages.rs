@@ -1,6 +1,5 @@
 //! Signed and attested messages, presence, the batches of streams, and refunds.
 use super::{devices::*, *};
-use crate::replay::recorder::Recorder;
 use pervade_contracts::{
     BatchConfirmation, ISemantics,
     IThings::*,

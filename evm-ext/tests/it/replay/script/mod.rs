@@ -1,7 +1,7 @@
 //! The scripts that record the chains, with their accounts, contracts and helpers.
 //!
-//! A script runs only while its segment is unreleased. It sets up what it needs, because earlier segments may have been
-//! replayed instead of recorded. Limits are literal numbers, so that a script also checks them when it records.
+//! The scripts run only to record, in the order of their segments. Limits are literal numbers, so that a script also
+//! checks them.
 mod database;
 mod devices;
 mod edges;
@@ -17,8 +17,12 @@ mod registry;
 mod requests;
 mod semantics;
 mod triggers;
+mod upgrade;
 
-use crate::replay::files::{Network, Segment};
+use crate::replay::{
+    files::{Network, Segment},
+    recorder::Recorder,
+};
 use alloy_primitives::{Address, B256, Bytes, I256, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
@@ -53,12 +57,12 @@ pub(crate) static PERMISSIONED: Network = Network {
     segments: &[Segment { name: "01-permissions", script: permissions::record }],
 };
 
-/// A network that starts with version 1 and activates version 2.
-pub(crate) static UPGRADED: Network = Network {
-    name: "upgraded",
+/// A network of members with private streams, measurements and large fleets.
+pub(crate) static PRIVATE: Network = Network {
+    name: "private",
     genesis: private::genesis,
     segments: &[
-        Segment { name: "01-upgrade", script: private::record_upgrade },
+        Segment { name: "01-public-things", script: private::record_public },
         Segment { name: "02-private-streams", script: private::record_streams },
         Segment { name: "03-private-triggers", script: private::record_facts },
         Segment { name: "04-measurements", script: private::record_measurements },
@@ -71,14 +75,21 @@ pub(crate) static UPGRADED: Network = Network {
     ],
 };
 
-/// A network that starts with version 2, and has a fixed base fee and a fixed beneficiary.
-pub(crate) static STARTED_AT_2: Network = Network {
-    name: "started-at-2",
-    genesis: private::genesis_at_2,
+/// A network with halts, a fixed base fee and a fixed beneficiary.
+pub(crate) static DEADLINES: Network = Network {
+    name: "deadlines",
+    genesis: private::deadlines_genesis,
     segments: &[Segment { name: "01-deadlines", script: private::record_deadlines }],
 };
 
-pub(crate) static NETWORKS: [&Network; 4] = [&OPEN, &PERMISSIONED, &UPGRADED, &STARTED_AT_2];
+/// A network that activates the test version by vote.
+pub(crate) static UPGRADED: Network = Network {
+    name: "upgraded",
+    genesis: upgrade::genesis,
+    segments: &[Segment { name: "01-upgrade", script: upgrade::record }],
+};
+
+pub(crate) static NETWORKS: [&Network; 5] = [&OPEN, &PERMISSIONED, &PRIVATE, &DEADLINES, &UPGRADED];
 
 /// The time of all genesis blocks. It is later than all timestamps in the bundled examples.
 const START: u64 = 1_900_000_000;
@@ -219,6 +230,16 @@ fn open_genesis() -> String {
         precompiles: PrecompileActivations::all_from_genesis(),
         ..NetworkParams::new(7101, VALIDATORS.map(|actor| validator(actor, 10)).to_vec())
     })
+}
+
+/// Lets a multiple of 10 seconds pass without a halt.
+fn run(chain: &mut Recorder, seconds: u64) {
+    (0..seconds / 10).for_each(|_| chain.wait(10));
+}
+
+/// Waits out the longest recovery from an earlier halt, during which no `Silence` trigger fires.
+fn finish_recovery(chain: &mut Recorder) {
+    run(chain, 600);
 }
 
 fn bytes(content: impl AsRef<[u8]>) -> Bytes {

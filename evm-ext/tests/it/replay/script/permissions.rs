@@ -8,7 +8,6 @@ use super::{
     triggers::trigger,
     *,
 };
-use crate::replay::recorder::Recorder;
 use alloy_primitives::TxKind;
 use pervade_chainspec::{Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, params::CREATE2_DEPLOYER_ADDRESS};
 use pervade_contracts::{

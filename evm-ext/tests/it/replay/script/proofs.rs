@@ -5,7 +5,7 @@ use super::{
     requests::{Open, read, respond},
     *,
 };
-use crate::replay::{recorder::Recorder, sweep};
+use crate::replay::sweep;
 use alloy_sol_types::SolValue;
 use pervade_attestation::{Codec, ContentId, CountingMeter, HashFunction};
 use pervade_contracts::{

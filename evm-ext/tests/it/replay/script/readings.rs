@@ -4,7 +4,6 @@ use super::{
     triggers::{create, position, trigger},
     *,
 };
-use crate::replay::recorder::Recorder;
 use pervade_contracts::{
     IThings::{TriggerKind::*, *},
     OFFLINE_MAPPING,
@@ -15,6 +14,7 @@ const LATITUDE: i64 = 520_000_000;
 const LONGITUDE: i64 = -5_000;
 
 pub(super) fn record(chain: &mut Recorder) {
+    finish_recovery(chain);
     let Telemetry { model, mapping } = Telemetry::define(chain);
     let (thing, other, fleet) =
         (sensor(chain, "urn:first"), sensor(chain, "urn:second"), fleet(chain, "urn:unit:{{N}}"));

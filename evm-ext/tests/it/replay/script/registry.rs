@@ -1,6 +1,5 @@
 //! Registration, descriptions, keys, grants, fleets, transfers and balances.
 use super::{devices::*, *};
-use crate::replay::recorder::Recorder;
 use pervade_contracts::{IThings::*, thing_name};
 
 pub(super) fn record(chain: &mut Recorder) {

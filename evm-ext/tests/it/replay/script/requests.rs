@@ -1,6 +1,6 @@
 //! Requests with every aggregation, their reports, and their callbacks.
 use super::{devices::*, *};
-use crate::replay::{recorder::Recorder, sweep};
+use crate::replay::sweep;
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
     Custody, DeviceResponse, ISemantics, IThings::*, SignedResponse, ThingResponse, digest, thing_name,

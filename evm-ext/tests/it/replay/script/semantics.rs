@@ -1,6 +1,5 @@
 //! Models, mappings of every format, latest values, units, identifiers and bindings.
 use super::{devices::*, *};
-use crate::replay::recorder::Recorder;
 use alloy_sol_types::SolValue;
 use pervade_contracts::ISemantics::*;
 use pervade_semantics::SemanticModel;
@@ -175,7 +174,7 @@ fn bundled_examples(chain: &mut Recorder) {
             exponent: known.exponent,
             minimum: known.minimum,
             maximum: known.maximum,
-            ..property(&known.iri, (known.kind as u8).try_into().unwrap())
+            ..property(&known.iri, known.abi_kind().try_into().unwrap())
         });
         let model = define_model(chain, defineModelCall { iri: parsed.iri().into(), properties: properties.collect() });
         for file in sorted_entries(&directory) {
@@ -191,6 +190,12 @@ fn bundled_examples(chain: &mut Recorder) {
             let format = pervade_semantics::Format::from_name(document["format"].as_str().unwrap()).unwrap();
             let mapping = define_mapping(chain, model, (format as u8).try_into().unwrap(), &program);
             exercise(chain, mapping, &payload, 6);
+            // A checksum keeps corrupted copies from reaching the decoder.
+            if let Some(checksum) = document.get("checksum") {
+                let program = program.replace(&format!(r#""checksum": {checksum}"#), r#""checksum": "none""#);
+                let mapping = define_mapping(chain, model, (format as u8).try_into().unwrap(), &program);
+                exercise(chain, mapping, &payload, 6);
+            }
         }
         chain.block();
     }

@@ -1,6 +1,5 @@
 //! The validation and the life cycle of triggers, the evaluation budget, and the queue of scheduled calls.
 use super::{devices::*, *};
-use crate::replay::recorder::Recorder;
 use alloy_primitives::TxKind;
 use pervade_contracts::{
     IThings::{TriggerKind::*, *},

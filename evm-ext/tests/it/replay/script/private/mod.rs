@@ -1,9 +1,9 @@
-//! The networks of version 2: one that activates it by vote, and one that starts with it.
-mod changes;
+//! The two networks with private streams and measurements.
 mod commands;
 mod facts;
 mod fleets;
 mod measurements;
+mod public;
 mod signatures;
 mod streams;
 mod totals;
@@ -12,23 +12,14 @@ pub(super) use commands::record as record_commands;
 pub(super) use facts::record as record_facts;
 pub(super) use fleets::record as record_fleets;
 pub(super) use measurements::{record as record_measurements, record_deadlines};
+pub(super) use public::record as record_public;
 pub(super) use signatures::{record as record_signatures, record_chosen_times};
 pub(super) use streams::record as record_streams;
 pub(super) use totals::{record as record_totals, record_fleet_totals};
 
-use super::{devices::*, governance::schedule_upgrade, triggers, *};
-use crate::replay::recorder::Recorder;
-use alloy_sol_types::SolCall;
-use pervade_chainspec::{BaseFeeRule, BeneficiaryRule, ProtocolVersion};
-use pervade_contracts::{
-    IFleetCommands::IFleetCommandsCalls,
-    IGovernance::{Readiness, protocolVersionCall},
-    IMeasurements::IMeasurementsCalls,
-    IPrivateStreams::*,
-    IThings,
-    ITotals::ITotalsCalls,
-    private as hashes,
-};
+use super::{devices::*, triggers, *};
+use pervade_chainspec::{BaseFeeRule, BeneficiaryRule};
+use pervade_contracts::{IPrivateStreams::*, IThings, private as hashes};
 
 /// The members: that of [`OWNER`], that of [`OTHER`], and that of [`ADMIN`], which is a party to nothing.
 const CARRIER: u32 = 1;
@@ -40,10 +31,9 @@ pub(super) fn genesis() -> String {
     genesis_file(network())
 }
 
-pub(super) fn genesis_at_2() -> String {
+pub(super) fn deadlines_genesis() -> String {
     genesis_file(NetworkParams {
         chain_id: 7104,
-        protocol_version: ProtocolVersion::V2,
         validators: VALIDATORS.map(|actor| validator(actor, 1)).to_vec(),
         beneficiary: BeneficiaryRule::Fixed { address: unused_address(0) },
         base_fee: BaseFeeRule::Fixed { value: 2_000_000_000 },
@@ -60,47 +50,6 @@ fn network() -> NetworkParams {
         precompiles: PrecompileActivations::all_from_genesis(),
         ..NetworkParams::new(7103, vec![validator(VALIDATORS[0], 1)])
     }
-}
-
-/// Lets a multiple of 10 seconds pass without a halt.
-fn run(chain: &mut Recorder, seconds: u64) {
-    (0..seconds / 10).for_each(|_| chain.wait(10));
-}
-
-/// Shows that the new functions appear in exactly the first block of version 2, and that older state stays valid.
-pub(super) fn record_upgrade(chain: &mut Recorder) {
-    chain.send(OWNER, fund(consumer(0))).value(ETHER);
-    let public = sensor(chain, "urn:public");
-    triggers::create(chain, consumer(0), triggers::published(public));
-    // Version 1 does not reserve the IDs of private streams.
-    let taken = hashes::on_chain_id(word(1));
-    chain.send(OWNER, registration(&taken));
-    let old = changes::OldState::create(chain);
-    old.call(chain, ProtocolVersion::V1);
-
-    chain.announced = ProtocolVersion::V2;
-    chain.send(VALIDATORS[0], schedule_upgrade(2, chain.now + 3_600, Readiness::AllValidators).proposal(chain));
-    chain.wait(3_600);
-    for selector in [
-        IPrivateStreamsCalls::SELECTORS,
-        IMeasurementsCalls::SELECTORS,
-        IFleetCommandsCalls::SELECTORS,
-        ITotalsCalls::SELECTORS,
-        &[IThings::setOptionsCall::SELECTOR, IThings::optionsOfCall::SELECTOR][..],
-    ]
-    .concat()
-    {
-        chain.transact(OWNER, THINGS_ADDRESS.into(), selector.to_vec()).gives("UnknownFunction");
-    }
-    chain.send(OWNER, stream_registration(2, false)).gives("UnknownFunction");
-    assert_eq!(chain.get(OTHER, protocolVersionCall {}).version, 1, "this block activates the version");
-
-    chain.send(OWNER, stream_registration(2, false));
-    chain.send(OWNER, stream_registration(1, false)).gives("IdInUse");
-    chain.send(OTHER, privateStreamOfCall { stream: public }).gives("NotPrivate");
-    triggers::publish(chain, public, 1);
-    assert_eq!(chain.get(OTHER, protocolVersionCall {}).version, 2);
-    old.call(chain, ProtocolVersion::V2);
 }
 
 fn fund(contract: Actor) -> IThings::fundCall {
@@ -126,7 +75,6 @@ struct Stream {
 
 impl Stream {
     fn register(chain: &mut Recorder, number: usize, is_fleet: bool, mapping: B256) -> Self {
-        chain.announced = ProtocolVersion::V2;
         Self { name: chain.get(OWNER, stream_registration(number, is_fleet)), mapping, batches: Vec::new() }
     }
 

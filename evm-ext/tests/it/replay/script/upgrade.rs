@@ -1,0 +1,53 @@
+//! The network that activates the test version by vote.
+use super::{devices::*, governance::schedule_upgrade, *};
+use pervade_chainspec::ProtocolVersion;
+use pervade_contracts::{
+    IContractDatabase,
+    IGovernance::{Readiness, protocolVersionCall},
+    ISemantics::{self, Format},
+    IThings,
+};
+
+pub(super) fn genesis() -> String {
+    genesis_file(NetworkParams {
+        precompiles: PrecompileActivations::all_from_genesis(),
+        test_version: true,
+        ..NetworkParams::new(7105, vec![validator(VALIDATORS[0], 1)])
+    })
+}
+
+/// Returns a mapping document that repeats one rule.
+fn document(selector: &str, rules: usize) -> String {
+    let rule = format!(r#"{{"property":"urn:t","value":"{selector}"}}"#);
+    format!(r#"{{"observations":[{}]}}"#, vec![rule; rules].join(","))
+}
+
+/// Shows that the rules change in exactly the first block of the new version, and that older state stays valid.
+pub(super) fn record(chain: &mut Recorder) {
+    chain.send(OWNER, IThings::fundCall { account: consumer(0).address() }).value(ETHER);
+    let (model, thing) = (Telemetry::define(chain).model, sensor(chain, "urn:upgraded"));
+    // The test version could not define this mapping, because it allows only 100 rules.
+    let stored = define_mapping(chain, model, Format::Json, &document("$", 101));
+    triggers::create(chain, consumer(0), triggers::published(thing));
+
+    chain.announced = ProtocolVersion::TEST;
+    let upgrade = schedule_upgrade(ProtocolVersion::TEST.get(), chain.now + 10, Readiness::AllValidators);
+    chain.send(VALIDATORS[0], upgrade.proposal(chain)).gives("Enacted");
+    chain.wait(10);
+    // The first of these two blocks activates the version for the second.
+    for (version, suffix, [function, format, limit]) in [
+        (ProtocolVersion::LATEST, "", ["ok"; 3]),
+        (ProtocolVersion::TEST, " ", ["UnknownFunction", "InvalidMapping", "Limit.Semantics"]),
+    ] {
+        let slot = IContractDatabase::slotOfCall { database: B256::ZERO, table: B256::ZERO, key: B256::ZERO };
+        chain.send(OTHER, slot).gives(function);
+        // The suffix makes the mapping a new one.
+        let define =
+            |format, text: String| ISemantics::defineMappingCall { model, format, program: bytes(text + suffix) };
+        chain.send(OWNER, define(Format::MBus, document("volume", 1))).gives(format);
+        chain.send(OWNER, define(Format::Json, document("$.a", 101))).gives(limit);
+        let message = message(chain, thing, stored, "7");
+        chain.send(GATEWAYS[0], IThings::publishCall { message }).gives("Observed");
+        assert_eq!(chain.get(OTHER, protocolVersionCall {}).version, version.get());
+    }
+}
