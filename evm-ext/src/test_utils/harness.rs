@@ -326,10 +326,10 @@ pub fn forwarder(target: Address, instruction: u8) -> Vec<u8> {
 ///
 /// Both are part of consensus, so any text in them would make its wording a consensus rule.
 fn assert_no_free_text(to: Address, result: &ExecutionResult) {
-    // An inactive precompile reverts without data.
+    // An inactive precompile reverts with the message at the end of its code.
     if let ExecutionResult::Revert { output, .. } = result
         && params::PRECOMPILE_ADDRESSES.contains(&to)
-        && !output.is_empty()
+        && !params::PRECOMPILE_CODE.ends_with(output)
     {
         assert!(explain_revert(output).is_some(), "{to} reverted with an undeclared error: {output}");
     }
