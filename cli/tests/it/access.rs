@@ -1,12 +1,12 @@
 //! Tests who can use a running node: API keys, closed networks and members.
+use pervade_testkit::Process;
 use std::{
     fs::{self, File, Permissions},
     io::{Read, Write},
-    iter,
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Command, Output, Stdio},
     thread,
     time::{Duration, Instant},
 };
@@ -30,12 +30,8 @@ pub fn succeed(dir: &Path, arguments: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Returns ports that are free on all addresses. They are below the ephemeral range, from which the system could give
-/// one to another test before the node binds it.
 pub fn free_ports<const N: usize>() -> [u16; N] {
-    let bind = || TcpListener::bind(("0.0.0.0", rand::random_range(10_000..32_000))).ok();
-    let listeners = [(); N].map(|()| iter::repeat_with(bind).flatten().next().unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
+    pervade_testkit::free_ports().unwrap()
 }
 
 /// Returns the raw response to an HTTP request, or nothing if the server is not up yet.
@@ -53,7 +49,7 @@ pub fn http(port: u16, request_line: &str, body: &str) -> String {
 
 /// A node process, which is killed when it is dropped.
 pub struct RunningNode {
-    child: Child,
+    _process: Process,
     dir: PathBuf,
     http_port: u16,
 }
@@ -62,8 +58,8 @@ impl RunningNode {
     pub fn start(dir: &Path, http_port: u16, arguments: &str) -> Self {
         let log = File::create(dir.join("log")).unwrap();
         let arguments = format!("node --http.port {http_port} --ws=false {arguments}");
-        let child = pervade(dir, &arguments).stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        Self { child, dir: dir.to_owned(), http_port }
+        let process = Process::spawn(pervade(dir, &arguments).stdout(Stdio::null()).stderr(log)).unwrap();
+        Self { _process: process, dir: dir.to_owned(), http_port }
     }
 
     pub fn log(&self) -> String {
@@ -87,13 +83,6 @@ impl RunningNode {
     fn reload(&self, settings: &str) {
         fs::write(self.dir.join("node.toml"), settings).unwrap();
         self.wait_until("it reloads", || run(&self.dir, "admin reload").status.success());
-    }
-}
-
-impl Drop for RunningNode {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -153,9 +153,9 @@ fn port_in_use_error_names_its_flag() {
 #[test]
 fn rejects_second_devnet_in_same_directory() {
     let dir = tempfile::tempdir().unwrap();
-    // These ports are free for now. The metrics port is derived from the HTTP port.
-    let ports = [0; 2].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [http, p2p] = ports.map(|listener| listener.local_addr().unwrap().port().to_string());
+    // The metrics port is 1,000 above the HTTP port.
+    let port = pervade_testkit::free_port_range(1_001).unwrap();
+    let [http, p2p] = [port, port + 1].map(|port| port.to_string());
     let arguments = ["devnet", "--validators", "1", "--dir", "network", "--http.port", &http, "--port", &p2p];
     let mut first = pervade(dir.path()).args(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut lines = BufReader::new(first.stdout.take().unwrap()).lines().map(Result::unwrap);

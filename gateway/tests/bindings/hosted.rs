@@ -2,7 +2,7 @@
 //! the topic layouts of real systems.
 use crate::{
     fixtures::{MockResolver, alias, allow, bindings, message, read, subscribe, thing, with_retries, write},
-    mosquitto::{Broker, device},
+    mosquitto::{broker_with, device},
     servers::{free_port, tls, trusting},
 };
 use pervade_gateway::{Bindings, Failure, FailureCode, Operation, Presence, ProbeReport, Thing};
@@ -34,7 +34,7 @@ async fn probe(gateway: &Bindings, thing: &Thing) -> Result<ProbeReport, Failure
 
 #[tokio::test]
 async fn respects_the_limits_that_a_broker_announces() {
-    let strict = Broker::new("allow_anonymous true\nretain_available false\nmax_packet_size 300");
+    let strict = broker_with("allow_anonymous true\nretain_available false\nmax_packet_size 300");
     let (client, port) = (gateway(strict.port, ""), strict.port);
     let report = with_retries(|| async { probe(&client, &at(port, "t", "")).await }).await.unwrap();
     assert_eq!((report.url, report.warnings), (format!("mqtt://{HOST}:{port}/t"), Vec::new()));
@@ -44,7 +44,7 @@ async fn respects_the_limits_that_a_broker_announces() {
         assert!(!failure.transient && failure.reason.contains(expected), "{failure}");
     }
 
-    let lossy = Broker::new("allow_anonymous true\nmax_qos 0");
+    let lossy = broker_with("allow_anonymous true\nmax_qos 0");
     let (client, sensor) = (gateway(lossy.port, ""), at(lossy.port, "t", ""));
     let report = with_retries(|| probe(&client, &sensor)).await.unwrap();
     assert!(report.warnings.concat().contains("only QoS 0"), "{report:?}");
@@ -53,7 +53,7 @@ async fn respects_the_limits_that_a_broker_announces() {
 
 #[tokio::test]
 async fn uses_clean_sessions_and_mqtt_311_if_configured() {
-    let broker = Broker::new("allow_anonymous true");
+    let broker = broker_with("allow_anonymous true");
     let (client, sensor) =
         (gateway(broker.port, "version = '3.1.1'\nsession_seconds = 0"), at(broker.port, "t", RETAIN));
     with_retries(|| write(&client, &sensor, "{}")).await.unwrap();
@@ -119,7 +119,7 @@ async fn pings_within_the_keep_alive_of_the_broker() {
 
 #[tokio::test]
 async fn check_says_what_is_wrong() {
-    let closed = Broker::new("allow_anonymous false");
+    let closed = broker_with("allow_anonymous false");
     let (client, sensor) = (gateway(closed.port, ""), at(closed.port, "t", ""));
     let failure = with_retries(|| probe(&client, &sensor)).await.unwrap_err();
     assert!(failure.reason.contains("NotAuthorized") && failure.reason.contains("--login"), "{failure}");
@@ -153,7 +153,7 @@ async fn wildcards_need_a_rule_that_covers_every_topic() {
 
 #[tokio::test]
 async fn receives_below_a_wildcard_and_finds_the_device_in_the_payload() {
-    let broker = Broker::new("allow_anonymous true");
+    let broker = broker_with("allow_anonymous true");
     let (client, port) = (gateway(broker.port, ""), broker.port);
     let plug = at(port, "plug/#", r#", "pervade:willTopic": "plug/LWT""#);
     with_retries(|| probe(&client, &plug)).await.unwrap();

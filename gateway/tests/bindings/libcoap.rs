@@ -1,13 +1,14 @@
 //! Tests of the CoAP binding against the libcoap server.
 use crate::{
     fixtures::{MockResolver, QUICK, alias, allow, bindings, invoke, message, read, thing, with_retries, write},
-    servers::{Server, free_port, start},
+    servers::{free_port, start},
 };
 use pervade_gateway::{Bindings, FailureCode, Operation, Thing};
+use pervade_testkit::Process;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 
-fn server(port: u16) -> Server {
+fn server(port: u16) -> Process {
     // `-d 10` lets clients create up to ten resources.
     start("/usr/bin/coap-server-notls", &["-A", "127.0.0.1", "-p", &port.to_string(), "-d", "10"], &[])
 }
@@ -78,7 +79,7 @@ async fn observation_recovers_after_server_restart() {
             tick.ack_handle.accept();
         }
         if round == 0 {
-            current_server.take().unwrap().kill();
+            current_server.take().unwrap().kill().unwrap();
             // The new server has no observers until the registration is renewed.
             current_server = Some(server(port));
         }

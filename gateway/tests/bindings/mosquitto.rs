@@ -4,52 +4,25 @@ use crate::{
         KEY, MockResolver, QUICK, SERVES, TcpProxy, alias, allow, bindings, bindings_in, invoke, message,
         message_with_body, read, subscribe, thing, with_retries, write,
     },
-    servers::{Server, free_port, start, tls, trusting},
+    servers::{tls, trusting},
 };
 use pervade_gateway::{Bindings, FailureCode, Operation, Thing};
+use pervade_testkit::{Mosquitto, Signal};
 use rumqttc::v5::{
     AsyncClient, Event, MqttOptions,
     mqttbytes::{QoS, v5::Packet, v5::PublishProperties},
 };
 use std::{fs, process::Command};
-use tempfile::TempDir;
 
 const HOST: &str = "broker.example";
 
-/// A Mosquitto broker that persists its sessions.
-pub struct Broker {
-    directory: TempDir,
-    pub port: u16,
-    server: Option<Server>,
+/// Starts a broker that persists its sessions.
+pub fn broker_with(settings: &str) -> Mosquitto {
+    Mosquitto::start(&format!("persistence true\nmax_inflight_messages 0\n{settings}")).unwrap()
 }
 
-impl Broker {
-    pub fn new(settings: &str) -> Self {
-        let mut broker = Self { directory: tempfile::tempdir().unwrap(), port: free_port(), server: None };
-        let directory = broker.directory.path().display();
-        // When started as root, Mosquitto would otherwise switch to a user that cannot read its files.
-        let config = format!(
-            "user root\npersistence true\npersistence_location {directory}/\nmax_inflight_messages 0\nlistener {} 127.0.0.1\n{settings}\n",
-            broker.port
-        );
-        fs::write(broker.directory.path().join("mosquitto.conf"), config).unwrap();
-        broker.start();
-        broker
-    }
-
-    fn open() -> Self {
-        Self::new("allow_anonymous true")
-    }
-
-    fn start(&mut self) {
-        let file = self.directory.path().join("mosquitto.conf").display().to_string();
-        self.server = Some(start("/usr/sbin/mosquitto", &["-c", &file], &[]));
-    }
-
-    /// Stops the broker gracefully, so that it saves its sessions.
-    fn stop(&mut self) {
-        self.server.take().unwrap().stop();
-    }
+fn open_broker() -> Mosquitto {
+    broker_with("allow_anonymous true")
 }
 
 fn gateway(port: u16, more: &str) -> Bindings {
@@ -65,7 +38,7 @@ const RETAIN: &str = r#", "mqv:retain": true"#;
 
 #[tokio::test]
 async fn reads_retained_property_and_fails_command_without_subscriber() {
-    let broker = Broker::open();
+    let broker = open_broker();
     let gateway = gateway(broker.port, "");
     let door = at(broker.port, "plant/door", RETAIN);
     with_retries(|| async { write(&gateway, &door, r#"{"open": true}"#).await }).await.unwrap();
@@ -78,7 +51,7 @@ async fn reads_retained_property_and_fails_command_without_subscriber() {
 
 #[tokio::test]
 async fn enforces_response_size_limit() {
-    let broker = Broker::open();
+    let broker = open_broker();
     let gateway = gateway(broker.port, "");
     with_retries(|| async { write(&gateway, &at(broker.port, "up", RETAIN), "1").await }).await.unwrap();
     let client = device(broker.port).await;
@@ -103,7 +76,7 @@ pub async fn device(port: u16) -> AsyncClient {
 
 #[tokio::test]
 async fn correlates_response_on_response_topic() {
-    let broker = Broker::open();
+    let broker = open_broker();
     let gateway = gateway(broker.port, "");
     with_retries(|| async { write(&gateway, &at(broker.port, "up", RETAIN), "1").await }).await.unwrap();
     let (client, mut events) = AsyncClient::new(MqttOptions::new("device", "127.0.0.1", broker.port), 16);
@@ -152,11 +125,11 @@ async fn correlates_response_on_response_topic() {
 
 #[tokio::test]
 async fn hung_broker_times_out() {
-    let broker = Broker::open();
+    let broker = open_broker();
     let default_timeout = gateway(broker.port, "");
     let door = at(broker.port, "door", RETAIN);
     with_retries(|| async { write(&default_timeout, &door, "1").await }).await.unwrap();
-    broker.server.as_ref().unwrap().freeze();
+    broker.process.signal(Signal::STOP).unwrap();
     let quick = gateway(broker.port, QUICK);
     assert_eq!(read(&quick, &door).await.unwrap_err().code, FailureCode::Timeout);
     assert_eq!(write(&quick, &door, "2").await.unwrap_err().code, FailureCode::Timeout);
@@ -169,7 +142,7 @@ async fn sends_bearer_token_as_password() {
     let made =
         Command::new("mosquitto_passwd").args(["-b", "-c"]).arg(&users).args(["bearer", "t0ken"]).output().unwrap();
     assert!(made.status.success(), "{made:?}");
-    let broker = Broker::new(&format!("allow_anonymous false\npassword_file {}", users.display()));
+    let broker = broker_with(&format!("allow_anonymous false\npassword_file {}", users.display()));
     let gateway = |token: &str| {
         fs::write(directory.path().join("token"), token).unwrap();
         let config = alias(HOST, "127.0.0.1")
@@ -194,7 +167,7 @@ async fn reports_wrong_and_missing_credentials() {
     // The password file is empty. Newer brokers require it to be a regular file.
     let users = directory.path().join("users");
     fs::write(&users, "").unwrap();
-    let broker = Broker::new(&format!("allow_anonymous false\npassword_file {}", users.display()));
+    let broker = broker_with(&format!("allow_anonymous false\npassword_file {}", users.display()));
     fs::write(directory.path().join("password"), "guess").unwrap();
     let config = alias(HOST, "127.0.0.1")
         + &allow("mqtt", HOST, broker.port)
@@ -218,7 +191,7 @@ async fn reports_wrong_and_missing_credentials() {
 
 #[tokio::test]
 async fn verifies_server_and_client_certificates() {
-    let broker = Broker::new(&format!(
+    let broker = broker_with(&format!(
         "certfile {}\nkeyfile {}\ncafile {}\nrequire_certificate true\nuse_identity_as_username true\nallow_anonymous false",
         tls("server.pem").display(),
         tls("server.key").display(),
@@ -245,7 +218,7 @@ async fn verifies_server_and_client_certificates() {
 
 #[tokio::test]
 async fn redelivers_messages_until_accepted() {
-    let mut broker = Broker::open();
+    let mut broker = open_broker();
     let proxy = TcpProxy::to(broker.port).await;
     let device = gateway(broker.port, "");
     let door = at(broker.port, "door/opened", "");
@@ -277,8 +250,8 @@ async fn redelivers_messages_until_accepted() {
     for data in ["4", "5"] {
         write(&device, &door, data).await.unwrap();
     }
-    broker.stop();
-    broker.start();
+    broker.stop().unwrap();
+    broker.start_again().unwrap();
     with_retries(|| async { read(&device, &at(broker.port, "up", "")).await }).await.unwrap();
     let mut events = subscribe(&remote, &door_via_proxy).await;
     for expected in ["3", "4", "5"] {
@@ -310,7 +283,7 @@ async fn redelivers_messages_until_accepted() {
 
 #[tokio::test]
 async fn reports_oversized_message_and_continues() {
-    let broker = Broker::open();
+    let broker = open_broker();
     let gateway = gateway(broker.port, "");
     with_retries(|| async { write(&gateway, &at(broker.port, "up", RETAIN), "1").await }).await.unwrap();
     let mut events = subscribe(&gateway, &at(broker.port, "camera", "")).await;
@@ -338,15 +311,15 @@ async fn reports_oversized_message_and_continues() {
 
 #[tokio::test]
 async fn warns_about_full_queue_and_lost_session() {
-    let mut broker = Broker::open();
+    let mut broker = open_broker();
     let (gateway, door) = (gateway(broker.port, ""), at(broker.port, "door", ""));
     let mut messages = subscribe(&gateway, &door).await;
     with_retries(|| write(&gateway, &door, "0")).await.unwrap();
     assert_eq!(message(&mut messages).await.loss, None);
     drop(messages);
     // Restart the broker, so that it is certain to treat the gateway as offline.
-    broker.stop();
-    broker.start();
+    broker.stop().unwrap();
+    broker.start_again().unwrap();
     with_retries(|| write(&gateway, &door, "0")).await.unwrap();
     let many =
         ["-h", "127.0.0.1", "-p", &broker.port.to_string(), "-q", "1", "-t", "door", "-m", "1", "--repeat", "1100"];
@@ -357,9 +330,9 @@ async fn warns_about_full_queue_and_lost_session() {
         assert_eq!(message.loss.is_some_and(|loss| loss.contains("max_queued_messages")), number == 1_000);
         message.ack_handle.accept();
     }
-    broker.stop();
-    fs::remove_file(broker.directory.path().join("mosquitto.db")).unwrap();
-    broker.start();
+    broker.stop().unwrap();
+    fs::remove_file(broker.database()).unwrap();
+    broker.start_again().unwrap();
     with_retries(|| write(&gateway, &door, "2")).await.unwrap();
     assert!(message_with_body(&mut messages, "2").await.loss.unwrap().contains("session"));
 }
@@ -379,7 +352,7 @@ async fn fleet_subscription_requires_all_topics_to_be_allowed() {
 
 #[tokio::test]
 async fn uses_configured_client_id_prefix() {
-    let broker = Broker::new("allow_anonymous true\nclientid_prefixes plant-");
+    let broker = broker_with("allow_anonymous true\nclientid_prefixes plant-");
     let section = |port| format!("[[broker]]\nhost = '{HOST}'\nport = {port}\nclient_id_prefix = 'plant-'\n");
     let (named, door) = (gateway(broker.port, &section(broker.port)), at(broker.port, "door", RETAIN));
     with_retries(|| write(&named, &door, "1")).await.unwrap();
@@ -392,7 +365,7 @@ async fn uses_configured_client_id_prefix() {
 async fn command_that_the_broker_denies_fails() {
     let rules = tempfile::NamedTempFile::new().unwrap();
     fs::write(rules.path(), "topic readwrite lamp\ntopic read valve\n").unwrap();
-    let broker = Broker::new(&format!("allow_anonymous true\nacl_file {}", rules.path().display()));
+    let broker = broker_with(&format!("allow_anonymous true\nacl_file {}", rules.path().display()));
     let gateway = gateway(broker.port, "");
     with_retries(|| async { write(&gateway, &at(broker.port, "lamp", RETAIN), "1").await }).await.unwrap();
     let failure = write(&gateway, &at(broker.port, "valve", RETAIN), "1").await.unwrap_err();

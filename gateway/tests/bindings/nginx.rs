@@ -1,15 +1,16 @@
 //! Tests of the HTTP and HTTPS bindings against nginx.
 use crate::{
     fixtures::{MockResolver, SERVES, alias, allow, bindings, bindings_in, invoke, read, thing, with_retries, write},
-    servers::{Server, free_port, start, tls, trusting},
+    servers::{free_port, start, tls, trusting},
 };
 use pervade_gateway::{Bindings, FailureCode, Thing};
+use pervade_testkit::Process;
 use std::{fs, path::Path};
 
 const HOST: &str = "service.example";
 
 /// Starts nginx in `directory` with the given server directives.
-fn nginx(directory: &Path, directives: &str) -> Server {
+fn nginx(directory: &Path, directives: &str) -> Process {
     let root = directory.display();
     let config = format!(
         "daemon off; master_process off; error_log stderr; pid {root}/pid; events {{}}
@@ -73,7 +74,7 @@ async fn reconnects_after_server_restart() {
         let server = nginx(directory.path(), &format!("listen 127.0.0.1:{port};"));
         let response = with_retries(|| async { read(&gateway, &thing).await }).await.unwrap();
         assert_eq!(response.body[..], *b"21.5");
-        server.kill();
+        drop(server);
         assert_eq!(read(&gateway, &thing).await.unwrap_err().code, FailureCode::Unreachable);
     }
 }

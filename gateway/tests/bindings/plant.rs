@@ -1,11 +1,12 @@
 //! Fixtures that the Modbus and OPC UA tests share.
 use crate::{
     fixtures::{OWNER, principal},
-    servers::{Server, free_port, start},
+    servers::{free_port, start},
 };
 use pervade_gateway::{
     BindingResponse, Bindings, DescriptionOrigin, Failure, InboundMessage, Operation, Subscription, Thing,
 };
+use pervade_testkit::Process;
 use serde_json::{Value, json};
 use std::{process::Command, time::Duration};
 use tokio::{
@@ -20,7 +21,7 @@ pub const PLANT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/plant");
 pub struct Controller {
     pub port: u16,
     name: &'static str,
-    server: Option<Server>,
+    server: Option<Process>,
 }
 
 impl Controller {

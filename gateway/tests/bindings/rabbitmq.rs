@@ -4,7 +4,7 @@ use crate::{
         MockResolver, QUICK, SERVES, TcpProxy, alias, allow, bindings, bindings_in, invoke, message, message_with_body,
         read, subscribe, thing, with_retries, write,
     },
-    servers::{Server, free_port, start, tls, trusting},
+    servers::{free_port, start, tls, trusting},
 };
 use futures_util::StreamExt;
 use lapin::{
@@ -19,6 +19,7 @@ use pervade_gateway::{
     Bindings, FailureCode, InboundMessage, MessageId, Operation, StreamPosition, Thing,
     limits::{UNSETTLED_BYTES_MAX, UPLINK_BYTES_MAX},
 };
+use pervade_testkit::Process;
 use std::{fs, process::Command, time::Duration};
 use tempfile::TempDir;
 use tokio::time::timeout;
@@ -31,7 +32,7 @@ pub struct Broker {
     pub port: u16,
     tls_port: u16,
     epmd_port: u16,
-    server: Option<Server>,
+    server: Option<Process>,
 }
 
 impl Broker {
@@ -74,12 +75,15 @@ impl Broker {
             ("RUNNING_UNDER_SYSTEMD", "true".to_owned()),
         ];
         // A start takes about 10 s of processor time, and over a minute on a busy machine.
-        self.server.insert(start("/usr/lib/rabbitmq/bin/rabbitmq-server", &[], &environment)).wait_for_port(self.port);
+        self.server
+            .insert(start("/usr/lib/rabbitmq/bin/rabbitmq-server", &[], &environment))
+            .wait_for_port(self.port)
+            .unwrap();
     }
 
     /// Kills the broker to simulate a power loss.
     fn kill(&mut self) {
-        self.server.take().unwrap().kill();
+        self.server.take().unwrap().kill().unwrap();
     }
 
     pub async fn device(&self) -> Channel {

@@ -1,69 +1,20 @@
-//! Helpers that start and stop third-party servers.
+//! Helpers that start third-party servers.
 use crate::fixtures::SERVES;
+use pervade_testkit::{Process, free_ports};
 use std::{
-    net::{TcpListener, TcpStream},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    time::{Duration, Instant},
+    process::Command,
 };
 
-/// A server process that is killed on drop.
-pub struct Server(Child);
-
-impl Server {
-    /// Sends SIGTERM and waits for the process to exit.
-    pub fn stop(mut self) {
-        self.signal("TERM");
-        self.0.wait().unwrap();
-    }
-
-    /// Waits until the process listens on a port, so that a slow start does not count toward a test's own time limits.
-    pub fn wait_for_port(&mut self, port: u16) {
-        let started = Instant::now();
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert_eq!(self.0.try_wait().unwrap(), None, "the server has exited");
-            assert!(started.elapsed() < Duration::from_secs(300), "the server does not listen on port {port}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
-
-    /// Kills the process to simulate a power loss.
-    pub fn kill(self) {}
-
-    /// Suspends the process with SIGSTOP.
-    pub fn freeze(&self) {
-        self.signal("STOP");
-    }
-
-    fn signal(&self, name: &str) {
-        let pid = self.0.id().to_string();
-        assert!(Command::new("kill").args([format!("-{name}"), pid]).status().unwrap().success());
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // The process may already have exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Starts a program with additional environment variables.
-pub fn start(program: &str, arguments: &[&str], environment: &[(&str, String)]) -> Server {
+pub fn start(program: &str, arguments: &[&str], environment: &[(&str, String)]) -> Process {
     let mut command = Command::new(program);
     command.args(arguments).envs(environment.iter().map(|(name, value)| (name, value)));
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    match command.spawn() {
-        Ok(child) => Server(child),
-        Err(error) => panic!("{program}: {error}; scripts/install-deps.sh --tests installs what tests need"),
-    }
+    Process::silent(&mut command).unwrap()
 }
 
-/// Returns a free port below the ephemeral range, so that the system does not assign it in the meantime.
 pub fn free_port() -> u16 {
-    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    std::iter::repeat_with(|| rand::random_range(10_000..32_000)).find(is_free).unwrap()
+    free_ports::<1>().unwrap()[0]
 }
 
 /// Returns the path of a test certificate or key.

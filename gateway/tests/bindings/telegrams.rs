@@ -1,7 +1,7 @@
 //! Tests of encrypted telegrams delivered through Mosquitto.
 use crate::{
     fixtures::{MockResolver, SERVES, alias, allow, bindings_in, message, read, subscribe, with_retries, write},
-    mosquitto::{Broker, device},
+    mosquitto::{broker_with, device},
 };
 use alloy_primitives::hex;
 use pervade_gateway::{CIPHER_TERM, DescriptionOrigin, FailureCode, Thing};
@@ -15,7 +15,7 @@ const PLAIN: &[u8] = &hex!("21442d2c998734761b167802ff20710004130819000044130819
 
 #[tokio::test]
 async fn decrypts_telegrams_and_survives_rejected_ones() {
-    let (broker, directory) = (Broker::new("allow_anonymous true"), tempfile::tempdir().unwrap());
+    let (broker, directory) = (broker_with("allow_anonymous true"), tempfile::tempdir().unwrap());
     std::fs::write(directory.path().join("keys"), "76348799 28F64A24988064A079AA2C807D6102AE").unwrap();
     let source = format!("mqtt://b.example:{}/meter", broker.port);
     let keys = format!("[[keys]]\ncipher = 'wmbus'\nfile = 'keys'\nsource = '{source}'\n{SERVES}");

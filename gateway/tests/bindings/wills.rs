@@ -1,9 +1,10 @@
 //! Tests of MQTT last wills against Mosquitto.
 use crate::{
     fixtures::{MockResolver, alias, allow, bindings, message, subscribe, thing, with_retries, write},
-    mosquitto::Broker,
+    mosquitto::broker_with,
 };
 use pervade_gateway::{Bindings, Delivery, FailureCode, InboundMessage, Presence, Subscription, Thing};
+use pervade_testkit::Mosquitto;
 use rumqttc::v5::{
     AsyncClient, Event, EventLoop, MqttOptions,
     mqttbytes::{
@@ -15,20 +16,20 @@ use rumqttc::v5::{
 const HOST: &str = "broker.example";
 
 /// Starts a broker, and returns it with a gateway that has reached it.
-async fn start() -> (Broker, Bindings) {
-    let broker = Broker::new("allow_anonymous true");
+async fn start() -> (Mosquitto, Bindings) {
+    let broker = broker_with("allow_anonymous true");
     let gateway = bindings(&(alias(HOST, "127.0.0.1") + &allow("mqtt", HOST, broker.port)), MockResolver::none());
     let probe = at(&broker, "up", r#", "mqv:retain": true"#);
     with_retries(|| async { write(&gateway, &probe, "1").await }).await.unwrap();
     (broker, gateway)
 }
 
-fn at(broker: &Broker, topic: &str, members: &str) -> Thing {
+fn at(broker: &Mosquitto, topic: &str, members: &str) -> Thing {
     thing(&format!("mqtt://{HOST}:{}/{topic}", broker.port), members)
 }
 
 /// Connects a device with a retained will, and publishes retained messages. Dropping the result cuts its connection.
-async fn connect(broker: &Broker, topic: &str, will: &str, messages: &[(&str, &str)]) -> (AsyncClient, EventLoop) {
+async fn connect(broker: &Mosquitto, topic: &str, will: &str, messages: &[(&str, &str)]) -> (AsyncClient, EventLoop) {
     let mut options = MqttOptions::new(topic.replace('/', "-"), "127.0.0.1", broker.port);
     options.set_last_will(LastWill::new(topic, will, QoS::AtLeastOnce, true, None));
     let (client, mut events) = AsyncClient::new(options, 16);

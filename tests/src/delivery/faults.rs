@@ -1,7 +1,7 @@
 //! Plans and injects faults. Faults of different processes and links overlap.
 use super::{
     checker::FaultPeriod,
-    process::Process,
+    process::FaultyProcess,
     site::SiteFault,
     testbed::{GAS_LIMIT, Testbed},
 };
@@ -166,7 +166,7 @@ impl Fault {
         Ok(FaultPeriod { name: format!("{:?} {target}", self.kind), start_ms, end_ms: now_ms() })
     }
 
-    async fn kill(self, mut process: MutexGuard<'_, Process>) -> eyre::Result<u64> {
+    async fn kill(self, mut process: MutexGuard<'_, FaultyProcess>) -> eyre::Result<u64> {
         let start_ms = now_ms();
         process.check()?;
         process.kill()?;
@@ -174,7 +174,7 @@ impl Fault {
         process.restart().map(|()| start_ms)
     }
 
-    async fn pause(self, processes: Vec<MutexGuard<'_, Process>>) -> eyre::Result<u64> {
+    async fn pause(self, processes: Vec<MutexGuard<'_, FaultyProcess>>) -> eyre::Result<u64> {
         let start_ms = now_ms();
         processes.iter().try_for_each(|process| process.signal(Signal::STOP))?;
         sleep(self.duration).await;

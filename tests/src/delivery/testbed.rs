@@ -1,5 +1,5 @@
 //! Starts the broker, the validators and the gateways of a scenario, and registers its devices.
-use super::{Scenario, process::Process, site::Site};
+use super::{Scenario, process::FaultyProcess, site::Site};
 use crate::{
     gateway::{
         AccountClient, BROKER_HOST, Broker, BrokerProtocol, GATEWAY_ARGUMENTS, LinkProxy, SimulatedDevice, allow,
@@ -34,14 +34,14 @@ const MAPPING: &str = r#"{"format": "Json", "observations": [{"property": "urn:e
 
 /// A validator.
 pub(super) struct Node {
-    pub(super) process: Mutex<Process>,
+    pub(super) process: Mutex<FaultyProcess>,
     pub(super) rpc: Rpc,
 }
 
 /// A gateway and its link to the broker.
 pub(super) struct Gateway {
     /// The process and the URL of its status, or `None` if the gateway runs inside the validator with the same index.
-    standalone: Option<(Mutex<Process>, String)>,
+    standalone: Option<(Mutex<FaultyProcess>, String)>,
     pub(super) link: Mutex<LinkProxy>,
 }
 
@@ -99,9 +99,10 @@ impl Testbed {
             );
             let standalone = match scenario.is_embedded() {
                 true => None,
-                false => {
-                    Some((Mutex::new(Process::start(&dir, words(line))?), format!("http://127.0.0.1:{port}/status")))
-                }
+                false => Some((
+                    Mutex::new(FaultyProcess::start(&dir, words(line))?),
+                    format!("http://127.0.0.1:{port}/status"),
+                )),
             };
             gateways.push(Gateway { standalone, link: Mutex::new(link) });
         }
@@ -114,7 +115,7 @@ impl Testbed {
             if scenario.is_embedded() && index < scenario.gateways() {
                 arguments.extend(GATEWAY_ARGUMENTS.map(str::to_owned));
             }
-            let process = Mutex::new(Process::start(&node_dir(index), arguments)?);
+            let process = Mutex::new(FaultyProcess::start(&node_dir(index), arguments)?);
             let path = if index == 0 { api_key } else { "" };
             nodes.push(Node { process, rpc: Rpc::new(format!("http://127.0.0.1:{port}/{path}")) });
         }
@@ -136,7 +137,7 @@ impl Testbed {
     }
 
     /// Returns the process that a gateway runs in.
-    pub(super) fn gateway_process(&self, index: usize) -> &Mutex<Process> {
+    pub(super) fn gateway_process(&self, index: usize) -> &Mutex<FaultyProcess> {
         self.gateways[index].standalone.as_ref().map_or_else(|| &self.nodes[index].process, |(process, _)| process)
     }
 
@@ -186,7 +187,6 @@ fn plan(scenario: Scenario) -> eyre::Result<TestnetPlan> {
         empty_block_period_ms: 1_000,
         gas_limit: GAS_LIMIT,
         base_fee: BaseFeeRule::Dynamic { minimum: BASE_FEE_MIN },
-        protocol_version: pervade_chainspec::ProtocolVersion::LATEST,
         balance_ether: 1_000_000_000,
         public_accounts: true,
         member_accounts: scenario == Scenario::MqttPrivate,

@@ -2,7 +2,7 @@
 use super::{
     control::Echo,
     datadir::DataDirectory,
-    network::{Clock, Network, Process, Release, VALIDATORS, quantity},
+    network::{Clock, Network, Release, VALIDATORS, quantity},
     readings::{Readings, publish},
 };
 use crate::{
@@ -10,6 +10,7 @@ use crate::{
     speed::{Figure, Target},
 };
 use eyre::{ContextCompat, ensure};
+use pervade_testkit::Process;
 use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
 /// The messages per second with which devices are enrolled.

@@ -1,6 +1,7 @@
 //! Measures the data directory of the last validator.
 use super::network::{Network, VALIDATORS, output, quantity};
 use eyre::ContextCompat;
+use pervade_testkit::Signal;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -29,10 +30,10 @@ impl DataDirectory {
     pub(super) fn of_running(network: &Network) -> eyre::Result<Self> {
         let copy = tempfile::tempdir_in(network.directory.path())?;
         let node = network.nodes.last().wrap_err("no validator")?;
-        node.signal("STOP")?;
+        node.signal(Signal::STOP)?;
         let data = network.node_directory(VALIDATORS - 1).join("data");
         let copied = output(Command::new("cp").arg("-aT").arg(data).arg(copy.path()));
-        node.signal("CONT")?;
+        node.signal(Signal::CONT)?;
         copied?;
         Self::prune(network, copy.path())
     }
@@ -41,7 +42,7 @@ impl DataDirectory {
     /// so later queries show what it still holds.
     pub(super) async fn of_stopped(network: &mut Network) -> eyre::Result<Self> {
         network.gateways.clear();
-        std::mem::take(&mut network.nodes).iter_mut().rev().try_for_each(|node| node.stop("TERM"))?;
+        std::mem::take(&mut network.nodes).iter_mut().rev().try_for_each(|node| node.stop(Signal::TERM))?;
         let measured = Self::prune(network, &network.node_directory(VALIDATORS - 1).join("data"))?;
         network.nodes.push(network.spawn_node(VALIDATORS - 1)?);
         network.wait("the restart", async |network| Ok(network.head().await? >= measured.head)).await?;

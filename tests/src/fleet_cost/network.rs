@@ -6,13 +6,14 @@ use crate::{
     load::usage_of,
 };
 use alloy_primitives::{B256, keccak256};
-use eyre::{Context, ContextCompat, bail, ensure};
+use eyre::{Context, ContextCompat, ensure};
 use pervade_cli::testnet::{AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE};
+use pervade_testkit::Process;
 use serde_json::{Value, json};
 use std::{
-    fs::{self, File},
+    fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
@@ -69,49 +70,6 @@ pub(super) fn output(command: &mut Command) -> eyre::Result<String> {
     let output = command.stdin(Stdio::null()).output().wrap_err_with(|| format!("failed to run {name}"))?;
     ensure!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
-}
-
-/// A child process that is killed when dropped.
-pub(super) struct Process {
-    child: Child,
-    log: PathBuf,
-}
-
-impl Process {
-    pub(super) fn spawn(command: &mut Command, log: PathBuf) -> eyre::Result<Self> {
-        let file = File::options().create(true).append(true).open(&log)?;
-        Ok(Self { child: command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn()?, log })
-    }
-
-    pub(super) fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    pub(super) fn signal(&self, name: &str) -> eyre::Result<()> {
-        output(Command::new("kill").args([&format!("-{name}"), &self.pid().to_string()])).map(drop)
-    }
-
-    /// Sends a signal and waits until the process has exited.
-    pub(super) fn stop(&mut self, signal: &str) -> eyre::Result<()> {
-        self.signal(signal)?;
-        Ok(self.child.wait().map(drop)?)
-    }
-
-    /// Returns an error with the log if the process has exited.
-    pub(super) fn check(&mut self) -> eyre::Result<()> {
-        match self.child.try_wait()? {
-            None => Ok(()),
-            Some(status) => bail!("{} ends with {status}:\n{}", self.log.display(), fs::read_to_string(&self.log)?),
-        }
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 /// The origin of the readings' times.
@@ -205,7 +163,7 @@ impl Network {
     pub(super) fn spawn_node(&self, index: u16) -> eyre::Result<Process> {
         let directory = self.node_directory(index);
         let arguments = format!("node --config node.toml --metrics 127.0.0.1:{}", self.port + 2 * VALIDATORS + index);
-        Process::spawn(self.release.command(&directory).args(arguments.split(' ')), directory.join("node.log"))
+        Ok(Process::logged(self.release.command(&directory).args(arguments.split(' ')), directory.join("node.log"))?)
     }
 
     fn spawn_gateway(&self, index: u16) -> eyre::Result<Process> {
@@ -225,7 +183,7 @@ impl Network {
             "gateway --rpc {rpc} --metrics 127.0.0.1:{} --config gateway.toml --key gateway.json --password gateway.password --journal-dir journal",
             self.port + 3 * VALIDATORS + index,
         );
-        Process::spawn(self.release.command(&directory).args(arguments.split(' ')), directory.join("gateway.log"))
+        Ok(Process::logged(self.release.command(&directory).args(arguments.split(' ')), directory.join("gateway.log"))?)
     }
 
     fn add_fleet(&self, gateways: u16, devices: usize, clock: Clock) -> eyre::Result<String> {
@@ -296,17 +254,17 @@ impl Network {
 
     /// Returns an error with its log if a process has exited.
     pub(super) fn check(&mut self) -> eyre::Result<()> {
-        self.nodes.iter_mut().chain(&mut self.gateways).try_for_each(Process::check)
+        Ok(self.nodes.iter_mut().chain(&mut self.gateways).try_for_each(Process::check)?)
     }
 
     /// Returns the status of the first gateway, and the last warnings of all processes.
     pub(super) async fn diagnosis(&self) -> String {
         let mut text =
             format!("gateway status: {}", get(self.port + 3 * VALIDATORS, "status").await.unwrap_or_default());
-        for Process { log, .. } in self.nodes.iter().chain(&self.gateways) {
-            let lines = fs::read_to_string(log).unwrap_or_default();
+        for process in self.nodes.iter().chain(&self.gateways) {
+            let lines = process.log();
             let warnings = lines.lines().rev().filter(|line| line.contains("WARN") || line.contains("ERROR"));
-            text.extend(warnings.take(5).map(|line| format!("\n{}: {line}", log.display())));
+            text.extend(warnings.take(5).map(|line| format!("\n{}: {line}", process.name())));
         }
         text
     }

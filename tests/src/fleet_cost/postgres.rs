@@ -1,11 +1,12 @@
 //! Measures the cost of storing each message as a row in PostgreSQL, with a primary key on device and time.
 use super::{
     cost::{CPU, DISK, Load, WRITTEN, written_bytes},
-    network::{Process, output},
+    network::output,
     readings::Readings,
 };
 use crate::speed::{Figure, Target};
 use eyre::Context;
+use pervade_testkit::{Process, Signal};
 use std::{
     fs,
     os::unix::{fs::chown, process::CommandExt},
@@ -42,7 +43,7 @@ pub(super) fn measure(load: Load) -> eyre::Result<Vec<Figure>> {
     };
     output(program("initdb").args(["--auth", "trust", "--no-sync"]))?;
     let log = directory.join("postgres.log");
-    let mut server = Process::spawn(program("postgres").args(["-h", "", "-k"]).arg(directory), log)?;
+    let mut server = Process::logged(program("postgres").args(["-h", "", "-k"]).arg(directory), log)?;
     while psql(["-c", "checkpoint"]).is_err() {
         server.check()?;
         sleep(POLL);
@@ -56,7 +57,7 @@ pub(super) fn measure(load: Load) -> eyre::Result<Vec<Figure>> {
     sleep(POLL);
     let after = Totals::of(server.pid())?;
     let bytes: f64 = psql(["-c", "select pg_total_relation_size('readings')"])?.trim().parse()?;
-    server.stop("INT")?;
+    server.stop(Signal::INT)?;
     let each = |name: &str, total: f64| Figure::new(name, total / load.messages() as f64, Target::None);
     Ok(vec![
         each(CPU, (after.cpu_s - before.cpu_s) * 1e6),

@@ -1,10 +1,11 @@
 //! Runs libcoap's example server as a simulated CoAP device.
 use crate::harness::free_ports;
-use eyre::{Context, bail, ensure};
+use eyre::{bail, ensure};
+use pervade_testkit::Process;
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -19,7 +20,7 @@ pub struct CoapServer {
     dir: PathBuf,
     /// The server's port on 127.0.0.1.
     pub port: u16,
-    child: Child,
+    _process: Process,
 }
 
 impl CoapServer {
@@ -33,10 +34,7 @@ impl CoapServer {
         let mut command = Command::new(SERVER);
         // `-d` is the number of resources that clients may create.
         command.args(["-A", "127.0.0.1", "-p", &port.to_string(), "-d", "10"]);
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let child =
-            child.wrap_err("failed to start libcoap's server; install it with `scripts/install-deps.sh --tests`")?;
-        Ok(Self { dir: dir.to_owned(), port, child })
+        Ok(Self { dir: dir.to_owned(), port, _process: Process::silent(&mut command)? })
     }
 
     /// Sets the content of a resource.
@@ -70,13 +68,5 @@ impl CoapServer {
         command.args(["-m", "get", "-B", "2", "-o"]).arg(&file);
         command.arg(format!("coap://127.0.0.1:{}/{resource}", self.port)).output()?;
         Ok(fs::read(&file).unwrap_or_default())
-    }
-}
-
-impl Drop for CoapServer {
-    fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

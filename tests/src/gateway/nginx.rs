@@ -1,16 +1,11 @@
 //! Runs nginx as an object store that supports GET and WebDAV PUT.
 use crate::harness::free_ports;
-use eyre::{Context, bail};
+use pervade_testkit::Process;
 use std::{
-    fs::File,
-    net::TcpStream,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    time::{Duration, Instant},
+    process::Command,
 };
 
-const READY_MAX: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(10);
 /// The location of nginx on Debian, which is only on root's `PATH`.
 const DEBIAN: &str = "/usr/sbin/nginx";
 
@@ -20,7 +15,7 @@ pub struct ObjectStore {
     objects: PathBuf,
     /// The store's port on 127.0.0.1.
     pub port: u16,
-    child: Child,
+    _process: Process,
 }
 
 impl ObjectStore {
@@ -40,34 +35,15 @@ impl ObjectStore {
         );
         let file = dir.join("nginx.conf");
         std::fs::write(&file, config)?;
-        let log = File::create(dir.join("nginx.log"))?;
         let mut command = Command::new(DEBIAN);
-        command.arg("-c").arg(&file).arg("-p").arg(dir).stdin(Stdio::null());
-        let child = command.stdout(log.try_clone()?).stderr(log).spawn().wrap_err("failed to start nginx")?;
-        let mut store = Self { objects, port, child };
-        let started = Instant::now();
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            if let Some(status) = store.child.try_wait()? {
-                bail!("nginx exited ({status}); see {}", dir.join("nginx.log").display());
-            }
-            if started.elapsed() > READY_MAX {
-                bail!("nginx is not listening on port {port}");
-            }
-            std::thread::sleep(POLL);
-        }
-        Ok(store)
+        command.arg("-c").arg(&file).arg("-p").arg(dir);
+        let mut process = Process::logged(&mut command, dir.join("nginx.log"))?;
+        process.wait_for_port(port)?;
+        Ok(Self { objects, port, _process: process })
     }
 
     /// Returns the file of the object that is served at `/ipfs/NAME`.
     pub fn object(&self, name: &str) -> PathBuf {
         self.objects.join("ipfs").join(name)
-    }
-}
-
-impl Drop for ObjectStore {
-    fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -1,12 +1,12 @@
 //! Runs `pervade gateway` as a child process.
 use super::{CONFIG_FILE, KEY_FILE, PASSWORD_FILE, wait_until, write_gateway};
-use crate::harness::{free_ports, pervade_binary, terminate};
+use crate::harness::{free_ports, pervade_binary};
 use eyre::bail;
+use pervade_testkit::{Process, Signal};
 use serde_json::Value;
 use std::{
-    fs::File,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -19,7 +19,7 @@ pub struct GatewayProcess {
     dir: PathBuf,
     rpc: String,
     metrics: u16,
-    child: Child,
+    process: Process,
 }
 
 impl GatewayProcess {
@@ -30,8 +30,8 @@ impl GatewayProcess {
     pub async fn start(dir: &Path, index: u32, rpc: &str, config: &str) -> eyre::Result<Self> {
         write_gateway(dir, index, config)?;
         let [metrics] = free_ports()?;
-        let child = run(dir, rpc, metrics)?;
-        let mut gateway = Self { dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, child };
+        let process = run(dir, rpc, metrics)?;
+        let mut gateway = Self { dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, process };
         gateway.wait().await?;
         Ok(gateway)
     }
@@ -39,9 +39,7 @@ impl GatewayProcess {
     async fn wait(&mut self) -> eyre::Result<()> {
         let started = Instant::now();
         while self.status().await.is_err() {
-            if let Some(status) = self.child.try_wait()? {
-                bail!("the gateway exited ({status}):\n{}", self.log());
-            }
+            self.process.check()?;
             if started.elapsed() > READY_MAX {
                 bail!("the gateway is not responding:\n{}", self.log());
             }
@@ -66,7 +64,7 @@ impl GatewayProcess {
 
     /// Returns the process ID.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     /// Kills the gateway with SIGKILL.
@@ -74,12 +72,8 @@ impl GatewayProcess {
     /// # Errors
     /// Returns an error if the gateway had already exited.
     pub fn kill(&mut self) -> eyre::Result<()> {
-        if let Some(status) = self.child.try_wait()? {
-            bail!("the gateway had already exited ({status}):\n{}", self.log());
-        }
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
+        self.process.check()?;
+        Ok(self.process.kill()?)
     }
 
     /// Restarts the gateway after [`Self::kill`] or [`Self::stop`].
@@ -87,7 +81,7 @@ impl GatewayProcess {
     /// # Errors
     /// Returns an error if the gateway exits or does not respond.
     pub async fn restart(&mut self) -> eyre::Result<()> {
-        self.child = run(&self.dir, &self.rpc, self.metrics)?;
+        self.process = run(&self.dir, &self.rpc, self.metrics)?;
         self.wait().await
     }
 
@@ -96,29 +90,20 @@ impl GatewayProcess {
     /// # Errors
     /// Returns an error if the gateway does not stop.
     pub async fn stop(&mut self) -> eyre::Result<()> {
-        terminate(self.pid())?;
-        wait_until("the gateway to stop", async || Ok(self.child.try_wait()?.is_some())).await
+        self.process.signal(Signal::TERM)?;
+        wait_until("the gateway to stop", async || Ok(self.process.exit_status()?.is_some())).await
     }
 
     /// Returns the gateway's log output.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.dir.join("gateway.log")).unwrap_or_default()
+        self.process.log()
     }
 }
 
-fn run(dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Child> {
-    let log = File::options().create(true).append(true).open(dir.join("gateway.log"))?;
+fn run(dir: &Path, rpc: &str, metrics: u16) -> eyre::Result<Process> {
     let mut command = Command::new(pervade_binary()?);
     command.current_dir(dir).args(["gateway", "--rpc", rpc, "--config", CONFIG_FILE, "--key", KEY_FILE]);
     command.args(["--journal-dir", "journal"]);
     command.args(["--password", PASSWORD_FILE, "--metrics", &format!("127.0.0.1:{metrics}")]);
-    Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
-}
-
-impl Drop for GatewayProcess {
-    fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+    Ok(Process::logged(&mut command, dir.join("gateway.log"))?)
 }

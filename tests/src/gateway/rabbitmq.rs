@@ -1,15 +1,15 @@
 //! Runs RabbitMQ with durable queues on disk.
 use crate::harness::free_ports;
-use eyre::{Context, bail};
+use eyre::bail;
 use lapin::{
     BasicProperties, Connection, ConnectionProperties,
     options::{BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions},
     types::FieldTable,
 };
+use pervade_testkit::{Process, Signal};
 use std::{
-    fs::File,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -28,7 +28,7 @@ pub struct RabbitMq {
     /// The broker's port on 127.0.0.1.
     pub port: u16,
     epmd_port: u16,
-    child: Child,
+    process: Process,
 }
 
 impl RabbitMq {
@@ -41,8 +41,8 @@ impl RabbitMq {
         let config = format!("listeners.tcp.1 = 127.0.0.1:{port}\nloopback_users = none\n");
         std::fs::write(dir.join("rabbitmq.conf"), config)?;
         std::fs::write(dir.join("enabled_plugins"), "[].")?;
-        let child = run(dir, port, epmd_port)?;
-        let mut broker = Self { dir: dir.to_owned(), port, epmd_port, child };
+        let process = run(dir, port, epmd_port)?;
+        let mut broker = Self { dir: dir.to_owned(), port, epmd_port, process };
         broker.wait().await?;
         Ok(broker)
     }
@@ -56,9 +56,7 @@ impl RabbitMq {
                 Ok(Err(error)) => error.to_string(),
                 Err(elapsed) => elapsed.to_string(),
             };
-            if let Some(status) = self.child.try_wait()? {
-                bail!("RabbitMQ exited ({status}); see {}", self.dir.join("rabbitmq.log").display());
-            }
+            self.process.check()?;
             if started.elapsed() > READY_MAX {
                 bail!("RabbitMQ is not responding on port {}: {error}", self.port);
             }
@@ -76,15 +74,15 @@ impl RabbitMq {
     /// # Errors
     /// Returns an error if the broker fails to stop or restart.
     pub async fn restart(&mut self) -> eyre::Result<()> {
-        Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status()?;
+        self.process.signal(Signal::TERM)?;
         let started = Instant::now();
-        while self.child.try_wait()?.is_none() {
+        while self.process.exit_status()?.is_none() {
             if started.elapsed() > READY_MAX {
                 bail!("RabbitMQ did not stop");
             }
             tokio::time::sleep(POLL).await;
         }
-        self.child = run(&self.dir, self.port, self.epmd_port)?;
+        self.process = run(&self.dir, self.port, self.epmd_port)?;
         self.wait().await
     }
 
@@ -106,9 +104,8 @@ impl RabbitMq {
     }
 }
 
-fn run(dir: &Path, port: u16, epmd_port: u16) -> eyre::Result<Child> {
+fn run(dir: &Path, port: u16, epmd_port: u16) -> eyre::Result<Process> {
     let [distribution_port] = free_ports()?;
-    let log = File::options().create(true).append(true).open(dir.join("rabbitmq.log"))?;
     let mut command = Command::new(PROGRAM);
     command
         .env("HOME", dir)
@@ -124,19 +121,14 @@ fn run(dir: &Path, port: u16, epmd_port: u16) -> eyre::Result<Child> {
         // Erlang's schedulers would otherwise spin while they wait.
         .env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "+sbwt none +sbwtdcpu none +sbwtdio none")
         // This makes the startup script `exec` the broker, so that there is only one process to kill.
-        .env("RUNNING_UNDER_SYSTEMD", "true")
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log);
-    command.spawn().wrap_err("failed to start RabbitMQ; install it with `scripts/install-deps.sh --tests`")
+        .env("RUNNING_UNDER_SYSTEMD", "true");
+    Ok(Process::logged(&mut command, dir.join("rabbitmq.log"))?)
 }
 
 impl Drop for RabbitMq {
     fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited. epmd outlives the broker and is stopped
-        // separately.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // epmd outlives the broker, and only stops once the broker is gone.
+        let _ = self.process.kill();
         let _ = Command::new("epmd").args(["-port", &self.epmd_port.to_string(), "-kill"]).output();
     }
 }

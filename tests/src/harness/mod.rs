@@ -4,7 +4,6 @@ mod binary;
 mod external;
 mod governance;
 mod node;
-mod ports;
 mod proof;
 mod rpc;
 mod secret;
@@ -15,9 +14,8 @@ pub use accounts::{DEV_CHAIN_ID, Fees, dev_account, dev_accounts, sign, sign_cal
 pub use binary::pervade_binary;
 pub use external::run_at;
 pub use governance::{Change, GOVERNANCE, enacted};
-pub(crate) use node::terminate;
 pub use node::{ExitedCommand, NodeOptions, RunningNode, ValidatorKey, run_command};
-pub use ports::{free_port_range, free_ports};
+pub use pervade_testkit::{free_port_range, free_ports};
 pub use proof::{Proof, SlotProof};
 pub use rpc::{Rpc, RpcFailure, parse_quantity};
 pub use secret::write_secret;

@@ -1,13 +1,13 @@
 //! Runs the `pervade` binary, either as a long-running node or as a one-shot command.
 use super::{Rpc, free_ports, pervade_binary};
-use eyre::{Context, bail, eyre};
+use eyre::bail;
+use pervade_testkit::{Process, Signal};
 use serde_json::json;
 use std::{
     ffi::{OsStr, OsString},
-    fs::File,
     io::Read,
     path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Stdio},
+    process::{Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
@@ -19,8 +19,6 @@ const READY_POLL: Duration = Duration::from_millis(5);
 const STOP_MAX: Duration = Duration::from_secs(30);
 /// The timeout for a one-shot command.
 const COMMAND_MAX: Duration = Duration::from_secs(60);
-/// The number of log bytes to include in an error.
-const LOG_TAIL: usize = 4000;
 
 /// The configuration with which a node is started.
 #[derive(Debug, Clone)]
@@ -126,8 +124,7 @@ pub struct ValidatorKey<'a> {
 /// A running node. It is killed when dropped.
 #[derive(Debug)]
 pub struct RunningNode {
-    child: Child,
-    log: PathBuf,
+    process: Process,
     /// The length of the log before this run, in bytes.
     log_start: usize,
     /// A client for the node's HTTP endpoint.
@@ -155,26 +152,19 @@ impl RunningNode {
     /// Returns the same errors as [`Self::start`].
     pub async fn start_at(options: &NodeOptions, ports: [u16; 2]) -> eyre::Result<Self> {
         let [http, ws] = ports;
-        let output = File::options().create(true).append(true).open(&options.log)?;
-        let log_start = usize::try_from(output.metadata()?.len())?;
+        let log_start = usize::try_from(options.log.metadata().map_or(0, |metadata| metadata.len()))?;
         let started = Instant::now();
         let host = options.namespace.as_ref().map_or("127.0.0.1", |(_, address)| address);
-        let child = options
-            .command()?
+        let mut command = options.command()?;
+        command
             .arg("node")
             .arg("--datadir")
             .arg(&options.datadir)
             .args(["--http", "--http.port", &http.to_string(), "--ws", "--ws.port", &ws.to_string()])
             .args(&options.args)
-            .envs(options.env.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .stdout(output.try_clone()?)
-            .stderr(output)
-            .spawn()
-            .wrap_err("failed to start the node")?;
+            .envs(options.env.iter().map(|(name, value)| (name, value)));
         let mut node = Self {
-            child,
-            log: options.log.clone(),
+            process: Process::logged(&mut command, options.log.clone())?,
             log_start,
             rpc: Rpc::new(format!("http://{host}:{http}")),
             ws_url: format!("ws://{host}:{ws}"),
@@ -183,9 +173,7 @@ impl RunningNode {
         };
         // A node that is downloading a snapshot responds with a JSON-RPC error, which counts as ready.
         while node.rpc.call("eth_blockNumber", json!([])).await.is_err_and(|error| error.is_transport()) {
-            if let Some(status) = node.child.try_wait()? {
-                bail!("the node exited during startup ({status}):\n{}", node.log_tail());
-            }
+            node.process.check()?;
             if started.elapsed() > READY_MAX {
                 bail!("the node did not respond within {READY_MAX:?}:\n{}", node.log_tail());
             }
@@ -197,12 +185,12 @@ impl RunningNode {
 
     /// Returns the process ID.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     /// Returns whether the process is still running.
     pub fn is_running(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
+        matches!(self.process.exit_status(), Ok(None))
     }
 
     /// Kills the node with SIGKILL and waits for it to exit.
@@ -210,12 +198,8 @@ impl RunningNode {
     /// # Errors
     /// Returns an error if the node had already exited.
     pub fn kill(&mut self) -> eyre::Result<()> {
-        if let Some(status) = self.child.try_wait()? {
-            bail!("the node had already exited ({status}):\n{}", self.log_tail());
-        }
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
+        self.process.check()?;
+        Ok(self.process.kill()?)
     }
 
     /// Stops the node with SIGTERM and returns its exit status.
@@ -223,10 +207,10 @@ impl RunningNode {
     /// # Errors
     /// Returns an error if the node does not exit in time.
     pub async fn stop(mut self) -> eyre::Result<ExitStatus> {
-        terminate(self.pid())?;
+        self.process.signal(Signal::TERM)?;
         let signaled = Instant::now();
         loop {
-            if let Some(status) = self.child.try_wait()? {
+            if let Some(status) = self.process.exit_status()? {
                 return Ok(status);
             }
             if signaled.elapsed() > STOP_MAX {
@@ -254,29 +238,13 @@ impl RunningNode {
 
     /// Returns the node's log, including earlier runs with the same data directory.
     pub fn log(&self) -> String {
-        std::fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        self.process.log()
     }
 
     /// Returns the end of the node's log.
     pub fn log_tail(&self) -> String {
-        let log = self.log();
-        let start = log.len().saturating_sub(LOG_TAIL);
-        log.get(log.ceil_char_boundary(start)..).unwrap_or_default().to_owned()
+        self.process.log_tail()
     }
-}
-
-impl Drop for RunningNode {
-    fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Sends SIGTERM with the `kill` command, because the standard library can only send SIGKILL.
-pub(crate) fn terminate(pid: u32) -> eyre::Result<()> {
-    let status = Command::new("kill").args(["-TERM", &pid.to_string()]).status()?;
-    status.success().then_some(()).ok_or_else(|| eyre!("kill -TERM {pid}: {status}"))
 }
 
 /// The exit status and output of a finished command.

@@ -1,11 +1,8 @@
 //! Runs the remote signer, `pervade signer`, as a child process.
 use super::pervade_binary;
 use eyre::ensure;
-use std::{
-    fs::{self, File},
-    path::Path,
-    process::{Child, Command, Stdio},
-};
+use pervade_testkit::Process;
+use std::{fs, path::Path, process::Command};
 
 /// The signer's socket, relative to the validator's directory.
 pub const SIGNER_SOCKET: &str = "unix:signer.sock";
@@ -16,7 +13,9 @@ pub const SIGNER_WITH_KEYSTORE: [&str; 4] = ["--listen", SIGNER_SOCKET, "--key",
 
 /// A remote signer that runs in a validator's directory. It is killed when dropped.
 #[derive(Debug)]
-pub struct Signer(Child);
+pub struct Signer {
+    _process: Process,
+}
 
 impl Signer {
     /// Starts the signer with additional arguments and environment variables.
@@ -24,20 +23,11 @@ impl Signer {
     /// # Errors
     /// Returns an error if the process cannot be started or its log cannot be opened.
     pub fn start(dir: &Path, arguments: &[&str], environment: &[(&str, &Path)]) -> eyre::Result<Self> {
-        let log = File::options().create(true).append(true).open(dir.join("signer.log"))?;
         let mut command = Command::new(pervade_binary()?);
         command.current_dir(dir).arg("signer").args(arguments);
         command.args(["--chain", "genesis.json", "--sign-state", "record", "--password", "password.txt"]);
-        command.envs(environment.iter().copied()).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        Ok(Self(command.spawn()?))
-    }
-}
-
-impl Drop for Signer {
-    fn drop(&mut self) {
-        // Errors are ignored, because the process may already have exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        command.envs(environment.iter().copied());
+        Ok(Self { _process: Process::logged(&mut command, dir.join("signer.log"))? })
     }
 }
 

@@ -1,10 +1,10 @@
 //! Starts a development node of Pervade or anvil for one run.
 use super::{LoadError, NodeClient};
 use crate::harness::free_port_range;
+use pervade_testkit::Process;
 use std::{
-    fs::File,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -23,7 +23,7 @@ pub struct ServerOptions<'a> {
 
 /// A node that was started for one run. Dropping it kills the process and deletes its data.
 pub struct ServerUnderTest {
-    child: Child,
+    process: Process,
     url: String,
     _directory: TempDir,
 }
@@ -46,7 +46,6 @@ impl ServerUnderTest {
     pub fn start(program: Program, path: &Path, options: &ServerOptions<'_>) -> Result<Self, LoadError> {
         let fail = |reason: String| LoadError::Server { program: path.display().to_string(), reason };
         let directory = TempDir::new().map_err(|error| fail(error.to_string()))?;
-        let log = File::create(directory.path().join("log")).map_err(|error| fail(error.to_string()))?;
         let port = free_port_range(1).map_err(|error| fail(error.to_string()))?.to_string();
         let gas_limit = options.gas_limit.to_string();
         let mut command = Command::new(path);
@@ -61,11 +60,10 @@ impl ServerUnderTest {
                 command.args(["--gas-limit", &gas_limit, "--port", &port]);
             }
         }
-        let errors = log.try_clone().map_err(|error| fail(error.to_string()))?;
-        let child = command.stdin(Stdio::null()).stdout(log).stderr(errors).spawn();
-        let child = child.map_err(|error| fail(error.to_string()))?;
+        let process = Process::logged(&mut command, directory.path().join("log"));
+        let process = process.map_err(|error| fail(error.to_string()))?;
         let url = format!("http://127.0.0.1:{port}");
-        let mut server = Self { child, url, _directory: directory };
+        let mut server = Self { process, url, _directory: directory };
         server.wait_until_ready(&fail)?;
         Ok(server)
     }
@@ -77,28 +75,18 @@ impl ServerUnderTest {
 
     /// Returns the process ID.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     fn wait_until_ready(&mut self, fail: &dyn Fn(String) -> LoadError) -> Result<(), LoadError> {
         let start = Instant::now();
         while NodeClient::open(&self.url).and_then(|mut chain| chain.block_number()).is_err() {
-            if let Ok(Some(status)) = self.child.try_wait() {
-                let log = std::fs::read_to_string(self._directory.path().join("log")).unwrap_or_default();
-                return Err(fail(format!("exited with {status}: {log}")));
-            }
+            self.process.check().map_err(|error| fail(error.to_string()))?;
             if start.elapsed() > START_MAX {
                 return Err(fail("did not respond in time".into()));
             }
             thread::sleep(Duration::from_millis(20));
         }
         Ok(())
-    }
-}
-
-impl Drop for ServerUnderTest {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

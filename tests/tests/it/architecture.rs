@@ -17,7 +17,8 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 29] = [
+const LAYERS: [&str; 30] = [
+    "pervade-testkit",
     "pervade-fs",
     "pervade-tls",
     "pervade-host",
@@ -50,7 +51,8 @@ const LAYERS: [&str; 29] = [
 ];
 
 /// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
-const STANDALONE: [(&str, &[&str]); 15] = [
+const STANDALONE: [(&str, &[&str]); 16] = [
+    ("pervade-testkit", &[]),
     ("pervade-fs", &[]),
     ("pervade-tls", &[]),
     ("pervade-rules", &[]),

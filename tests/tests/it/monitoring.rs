@@ -1,5 +1,6 @@
 //! Tests the Prometheus alerts and the Grafana dashboard in `deploy/monitoring` against a real Prometheus.
 use alloy_primitives::{Address, U256};
+use pervade_testkit::Process;
 use pervade_tests::{
     cluster::{Load, LocalCluster, sign_twice},
     gateway::{BrokerProtocol, GatewayTestbed, SimulatedDevice, gateway_key},
@@ -12,7 +13,7 @@ use serde_json::Value;
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -50,7 +51,7 @@ fn every_alert_has_a_passing_rule_test() {
 
 /// A Prometheus process that uses the shipped configuration with shorter intervals. It is killed on drop.
 struct Prometheus {
-    child: Child,
+    _process: Process,
     url: String,
 }
 
@@ -69,15 +70,12 @@ impl Prometheus {
         fs::write(directory.join("prometheus.yaml"), format!("{before}targets: [{}]\n", metrics_ports.join(", ")))
             .unwrap();
         let [port] = free_ports().unwrap();
-        let child = Command::new("prometheus")
+        let mut command = Command::new("prometheus");
+        command
             .current_dir(directory)
             .args(["--config.file=prometheus.yaml", "--storage.tsdb.path=series"])
-            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("prometheus: make test-deps");
-        Self { child, url: format!("http://127.0.0.1:{port}/api/v1/query") }
+            .arg(format!("--web.listen-address=127.0.0.1:{port}"));
+        Self { _process: Process::silent(&mut command).unwrap(), url: format!("http://127.0.0.1:{port}/api/v1/query") }
     }
 
     /// Runs a query. Returns `None` if Prometheus has not started yet.
@@ -103,14 +101,6 @@ impl Prometheus {
 
     async fn until_alert(&self, name: &str) {
         self.until(&format!("ALERTS{{alertname=\"{name}\", alertstate=\"firing\"}}")).await;
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        // Ignore errors, because the process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

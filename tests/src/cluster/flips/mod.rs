@@ -150,7 +150,7 @@ fn classify_failed_start(message: &str, kind: &FileKind, flip: &Flip) -> FlipOut
     let failed = |reason: &str| FlipOutcome::Failed { reason: format!("{reason}:\n{message}") };
     if message.contains("panicked") {
         failed("the node panicked")
-    } else if !message.contains("exited during startup (exit status") {
+    } else if !message.contains("has exited (exit status") {
         failed("the node neither started nor exited")
     } else if !kind.is_named(flip, message) {
         failed("the error does not identify the file")

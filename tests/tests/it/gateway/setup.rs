@@ -1,12 +1,9 @@
 //! Connects devices with `pervade` commands, and checks that all of their values reach the chain.
 use super::webhooks::{WEBHOOKS, printed};
+use pervade_testkit::{Process, free_ports};
 use pervade_tests::gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until};
 use serde_json::{Value, json};
-use std::{
-    net::{TcpListener, TcpStream},
-    process::Command,
-    time::UNIX_EPOCH,
-};
+use std::{net::TcpListener, process::Command, time::UNIX_EPOCH};
 
 /// Sends a request, and returns the status code.
 fn curl(arguments: &[&str]) -> eyre::Result<String> {
@@ -66,10 +63,10 @@ async fn a_webhook_keeps_what_it_acknowledges() -> eyre::Result<()> {
 async fn a_second_command_adds_to_a_meter_with_a_hundred_registers() -> eyre::Result<()> {
     let (dir, script) = (tempfile::tempdir()?, concat!(env!("CARGO_MANIFEST_DIR"), "/plant/run.sh"));
     assert!(Command::new(script).arg("--install").status()?.success());
-    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    let port = address.port().to_string();
-    let _meters = tokio::process::Command::new(script).args(["meters-tcp", &port]).kill_on_drop(true).spawn()?;
-    wait_until("the meters", async || Ok(TcpStream::connect(address).is_ok())).await?;
+    let [port] = free_ports()?;
+    let address = format!("127.0.0.1:{port}");
+    let mut meters = Process::spawn(Command::new(script).args(["meters-tcp", &port.to_string()]))?;
+    meters.wait_for_port(port)?;
     let rule = format!(
         "[[allow]]\nscheme = 'modbus+tcp'\nhost = '127.0.0.1'\nport = {port}\npath = '/**'\ntenants = ['*']\noperations = ['subscribe']\n"
     );

@@ -2,13 +2,10 @@
 use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, fleet::instance_name};
+use pervade_testkit::Process;
 use pervade_tests::gateway::{BrokerProtocol, CliTestbed, now_ms, printed_id, wait_until};
 use serde_json::{Value, json};
-use std::{
-    fs,
-    path::Path,
-    process::{Child, Command, Stdio},
-};
+use std::{fs, path::Path, process::Command};
 
 alloy_sol_types::sol! {
     function arm(bytes32 thing, bytes32 model, string calldata property, int256 limit) external payable;
@@ -16,17 +13,6 @@ alloy_sol_types::sol! {
 }
 
 const TEMPERATURE: &str = "http://qudt.org/vocab/quantitykind/Temperature";
-
-/// A process that is killed on drop.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Ignore errors, because the process may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// Adds the thing `urn:example:t` on the topic `t`, waits until `normal` is observed, and arms an alarm at 8 °C.
 async fn add_with_alarm(testbed: &CliTestbed, dir: &Path, rule: Value, normal: &str) -> eyre::Result<(B256, Address)> {
@@ -45,7 +31,7 @@ async fn add_with_alarm(testbed: &CliTestbed, dir: &Path, rule: Value, normal: &
 }
 
 async fn watch(testbed: &CliTestbed, file: &Path) -> eyre::Result<Process> {
-    let watch = Process(testbed.command("thing watch urn:example:t")?.stdout(fs::File::create(file)?).spawn()?);
+    let watch = Process::spawn(testbed.command("thing watch urn:example:t")?.stdout(fs::File::create(file)?))?;
     wait_for_text(file, "watching").await?;
     Ok(watch)
 }
@@ -75,7 +61,7 @@ async fn die(testbed: &CliTestbed, dir: &Path, topic: &str, will: &str) -> eyre:
     let file = dir.join("received");
     let mut client = mosquitto("mosquitto_sub", testbed, "ping");
     client.args(["--will-topic", topic, "--will-payload", will, "--will-qos", "1", "--will-retain"]);
-    let _client = Process(client.stdin(Stdio::null()).stdout(fs::File::create(&file)?).spawn()?);
+    let _client = Process::spawn(client.stdout(fs::File::create(&file)?))?;
     wait_until("the client", async || {
         testbed.publish("ping", "connected").await?;
         Ok(fs::read_to_string(&file)?.contains("connected"))

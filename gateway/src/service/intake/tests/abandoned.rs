@@ -1,5 +1,5 @@
 //! Tests of subscriptions that end and come back.
-use super::{Destinations, Mosquitto, payloads};
+use super::{Destinations, payloads, publish, start_broker};
 use crate::{
     Bindings, ConnectionId, GatewayConfig, Identity, InboundMessage, Journal, SystemResolver, Tenant,
     service::{
@@ -30,7 +30,7 @@ async fn is_marked(journal: &Journal, payload: char) -> bool {
 /// Returns the marks of a message before, during and after a period in which the thing has another event and topic, or
 /// does not name the gateway. `is_saved` is whether the journal learns of that period before it ends.
 async fn marks(interim: Option<(&str, &str)>, is_saved: bool) -> [bool; 3] {
-    let (broker, journal) = (Mosquitto::start(), Journal::in_memory());
+    let (broker, journal) = (start_broker(), Journal::in_memory());
     let (url, mut config) = (format!("mqtt://127.0.0.1:{}", broker.port), GatewayConfig::default());
     config.allow_url(&format!("{url}/door"), &[Tenant::Anyone]).unwrap();
     let bindings = Arc::new(Bindings::new(config, SystemResolver).unwrap());
@@ -46,7 +46,7 @@ async fn marks(interim: Option<(&str, &str)>, is_saved: bool) -> [bool; 3] {
     let to = Destinations::new(journal.clone(), StatusBoard::default());
     let ownership = Ownership::new(bindings.tenants().clone());
     let (mut manager, _lookups) = SubscriptionManager::new(Address::ZERO, bindings.clone(), ownership, to);
-    broker.publish("a");
+    publish(&broker, "a");
     manager.set(B256::ZERO, Some(thing("first", "e", "door")));
     manager.save_assignments().await.unwrap();
     let before = is_marked(&journal, 'a').await;
@@ -56,7 +56,7 @@ async fn marks(interim: Option<(&str, &str)>, is_saved: bool) -> [bool; 3] {
     }
     let count_abandoned = || journal.transact(|transaction| Ok(transaction.abandoned_sessions(B256::ZERO)?.len()));
     let returning = count_abandoned().await.unwrap();
-    broker.publish("b");
+    publish(&broker, "b");
     manager.set(B256::ZERO, Some(thing("third", "e", "door")));
     manager.save_assignments().await.unwrap();
     let during = is_marked(&journal, 'b').await;
@@ -65,7 +65,7 @@ async fn marks(interim: Option<(&str, &str)>, is_saved: bool) -> [bool; 3] {
     while count_abandoned().await.unwrap() > remaining {
         sleep(POLL).await;
     }
-    broker.publish("c");
+    publish(&broker, "c");
     [before, during, is_marked(&journal, 'c').await]
 }
 

@@ -11,9 +11,9 @@ use crate::{
 };
 use alloy_primitives::Address;
 use pervade_contracts::Rules;
+use pervade_testkit::Mosquitto;
 use std::{
-    net::TcpListener,
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -131,48 +131,30 @@ async fn current_value_without_identity_is_journaled_only_if_it_is_not_the_last_
     }
 }
 
-/// A Mosquitto broker with default settings, which is killed on drop.
-struct Mosquitto {
-    process: Child,
-    port: String,
+fn start_broker() -> Mosquitto {
+    Mosquitto::start("allow_anonymous true").unwrap()
 }
 
-impl Drop for Mosquitto {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+/// Publishes retained messages with QoS 1.
+fn publish(broker: &Mosquitto, payloads: &str) {
+    let port = broker.port.to_string();
+    for payload in payloads.split(' ') {
+        let mut command = Command::new("mosquitto_pub");
+        command.args(["-h", "127.0.0.1", "-p", &port, "-t", "door", "-q", "1", "-r", "-m", payload]);
+        assert!(command.output().unwrap().status.success());
     }
 }
 
-impl Mosquitto {
-    fn start() -> Self {
-        let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-        let port = std::iter::repeat_with(|| rand::random_range(10_000..32_000)).find(is_free).unwrap().to_string();
-        let mut command = Command::new("/usr/sbin/mosquitto");
-        let process = command.args(["-p", &port]).stderr(Stdio::null()).spawn().expect("mosquitto: make test-deps");
-        Self { process, port }
-    }
-
-    /// Publishes retained messages with QoS 1, and waits for the broker if it is starting.
-    fn publish(&self, payloads: &str) {
-        for payload in payloads.split(' ') {
-            let mut command = Command::new("mosquitto_pub");
-            command.args(["-h", "127.0.0.1", "-p", &self.port, "-t", "door", "-q", "1", "-r", "-m", payload]);
-            assert!((0..1_000).any(|_| command.output().unwrap().status.success()));
-        }
-    }
-
-    async fn subscribe(&self) -> Subscription {
-        let (url, mut config) = (format!("mqtt://127.0.0.1:{}/door", self.port), GatewayConfig::default());
-        config.allow_url(&url, &[Tenant::Anyone]).unwrap();
-        let description = format!(
-            r#"{{"securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "security": "none",
-                "events": {{"e": {{"forms": [{{"href": "{url}"}}]}}}}}}"#
-        );
-        let thing = Thing::parse(description.as_bytes()).unwrap().with_origin(DescriptionOrigin::Operator);
-        let bindings = Bindings::new(config, SystemResolver).unwrap();
-        bindings.subscribe(&thing, Operation::SubscribeEvent, "e", "gateway").await.unwrap()
-    }
+async fn subscribe(broker: &Mosquitto) -> Subscription {
+    let (url, mut config) = (format!("mqtt://127.0.0.1:{}/door", broker.port), GatewayConfig::default());
+    config.allow_url(&url, &[Tenant::Anyone]).unwrap();
+    let description = format!(
+        r#"{{"securityDefinitions": {{"none": {{"scheme": "nosec"}}}}, "security": "none",
+            "events": {{"e": {{"forms": [{{"href": "{url}"}}]}}}}}}"#
+    );
+    let thing = Thing::parse(description.as_bytes()).unwrap().with_origin(DescriptionOrigin::Operator);
+    let bindings = Bindings::new(config, SystemResolver).unwrap();
+    bindings.subscribe(&thing, Operation::SubscribeEvent, "e", "gateway").await.unwrap()
 }
 
 async fn next(messages: &mut Subscription) -> InboundMessage {
@@ -181,16 +163,16 @@ async fn next(messages: &mut Subscription) -> InboundMessage {
 
 #[tokio::test]
 async fn mosquitto_delivers_repeated_payloads_once_across_a_crash() {
-    let (broker, directory) = (Mosquitto::start(), tempfile::tempdir().unwrap());
+    let (broker, directory) = (start_broker(), tempfile::tempdir().unwrap());
     let open = || Journal::open(directory.path(), 1, Address::ZERO).unwrap();
-    broker.publish("closed");
-    let (journal, mut messages) = (open(), broker.subscribe().await);
+    publish(&broker, "closed");
+    let (journal, mut messages) = (open(), subscribe(&broker).await);
     let mut first = intake(&journal).await;
     first.receive(next(&mut messages).await).await;
     journal.flush().await;
     // The acknowledgment is sent while the gateway waits for the next message.
     let publishing = tokio::task::spawn_blocking(move || {
-        broker.publish("open closed open closed open");
+        publish(&broker, "open closed open closed open");
         broker
     });
     // The gateway crashes after it has journaled three messages, whose acknowledgments are lost, and received two more.
@@ -204,8 +186,8 @@ async fn mosquitto_delivers_repeated_payloads_once_across_a_crash() {
     }
     let broker = publishing.await.unwrap();
     drop((messages, first, journal));
-    broker.publish("closed");
-    let (journal, mut messages) = (open(), broker.subscribe().await);
+    publish(&broker, "closed");
+    let (journal, mut messages) = (open(), subscribe(&broker).await);
     let mut second = intake(&journal).await;
     let mut redelivered = 0;
     loop {
