@@ -35,23 +35,16 @@ clients=$root/tests/clients
 for tool in "$clients"/node_modules/@foundry-rs/*/bin/*; do ln -s "$tool" "$work/bin/"; done
 export PATH="$work/bin:$venv/bin:$PATH:/usr/sbin" FOUNDRY_OFFLINE=true FOUNDRY_SOLC=$clients/solc.mjs
 
-free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
+. "$root/tests/kit/testkit.sh"
 
 start_node() {
-    mosquitto -p "$2" >"$work/broker.log" 2>&1 &
+    start_mosquitto "$2" "$work/broker.log"
     broker=$!
     pervade node --dev --dev.period 0 --http.port "$1" --ws.port "$1" --gateway.webhooks "127.0.0.1:$webhook_port" \
         --gateway.allow "mqtt://127.0.0.1:$2,modbus+tcp://localhost:5020,opc.tcp://localhost:4840" >"$work/node.log" 2>&1 &
     node=$!
-    for _ in $(seq 100); do
-        curl -sf "http://127.0.0.1:$1/ready" >/dev/null && return
-        kill -0 "$node" 2>/dev/null || break
-        sleep 0.1
-    done
-    echo "the node did not start:" && cat "$work/node.log" && exit 1
+    wait_for "$node" "$work/node.log" curl -sf -o /dev/null "http://127.0.0.1:$1/ready"
 }
-
-is_listening() { (exec 3<> "/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 # serve PORT: runs the current block in the background until the document ends.
 serve() {
@@ -59,19 +52,13 @@ serve() {
     cp "$script" "$directory/server-$1.sh"
     setsid bash -euo pipefail "$directory/server-$1.sh" >"$directory/server-$1.log" 2>&1 &
     servers="$servers $!"
-    for _ in $(seq 600); do
-        is_listening "$1" && return
-        kill -0 "$!" 2>/dev/null || break
-        sleep 0.1
-    done
-    cat "$directory/server-$1.log"
-    return 1
+    wait_for $! "$directory/server-$1.log" is_listening "$1"
 }
 
 # start_target FILE KIND PORT: if the document mentions the port, starts the target of a sink and adds its address to $targets.
 start_target() {
     grep -q "localhost:$3" "$1" && ! grep -q "^\`\`\`sh,test,port=$3" "$1" || return 0
-    setsid "$venv/bin/python" "$root/tests/sinks/servers.py" "$2" "$directory/$2.address" &
+    PYTHONPATH=$testkit setsid "$venv/bin/python" "$root/tests/sinks/servers.py" "$2" "$directory/$2.address" &
     servers="$servers $!"
     until [ -s "$directory/$2.address" ]; do kill -0 "$!"; sleep 0.1; done
     targets="$targets s/localhost:$3/$(cat "$directory/$2.address")/g;"
@@ -101,11 +88,11 @@ failed=0 blocks=0 started_in=$PWD
 for file in "${documents[@]}"; do
     file=$(realpath "$file")
     grep -q '^```sh,test' "$file" || continue
-    port=$(free_port) broker_port=$(free_port) webhook_port=$(free_port) spare_port=$(free_port)
+    free_ports port broker_port webhook_port spare_port
     own_network=$(grep -x '```sh,test,port=8545' "$file" || true)
     if [ -n "$own_network" ]; then
         port=8545 broker_port=1883 webhook_port=8090
-        is_listening 1883 || { mosquitto -p 1883 >"$work/broker.log" 2>&1 & broker=$!; }
+        is_listening 1883 || { start_mosquitto 1883 "$work/broker.log"; broker=$!; }
     else
         start_node "$port" "$broker_port"
     fi

@@ -1,13 +1,13 @@
 // Tests the explorer in Chromium against a network with things, requests and asset histories.
 // Usage: demo tracking shipping --then node browser.mjs
 // PERVADE_URL is the network, and PERVADE_BIN is the binary used to start further nodes. See pages.mjs for screenshots.
-import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { JsonRpcProvider, Wallet, id } from 'ethers';
+import { Process, freePort } from '../kit/testkit.mjs';
 import { testOperations } from './operations.mjs';
-import { SIZES, audit, browser, done, freePort, open, shows, step } from './pages.mjs';
+import { SIZES, audit, browser, done, open, shows, step } from './pages.mjs';
 import { MNEMONIC, assert, finish, until } from './report.mjs';
 import { World } from './world.mjs';
 
@@ -182,15 +182,13 @@ class DevNode {
   async start(...options) {
     this.port ??= await freePort();
     const ports = ['--http.port', String(this.port), '--ws.port', String(this.port)];
-    this.process = spawn(binary, ['node', '--dev', '--datadir', join(this.directory, 'data'), ...ports, ...options], { stdio: 'ignore' });
+    this.process = new Process(binary, ['node', '--dev', '--datadir', join(this.directory, 'data'), ...ports, ...options]);
     this.url = `http://127.0.0.1:${this.port}`;
-    await until('the node', () => fetch(`${this.url}/ready`).then((response) => response.ok, () => false));
+    await this.process.serves(`${this.url}/ready`);
   }
 
   async kill() {
-    const exited = new Promise((resolve) => this.process.once('exit', resolve));
-    this.process.kill('SIGKILL');
-    await exited;
+    await this.process.kill();
   }
 }
 

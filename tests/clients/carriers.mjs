@@ -1,12 +1,12 @@
 // A network for the explorer's tests. The members nordfrost and freshmart each run a validator. Nordfrost has a gateway,
 // an MQTT broker and a fleet of trucks, which freshmart watches with a contract.
-import { execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Contract, ContractFactory, HDNodeWallet, JsonRpcProvider, Wallet, encryptKeystoreJsonSync, id, parseEther, toBeHex, toUtf8Bytes } from 'ethers';
-import { freePort } from './pages.mjs';
-import { MNEMONIC, assert, until } from './report.mjs';
+import { Process, freePort, startMosquitto } from '../kit/testkit.mjs';
+import { MNEMONIC, assert } from './report.mjs';
 import { compile } from './solidity.mjs';
 import { World, library } from './world.mjs';
 
@@ -31,13 +31,8 @@ export class Carriers {
     process.on('exit', () => this.stop());
   }
 
-  launch(name, command, args, cwd = this.directory) {
-    const log = openSync(join(this.directory, `${name}.log`), 'a');
-    this.processes[name] = spawn(command, args, { cwd, stdio: ['ignore', log, log] });
-  }
-
   stop() {
-    Object.values(this.processes).forEach((child) => child.kill('SIGKILL'));
+    Object.values(this.processes).forEach(({ child }) => child.kill('SIGKILL'));
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
@@ -52,7 +47,7 @@ export class Carriers {
     const keystore = encryptKeystoreJsonSync({ address: this.gateway.address, privateKey: this.gateway.privateKey }, 'secret', { scrypt: { N: 16 } });
     writeFileSync(join(this.directory, 'gateway.json'), keystore, { mode: 0o600 });
     writeFileSync(join(this.directory, 'gateway.txt'), 'secret\n', { mode: 0o600 });
-    this.launch('broker', '/usr/sbin/mosquitto', ['-p', String(this.brokerPort)]);
+    this.processes.broker = await startMosquitto(this.brokerPort);
     await Promise.all([this.startNode(0), this.startNode(1)]);
     const read = (node, file) => readFileSync(join(this.directory, `node${node}`, file), 'utf8');
     [this.nordfrost, this.freshmart] = [0, 1].map((node) => Wallet.fromEncryptedJsonSync(read(node, 'validator.json'), read(node, 'password.txt').trim()).connect(this.provider));
@@ -68,17 +63,12 @@ export class Carriers {
     // The generated peer addresses have fixed ports.
     writeFileSync(settings, readFileSync(settings, 'utf8').replace(/\b3030([34])\b/g, (_, last) => this.peerPorts[last - 3]));
     const args = ['node', '--config', 'node.toml', '--http.port', port, '--ws.port', port, '--metrics', '127.0.0.1:0', ...(node === 0 ? ['--http.explorer', ...gateway] : [])];
-    this.launch(`node${node}`, this.binary, args, join(this.directory, `node${node}`));
-    await until(`node ${node}`, () => {
-      assert.equal(this.processes[`node${node}`].exitCode, null, readFileSync(join(this.directory, `node${node}.log`), 'utf8'));
-      return fetch(`http://127.0.0.1:${port}/health`).then(({ ok }) => ok, () => false);
-    }, 60_000);
+    this.processes[`node${node}`] = new Process(this.binary, args, { cwd: join(this.directory, `node${node}`) });
+    await this.processes[`node${node}`].serves(`http://127.0.0.1:${port}/health`);
   }
 
   async restartNode() {
-    const exited = new Promise((resolve) => this.processes.node0.once('exit', resolve));
-    this.processes.node0.kill();
-    await exited;
+    await this.processes.node0.kill('SIGTERM');
     await this.startNode(0);
   }
 

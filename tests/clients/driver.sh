@@ -1,5 +1,6 @@
 # Runs clients against a fresh development node. Call `setup NODE`, then `client NAME COMMAND...` for each client, then
 # `summarize`.
+. "$(dirname "${BASH_SOURCE[0]}")/../kit/testkit.sh"
 passed=0
 failed=0
 
@@ -14,27 +15,16 @@ setup() {
 }
 
 start() {
-  local ports
-  read -r -a ports < <(node -e '
-    const net = require("net");
-    const servers = [net.createServer(), net.createServer()];
-    Promise.all(servers.map(server => new Promise(done => server.listen(0, "127.0.0.1", () => done(server.address().port)))))
-      .then(ports => { console.log(ports.join(" ")); servers.forEach(server => server.close()); });')
-  http=http://127.0.0.1:${ports[0]}
-  ws=ws://127.0.0.1:${ports[1]}
+  local http_port ws_port
+  free_ports http_port ws_port
+  http=http://127.0.0.1:$http_port
+  ws=ws://127.0.0.1:$ws_port
   directory=$(mktemp -d)
-  "$1" node --dev --datadir "$directory/data" --http.port "${ports[0]}" --ws.port "${ports[1]}" > "$directory/log" 2>&1 &
+  "$1" node --dev --datadir "$directory/data" --http.port "$http_port" --ws.port "$ws_port" > "$directory/log" 2>&1 &
   node=$!
   trap 'kill "$node" 2>/dev/null || true; wait "$node" 2>/dev/null || true; rm -rf "$directory"' EXIT
-  for _ in $(seq 300); do
-    curl --silent --fail --output /dev/null --header 'content-type: application/json' \
-      --data '{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}' "$http" && return
-    kill -0 "$node" 2>/dev/null || break
-    sleep 0.1
-  done
-  echo "the node is not responding:"
-  tail -20 "$directory/log"
-  exit 1
+  wait_for "$node" "$directory/log" curl --silent --fail --output /dev/null --header 'content-type: application/json' \
+    --data '{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}' "$http" || exit 1
 }
 
 # client NAME COMMAND...

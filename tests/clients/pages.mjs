@@ -2,7 +2,6 @@
 // PICTURES is an optional directory for screenshots. BUNDLE is an optional directory with a build of the explorer, which
 // then replaces the one in the node.
 import { writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { chromium } from 'playwright-core';
@@ -114,12 +113,3 @@ export async function audit(page, name) {
   const used = await page.evaluate(() => document.documentElement.scrollWidth);
   assert.ok(used <= width, `${used} pixels wide`);
 }
-
-/// Returns a free port on the loopback interface.
-export const freePort = () =>
-  new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const { port } = server.address();
-      server.close(() => resolve(port));
-    });
-  });

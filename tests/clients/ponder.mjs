@@ -1,10 +1,9 @@
 // Tests Ponder with default settings. The indexer in contracts/examples rebuilds a table from past events, then follows
 // new ones.
-import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { Contract, ContractFactory, HDNodeWallet, JsonRpcProvider, Mnemonic, id as hash, toUtf8Bytes } from 'ethers';
+import { Process, freePort } from '../kit/testkit.mjs';
 import { MNEMONIC, assert, endpoints, finish, step, until } from './report.mjs';
 import { compile } from './solidity.mjs';
 import { library } from './world.mjs';
@@ -21,21 +20,12 @@ const provider = new JsonRpcProvider(http, undefined, { cacheTimeout: -1, pollin
 const { chainId } = await provider.getNetwork();
 const owner = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/4").connect(provider);
 const indexer = new URL('examples/indexer/', library);
-let freight, database, ponder, url;
-let output = '';
+let freight, database, url;
 
 const shipment = (status) => ({
   status, changed: 1_700_000_000_000n, grams: 4_000_000_000n, carrier: owner.address, customer: owner.address, created: 2n ** 60n, price: 10n ** 30n,
   origin: hash('Oslo'), destination: hash('Bergen'), documents: hash('papers'),
 });
-
-async function freePort() {
-  const server = createServer();
-  await new Promise((done) => server.listen(0, '127.0.0.1', done));
-  const { port } = server.address();
-  await new Promise((done) => server.close(done));
-  return port;
-}
 
 /// Returns the node's rows by ID, with fields as strings.
 async function rows() {
@@ -82,17 +72,12 @@ await step('Ponder splits the range and indexes the same rows', async () => {
   const port = await freePort();
   rmSync(new URL('.ponder', indexer), { recursive: true, force: true });
   const options = ['start', '--schema', 'shipments', '--port', port, '--hostname', '127.0.0.1'];
-  ponder = spawn(process.execPath, ['node_modules/ponder/dist/esm/bin/ponder.js', ...options], {
+  const ponder = new Process(process.execPath, ['node_modules/ponder/dist/esm/bin/ponder.js', ...options], {
     cwd: indexer,
     env: { ...process.env, RPC_URL: http, CHAIN_ID: chainId, DATABASE: database, PONDER_TELEMETRY_DISABLED: 'true' },
-    stdio: ['ignore', 'pipe', 'pipe'],
   });
-  for (const stream of [ponder.stdout, ponder.stderr]) stream.on('data', (data) => (output += data));
   url = `http://127.0.0.1:${port}`;
-  await until('ponder', async () => {
-    assert.equal(ponder.exitCode, null, output);
-    return (await fetch(`${url}/ready`).catch(() => undefined))?.ok;
-  }, SLOW_MS_MAX);
+  await ponder.serves(`${url}/ready`, SLOW_MS_MAX);
   // Ponder's backfill ends 30 blocks before the head, so wait for the rest.
   const wanted = await rows();
   assert.equal(Object.keys(wanted).length, 3);
@@ -134,5 +119,4 @@ await step('Ponder reads the values in Observed logs', async () => {
   }, SLOW_MS_MAX);
 }, SLOW_MS_MAX);
 
-ponder?.kill();
 finish();

@@ -4,10 +4,9 @@
 //
 // Each block has one transaction. Both chains start with the same accounts, and anvil is given the base fee and fee
 // recipient of Pervade's blocks, so that all balances match.
-import { spawn } from 'node:child_process';
-import { createServer } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { HDNodeWallet, Interface, Mnemonic, getCreateAddress, toQuantity } from 'ethers';
+import { Process, freePort } from '../kit/testkit.mjs';
 import { MNEMONIC, assert, endpoints, finish, step, until } from './report.mjs';
 import { compile } from './solidity.mjs';
 
@@ -65,14 +64,6 @@ async function call(url, method, ...params) {
   return result;
 }
 
-async function freePort() {
-  const server = createServer();
-  await new Promise((done) => server.listen(0, '127.0.0.1', done));
-  const { port } = server.address();
-  await new Promise((done) => server.close(done));
-  return port;
-}
-
 /// Calls `found` with the path and both values of each field that differs.
 function compare(path, ours, theirs, found) {
   if (isDeepStrictEqual(ours, theirs)) return;
@@ -98,7 +89,7 @@ const senders = [1, 2, 3, 4].map(account);
 const contract = getCreateAddress({ from: senders[0].address, nonce: 0 });
 const nonces = new Map(senders.map((sender) => [sender, 0]));
 const hashes = [];
-let anvil, url;
+let url;
 
 /// Returns the transaction for a block, cycling through the scenarios.
 function transaction(block) {
@@ -135,9 +126,9 @@ function sign(block) {
 
 await step('anvil starts', async () => {
   const port = await freePort();
-  anvil = spawn(anvilProgram, ['--silent', '--port', port, '--chain-id', chainId, '--steps-tracing'], { stdio: 'inherit' });
+  const anvil = new Process(anvilProgram, ['--silent', '--port', port, '--chain-id', chainId, '--steps-tracing']);
   url = `http://127.0.0.1:${port}`;
-  await until('anvil', () => call(url, 'eth_chainId').catch(() => undefined));
+  await anvil.ready(() => call(url, 'eth_chainId'));
 });
 
 await step(`${BLOCKS} transactions have the same receipts on both nodes`, async () => {
@@ -201,5 +192,4 @@ for (const tracer of Object.keys(TRACE_REQUESTS)) {
   });
 }
 
-anvil?.kill();
 finish();

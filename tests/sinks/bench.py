@@ -16,7 +16,7 @@ from decimal import Decimal
 import psycopg
 import servers
 from chain import AIR, Node
-from processes import Scope, binary, until
+from testkit import Scope, binary, until
 
 RATIO_MIN = 10
 BATCH_READINGS = 4_096

@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import eth_abi
 from eth_utils import keccak
-from processes import ROOT, Process, binary, free_port, is_listening, until
+from testkit import ROOT, Process, binary, free_port, start_mosquitto, until
 
 SEMANTICS = "0x0000000000000000000000000000000000007103"
 OBSERVED = "0x" + keccak(text="Observed(bytes32,bytes32,bytes32,uint64,uint8,uint8,bool,(bytes32,uint8,int256,int8,bytes32)[],bytes[])").hex()
@@ -41,13 +41,10 @@ class Node:
 
     def __init__(self, scope, *flags, name="node", program=None, cwd=None):
         self.scope, self.program, self.cwd = scope, program or binary(), cwd or scope.path
-        port, self.metrics_port, self.broker_port, self.publisher = free_port(), free_port(), free_port(), None
+        port, self.metrics_port, self.publisher = free_port(), free_port(), None
         self.url = f"http://127.0.0.1:{port}"
+        self.broker_port = free_port() if cwd else start_mosquitto(scope, "max_queued_messages 1000000")
         if not cwd:
-            config = scope.path / f"{name}.mosquitto"
-            config.write_text(f"listener {self.broker_port} 127.0.0.1\nallow_anonymous true\nmax_queued_messages 1000000\n")
-            Process(scope, f"{name}-broker", ["mosquitto", "-c", config])
-            until("the broker", lambda: is_listening(self.broker_port))
             flags = ["--dev", "--datadir", scope.path / name, "--gateway.allow", f"mqtt://127.0.0.1:{self.broker_port}", *flags]
         ports = ["--http.port", port, "--ws.port", port, "--metrics", f"127.0.0.1:{self.metrics_port}"]
         self.process = Process(scope, name, [self.program, "node", *ports, *flags], cwd=self.cwd)

@@ -17,7 +17,7 @@ import time
 
 import servers
 from chain import Node, check_at_least_once, check_exactly_once, reading_of, stored_readings
-from processes import Process, Scope, free_port, until
+from testkit import Process, Scope, free_port, until
 
 DEVICES = 40
 

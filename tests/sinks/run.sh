@@ -7,7 +7,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 PERVADE_BIN=$(realpath "$1")
-export PERVADE_BIN PATH=$PATH:/usr/sbin
+export PERVADE_BIN PYTHONPATH=$here/../kit
 "$here/../clients/run.sh" --install
 python=${PERVADE_CLIENTS_VENV:-$here/../clients/.venv}/bin/python
 case ${2:-} in

@@ -19,7 +19,7 @@ import psycopg
 import standardwebhooks
 from cloudevents.core.bindings.http import HTTPMessage, from_http_event
 from cloudevents.core.bindings.kafka import KafkaMessage, from_kafka_event
-from processes import Process, Scope, free_port, until
+from testkit import Process, Scope, free_port, until
 
 # The user `nobody`, because PostgreSQL does not run as root.
 NOBODY = 65_534

@@ -10,7 +10,7 @@ import servers
 from chain import AIR, SEMANTICS, TEMPERATURE, Node, check_exactly_once, stored_readings
 from eth_account import Account
 from eth_utils import keccak
-from processes import Scope, binary, free_port, until
+from testkit import Scope, binary, free_port, until
 
 GOVERNANCE = "0x0000000000000000000000000000000000007104"
 ASSET = "urn:example:pallet:7"

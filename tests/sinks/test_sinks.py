@@ -17,7 +17,7 @@ import confluent_kafka
 import kills
 import servers
 from chain import FLEET, HUMIDITY, SEMANTICS, TEMPERATURE, Node, Reading, check_at_least_once, check_exactly_once, property_id, reading_of, stored_readings
-from processes import ROOT, Scope, free_port, until
+from testkit import ROOT, Scope, free_port, until
 
 DEVICES, MESSAGES = 60, 120
 HUGE = "-123456789012345678901234567890.123456789"

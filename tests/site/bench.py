@@ -15,13 +15,15 @@ import socket
 import statistics
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import urllib.request
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "kit"))
+import testkit
+from testkit import ROOT, Process, Scope, free_port, start_mosquitto
+
 MAPPING = ROOT / "contracts/models/climate/json-sensor.mapping.json"
 OWNER = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"
 THINGS = f"0x{0x7101:040x}"
@@ -30,23 +32,12 @@ SEGMENT_BYTES, SEGMENT_OVERHEAD = 1400, 52 + 22 + 52
 DAY = 86_400
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return probe.getsockname()[1]
-
-
 def background(work, *arguments):
     threading.Thread(target=work, args=arguments, daemon=True).start()
 
 
-def until(what, condition, seconds=300):
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        with contextlib.suppress(OSError):
-            if result := condition():
-                return result
-        time.sleep(0.05)
-    sys.exit(f"timed out waiting for {what}")
+def until(what, condition):
+    return testkit.until(what, condition, seconds=300)
 
 
 class Link:
@@ -99,17 +90,13 @@ class Link:
 class Site:
     """The processes of one build. The node's embedded gateway serves another member's fleet."""
 
-    def __init__(self, binary, block_period, stack):
-        self.binary, self.stack, self.gateway, self.publishers = binary, stack, None, {}
+    def __init__(self, binary, block_period, scope):
+        self.binary, self.scope, self.gateway, self.publishers = binary, scope, None, {}
         own = binary.with_name("pervade-gateway")
         self.program = [own] if binary.name == "pervade" and own.exists() else [binary, "gateway"]
-        # /tmp can be in memory, where writes are not counted.
-        self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=ROOT / "target")))
-        self.mqtt, self.metrics, port = free_port(), free_port(), free_port()
+        self.dir, self.metrics, port = scope.path, free_port(), free_port()
+        self.mqtt = start_mosquitto(scope, "max_queued_messages 0\nset_tcp_nodelay true\nlog_type error")
         self.url, self.broker, self.link = f"http://127.0.0.1:{port}", f"mqtt://127.0.0.1:{self.mqtt}", Link(port)
-        (self.dir / "broker.conf").write_text(
-            f"listener {self.mqtt} 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\nset_tcp_nodelay true\nlog_type error\n")
-        self.spawn("mosquitto", "-c", "broker.conf")
         self.spawn(binary, "-q", "node", "--dev", "--datadir", "node", "--dev.period", block_period, "--dev.gaslimit", 200_000_000,
                    "--http.port", port, "--ws.port", port, "--gateway.allow", self.broker)
         until("the node", lambda: self.rpc("eth_chainId"))
@@ -120,10 +107,8 @@ class Site:
         self.transact(self.account, "0x", ether=1_000)
         self.contract = self.transact(None, "0x" + (ROOT / "tests/contracts/Reflex.hex").read_text().strip())["contractAddress"]
 
-    def spawn(self, *command, **options):
-        process = subprocess.Popen(list(map(str, command)), cwd=self.dir, text=True, **options)
-        self.stack.callback(lambda: (process.kill(), process.wait()))
-        return process
+    def spawn(self, *command, stdout=None, **options):
+        return Process(self.scope, Path(command[0]).name, command, text=True, stdout=stdout, stderr=None, **options).child
 
     def cli(self, *arguments):
         environment = {**os.environ, "PERVADE_RPC": self.url}
@@ -276,8 +261,9 @@ def large_site(site, options):
 
 
 def measure(binary, phase, block_period, options):
-    with contextlib.ExitStack() as stack:
-        site = Site(binary.resolve(), block_period, stack)
+    # /tmp can be in memory, where writes are not counted.
+    with Scope(ROOT / "target") as scope:
+        site = Site(binary.resolve(), block_period, scope)
         site.add_fleet("other")
         site.add_fleet("site", "--gateway", site.account, "--no-check")
         sensor = site.add_thing("sensor", "--mqtt", f"{site.broker}/sensor", "--mapping", MAPPING)

@@ -9,7 +9,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd) pervade=$(realpath "$1") gateway=$(rea
 trap 'kill $(jobs -p) 2> /dev/null; wait; rm -rf "$work"' EXIT
 cd "$work"
 
-free_port() { python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])'; }
+. "$root/tests/kit/testkit.sh"
 
 # prints PATTERN COMMAND...: repeats the command until its output matches.
 prints() {
@@ -20,9 +20,9 @@ prints() {
   done
 }
 
-rpc=$(free_port) mqtt=$(free_port) modbus=$(free_port)
-export PERVADE_RPC=http://127.0.0.1:$rpc PATH=$PATH:/usr/sbin
-mosquitto -p "$mqtt" &> broker.log &
+free_ports rpc mqtt modbus
+export PERVADE_RPC=http://127.0.0.1:$rpc
+start_mosquitto "$mqtt" broker.log
 "$root/tests/plant/run.sh" pymodbus "$modbus" &> cooler.log &
 "$pervade" -q node --dev --http.port "$rpc" --ws.port "$rpc" &
 prints 200 curl --silent --write-out '%{http_code}' "$PERVADE_RPC/ready"

@@ -10,7 +10,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-const FIRST_PORT: u16 = 10_000;
+/// Browsers and `fetch` refuse the port 10,080.
+const FIRST_PORT: u16 = 10_100;
 const BLOCK_PORTS: u16 = 50;
 const BLOCKS: u16 = 400;
 /// The guard of the first block. Those of the other blocks follow it.

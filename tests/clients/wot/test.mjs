@@ -3,14 +3,14 @@
 //
 // Each thing is registered with the description that its library serves. A contract reads, writes and invokes it, and
 // its property changes and events must reach the chain.
-import { execFile, spawn } from 'node:child_process';
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { HDNodeWallet, JsonRpcProvider, Mnemonic, getBytes, keccak256, parseEther, toUtf8Bytes, toUtf8String } from 'ethers';
+import { Process, freePort, isListening, startMosquitto } from '../../kit/testkit.mjs';
 import { MNEMONIC, assert, finish, step, until } from '../report.mjs';
 import { World } from '../world.mjs';
 
@@ -18,50 +18,23 @@ const [program, python] = process.argv.slice(2);
 const directory = mkdtempSync(join(tmpdir(), 'pervade-wot-'));
 const here = (file) => new URL(file, import.meta.url).pathname;
 
-// The combined log of all child processes.
-const log = join(directory, 'log');
-const logFile = openSync(log, 'a');
-const children = [];
-function start(command, parameters, stdout = logFile) {
-  const child = spawn(command, parameters, { stdio: ['ignore', stdout, logFile] });
-  children.push(child);
-  return child;
-}
-process.on('exit', () => {
-  children.forEach((child) => child.kill('SIGKILL'));
-  rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
-});
-process.on('SIGTERM', () => process.exit(1));
-
-async function freePorts(count) {
-  const servers = Array.from({ length: count }, () => createServer());
-  await Promise.all(servers.map((server) => new Promise((listens) => server.listen(0, '127.0.0.1', listens))));
-  const ports = servers.map((server) => server.address().port);
-  await Promise.all(servers.map((server) => new Promise((closed) => server.close(closed))));
-  return ports;
-}
-
-const isListening = (port) => new Promise((resolve) => {
-  const socket = connect(port, '127.0.0.1', () => { socket.destroy(); resolve(true); });
-  socket.on('error', () => resolve(false));
-});
+process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 10 }));
 
 /// Starts a program that serves things, and returns the descriptions that it prints as a line of JSON.
 async function serve(command, ...parameters) {
-  const { stdout } = start(command, parameters, 'pipe');
+  const server = new Process(command, parameters, { stdout: 'pipe' });
+  const { stdout } = server.child;
   for await (const line of createInterface(stdout)) {
     if (!line.startsWith('{')) continue;
     stdout.resume();
     return JSON.parse(line);
   }
-  throw new Error(`${parameters[0]} exited: ${readFileSync(log, 'utf8').slice(-2000)}`);
+  throw server.failure('has exited');
 }
 
-const [brokerPort, httpPort, wsPort, ...ports] = await freePorts(8);
+const [brokerPort, httpPort, wsPort, ...ports] = await Promise.all(Array.from({ length: 8 }, freePort));
 const broker = `mqtt://127.0.0.1:${brokerPort}`;
-process.env.PATH += ':/usr/sbin';
-start('mosquitto', ['-p', brokerPort]);
-await until('mosquitto', () => isListening(brokerPort));
+await startMosquitto(brokerPort);
 const [nodeWot, wotpy] = await Promise.all([
   serve('node', here('node_wot.mjs'), broker), serve(python, here('wotpy_things.py'), broker, ...ports),
 ]);
@@ -69,10 +42,10 @@ const things = Object.entries({ 'node-wot': nodeWot, wotpy }).flatMap(([library,
   Object.entries(descriptions).map(([protocol, description]) => ({ name: `${library} over ${protocol}`, description })));
 
 const allowed = new Set(JSON.stringify(things).match(/(http|coap|mqtt):\/\/127\.0\.0\.1:\d+/g));
-start(program, [
+const node = new Process(program, [
   'node', '--dev', '--datadir', join(directory, 'data'), '--http.port', httpPort, '--ws.port', wsPort, '--gateway.allow', [...allowed].join(),
 ]);
-await until('the node', () => isListening(httpPort));
+await node.ready(() => isListening(httpPort));
 const rpc = `http://127.0.0.1:${httpPort}`;
 const provider = new JsonRpcProvider(rpc, undefined, { cacheTimeout: -1, pollingInterval: 50 });
 // The account that `pervade thing` uses on a development chain.
