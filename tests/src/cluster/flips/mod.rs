@@ -148,11 +148,13 @@ async fn run_corrupted(
 /// Classifies a failed start, which is acceptable only if the error identifies the corrupt file.
 fn classify_failed_start(message: &str, kind: &FileKind, flip: &Flip) -> FlipOutcome {
     let failed = |reason: &str| FlipOutcome::Failed { reason: format!("{reason}:\n{message}") };
+    // The first line has the paths of the program and its log, which must not count as naming the file.
+    let log = message.split_once('\n').map_or("", |(_, log)| log);
     if message.contains("panicked") {
         failed("the node panicked")
     } else if !message.contains("has exited (exit status") {
         failed("the node neither started nor exited")
-    } else if !kind.is_named(flip, message) {
+    } else if !kind.is_named(flip, log) {
         failed("the error does not identify the file")
     } else {
         FlipOutcome::RejectedAtStart
