@@ -409,7 +409,6 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
         empty_block_period_ms: 2_000,
         gas_limit: 200_000_000,
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
-        protocol_version: pervade_chainspec::ProtocolVersion::LATEST,
         balance_ether: 10_000,
         public_accounts: true,
         member_accounts: false,

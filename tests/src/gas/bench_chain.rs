@@ -14,7 +14,7 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use eyre::{Context, OptionExt};
 use pervade_chainspec::{
-    BeneficiaryRule, PrecompileActivations, ProtocolVersion, ValidatorConfig,
+    BeneficiaryRule, PrecompileActivations, ValidatorConfig,
     params::{THINGS_ADDRESS, TRANSACTION_GAS_MAX},
 };
 use pervade_contracts::{IMeasurements::confirmMeasurementCall, IThings};
@@ -128,7 +128,6 @@ impl GasBench {
             network.validators = validators;
             // No validator proposes these blocks, so deadlines would otherwise never pass.
             network.beneficiary = BeneficiaryRule::Fixed { address: Address::ZERO };
-            network.protocol_version = ProtocolVersion::LATEST;
             network.members = super::governance::members(caller);
             network.members[1].admin = voter;
             network.precompiles = PrecompileActivations::all_from_genesis();
