@@ -1,5 +1,6 @@
 //! The benchmark runner. See the `speed`, `components`, `gas`, `explorer` and `fleet_cost` modules of `pervade_tests`.
 use clap::{Parser, Subcommand};
+use pervade_allocator as _;
 use pervade_tests::{
     components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
     explorer::{ExplorerOptions, bench_explorer},
@@ -7,10 +8,6 @@ use pervade_tests::{
     gas::{GasOptions, measure as measure_gas},
     speed::{self, ScalingOptions, SpeedOptions},
 };
-
-/// The same allocator as in the node.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Run Pervade's benchmarks
 #[derive(Parser)]

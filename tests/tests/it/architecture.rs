@@ -17,7 +17,8 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 30] = [
+const LAYERS: [&str; 31] = [
+    "pervade-allocator",
     "pervade-testkit",
     "pervade-fs",
     "pervade-tls",
