@@ -34,9 +34,11 @@ demo: ## Run the paper's use cases and two agreements on four validators, with r
 .PHONY: test test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim mutants fuzz clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
+# Many tests wait for nodes and servers, so more of them run at once than there are cores.
+TEST_THREADS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 test: test-deps build ## Run the fast tests, or some of them: make test ONLY=admission
 ifeq ($(NEXTEST),yes)
-	$(TEST_CARGO) nextest run $(TEST_FLAGS) $(ONLY)
+	$(TEST_CARGO) nextest run $(TEST_FLAGS) --test-threads $(TEST_THREADS) $(ONLY)
 	$(TEST_CARGO) test $(TEST_FLAGS) --doc $(ONLY)
 else
 	$(TEST_CARGO) test $(TEST_FLAGS) --no-fail-fast -- --skip ::slow_ $(ONLY)
