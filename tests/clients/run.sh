@@ -80,6 +80,7 @@ client cast ./cast.sh "$http" "$ws"
 client curl ./curl.sh "$http" "$venv/bin/python"
 # The npm package takes minutes to compile the mocks on a slow machine.
 CLIENT_S_MAX=900 client forge ./forge.sh "$http"
+CLIENT_S_MAX=900 client terms ./terms.sh
 wait "$hardhat"
 client hardhat ./hardhat.sh "$http"
 wait "$c"

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {Range} from "./Ranges.sol";
+import {Reading, Readings} from "./Readings.sol";
+
+/// @notice A circle, with its center in units of 1e-7 degrees.
+struct Geofence {
+    int64 latitude;
+    int64 longitude;
+    int256 radiusMeters;
+}
+
+/// @title Geofences, and the time at which something first happened
+/// @notice Distances are measured on a flat map around the center of a fence. Within the limits of `check`, they are right to 1% at its edge.
+library Arrivals {
+    int256 private constant HALF_TURN = 180e7;
+    int256 private constant HALF_TURN_METERS = 20_015_114;
+    int256 private constant PI = 3_141592653589793238;
+    /// @dev The distance from a fence beyond which the flat map is not relied on.
+    int256 private constant DISTANCE_METERS_MAX = 100_000;
+
+    /// @notice Reverts unless the flat map suits a fence.
+    function check(Geofence memory fence) internal pure {
+        require(fence.radiusMeters > 0 && fence.radiusMeters <= 10_000, "radiusMeters must be from 1 to 10,000");
+        require(Math.abs(fence.latitude) <= 80e7, "latitude must be within 80 degrees");
+        require(Math.abs(fence.longitude) <= 180e7, "longitude must be within 180 degrees");
+    }
+
+    /// @notice Turns positions into the meters that remain to a fence, from 0 inside it up to 100 km. As a Signal, they give the time in the fence.
+    function distances(Reading[] memory positions, Geofence memory fence) internal pure returns (Reading[] memory result) {
+        result = new Reading[](positions.length);
+        int256 cosine = _cos(fence.latitude * PI / HALF_TURN);
+        for (uint256 i = 0; i < positions.length; i++) {
+            Reading reading = positions[i];
+            int256 north = (reading.value() >> 64) - fence.latitude;
+            int256 east = ((3 * HALF_TURN + int64(reading.value()) - fence.longitude) % (2 * HALF_TURN) - HALF_TURN) * cosine / 1e18;
+            int256 meters = int256(Math.sqrt(uint256(north * north + east * east))) * HALF_TURN_METERS / HALF_TURN;
+            result[i] = reading.withValue(Math.clamp(meters - fence.radiusMeters, 0, DISTANCE_METERS_MAX));
+        }
+    }
+
+    /// @notice Returns the first time in a period at which one of the `distances` is zero, or `end + 1` if there is none.
+    /// A gap can hide an arrival if it leaves time for the detour.
+    function arrival(Reading[] memory meters, int256 maxStepSeconds, int256 maxMetersPerSecond, int256 start, int256 end)
+        internal pure returns (Range memory time)
+    {
+        time = Range(end + 1, end + 1, end + 1);
+        for (uint256 i = 0; i <= meters.length; i++) {
+            Reading from = i == 0 ? Readings.pack(start, 0, 0) : meters[i - 1];
+            Reading to = i == meters.length ? Readings.pack(end, 0, 0) : meters[i];
+            if (from.time() > end) break;
+            if (to.time() <= start) continue;
+            bool isGap = i == 0 || i == meters.length || from.hasGapUntil(to, maxStepSeconds);
+            if (isGap && from.value() + to.value() <= maxMetersPerSecond * (to.time() - from.time())) {
+                time.least = Math.min(time.least, Math.max(from.time(), start + 1));
+            }
+            if (i == meters.length || to.value() != 0 || to.time() > end) continue;
+            time.least = Math.min(time.least, to.time());
+            if (!to.has(Readings.CONFLICT)) return Range(time.least, to.time(), to.time());
+        }
+    }
+
+    /// @notice Returns the first time in a period at which a source reports a value, such as a shipment's number at a handover,
+    /// or `end + 1` if it does not. Only a reading after the period proves that it has not.
+    function firstReport(Reading[] memory series, int256 value, int256 start, int256 end) internal pure returns (Range memory) {
+        (int256 earliest, int256 previous) = (end + 1, start + 1);
+        for (uint256 i = 0; i < series.length && previous <= end; i++) {
+            Reading reading = series[i];
+            if (reading.time() <= start) continue;
+            if (reading.has(Readings.AFTER_GAP)) earliest = Math.min(earliest, previous);
+            previous = reading.time();
+            if (reading.value() == value && previous <= end) return Range(Math.min(earliest, previous), previous, previous);
+        }
+        return Range(Math.min(earliest, previous), end + 1, end + 1);
+    }
+
+    /// @dev Sums the Taylor series, with 18 decimals. Solady has no trigonometry.
+    function _cos(int256 radians) private pure returns (int256 sum) {
+        int256 term = 1e18;
+        for (int256 n = 1; term != 0; n += 2) {
+            sum += term;
+            term = -Math.sMulWad(term, Math.sMulWad(radians, radians)) / (n * (n + 1));
+        }
+    }
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Reading, Readings} from "./Readings.sol";
+
+/// @notice The physical limits of an installed counter, at the scale of its readings.
+/// @param maxStepSeconds The longest regular time between readings. The increase in such a step counts as spread evenly.
+/// @param maxPerHour The largest increase per hour, such as the rated power.
+/// @param resolution The size of the steps in which the counter advances.
+/// @param modulus The value at which the counter rolls over to zero, or zero if it never does.
+struct Counter {
+    int64 maxStepSeconds;
+    int128 maxPerHour;
+    int128 resolution;
+    int128 modulus;
+}
+
+using Counters for Counter global;
+
+/// @title The rules that decide which readings of a counter are believed
+/// @notice They are those of "From readings to spans" in docs/specification/totals.md. A lower value is never taken as a reset.
+/// @dev The widths of the fields and of readings rule out an overflow in the unchecked blocks.
+library Counters {
+    /// @notice A flag that `accepted` sets: the increase since the previous reading is unknown.
+    uint256 internal constant AFTER_JUMP = 128;
+    /// @dev The maximum number of consecutive dips and spikes that one span passes over.
+    uint256 private constant OUTLIERS_MAX = 3;
+
+    /// @notice Reverts unless the limits are usable.
+    function check(Counter memory counter) internal pure {
+        require(counter.maxStepSeconds > 0 && counter.maxPerHour > 0, "maxStepSeconds and maxPerHour must be positive");
+        require(counter.resolution >= 0, "resolution must not be negative");
+        require(counter.modulus == 0 || counter.modulus > limit(counter, counter.maxStepSeconds), "modulus must exceed the increase of one step");
+    }
+
+    /// @notice Returns the largest increase between readings that are `duration` seconds apart. It allows for truncated times.
+    function limit(Counter memory counter, int256 duration) internal pure returns (int256) {
+        unchecked {
+            return (counter.maxPerHour * (duration + 1) + 1 hours - 1) / 1 hours + counter.resolution;
+        }
+    }
+
+    /// @notice Returns how far the counter must advance from one reading to another, or a negative number if it cannot.
+    function distance(Counter memory counter, Reading from, Reading to) internal pure returns (int256) {
+        (int256 a, int256 b, int256 modulus) = (from.value(), to.value(), counter.modulus);
+        if (a | b < 0 || (modulus != 0 && (a >= modulus || b >= modulus))) return -1;
+        unchecked {
+            return b >= a ? b - a : b - a + modulus;
+        }
+    }
+
+    /// @notice Returns the readings whose plausible increases cover the most time. The result can be `series` itself.
+    function accepted(Counter memory counter, Reading[] memory series) internal pure returns (Reading[] memory) {
+        if (series.length < 2) return new Reading[](0);
+        Reading previous = series[0];
+        for (uint256 i = 1; i < series.length; i++) {
+            Reading reading = series[i];
+            if (!_follows(counter, previous, reading)) return _choose(counter, _withoutDropouts(counter, series));
+            previous = reading;
+        }
+        return series;
+    }
+
+    function _follows(Counter memory counter, Reading from, Reading to) private pure returns (bool) {
+        unchecked {
+            (int256 increase, int256 most) = (distance(counter, from, to), limit(counter, to.time() - from.time()));
+            return increase >= 0 && increase <= most && (counter.modulus == 0 || most < counter.modulus) && !to.has(Readings.NEW_DEVICE);
+        }
+    }
+
+    /// @dev Removes each run of zeros, however long, after which the counter continues where it was.
+    function _withoutDropouts(Counter memory counter, Reading[] memory series) private pure returns (Reading[] memory kept) {
+        kept = new Reading[](series.length);
+        uint256 count;
+        for (uint256 i = 0; i < series.length; i++) {
+            Reading reading = series[i];
+            if (reading.value() == 0 && count > 0 && kept[count - 1].value() != 0) {
+                (Reading before, uint256 end) = (kept[count - 1], i);
+                while (end < series.length && series[end].value() == 0 && !series[end].has(Readings.NEW_DEVICE)) end++;
+                bool isSpike = count > 1 && !before.has(Readings.NEW_DEVICE) && !_follows(counter, kept[count - 2], before);
+                if (
+                    end < series.length && !isSpike && _follows(counter, before, series[end])
+                        && !(_follows(counter, before, reading) && _follows(counter, reading, series[end]))
+                ) (reading, i) = (series[end].with(Readings.AFTER_GAP), end);
+            }
+            kept[count++] = reading;
+        }
+        Readings.truncate(kept, count);
+    }
+
+    /// @dev Chooses the spans that cover the most seconds, and of those the most spans.
+    function _choose(Counter memory counter, Reading[] memory series) private pure returns (Reading[] memory) {
+        // The best choice that ends at each reading. A score has the seconds above 32 bits for the number of spans. A link is
+        // 1 + the index of the previous reading, negated for a jump, or zero at the start.
+        (int256[] memory scores, int256[] memory links) = (new int256[](series.length), new int256[](series.length));
+        (int256 best, int256 last) = (0, 0);
+        unchecked {
+            for (uint256 i = 0; i < series.length; i++) {
+                (scores[i], links[i]) = (best, -last);
+                // The earliest predecessor wins a tie, so that a dip does not become the baseline.
+                for (uint256 from = i; from > 0 && i - from <= OUTLIERS_MAX;) {
+                    from--;
+                    int256 score = scores[from] + ((series[i].time() - series[from].time()) << 32) + 1;
+                    if (score >= scores[i] && _isSpan(counter, series, from, i)) (scores[i], links[i]) = (score, int256(from + 1));
+                }
+                if (scores[i] > best) (best, last) = (scores[i], int256(i + 1));
+            }
+        }
+        return _trace(series, links, uint256(last));
+    }
+
+    /// @dev Passing over a value that lies on the way would spread a jump over enough time to make it plausible.
+    function _isSpan(Counter memory counter, Reading[] memory series, uint256 from, uint256 to) private pure returns (bool) {
+        for (uint256 i = from + 1; i < to; i++) {
+            int256 way = distance(counter, series[from], series[i]);
+            if (series[i].has(Readings.NEW_DEVICE) || (way >= 0 && way <= distance(counter, series[from], series[to]))) return false;
+        }
+        return _follows(counter, series[from], series[to]);
+    }
+
+    function _trace(Reading[] memory series, int256[] memory links, uint256 last) private pure returns (Reading[] memory path) {
+        path = new Reading[](last);
+        uint256 count;
+        unchecked {
+            while (last-- > 0) {
+                int256 link = links[last];
+                path[count++] = series[last].with(link < 0 ? AFTER_JUMP : uint256(link) < last ? Readings.AFTER_GAP : 0);
+                last = uint256(link < 0 ? -link : link);
+            }
+            for (uint256 i = 0; i < count / 2; i++) (path[i], path[count - 1 - i]) = (path[count - 1 - i], path[i]);
+        }
+        Readings.truncate(path, count);
+    }
+}

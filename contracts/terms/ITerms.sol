@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Bill} from "./Bills.sol";
+import {Reading} from "./Readings.sol";
+
+/// @notice Everything on which one bill depends. Times are Unix seconds. A period owns an event at its end, but none at its start.
+/// @param parameters The ABI encoding of the terms' own struct of parameters.
+/// @param index The number of earlier periods.
+/// @param isLast Whether no period follows, so that the bill must leave nothing for later.
+/// @param carry The carry of the previous bill. It is empty in the first period, and after one in which the terms failed.
+/// @param series The readings of each source in the order of time, with up to four neighbors on each side of the period.
+struct Input {
+    bytes parameters;
+    uint256 index;
+    int256 start;
+    int256 end;
+    bool isLast;
+    bytes carry;
+    Reading[][] series;
+}
+
+/// @title Payment terms as a pure function of readings
+/// @notice Nodes do not settle with these terms yet; see docs/decisions/0111-terms.md.
+/// @dev Terms also declare `check(Parameters)`, which reverts for unusable parameters and puts their type into the ABI.
+interface ITerms {
+    /// @notice Returns what the customer owes the supplier. The bill's range must contain the amount that any missing readings could give.
+    function evaluate(Input memory input) external pure returns (Bill memory);
+}

@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {Range, Ranges} from "./Ranges.sol";
+import {Reading, Readings} from "./Readings.sol";
+
+/// @notice The physical assumptions that bound a sampled value while its readings are missing.
+/// @param maxStepSeconds The longest regular time between readings, with jitter. One and a half intervals suit most devices.
+/// @param shortGapSeconds The longest gap in which `maxChangePerHour` is relied on.
+/// @param maxChangePerHour The fastest change. Zero describes a state, which cannot change and change back within a short gap.
+/// @param lowest The lowest possible value.
+/// @param highest The highest possible value.
+struct Sensor {
+    int256 maxStepSeconds;
+    int256 shortGapSeconds;
+    int256 maxChangePerHour;
+    int256 lowest;
+    int256 highest;
+}
+
+/// @notice A sampled value over a time whose end can be uncertain, like that of a trip. Each reading holds until the next one.
+struct Signal {
+    Reading[] series;
+    Sensor sensor;
+    int256 start;
+    Range end;
+}
+
+using Signals for Signal global;
+
+/// @title Time-weighted values
+library Signals {
+    /// @dev The time from one reading to the next, as far as it counts, and the value in it.
+    struct Piece {
+        uint256 next;
+        Range duration;
+        Range value;
+    }
+
+    /// @dev 0 °C in hundredths of a kelvin.
+    int256 private constant FREEZING = 27_315;
+    /// @dev The activation energy over the gas constant, 10,000 K (USP <1079.2>), in hundredths and with 18 decimals.
+    int256 private constant ACTIVATION = 1_000_000e18;
+
+    /// @notice Reverts unless the assumptions are usable.
+    function check(Sensor memory sensor) internal pure {
+        require(sensor.maxStepSeconds > 0, "maxStepSeconds must be positive");
+        require(sensor.shortGapSeconds >= 0 && sensor.maxChangePerHour >= 0, "shortGapSeconds and maxChangePerHour must not be negative");
+        require(sensor.lowest < sensor.highest, "lowest must be below highest");
+    }
+
+    /// @notice Returns the assumptions for a state that, once entered, lasts at least `shortestStateSeconds`.
+    function states(int256 maxStepSeconds, int256 shortestStateSeconds) internal pure returns (Sensor memory) {
+        return Sensor(maxStepSeconds, shortestStateSeconds, 0, type(int128).min, type(int128).max);
+    }
+
+    /// @notice Returns the seconds with a value from `low` to `high` inclusive. Pass a state as both limits.
+    function secondsWithin(Signal memory signal, int256 low, int256 high) internal pure returns (Range memory) {
+        return _seconds(signal, low, high, true);
+    }
+
+    /// @notice Returns the seconds with a value below `low` or above `high`.
+    function secondsOutside(Signal memory signal, int256 low, int256 high) internal pure returns (Range memory) {
+        return _seconds(signal, low, high, false);
+    }
+
+    /// @notice Returns the integral of the part of the value above a base, in value times seconds, as for cooling degree days.
+    function areaAbove(Signal memory signal, int256 base) internal pure returns (Range memory area) {
+        (area,,) = _integrate(signal, _above, base);
+    }
+
+    /// @notice Returns the integral of the shortfall below a base, in value times seconds, as for heating degree days.
+    function areaBelow(Signal memory signal, int256 base) internal pure returns (Range memory area) {
+        (area,,) = _integrate(signal, _below, base);
+        return area.times(-1);
+    }
+
+    /// @notice Returns the mean, weighted by time and rounded to the scale of the readings.
+    function mean(Signal memory signal) internal pure returns (Range memory) {
+        return _mean(signal, _identity);
+    }
+
+    /// @notice Returns the mean kinetic temperature, weighted by time. The readings and the result are in hundredths of a degree Celsius.
+    function meanKineticTemperature(Signal memory signal) internal pure returns (Range memory) {
+        Range memory rate = _mean(signal, _reactionRate);
+        return Range(_temperature(rate.least), _temperature(rate.estimate), _temperature(rate.most));
+    }
+
+    function _seconds(Signal memory signal, int256 low, int256 high, bool within) private pure returns (Range memory sum) {
+        Piece memory piece;
+        (Range memory value, Range memory duration) = (piece.value, piece.duration);
+        while (_advance(signal, piece)) {
+            (bool always, bool never) = (value.least >= low && value.most <= high, value.most < low || value.least > high);
+            if (within ? never : always) continue;
+            sum.most += duration.most;
+            if (always || never) sum.least += duration.least;
+            if ((value.estimate >= low && value.estimate <= high) == within) sum.estimate += duration.estimate;
+        }
+    }
+
+    function _mean(Signal memory signal, function(int256, int256) pure returns (int256) f) private pure returns (Range memory result) {
+        require(signal.end.least > signal.start, "a mean needs an end after its start");
+        (Range memory sum, int256 low, int256 high) = _integrate(signal, f, 0);
+        (Range memory short, Range memory long) = (sum.over(signal.end.least - signal.start), sum.over(signal.end.most - signal.start));
+        result.least = Math.max(low, Math.min(short.least, long.least));
+        result.estimate = Ranges.divide(sum.estimate, signal.end.estimate - signal.start);
+        result.most = Math.min(high, Math.max(short.most, long.most));
+    }
+
+    /// @dev Returns the integral and the extremes of `f(value, argument)`, which must not fall when the value rises.
+    function _integrate(Signal memory signal, function(int256, int256) pure returns (int256) f, int256 argument)
+        private pure returns (Range memory sum, int256 lowest, int256 highest)
+    {
+        Piece memory piece;
+        (lowest, highest) = (type(int256).max, type(int256).min);
+        while (_advance(signal, piece)) {
+            int256 low = f(piece.value.estimate, argument);
+            int256 high = low;
+            sum.estimate += low * piece.duration.estimate;
+            if (piece.value.least != piece.value.most) (low, high) = (f(piece.value.least, argument), f(piece.value.most, argument));
+            sum.least += low * (low < 0 ? piece.duration.most : piece.duration.least);
+            sum.most += high * (high < 0 ? piece.duration.least : piece.duration.most);
+            if (low < lowest) lowest = low;
+            if (high > highest) highest = high;
+        }
+    }
+
+    /// @dev Moves to the next piece that has a duration, and returns whether there is one. It allocates no memory.
+    function _advance(Signal memory signal, Piece memory piece) private pure returns (bool) {
+        (Reading[] memory series, Range memory end) = (signal.series, signal.end);
+        // Times have 40 bits.
+        unchecked {
+            while (piece.next <= series.length) {
+                uint256 i = piece.next++;
+                int256 from = i == 0 ? signal.start : Math.max(signal.start, series[i - 1].time());
+                if (from >= end.most) break;
+                int256 to = i == series.length ? end.most : Math.min(end.most, series[i].time());
+                if (to <= from) continue;
+                piece.duration.least = to <= end.least ? to - from : Math.max(0, end.least - from);
+                piece.duration.estimate = to <= end.estimate ? to - from : Math.max(0, end.estimate - from);
+                piece.duration.most = to - from;
+                if (i == 0 || i == series.length) _boundEdge(signal, i == 0, piece.value);
+                else _boundStep(signal.sensor, series[i - 1], series[i], piece.value);
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// @dev Bounds the value between two readings.
+    function _boundStep(Sensor memory sensor, Reading first, Reading second, Range memory value) private pure {
+        int256 a = value.least = value.estimate = value.most = first.value();
+        if (!first.hasGapUntil(second, sensor.maxStepSeconds) && !first.has(Readings.CONFLICT)) return;
+        _open(sensor, value, a);
+        (int256 b, int256 duration) = (second.value(), second.time() - first.time());
+        if (duration > sensor.shortGapSeconds || first.has(Readings.CONFLICT) || second.has(Readings.CONFLICT)) return;
+        // The value has to get back to the second reading. If the readings themselves break the assumption, it bounds nothing.
+        int256 spare = _reach(sensor, duration) - int256(Math.dist(a, b));
+        if (spare >= 0) _narrow(value, Math.min(a, b) - spare / 2, Math.max(a, b) + spare / 2);
+    }
+
+    /// @dev Bounds the value before the first reading or after the last.
+    function _boundEdge(Signal memory signal, bool isHead, Range memory value) private pure {
+        Sensor memory sensor = signal.sensor;
+        if (signal.series.length == 0) return _open(sensor, value, Math.avg(sensor.lowest, sensor.highest));
+        Reading nearest = signal.series[isHead ? 0 : signal.series.length - 1];
+        _open(sensor, value, nearest.value());
+        // The reading that holds at the start can be one step older than the start.
+        int256 duration = isHead ? nearest.time() - signal.start + sensor.maxStepSeconds : signal.end.most - nearest.time();
+        // Only a reading on each side shows that a state has not changed.
+        if (duration > sensor.shortGapSeconds || sensor.maxChangePerHour == 0 || nearest.has(Readings.CONFLICT)) return;
+        _narrow(value, value.estimate - _reach(sensor, duration), value.estimate + _reach(sensor, duration));
+    }
+
+    function _open(Sensor memory sensor, Range memory value, int256 estimate) private pure {
+        (value.least, value.estimate, value.most) = (Math.min(sensor.lowest, estimate), estimate, Math.max(sensor.highest, estimate));
+    }
+
+    function _narrow(Range memory value, int256 low, int256 high) private pure {
+        (value.least, value.most) = (Math.max(value.least, low), Math.min(value.most, high));
+    }
+
+    function _reach(Sensor memory sensor, int256 duration) private pure returns (int256) {
+        return (sensor.maxChangePerHour * duration + 1 hours - 1) / 1 hours;
+    }
+
+    function _identity(int256 value, int256) private pure returns (int256) {
+        return value;
+    }
+
+    function _above(int256 value, int256 base) private pure returns (int256) {
+        return Math.max(0, value - base);
+    }
+
+    function _below(int256 value, int256 base) private pure returns (int256) {
+        return Math.min(0, value - base);
+    }
+
+    /// @dev Returns the Arrhenius rate relative to that at 0 °C. A value below -120 °C counts as that, or the rate would underflow.
+    function _reactionRate(int256 temperature, int256) private pure returns (int256) {
+        return Math.expWad(ACTIVATION / FREEZING - ACTIVATION / (FREEZING + Math.max(temperature, -12_000)));
+    }
+
+    function _temperature(int256 rate) private pure returns (int256) {
+        return Ranges.divide(ACTIVATION, ACTIVATION / FREEZING - Math.lnWad(rate)) - FREEZING;
+    }
+}

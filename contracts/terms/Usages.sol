@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {Counter, Counters} from "./Counters.sol";
+import {Range} from "./Ranges.sol";
+import {Reading, Readings} from "./Readings.sol";
+import {Tariffs, Window} from "./Tariffs.sol";
+
+/// @notice The point up to which a counter has been billed. Terms keep it in their carry.
+/// @param reading The last billed reading, or zero if there is none yet.
+struct Baseline {
+    int256 time;
+    Reading reading;
+}
+
+/// @notice The believed readings of a counter, and the time for which they count.
+struct Usage {
+    Counter counter;
+    Reading[] readings;
+    int256 from;
+    int256 to;
+}
+
+using Usages for Usage global;
+
+/// @title The consumption of a counter, and its cost
+library Usages {
+    /// @dev A pass through a tariff. `exact` has the costs that are certain, which saves two additions for most readings.
+    struct Tally {
+        Window[] tariff;
+        uint256 window;
+        int256 quantity;
+        int256 exact;
+        Range cost;
+    }
+
+    /// @notice Returns the usage in a fixed time. An increase across either end is divided in proportion to time.
+    function between(Counter memory counter, Reading[] memory series, int256 from, int256 to) internal pure returns (Usage memory) {
+        return Usage(counter, counter.accepted(series), from, to);
+    }
+
+    /// @notice Returns the usage from a baseline to the last believed reading up to `end`, and moves the baseline there. The next
+    /// period bills the rest, so each increase counts once, whenever its readings arrive. The last period counts up to `end`.
+    function take(Counter memory counter, Reading[] memory series, Baseline memory baseline, int256 end, bool isLast)
+        internal pure returns (Usage memory usage)
+    {
+        if (Reading.unwrap(baseline.reading) != 0) series = _startingWith(baseline.reading, series);
+        usage = between(counter, series, baseline.time, end);
+        if (isLast) {
+            (baseline.time, baseline.reading) = (end, Reading.wrap(0));
+            return usage;
+        }
+        uint256 count = usage.readings.length;
+        while (count > 0 && usage.readings[count - 1].time() > end) count--;
+        if (count > 0 && usage.readings[count - 1].time() > baseline.time) {
+            Reading last = usage.readings[count - 1];
+            (baseline.time, baseline.reading) = (last.time(), Readings.pack(last.time(), last.value(), 0));
+        }
+        usage.to = baseline.time;
+    }
+
+    /// @notice Returns the increase. Where it is unknown, the estimate is zero and the most is the counter's limit.
+    function quantity(Usage memory usage) internal pure returns (Range memory increase) {
+        (increase,) = cost(usage, Tariffs.flat(1));
+    }
+
+    /// @notice Returns the sum of each increase times its price, and the estimated increase. An increase across a gap can have any of
+    /// the prices in the gap. The tariff must reach the end of the usage.
+    function cost(Usage memory usage, Window[] memory tariff) internal pure returns (Range memory, int256) {
+        Tally memory tally;
+        tally.tariff = tariff;
+        int256 known = usage.from;
+        Reading previous;
+        for (uint256 i = 0; i < usage.readings.length; i++) {
+            (Reading first, Reading second) = (previous, usage.readings[i]);
+            previous = second;
+            if (i == 0 || second.has(Counters.AFTER_JUMP) || second.time() <= usage.from) continue;
+            if (first.time() > known) _addUnknown(usage, tally, known, Math.min(first.time(), usage.to));
+            known = second.time();
+            _addSpan(usage, tally, first, second);
+        }
+        _addUnknown(usage, tally, known, usage.to);
+        return (tally.cost.plus(Range(tally.exact, tally.exact, tally.exact)), tally.quantity);
+    }
+
+    function _addSpan(Usage memory usage, Tally memory tally, Reading first, Reading second) private pure {
+        (int256 from, int256 to) = (first.time(), second.time());
+        // An increase within one second belongs to the window that owns that second.
+        if (from == to) from--;
+        if (from >= usage.to || usage.from >= usage.to) return;
+        int256 increase = usage.counter.distance(first, second);
+        Window memory window = tally.tariff[_seek(tally, Math.max(from, usage.from))];
+        bool isCut = from < usage.from || to > usage.to;
+        if (!isCut && to <= window.end && window.low == window.high) {
+            tally.quantity += increase;
+            tally.exact += increase * window.low;
+            return;
+        }
+        bool isGap = first.hasGapUntil(second, usage.counter.maxStepSeconds) || first.has(Readings.CONFLICT);
+        if (isGap) _addExtremes(tally, Math.min(to, usage.to), increase, isCut);
+        _spread(usage, tally, from, to, increase, isGap);
+    }
+
+    /// @dev Divides an increase among its windows. Rounding the running sum makes the shares of windows and periods add up.
+    function _spread(Usage memory usage, Tally memory tally, int256 from, int256 to, int256 increase, bool isGap) private pure {
+        for (int256 time = Math.max(from, usage.from); time < to && time < usage.to;) {
+            Window memory window = tally.tariff[_seek(tally, time)];
+            int256 share;
+            // An increase has 128 bits, and a time 40.
+            unchecked {
+                share = increase * (time - from) / (to - from);
+                time = Math.min(window.end, Math.min(to, usage.to));
+                share = increase * (time - from) / (to - from) - share;
+                tally.quantity += share;
+            }
+            if (!isGap && window.low == window.high) {
+                tally.exact += share * window.low;
+                continue;
+            }
+            tally.cost.estimate += share * Math.avg(window.low, window.high);
+            if (isGap) continue;
+            tally.cost.least += share * window.low;
+            tally.cost.most += share * window.high;
+        }
+    }
+
+    function _addUnknown(Usage memory usage, Tally memory tally, int256 from, int256 to) private pure {
+        if (from >= to) return;
+        _seek(tally, from);
+        _addExtremes(tally, to, usage.counter.limit(to - from), true);
+    }
+
+    /// @dev Widens the cost by an increase at the lowest and the highest price from the current window up to a time.
+    function _addExtremes(Tally memory tally, int256 to, int256 increase, bool mayNotCount) private pure {
+        (int256 low, int256 high) = mayNotCount ? (int256(0), int256(0)) : (type(int256).max, type(int256).min);
+        for (uint256 i = tally.window;; i++) {
+            Window memory window = tally.tariff[i];
+            (low, high) = (Math.min(low, window.low), Math.max(high, window.high));
+            if (window.end >= to) break;
+        }
+        tally.cost.least += increase * low;
+        tally.cost.most += increase * high;
+    }
+
+    /// @dev Moves to the window of the second after a time, and returns its index.
+    function _seek(Tally memory tally, int256 time) private pure returns (uint256 i) {
+        i = tally.window;
+        unchecked {
+            while (tally.tariff[i].end <= time) i++;
+        }
+        tally.window = i;
+    }
+
+    /// @dev Replaces the readings up to the time of `first` with it. A meter that was installed in that very second stays.
+    function _startingWith(Reading first, Reading[] memory series) private pure returns (Reading[] memory result) {
+        uint256 skipped;
+        for (; skipped < series.length && series[skipped].time() <= first.time(); skipped++) {
+            if (series[skipped].time() == first.time() && series[skipped].has(Readings.NEW_DEVICE)) break;
+        }
+        result = new Reading[](series.length - skipped + 1);
+        result[0] = first;
+        unchecked {
+            for (uint256 i = 1; i < result.length; i++) result[i] = series[skipped + i - 1];
+        }
+    }
+}

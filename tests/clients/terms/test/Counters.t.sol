@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Counter} from "pervade/terms/Counters.sol";
+import {Change, Tariffs, Window} from "pervade/terms/Tariffs.sol";
+import {Baseline, Usages} from "pervade/terms/Usages.sol";
+import "./Fixture.sol";
+
+contract CountersTest is Fixture {
+    bool private constant KNOWN = true;
+    bool private constant OPEN = false;
+
+    function _meter(int128 modulus) private pure returns (Counter memory) {
+        return Counter(1 hours, 100, 0, modulus);
+    }
+
+    function _case(string memory name, Counter memory counter, string memory json, int256 quantity, bool isKnown) private pure {
+        Reading[] memory series = _hourly(json);
+        Range memory range = Usages.between(counter, series, START, series[series.length - 1].time()).quantity();
+        vm.assertEq(range.least, quantity, name);
+        require(range.estimate == quantity && (range.most == quantity) == isKnown, name);
+    }
+
+    function _cost(string memory readings, string memory prices) private pure returns (Range memory cost) {
+        int256 end = START + 3 hours;
+        (cost,) = Usages.between(_meter(0), _hourly(readings), START, end).cost(Tariffs.spot(_hourly(prices), 1 hours, -10, 50, end));
+    }
+
+    /// @dev These are the cases of protocol/semantics/src/counter/tests.rs.
+    function test_BillsAndQueriesApplyTheSameRules() external pure {
+        Counter memory unlimited = Counter(1 hours, type(int128).max, type(int128).max, 0);
+        _case("spurious zero", _meter(0), "[100, 101, 0, 102]", 2, KNOWN);
+        _case("zero, no limit", unlimited, "[100, 101, 0, 102]", 2, KNOWN);
+        _case("many zeros", _meter(0), "[100, 101, 0, 0, 0, 0, 0, 0, 102]", 2, KNOWN);
+        _case("zero first", _meter(0), "[0, 250, 251, 252, 253]", 3, OPEN);
+        _case("zero last", _meter(0), "[100, 101, 0]", 1, OPEN);
+        _case("dip", _meter(0), "[1000, 999, 1010]", 10, KNOWN);
+        _case("three dips", _meter(0), "[1000, 7, 8, 9, 1010]", 10, KNOWN);
+        _case("four dips", _meter(0), "[1000, 6, 7, 8, 9, 1010]", 3, OPEN);
+        _case("spike", _meter(0), "[1234, 40001234, 1236]", 2, KNOWN);
+        _case("spike, no limit", unlimited, "[1234, 40001234, 1236]", 2, KNOWN);
+        _case("plausible spike", _meter(0), "[10, 90, 12, 13]", 3, KNOWN);
+        _case("spikes at rest", _meter(0), "[0, 4096, 0, 4096, 0, 4096, 0, 4096, 0]", 0, KNOWN);
+        _case("spike last", _meter(0), "[10, 11, 40000]", 1, OPEN);
+        _case("at the limit", _meter(0), "[1, 102]", 101, KNOWN);
+        _case("past the limit", _meter(0), "[1, 103]", 0, OPEN);
+        _case("coarse steps", Counter(1 hours, 100, 1_000, 0), "[1000, 1000, 2000]", 1_000, KNOWN);
+        _case("rollover", _meter(10_000), "[9980, 9990, 5, 15]", 35, KNOWN);
+        _case("rollover to zero", _meter(10_000), "[9990, 0, 15]", 25, KNOWN);
+        _case("zero before a rollover", _meter(10_000), "[9990, 0, 9995]", 5, KNOWN);
+        _case("many zeros before a rollover", _meter(10_000), "[9990, 0, 0, 0, 0, 9995]", 5, KNOWN);
+        _case("undeclared rollover", _meter(0), "[9980, 9990, 5, 15]", 20, OPEN);
+        _case("dip is no rollover", _meter(10_000), "[5000, 4999, 5001]", 1, KNOWN);
+        _case("possible full turn", _meter(200), "[10, -1, 20]", 0, OPEN);
+        _case("reset", _meter(10_000), "[500, 510, 0, 10, 20]", 30, OPEN);
+        _case("jump", _meter(0), "[10, 11, 12, 200, 201, 202]", 4, OPEN);
+        _case("jump, then rest", _meter(0), "[10, 200, 200]", 0, OPEN);
+        _case("gap", _meter(0), "[10, -1, -1, 250]", 240, KNOWN);
+    }
+
+    function test_AnExchangeJoinsTwoMetersWhereverAPeriodEnds() external pure {
+        // The new meter starts lower, at zero, or at a value that the old one could have reached.
+        int256[3] memory firsts = [int256(67), 0, 520];
+        for (uint256 i = 0; i < firsts.length; i++) {
+            Reading[] memory series = _hourly("[500, 510, 514, 0, 0]");
+            series[3] = Readings.pack(START + 2 hours, firsts[i], Readings.NEW_DEVICE);
+            series[4] = Readings.pack(START + 3 hours, firsts[i] + 13, 0);
+            for (int256 end = START; end <= START + 3 hours; end += 30 minutes) {
+                for (int256 delay = 1; delay < 2 hours; delay += 1 hours) {
+                    Baseline memory baseline = Baseline(START, Reading.wrap(0));
+                    Range memory first = Usages.take(_meter(0), _without(series, end + delay, type(int256).max), baseline, end, false).quantity();
+                    _expect(first.plus(Usages.take(_meter(0), series, baseline, START + 3 hours, true).quantity()), 27);
+                }
+            }
+        }
+    }
+
+    function test_EachIncreaseIsBilledOnceWhicheverReadingsEachPeriodSees() external pure {
+        Reading[] memory series = _hourly("[9800, 9850, 9850, 9930, 9999, 70, 71, 160, 200, 290, 333]");
+        for (uint256 seed = 0; seed < 300; seed++) {
+            (Baseline memory baseline, int256 sum) = (Baseline(START, Reading.wrap(0)), 0);
+            for (uint256 period = 1; period <= 4; period++) {
+                bool[] memory isLost = new bool[](series.length);
+                for (uint256 i = 1; i < 10; i++) isLost[i] = _random(seed, 16 * period + i) % 2 == 0;
+                Range memory part = Usages.take(_meter(10_000), _drop(series, isLost), baseline, START + int256(period) * 150 minutes, period == 4).quantity();
+                _expect(part, part.estimate);
+                sum += part.estimate;
+            }
+            vm.assertEq(sum, 533, "sum");
+        }
+    }
+
+    function test_SharesOfAGapAreOpenButTheirEstimatesAddUp() external pure {
+        Reading[] memory series = _hourly("[0, -1, -1, 100]");
+        _expect(Usages.between(_meter(0), series, START, START + 2 hours).quantity(), 0, 66, 100);
+        _expect(Usages.between(_meter(0), series, START + 2 hours, START + 3 hours).quantity(), 0, 34, 100);
+    }
+
+    function test_AGapOrAMissingPriceLeavesTheCostOpen() external pure {
+        _expect(_cost("[0, 10, 30, 90]", "[30, -5, 99]"), 10 * 30 - 20 * 5 + 60 * 50);
+        _expect(_cost("[0, -1, -1, 90]", "[30, -5, 10]"), -5 * 90, 30 * 35, 30 * 90);
+        _expect(_cost("[0, -1, -1, 90]", "[7, 7, 7]"), 7 * 90);
+        _expect(_cost("[0, 0, 20, 21]", "[30, -1]"), -10 * 21, 20 * 21, 50 * 21);
+        _expect(_cost("[0, 7]", "[30, -5, 10]"), 210 - 5 * 201, 210, 210 + 10 * 201);
+    }
+
+    function test_AWeeklyTariffSkipsTheMissingHourInMarch() external pure {
+        // Summer time starts on Sunday, March 29, 2026 at 01:00 UTC.
+        int256 change = 1_774_746_000;
+        (Change[] memory prices, Change[] memory offsets) = (new Change[](3), new Change[](2));
+        (prices[0], prices[1], prices[2]) = (Change(0, 1), Change(6 days + 2 hours, 2), Change(6 days + 3 hours, 3));
+        (offsets[0], offsets[1]) = (Change(0, 1 hours), Change(change, 2 hours));
+        Window[] memory tariff = Tariffs.timeOfUse(prices, 1 weeks, offsets, change - 1 days, change + 1 days);
+        require(tariff.length == 3 && tariff[0].end == change && tariff[1].end == change + 21 hours, "windows");
+        require(tariff[0].low == 1 && tariff[1].low == 3 && tariff[2].low == 1, "prices");
+    }
+}
