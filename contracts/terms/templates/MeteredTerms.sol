@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Counter} from "../Counters.sol";
+import {Bill, ITerms, Input} from "../ITerms.sol";
+import {Range, exactly} from "../Ranges.sol";
+import {Change, Tariffs, Window} from "../Tariffs.sol";
+import {Baseline, Usage, Usages} from "../Usages.sol";
+
+/// @title The bill of one meter, at fixed, time-of-use or spot prices
+/// @notice Each register is a source. Published prices, if a register uses them, are the last source. A charging station is billed by
+/// the lifetime register in its records, so each session counts once, even if its record is lost.
+contract MeteredTerms is ITerms {
+    /// @dev Prices are in millionths of the currency's smallest unit.
+    int256 private constant PRICE_SCALE = 1e6;
+
+    /// @param prices The prices per `unit` by the second of the cycle. A fixed price has one entry.
+    /// @param spotFactor What one step of the published price adds to the price, or zero. It is 1,000 for cents per MWh and a bill in kWh.
+    /// @param isCredit Whether the supplier pays for this register, as for exported energy.
+    struct Register {
+        string label;
+        Counter counter;
+        Change[] prices;
+        int256 spotFactor;
+        bool isCredit;
+    }
+
+    /// @param standingCharge The fixed amount per period.
+    /// @param countsPerUnit The increase of a register that makes one `unit`, such as 1,000 for readings in Wh and a bill in kWh.
+    /// @param cycleSeconds A day or a week.
+    /// @param utcOffsets The seconds by which local time is ahead of UTC, for the whole agreement.
+    /// @param spotSeconds The time for which a published price applies. It counts from `spotFloor` to `spotCap`, at its own scale.
+    struct Parameters {
+        int256 standingCharge;
+        string unit;
+        int256 countsPerUnit;
+        Register[] registers;
+        int256 cycleSeconds;
+        Change[] utcOffsets;
+        int256 spotSeconds;
+        int256 spotFloor;
+        int256 spotCap;
+    }
+
+    /// @notice Reverts unless the parameters are usable.
+    function check(Parameters memory p) public pure {
+        require(p.registers.length > 0, "registers must not be empty");
+        require(p.countsPerUnit > 0, "countsPerUnit must be positive");
+        require(p.cycleSeconds == 1 days || p.cycleSeconds == 1 weeks, "cycleSeconds must be a day or a week");
+        require(p.spotSeconds == 0 || (p.spotSeconds > 0 && p.spotFloor < p.spotCap), "spotSeconds must be positive, and spotFloor below spotCap");
+        Tariffs.check(p.utcOffsets, type(int256).max);
+        for (uint256 i = 0; i < p.registers.length; i++) {
+            Register memory register = p.registers[i];
+            register.counter.check();
+            Tariffs.check(register.prices, p.cycleSeconds);
+            require(register.spotFactor == 0 || (register.spotFactor > 0 && p.spotSeconds > 0), "spotFactor must be positive, and needs spotSeconds");
+        }
+    }
+
+    /// @inheritdoc ITerms
+    function evaluate(Input memory input) external pure returns (Bill memory bill) {
+        Parameters memory p = abi.decode(input.parameters, (Parameters));
+        check(p);
+        uint256 count = p.registers.length;
+        require(input.series.length == count + (p.spotSeconds > 0 ? 1 : 0), "the sources must be the registers, and then any published prices");
+        Baseline[] memory baselines = input.carry.length > 0 ? abi.decode(input.carry, (Baseline[])) : new Baseline[](count);
+        Window[] memory spot;
+        if (p.spotSeconds > 0) spot = Tariffs.spot(input.series[count], p.spotSeconds, p.spotFloor, p.spotCap, input.end);
+
+        bill.add("Standing charge", exactly(p.standingCharge * PRICE_SCALE * p.countsPerUnit));
+        for (uint256 i = 0; i < count; i++) {
+            if (input.carry.length == 0) baselines[i].time = input.start;
+            Usage memory usage = Usages.take(p.registers[i].counter, input.series[i], baselines[i], input.end, input.isLast);
+            _charge(bill, p, p.registers[i], usage, spot);
+            if (input.end - usage.to > bill.deferredSeconds) bill.deferredSeconds = input.end - usage.to;
+        }
+        bill.round(PRICE_SCALE * p.countsPerUnit);
+        bill.carry = abi.encode(baselines);
+    }
+
+    function _charge(Bill memory bill, Parameters memory p, Register memory register, Usage memory usage, Window[] memory spot) private pure {
+        Window[] memory tariff = Tariffs.timeOfUse(register.prices, p.cycleSeconds, p.utcOffsets, usage.from, usage.to);
+        if (register.spotFactor > 0) tariff = Tariffs.plus(tariff, spot, register.spotFactor);
+        (Range memory cost, int256 counts) = usage.cost(tariff);
+        bill.add(register.label, counts * 1e18 / p.countsPerUnit, p.unit, register.isCredit ? cost.times(-1) : cost);
+    }
+}

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Geofence} from "pervade/terms/Arrivals.sol";
+import {Sensor, Signal} from "pervade/terms/Signals.sol";
+import {ColdChainTerms} from "pervade/terms/templates/ColdChainTerms.sol";
+import "./Fixture.sol";
+
+/// @dev Medicine at 2 to 8 °C, for 2,000.00. A logger with two probes reports every 5 minutes, and arrives after 20 of 24 hours.
+contract ColdChainTest is Fixture {
+    int256 private constant PRICE = 200_000;
+    int256 private constant TOLERANCE = PRICE / 200;
+    ITerms private terms;
+
+    function setUp() external {
+        terms = vm.deployCode("ColdChainTerms.sol");
+    }
+
+    function _parameters() private pure returns (ColdChainTerms.Parameters memory p) {
+        (p.price, p.low, p.high, p.allowedSeconds, p.penaltyPerHour) = (PRICE, 200, 800, 30 minutes, 10_000);
+        (p.meanLimit, p.meanPenalty, p.freezing, p.frozenSeconds, p.latePenalty) = (800, 50_000, 0, 15 minutes, 20_000);
+        (p.destination, p.maxMetersPerSecond) = (Geofence(52.52e7, 13.405e7, 200), 35);
+        p.probe = Sensor(450, 30 minutes, 1_200, -3_000, 5_000);
+    }
+
+    /// @dev The second probe has a spell that peaks at `peak` above its usual temperature.
+    function _trip(int256 peak) private pure returns (Input memory input) {
+        input = _period(abi.encode(_parameters()), 1 days, 3);
+        for (uint256 source = 0; source < 3; source++) input.series[source] = new Reading[](289);
+        for (int256 i = 0; i < 289; i++) {
+            (int256 time, int256 spell) = (START + i * 5 minutes, peak - 50 * (i < 100 ? 100 - i : i - 100));
+            input.series[0][uint256(i)] = Readings.pack(time, Readings.position(int64(52.52e7 - (i < 240 ? 240 - i : int256(0)) * 0.05e7), 13.405e7), 0);
+            input.series[1][uint256(i)] = Readings.pack(time, 500, 0);
+            input.series[2][uint256(i)] = Readings.pack(time, 450 + _noise(i) % 40 + (spell > 0 ? spell : int256(0)), 0);
+        }
+    }
+
+    function _set(Input memory input, uint256 from, uint256 to, int256 value) private pure returns (Input memory) {
+        for (uint256 i = from; i < to; i++) input.series[1][i] = input.series[1][i].withValue(value);
+        return input;
+    }
+
+    function _lose(Input memory input, int256 from, int256 to) private pure returns (Input memory) {
+        for (uint256 source = 0; source < 3; source++) input.series[source] = _without(input.series[source], START + from, START + to);
+        return input;
+    }
+
+    function _pay(Input memory input) private view returns (Range memory) {
+        return _evaluate(terms, input).amount;
+    }
+
+    function test_AWarmSpellMatchesTheIndependentCalculation() external view {
+        Input memory input = _trip(1_500);
+        Bill memory bill = _evaluate(terms, input);
+        _expect(bill.amount, Expected.TRIP_PAY);
+        vm.assertEq(bill.lines[2].quantity, Expected.TRIP_KINETIC_MEAN * 1e16, "mean kinetic temperature");
+        _expect(Signal(input.series[2], _parameters().probe, START, exactly(START + 20 hours)).mean(), Expected.TRIP_MEAN);
+        _measure(terms, input);
+    }
+
+    function test_TheLimitsThemselvesCostNothing() external view {
+        _expect(_pay(_set(_trip(0), 0, 289, 800)), PRICE);
+        _expect(_pay(_set(_set(_trip(0), 0, 289, 800), 10, 16, 900)), PRICE - 50_000);
+        _expect(_pay(_set(_trip(0), 10, 17, 801)), PRICE - 833);
+        _expect(_pay(_set(_trip(0), 10, 13, 0)), PRICE);
+        _expect(_pay(_set(_trip(0), 10, 14, 0)), 0);
+    }
+
+    function test_AFrozenLoadEarnsNothing() external view {
+        _expect(_pay(_set(_trip(0), 0, 289, -2_000)), 0);
+    }
+
+    function test_TheArrivalCompletesTheTrip() external view {
+        _expect(_pay(_set(_trip(0), 240, 289, 2_500)), PRICE);
+        Bill memory bill = _evaluate(terms, _lose(_trip(0), 20 hours + 1, 1 days));
+        _expect(bill.amount, PRICE);
+        require(bill.isComplete && !_evaluate(terms, _lose(_trip(0), 20 hours, 1 days)).isComplete, "complete");
+        Input memory late = _trip(0);
+        late.end = START + 20 hours - 1;
+        _expect(_pay(late), PRICE - 20_000);
+    }
+
+    function test_AReceiverGainsNothingByWithholdingTheHandover() external view {
+        (Input memory input, ColdChainTerms.Parameters memory p) = (_set(_trip(0), 200, 289, 2_500), _parameters());
+        p.handover = "shipment 7";
+        (input.parameters, input.series[0]) = (abi.encode(p), new Reading[](0));
+        vm.assertEq(_pay(input).most, PRICE, "withheld");
+        input.series[0] = new Reading[](1);
+        input.series[0][0] = Readings.pack(START + 16 hours, Readings.text("shipment 7"), 0);
+        _expect(_pay(input), PRICE);
+    }
+
+    function test_MessagesThatAreNumberedByTheClockEarnFullPay() external view {
+        Input memory input = _trip(0);
+        for (uint256 i = 0; i < 3 * 289; i++) input.series[i % 3][i / 3] = input.series[i % 3][i / 3].with(Readings.AFTER_GAP);
+        _expect(_pay(input), PRICE);
+    }
+
+    function test_ALostMessageOrARebootCostsNothing() external view {
+        for (int256 time = 0; time <= 20 hours; time += 10 hours) _expect(_pay(_lose(_trip(0), time, time)), PRICE);
+        _expect(_pay(_lose(_trip(0), 5 hours, 5 hours + 15 minutes)), PRICE);
+    }
+
+    function test_AnOutageHoldsThePayUntilTheBacklogArrives() external view {
+        Range memory pay = _pay(_lose(_trip(0), 2 hours, 1 days));
+        require(pay.least == 0 && pay.most == PRICE, "an outage");
+        pay = _pay(_lose(_trip(0), 0, 1 days));
+        require(pay.least == 0 && pay.most == PRICE, "silence");
+        _expect(_pay(_trip(0)), PRICE);
+    }
+
+    function test_HidingAnHourAt25DegreesReleasesNoMoreThanReportingIt() external view {
+        Input memory input = _set(_trip(0), 60, 72, 2_500);
+        int256 reported = _pay(input).estimate;
+        (int256 due, int256 held) = _evaluate(terms, _lose(input, 5 hours, 6 hours - 1)).split(TOLERANCE);
+        require(reported < PRICE && due <= reported && reported <= due + held, "hiding pays");
+    }
+
+    /// @dev Returns the pay of a cold trip whose logger loses messages, jitters by 3 s, drifts and reboots.
+    function imperfectTrip(uint256 percent, uint256 seed) external view returns (int256 due, int256 held) {
+        Input memory input = _trip(0);
+        for (uint256 source = 0; source < 3; source++) {
+            Reading[] memory series = input.series[source];
+            for (uint256 i = 0; i < series.length; i++) {
+                int256 offset = int256(_random(~seed, i) % 7 + i / 30) - 3;
+                series[i] = Readings.pack(series[i].time() + offset, series[i].value(), i == seed * 7 % 240 ? Readings.AFTER_GAP : 0);
+            }
+            input.series[source] = _lossy(series, percent, seed);
+        }
+        return _evaluate(terms, input).split(TOLERANCE);
+    }
+
+    function test_AnImperfectLoggerEarnsFullPay() external view {
+        for (uint256 seed = 0; seed < 30; seed++) {
+            (int256 due, int256 held) = this.imperfectTrip([1, 3, 10][seed % 3], seed);
+            require(due == PRICE && held == 0, "an honest carrier loses");
+        }
+    }
+
+    function test_DroppingReadingsGainsAtMostTheTolerance() external view {
+        vm.assertEq(_largestGain(terms, _trip(1_700), 0, 48), 0, "without a tolerance");
+        require(_largestGain(terms, _trip(600), TOLERANCE, 48) <= TOLERANCE, "with a tolerance");
+    }
+
+    function test_RefusesAProbeWhoseRangeMakesEveryGapHarmless() external {
+        ColdChainTerms.Parameters memory p = _parameters();
+        p.probe.highest = p.high;
+        vm.expectRevert("the probe must reach beyond all limits");
+        terms.evaluate(_period(abi.encode(p), 1 days, 3));
+    }
+}
