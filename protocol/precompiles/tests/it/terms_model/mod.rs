@@ -1,0 +1,66 @@
+//! Exhaustive checks of the life cycle in `docs/decisions/0112-settlement.md`, which is not implemented yet.
+//!
+//! Each model also runs with planted faults, and names the promise that each of them breaks. The models use only the
+//! standard library, so `rustc --edition 2024 --test mod.rs` builds them too.
+mod carry;
+mod period;
+mod quorum;
+
+use std::{collections::BTreeMap, fmt::Debug};
+
+/// A promise that a play can break.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Promise {
+    /// The honest party gets what it is owed, within the tolerance.
+    FairPay,
+    /// If no one rules, neither party loses more than its reviewed share of what was held.
+    SilenceWinsNothing,
+    /// No person is needed if the honest party has all readings.
+    Automatic,
+    /// Cooperating parties wait for no deadline.
+    Prompt,
+    /// Each increase of a counter is in exactly one bill.
+    BilledOnce,
+    /// Every play ends.
+    Ends,
+}
+
+trait Model {
+    type State: Copy + Debug + Default + Ord;
+
+    /// Returns whether a play is over, or the promise that it has broken.
+    fn is_over(&self, state: Self::State) -> Result<bool, Promise>;
+
+    fn successors(&self, state: Self::State) -> Vec<Self::State>;
+}
+
+/// Visits every state of every model. Returns their number, or the first broken promise after printing its play.
+fn explore<M: Model + Debug>(models: impl IntoIterator<Item = M>) -> Result<usize, Promise> {
+    let count = |model: M| {
+        let mut seen = BTreeMap::new();
+        visit(&model, M::State::default(), &mut seen)
+            .inspect_err(|promise| println!("{model:?} breaks {promise:?}"))?;
+        Ok(seen.len())
+    };
+    models.into_iter().map(count).sum::<Result<_, _>>().inspect(|states| println!("{states} states"))
+}
+
+/// Searches depth first. `seen` is false for the states of the current play, so reaching one again is a cycle.
+fn visit<M: Model>(model: &M, state: M::State, seen: &mut BTreeMap<M::State, bool>) -> Result<(), Promise> {
+    if let Some(is_done) = seen.get(&state) {
+        return is_done.then_some(()).ok_or(Promise::Ends);
+    }
+    seen.insert(state, false);
+    if !model.is_over(state)? {
+        let mut successors = model.successors(state);
+        successors.retain(|next| *next != state);
+        if successors.is_empty() {
+            return Err(Promise::Ends);
+        }
+        for next in successors {
+            visit(model, next, seen).inspect_err(|_| println!("after {next:?}"))?;
+        }
+    }
+    seen.insert(state, true);
+    Ok(())
+}
