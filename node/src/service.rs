@@ -417,7 +417,7 @@ async fn serve(
     source: MetricsSource,
     shutdown: &Shutdown,
 ) -> Result<(RpcHandle, Option<SocketAddr>, Option<JoinHandle<()>>), NodeError> {
-    let bind_failed = |source| NodeError::Serve { what: "JSON-RPC (--http.port, --ws.port)".into(), source };
+    let bind_failed = |source| NodeError::Serve { what: "JSON-RPC".into(), source };
     let rpc = pervade_rpc::serve(config.rpc_config()?, context).await.map_err(bind_failed)?;
     config.warn_if_rpc_is_open();
     let Some(addr) = config.operator.metrics else { return Ok((rpc, None, None)) };

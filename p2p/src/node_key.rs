@@ -14,6 +14,8 @@ use std::{fs, io, os::unix::fs::MetadataExt, path::Path};
 const FILE_BYTES_MAX: u64 = 1_024;
 /// The file permissions: read and write for the owner only.
 const FILE_MODE: u32 = 0o600;
+/// The permissions of other users. The group may have any, because Kubernetes lets it write every file of a data volume.
+const FORBIDDEN_MODE: u32 = 0o007;
 const SECRET: &str = "ed25519:";
 const PEER: &str = "peer:";
 
@@ -26,8 +28,11 @@ pub fn load_or_create_node_key(file: &Path) -> Result<Keypair, NetworkError> {
     let error = |error| NetworkError::File { file: file.to_owned(), error };
     match fs::metadata(file) {
         Ok(metadata) => {
-            if metadata.mode() & 0o077 != 0 {
-                return Err(invalid_key(file, "the file is accessible to other users (run chmod 600)"));
+            if metadata.mode() & FORBIDDEN_MODE != 0 {
+                return Err(invalid_key(
+                    file,
+                    "the file is accessible to other users (run chmod 600, or mount it with mode 0440)",
+                ));
             }
             if metadata.len() > FILE_BYTES_MAX {
                 return Err(invalid_key(file, "the file is too large"));
@@ -35,7 +40,8 @@ pub fn load_or_create_node_key(file: &Path) -> Result<Keypair, NetworkError> {
             let bytes = fs::read(file).map_err(error)?;
             parse(&bytes).map_err(|problem| invalid_key(file, problem))
         }
-        Err(missing) if missing.kind() == io::ErrorKind::NotFound => {
+        // A broken link leads to a key that is not mounted. A new key would change the node's identity.
+        Err(missing) if missing.kind() == io::ErrorKind::NotFound && !file.is_symlink() => {
             let key = ed25519::Keypair::generate();
             write(file, &key).map_err(error)?;
             Ok(key.into())
@@ -105,9 +111,22 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("nodekey");
         load_or_create_node_key(&file).unwrap();
-        fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
         let error = load_or_create_node_key(&file).unwrap_err();
         assert!(error.to_string().contains("chmod 600"), "{error}");
+    }
+
+    #[test]
+    fn reads_mounted_key_and_never_replaces_its_link() {
+        let directory = tempfile::tempdir().unwrap();
+        let (file, link) = (directory.path().join("..data/nodekey"), directory.path().join("nodekey"));
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        assert!(load_or_create_node_key(&link).is_err());
+        let key = load_or_create_node_key(&file).unwrap();
+        for mode in [0o440, 0o660] {
+            fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(load_or_create_node_key(&link).unwrap().public(), key.public(), "{mode:o}");
+        }
     }
 
     #[test]

@@ -122,7 +122,7 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers,
     let socket = match &config.ipc {
         Some(path) => {
             let bind_error = |error: io::Error| {
-                io::Error::new(error.kind(), format!("cannot listen at {}: {error}", path.display()))
+                io::Error::new(error.kind(), format!("cannot listen at {} (--ipcpath): {error}", path.display()))
             };
             let listener = ipc::bind_private(path).and_then(UnixListener::from_std).map_err(bind_error)?;
             let limits = ipc::Limits {
@@ -189,8 +189,9 @@ impl Listener<'_> {
             .set_config(self.settings())
             .set_rpc_middleware(RpcServiceBuilder::new().layer(WsLayer(dispatcher)))
             .to_service_builder();
-        let bind_error =
-            |error: io::Error| io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"));
+        let bind_error = |error: io::Error| {
+            io::Error::new(error.kind(), format!("cannot listen on {address} (--http.port, --ws.port): {error}"))
+        };
         let listener = TcpListener::bind(address).await.map_err(bind_error)?;
         let bound = listener.local_addr()?;
         let (stop, server) = stop_channel();

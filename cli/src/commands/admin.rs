@@ -20,8 +20,9 @@ use tokio::{
     },
 };
 
-/// The default socket paths: in a directory created by `pervade testnet`, and for the packaged systemd service.
-const SOCKETS: [&str; 2] = ["pervade.ipc", "/run/pervade/pervade.ipc"];
+/// The default socket paths: in a directory created by `pervade testnet`, in its data directory, and for the packaged
+/// systemd service.
+const SOCKETS: [&str; 3] = ["pervade.ipc", "data/pervade.ipc", "/run/pervade/pervade.ipc"];
 /// The maximum time to wait for a response.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The maximum size of a response in bytes.
@@ -45,15 +46,18 @@ pub enum AdminCommand {
 /// The location of the node's IPC socket.
 #[derive(Debug, Args)]
 pub struct SocketArgs {
-    /// IPC socket of the node [default: pervade.ipc in the current directory, or else /run/pervade/pervade.ipc]
+    /// IPC socket of the node [default: pervade.ipc in PERVADE_DATADIR, the current directory, data or /run/pervade]
     #[arg(long, env = "PERVADE_IPCPATH", value_name = "FILE")]
     pub ipcpath: Option<PathBuf>,
 }
 
 impl SocketArgs {
     fn path(&self) -> PathBuf {
-        let existing = SOCKETS.into_iter().find(|path| Path::new(path).exists()).unwrap_or(SOCKETS[0]);
-        self.ipcpath.clone().unwrap_or_else(|| existing.into())
+        self.ipcpath.clone().unwrap_or_else(|| {
+            let in_datadir = std::env::var_os("PERVADE_DATADIR").map(|dir| Path::new(&dir).join(SOCKETS[0]));
+            let mut paths = in_datadir.into_iter().chain(SOCKETS.map(PathBuf::from));
+            paths.find(|path| path.exists()).unwrap_or_else(|| SOCKETS[0].into())
+        })
     }
 }
 

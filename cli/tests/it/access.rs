@@ -14,7 +14,7 @@ use std::{
 const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-fn pervade(dir: &Path, arguments: &str) -> Command {
+pub fn pervade(dir: &Path, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_pervade"));
     command.current_dir(dir).env_clear().args(arguments.split(' '));
     command

@@ -9,6 +9,7 @@ mod import;
 #[path = "../../../node/tests/it/network/mod.rs"]
 mod network;
 mod observations;
+mod operations;
 mod other_rules;
 mod process;
 mod recovery;

@@ -28,7 +28,11 @@ pub fn check_mode(file: &Path, field: &'static str) -> Result<(), SecretError> {
     if mode & FORBIDDEN_MODE == 0 {
         return Ok(());
     }
-    let reason = format!("permissions are too open (mode {:04o}): run chmod 600 {}", mode & 0o7777, file.display());
+    let reason = format!(
+        "permissions are too open (mode {:04o}): run chmod 600 {}, or mount it with mode 0440",
+        mode & 0o7777,
+        file.display()
+    );
     Err(invalid(file, field, reason))
 }
 

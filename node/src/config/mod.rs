@@ -23,11 +23,12 @@ use pervade_p2p::{Admission, Multiaddr, NetworkConfig, PeerId};
 use pervade_rpc::{RpcConfig, RpcLimits};
 use pervade_storage::{HistoryMode, StorageOptions};
 use pervade_txpool::PoolConfig;
+use rustix::fs::{Access, access};
 use serde::Serialize;
 use std::{
     collections::BTreeSet,
     net::{IpAddr, SocketAddr},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 /// The maximum value of `--dev.accounts`. Each account costs a key derivation at startup.
@@ -365,7 +366,7 @@ impl NodeConfig {
             proxies: self.proxies()?,
             tls: tls.transpose()?,
             http: self.http.enabled.then_some(SocketAddr::new(self.http.addr, self.http.port)),
-            ipc: self.operator.ipcpath.clone(),
+            ipc: self.ipc_path(),
             ws: self.ws.enabled.then_some(SocketAddr::new(self.ws.addr, self.ws.port)),
             http_api: self.http.api.0.clone(),
             ws_api: self.ws.api.0.clone(),
@@ -383,6 +384,13 @@ impl NodeConfig {
                 ..RpcLimits::default()
             },
         })
+    }
+
+    /// Returns the path of the IPC socket. A bare name is in the data directory if the working directory is read-only.
+    fn ipc_path(&self) -> Option<PathBuf> {
+        let path = self.operator.ipcpath.as_ref()?;
+        let is_moved = path.parent() == Some(Path::new("")) && access(".", Access::WRITE_OK).is_err();
+        Some(self.chain.datadir.as_ref().filter(|_| is_moved).map_or_else(|| path.clone(), |dir| dir.join(path)))
     }
 
     /// Logs a warning for each JSON-RPC server that other hosts can use without an API key.

@@ -145,7 +145,9 @@ fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
 /// Copies a file or directory if it exists, without sockets, sign states, unfinished files and the data directory.
 fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), NodeError> {
     let is_unfinished = from.extension().is_some_and(|extension| extension == "tmp");
-    if is_unfinished || !from.try_exists().map_err(NodeError::file("read", from))? {
+    // Kubernetes keeps the files of a mount in directories such as `..data`, and links to them by their real names.
+    let is_internal = from.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".."));
+    if is_unfinished || is_internal || !from.try_exists().map_err(NodeError::file("read", from))? {
         return Ok(());
     }
     if from.is_file() && !from.ends_with(SIGN_STATE_FILE) {
