@@ -115,6 +115,13 @@ groups:
           summary: "{{ $labels.instance }} has read corrupt data ({{ $labels.store }})"
           description: "Queries that need this data fail. Stop the node and run `pervade datadir check`."
           runbook: docs/how-to/troubleshoot.md#corrupt-files
+      - alert: PervadeExecutionPanics
+        expr: pervade_txpool_quarantined > 0 or increase(pervade_execution_panics_total[30m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A bug made block execution panic on {{ $labels.instance }}"
+          description: "The node keeps running. Its log and the files in `txpool/quarantine` name the cause. Report them as a vulnerability."
+          runbook: docs/how-to/troubleshoot.md#execution-panics
       - alert: PervadeDiskFull
         expr: pervade_disk_free_bytes / pervade_disk_size_bytes < 0.2
         for: 5m

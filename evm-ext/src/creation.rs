@@ -148,6 +148,8 @@ fn unauthorized<R: StateReader>(
 
 /// Commits the changes of the transaction that has just run, and records the creators of its new contracts.
 pub(crate) fn commit<R: StateReader>(context: &mut PervadeContext<R>, changes: EvmState) -> Result<(), StateError> {
+    #[cfg(debug_assertions)]
+    crate::test_utils::planted_panic::check(&changes);
     let mut created = Vec::new();
     if context.chain.config.is_some() {
         // Whoever destroys a contract in the same transaction must not keep its address from a later creator.

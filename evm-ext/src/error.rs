@@ -23,6 +23,12 @@ pub enum BlockError {
         /// The rule that the transaction violates.
         reason: String,
     },
+    /// A bug made execution panic, and the caller caught the panic. The block may be valid.
+    #[error("execution panicked: {message}")]
+    Panicked {
+        /// The message of the panic.
+        message: String,
+    },
     /// This build does not support the protocol version of the block, which may be valid.
     #[error(transparent)]
     UpgradeRequired(#[from] UpgradeRequired),
@@ -69,6 +75,15 @@ pub enum ExecutionError {
     Timeout {
         /// The time limit, in milliseconds.
         limit_ms: u64,
+    },
+    /// The call was aborted because of the work that its sender would not pay for.
+    #[error(
+        "execution aborted (triggers, scheduled calls and protocol steps used more than {limit} gas); \
+         check the state overrides, or simulate fewer blocks and calls"
+    )]
+    SystemGas {
+        /// The limit, in gas.
+        limit: u64,
     },
     /// The state could not be read.
     #[error(transparent)]

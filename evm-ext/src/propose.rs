@@ -71,6 +71,9 @@ pub trait TransactionSource {
     /// Reports the gas that the last candidate took from the block. With the evaluation of triggers, that can be far
     /// more than its gas limit.
     fn on_included(&mut self, _gas: u64) {}
+    /// Reports a candidate that made execution panic repeatedly, with the message of the panic. [`propose_block`]
+    /// leaves catching panics to its caller.
+    fn on_panic(&mut self, _candidate: ProposalTransaction, _message: String) {}
 }
 
 /// Executes candidates until the block is full, and computes its header. The block need not be executed again.

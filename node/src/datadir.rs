@@ -3,7 +3,7 @@
 //! ```text
 //! DIR/genesis.json   a copy of the genesis file, so that later starts do not need --chain
 //! DIR/db/            RocksDB: blocks, receipts, state; their rules, and the checkpoint that they lead through
-//! DIR/txpool/        the transaction pool's journal
+//! DIR/txpool/        the transaction pool's journal and quarantine
 //! DIR/gateway/       the embedded gateway's journal of device messages
 //! DIR/private/       the batches and definitions of private streams
 //! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it

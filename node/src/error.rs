@@ -273,6 +273,12 @@ impl NodeError {
         }
     }
 
+    /// Returns whether no block can be built, because execution panics even without user transactions. A proposer keeps
+    /// running, because a later transaction may remove the cause.
+    pub fn is_build_panic(&self) -> bool {
+        matches!(self, Self::Propose { source, .. } if matches!(**source, BlockError::Panicked { .. }))
+    }
+
     /// Returns whether a write failed because the reader closed the pipe.
     pub fn is_closed_pipe(&self) -> bool {
         matches!(self, Self::File { source, .. } if source.kind() == std::io::ErrorKind::BrokenPipe)

@@ -72,6 +72,7 @@ pub fn install() {
 /// and `increase` would miss the first event.
 fn initialize() {
     stalled(0, 1.0);
+    counter!("pervade_execution_panics_total").increment(0);
     counter!("pervade_consensus_missed_proposals_total").increment(0);
     counter!("pervade_consensus_late_proposals_total").increment(0);
     counter!("pervade_consensus_invalid_proposals_total").increment(0);
@@ -128,6 +129,8 @@ fn describe() {
     describe_counter!("pervade_snapshot_served_bytes", "Bytes of snapshots and backfill served to peers");
     describe_gauge!("pervade_txpool_pending", "Executable transactions in the pool");
     describe_gauge!("pervade_txpool_queued", "Pool transactions queued behind a nonce gap");
+    describe_gauge!("pervade_txpool_quarantined", "Transactions that are refused because their execution panics");
+    describe_counter!("pervade_execution_panics_total", "Panics caught while building or validating blocks");
     describe_counter!("pervade_observations_total", "Observations indexed by this process");
     describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
     describe_metrics();
@@ -224,6 +227,11 @@ pub fn invalid_proposal() {
     counter!("pervade_consensus_invalid_proposals_total").increment(1);
 }
 
+/// Records a panic that was caught while building or validating a block.
+pub(crate) fn execution_panicked() {
+    counter!("pervade_execution_panics_total").increment(1);
+}
+
 /// Records an equivocation.
 pub fn evidence() {
     counter!("pervade_consensus_evidence_total").increment(1);
@@ -271,6 +279,7 @@ pub fn render(source: &MetricsSource) -> String {
     }
     gauge!("pervade_txpool_pending").set(pool.pending as f64);
     gauge!("pervade_txpool_queued").set(pool.queued as f64);
+    gauge!("pervade_txpool_quarantined").set(source.pool.quarantined() as f64);
     gauge!("pervade_uptime_seconds").set(source.started.elapsed().as_secs_f64());
     disk_gauges(&source.datadir);
     source.sinks.record_metrics();

@@ -190,7 +190,7 @@ impl Producer {
     }
 
     /// Produces one block and returns its number of transactions. Returns `None` if the block would be empty and no
-    /// empty block is due.
+    /// empty block is due, or if even an empty block panics.
     fn produce(&self, wake: WakeReason, state: &mut ProducerState) -> Result<Option<usize>, NodeError> {
         let started = Instant::now();
         let head = self.ledger.head();
@@ -201,7 +201,17 @@ impl Producer {
             time_max: EXECUTION_TIME_MAX,
         };
         let base_fee = next_base_fee(&self.ledger, attributes.timestamp);
-        let proposal = self.ledger.propose(&attributes, &mut self.pool.best(base_fee))?;
+        let mut best = self.pool.best(base_fee);
+        let result = self.ledger.propose(&attributes, &mut best);
+        self.pool.quarantine_panicked(best);
+        let proposal = match result {
+            Err(error) if error.is_build_panic() => {
+                tracing::error!(%error, "cannot build any block");
+                thread::sleep(RETRY_INTERVAL);
+                return Ok(None);
+            }
+            result => result?,
+        };
         if !proposal.rejected.is_empty() {
             let hashes: Vec<_> = proposal.rejected.iter().map(|(hash, _)| *hash).collect();
             for (hash, reason) in &proposal.rejected {

@@ -254,6 +254,22 @@ tests:
       - { expr: 'count by (alertname, gateway) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
       - { expr: 'count by (alertname, gateway) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [{ labels: '{alertname="PervadeGatewaySilent", gateway="0x1"}', value: 1 }] }
 
+  - name: a quarantined transaction
+    interval: 1m
+    input_series:
+      - { series: 'pervade_txpool_quarantined{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeExecutionPanics"}', value: 1 }] }
+
+  - name: a proposal that panics
+    interval: 1m
+    input_series:
+      - { series: 'pervade_execution_panics_total{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeExecutionPanics"}', value: 1 }] }
+
   - name: a failing sink
     interval: 1m
     input_series:

@@ -38,6 +38,8 @@ pub struct BestTransactions {
     turns: BinaryHeap<(Turn, usize)>,
     /// The lane of the last yielded transaction, and that transaction unless its sender is skipped.
     last: Option<(usize, Option<Candidate>)>,
+    /// The transactions that made execution panic, each with the message.
+    pub(crate) panicked: Vec<(ProposalTransaction, String)>,
 }
 
 /// The candidates of one member.
@@ -96,7 +98,7 @@ impl BestTransactions {
         });
         let lanes: Vec<_> = lanes.collect();
         let turns = lanes.iter().enumerate().filter_map(|(index, lane)| Some((lane.turn()?, index))).collect();
-        Self { pool, base_fee, lanes, turns, last: None }
+        Self { pool, base_fee, lanes, turns, last: None, panicked: Vec::new() }
     }
 
     fn successor(&self, Candidate { transaction: last, mut following, .. }: Candidate) -> Option<Candidate> {
@@ -140,6 +142,10 @@ impl TransactionSource for BestTransactions {
 
     fn skip_sender(&mut self) {
         self.last = self.last.take().map(|(index, _)| (index, None));
+    }
+
+    fn on_panic(&mut self, candidate: ProposalTransaction, message: String) {
+        self.panicked.push((candidate, message));
     }
 
     fn on_included(&mut self, gas: u64) {

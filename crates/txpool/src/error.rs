@@ -1,5 +1,5 @@
 //! The error type of this crate.
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, B256, U256};
 use pervade_storage::StorageError;
 use std::{io, path::PathBuf, sync::Arc};
 
@@ -9,6 +9,15 @@ pub enum PoolError {
     /// The transaction is already in the pool.
     #[error("already known")]
     AlreadyKnown,
+    /// The transaction made this node's execution panic.
+    #[error(
+        "transaction {hash} is quarantined, because it runs into a bug in this node; tell the operator, and send a \
+         different transaction with its nonce"
+    )]
+    Quarantined {
+        /// The transaction's hash.
+        hash: B256,
+    },
     /// This build does not support the protocol version of the next block.
     #[error(transparent)]
     UpgradeRequired(#[from] pervade_chainspec::UpgradeRequired),

@@ -15,7 +15,7 @@
 //! # Invariants
 //!
 //! - A hash is only returned once the transaction is durable. The transaction stays in the journal until it is included
-//!   in a durable block, replaced, rejected by the proposer, expired or evicted.
+//!   in a durable block, replaced, rejected or quarantined by the proposer, expired or evicted.
 //! - Decoding, hashing and sender recovery happen once per transaction, outside the pool's lock. Block validation
 //!   shares the recovered senders through [`TxPool::recover_sender`].
 //! - A sender's executable transactions have consecutive nonces, starting at the account's nonce, and its balance
@@ -38,6 +38,7 @@ mod error;
 mod head;
 mod journal;
 mod pool;
+mod quarantine;
 mod recovery;
 mod rules;
 mod sender;

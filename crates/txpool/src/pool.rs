@@ -3,6 +3,7 @@ use crate::{
     BestTransactions, PoolConfig, PoolContent, PoolError, PoolStatus, PooledTransaction, QUEUED_LIFETIME_S_MAX,
     head::{PoolChain, StoredChain},
     journal::{Journal, JournalEntry, JournalFile, JournalWriter, LiveTransactions, MemoryJournal, Ticket, Urgency},
+    quarantine::{QUARANTINE_DIR, Quarantine},
     recovery::{SenderCache, recover},
     rules::NextBlockRules,
     state::{Insertion, InsertionOrigin, PoolState},
@@ -47,6 +48,8 @@ pub(crate) struct PoolInner {
     pub(crate) urgent: Notify,
     expired_at: Mutex<Instant>,
     journal: Journal,
+    /// The quarantine, unless the pool is in memory.
+    pub(crate) quarantine: Option<Quarantine>,
 }
 
 impl TxPool {
@@ -94,8 +97,9 @@ impl TxPool {
         let state = Arc::new(Mutex::new(state));
         // The thread only sees the state, so it never keeps the chain's database open.
         let live: Weak<Mutex<PoolState>> = Arc::downgrade(&state);
+        let quarantine = Quarantine(file.path().with_file_name(QUARANTINE_DIR));
         let journal = Journal::File(JournalWriter::start(file, live)?);
-        Ok(Self { inner: PoolInner::new(chain, state, journal) })
+        Ok(Self { inner: PoolInner::new(chain, state, journal, Some(quarantine)) })
     }
 
     /// Like [`Self::open`], but with an in-memory journal for simulations. [`Self::durable`] syncs that journal.
@@ -121,7 +125,7 @@ impl TxPool {
         }
         state.trim();
         let journal = Journal::Memory(journal.clone());
-        Ok(Self { inner: PoolInner::new(Box::new(chain), Arc::new(Mutex::new(state)), journal) })
+        Ok(Self { inner: PoolInner::new(Box::new(chain), Arc::new(Mutex::new(state)), journal, None) })
     }
 
     /// Decodes, validates and adds an EIP-2718 encoded transaction, and returns its hash once it is durable.
@@ -193,6 +197,7 @@ impl TxPool {
         }
         rules.check_next_block(&transaction)?;
         rules.check_local_policy(&transaction)?;
+        inner.quarantine.iter().try_for_each(|quarantine| quarantine.check(hash))?;
         let (permissions, member) = inner.chain.permissions_and_member(&sender)?;
         if let Some(missing) = missing_permission(permissions, &transaction) {
             return Err(PoolError::NotPermitted { sender, missing });
@@ -321,7 +326,12 @@ impl TxPool {
 }
 
 impl PoolInner {
-    fn new(chain: Box<dyn PoolChain>, state: Arc<Mutex<PoolState>>, journal: Journal) -> Arc<Self> {
+    fn new(
+        chain: Box<dyn PoolChain>,
+        state: Arc<Mutex<PoolState>>,
+        journal: Journal,
+        quarantine: Option<Quarantine>,
+    ) -> Arc<Self> {
         let accepts_blobs = state.lock().rules().accepts_blobs();
         let inner = Arc::new(Self {
             accepts_blobs,
@@ -333,6 +343,7 @@ impl PoolInner {
             urgent: Notify::new(),
             expired_at: Mutex::new(Instant::now()),
             journal,
+            quarantine,
         });
         inner.journal_dropped(&mut inner.state.lock());
         inner

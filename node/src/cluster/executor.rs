@@ -105,8 +105,8 @@ impl Executor {
         Ok(NextHeight { start, pacing, due_s, proposer_share, parent_load, upgrade_required })
     }
 
-    /// Builds a block. Returns `None` if the round is already over, this node is not a validator, or the checkpoint
-    /// shows that the height is decided.
+    /// Builds a block. Returns `None` if the round is already over, this node is not a validator, the checkpoint
+    /// shows that the height is decided, or even an empty block panics.
     fn build(&mut self, height: u64, round: u32, budget_ms: u64) -> Result<Option<JobOutcome>, NodeError> {
         // Requests pile up while blocks take longer than a round. Building them would only delay the current one.
         if self.view.has_left_round(height, round) {
@@ -126,7 +126,16 @@ impl Executor {
         };
         let base_fee = next_base_fee(self.ledger.ledger(), attributes.timestamp);
         let started = Instant::now();
-        let block = self.ledger.propose(&attributes, &mut self.pool.best(base_fee))?;
+        let mut best = self.pool.best(base_fee);
+        let result = self.ledger.propose(&attributes, &mut best);
+        self.pool.quarantine_panicked(best);
+        let block = match result {
+            Err(error) if error.is_build_panic() => {
+                tracing::error!(%error, "cannot build any block");
+                return Ok(None);
+            }
+            result => result?,
+        };
         metrics::block_built(started.elapsed());
         if !block.rejected.is_empty() {
             for (hash, reason) in &block.rejected {

@@ -58,7 +58,7 @@ pub enum BlockValidation {
         /// The description of the mismatch.
         reason: String,
     },
-    /// The block matches the hash but is invalid.
+    /// The block matches the hash but is invalid, or its execution panics.
     Invalid {
         /// The rule that the block violates.
         reason: String,

@@ -13,6 +13,7 @@ mod candidates;
 mod catch_up;
 mod cluster;
 mod importer;
+mod panics;
 mod proof;
 mod recovery;
 mod validators;
@@ -36,7 +37,7 @@ use pervade_evm_ext::{
 };
 use pervade_rpc::{ProtocolStatus, protocol_status};
 use pervade_storage::{Block, ExecutedBlock, RecoveredBlock, StateView, Storage, StorageError};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// Proposes, validates and commits blocks on top of the head of a data directory. Clones share the storage.
 #[derive(Clone)]
@@ -108,10 +109,11 @@ impl Ledger {
         Ok(protocol_status(&self.spec, &self.storage.latest_view())?)
     }
 
-    /// Builds a block on top of the head with transactions from `source`. Nothing is written.
+    /// Builds a block on top of the head with transactions from `source`. Nothing is written. A transaction whose
+    /// execution panics is left out and reported to `source`.
     ///
     /// # Errors
-    /// Returns an error if the state cannot be read.
+    /// Returns an error if the state cannot be read, or if even an empty block panics ([`NodeError::is_build_panic`]).
     pub fn propose(
         &self,
         attributes: &ProposalAttributes,
@@ -119,8 +121,11 @@ impl Ledger {
     ) -> Result<Proposal, NodeError> {
         let head = self.storage.head();
         let view = self.storage.latest_view();
-        propose_block(&self.spec, head.header(), head.hash, &view, attributes, source)
-            .map_err(|e| NodeError::Propose { number: head.number().saturating_add(1), source: Box::new(e) })
+        let untimed = ProposalAttributes { time_max: Duration::MAX, ..attributes.clone() };
+        panics::build_around_panics(source, attributes.time_max, |source| {
+            propose_block(&self.spec, head.header(), head.hash, &view, &untimed, source)
+        })
+        .map_err(|e| NodeError::Propose { number: head.number().saturating_add(1), source: Box::new(e) })
     }
 
     /// Recovers the transaction senders of a received block. `known` looks up senders that were already recovered.
@@ -131,7 +136,11 @@ impl Ledger {
         let number = block.header.number;
         // Recovery consumes the block, so compute the hash for the error first. It is cheap compared with recovery.
         let hash = block.header.hash_slow();
-        recover_block(block, known).map_err(|e| NodeError::Block { number, hash, source: Box::new(e) })
+        panics::catch(|| recover_block(block, known)).map_err(|e| NodeError::Block {
+            number,
+            hash,
+            source: Box::new(e),
+        })
     }
 
     /// Validates and executes a block as the child of the head. Nothing is written.
@@ -172,11 +181,11 @@ impl Ledger {
                 reason: format!("the accepted recovery has {}", planned.hash),
             });
         }
-        validate_block(&self.spec, head.header(), parent_difficulty, &block, &self.storage)?;
+        panics::catch(|| validate_block(&self.spec, head.header(), parent_difficulty, &block, &self.storage))?;
         self.check_beneficiary(block.header())?;
         let merged = is_merged_after(&self.spec, parent_difficulty);
         let difficulty = parent_difficulty.saturating_add(block.header().difficulty);
-        execute_block(&self.spec, view, block, merged, difficulty)
+        panics::catch(|| execute_block(&self.spec, view, block, merged, difficulty))
     }
 
     /// Checks the beneficiary. The round is unknown here, so any validator of this height is accepted. Consensus checks

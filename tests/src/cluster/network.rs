@@ -34,6 +34,8 @@ pub struct LocalCluster {
     binary: Option<PathBuf>,
     /// The network namespace of each validator. Empty if they all run in the host's namespace.
     pub(super) namespaces: Vec<String>,
+    /// The environment variables of the validators that are started from now on.
+    pub environment: Vec<(&'static str, String)>,
 }
 
 impl LocalCluster {
@@ -123,6 +125,7 @@ impl LocalCluster {
             arguments: vec![Vec::new(); validators],
             binary: None,
             namespaces: Vec::new(),
+            environment: Vec::new(),
         })
     }
 
@@ -205,6 +208,7 @@ impl LocalCluster {
             .arg(CONFIG_FILE)
             .arg("--metrics")
             .arg("127.0.0.1:0");
+        let options = self.environment.iter().fold(options, |options, (name, value)| options.env(name, value));
         let options = match &self.binary {
             Some(binary) => options.binary(binary),
             None => options,

@@ -9,6 +9,7 @@ mod gateway;
 mod journey;
 mod monitoring;
 mod operators;
+mod panics;
 mod private;
 mod scheduled;
 mod signer;

@@ -4,6 +4,7 @@ mod journal;
 mod members;
 mod model;
 mod pool;
+mod quarantine;
 mod recovery;
 mod rules;
 mod state;
