@@ -122,6 +122,14 @@ groups:
           summary: "A bug made block execution panic on {{ $labels.instance }}"
           description: "The node keeps running. Its log and the files in `txpool/quarantine` name the cause. Report them as a vulnerability."
           runbook: docs/how-to/troubleshoot.md#execution-panics
+      - alert: PervadeIndexBehind
+        expr: pervade_index_lag_seconds > 10 or pervade_index_stopped == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The observation index of {{ $labels.instance }} lags or has stopped"
+          description: "Queries for recent readings fail, and sinks wait. `/ready` and the log have the reason."
+          runbook: docs/how-to/asset-history.md#for-operators
       - alert: PervadeDiskFull
         expr: pervade_disk_free_bytes / pervade_disk_size_bytes < 0.2
         for: 5m

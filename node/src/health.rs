@@ -2,8 +2,9 @@
 //!
 //! A node is *healthy* if it has had no fatal error. An unhealthy node should be restarted. A node is *ready* if it is
 //! synced and can serve clients.
-use crate::{cluster::LocalView, ledger::Ledger, shutdown::Shutdown};
+use crate::{cluster::LocalView, ledger::Ledger, observer::Observer, shutdown::Shutdown};
 use pervade_rpc::{Probe, ProtocolStatus};
+use pervade_storage::IndexStatus;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -45,11 +46,17 @@ impl Health {
         self.ledger.protocol_status().ok()
     }
 
-    /// Returns whether the node is healthy, serving and synced, needs no upgrade, consensus is not stalled, and no
-    /// shutdown is in progress.
+    /// Returns the condition of the observation index, or `None` if the chain has no observations.
+    pub fn index(&self) -> Option<IndexStatus> {
+        Observer::is_supported(self.ledger.spec()).then(|| self.ledger.storage().index_status())
+    }
+
+    /// Returns whether the node is healthy, serving and synced, needs no upgrade, consensus is not stalled, the
+    /// observation index keeps up, and no shutdown is in progress.
     pub fn is_ready(&self) -> bool {
         let behind = self.view.as_ref().is_some_and(|view| view.is_behind() || view.stall().is_some());
         let behind = behind || self.protocol().is_none_or(|protocol| protocol.upgrade_required);
+        let behind = behind || self.index().is_some_and(|index| !index.is_healthy());
         self.is_healthy() && self.serving.load(Ordering::Relaxed) && !behind && !self.shutdown.is_triggered()
     }
 
@@ -69,14 +76,20 @@ impl Health {
         if ok { Ok(()) } else { Err(self.describe(false)) }
     }
 
-    /// Returns the probe's response body: a JSON object with the status, the head block and, if consensus is stalled
-    /// or an upgrade is required, the details.
+    /// Returns the probe's response body: a JSON object with the status, the head block and, if consensus is stalled,
+    /// the index is behind or an upgrade is required, the details.
     pub fn describe(&self, ok: bool) -> String {
         let head = self.ledger.head();
         let status = if ok { "ok" } else { "unavailable" };
         let mut body = serde_json::json!({ "status": status, "block": head.number(), "hash": head.hash });
         if let Some(stall) = self.view.as_ref().and_then(|view| view.stall()) {
             body["stall"] = serde_json::json!(stall);
+        }
+        if let Some(index) = self.index().filter(|index| !index.is_healthy()) {
+            body["reason"] = match index.is_stopped {
+                true => "the observation index has stopped".into(),
+                false => format!("the observation index is {} seconds behind", index.lag.as_secs()).into(),
+            };
         }
         if let Some(protocol) = self.protocol().filter(|protocol| protocol.upgrade_required) {
             body["reason"] = "upgrade required".into();

@@ -131,6 +131,8 @@ fn describe() {
     describe_gauge!("pervade_txpool_queued", "Pool transactions queued behind a nonce gap");
     describe_gauge!("pervade_txpool_quarantined", "Transactions that are refused because their execution panics");
     describe_counter!("pervade_execution_panics_total", "Panics caught while building or validating blocks");
+    describe_gauge!("pervade_index_lag_seconds", "Time for which the oldest unindexed block has waited");
+    describe_gauge!("pervade_index_stopped", "Whether observation indexing has failed");
     describe_counter!("pervade_observations_total", "Observations indexed by this process");
     describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
     describe_metrics();
@@ -276,6 +278,10 @@ pub fn render(source: &MetricsSource) -> String {
         gauge!("pervade_protocol_supported_version").set(protocol.supported);
         gauge!("pervade_protocol_scheduled_version").set(protocol.scheduled.map_or(0, |upgrade| upgrade.version));
         gauge!("pervade_upgrade_required").set(u8::from(protocol.upgrade_required));
+    }
+    if let Some(index) = source.health.index() {
+        gauge!("pervade_index_lag_seconds").set(index.lag.as_secs_f64());
+        gauge!("pervade_index_stopped").set(u8::from(index.is_stopped));
     }
     gauge!("pervade_txpool_pending").set(pool.pending as f64);
     gauge!("pervade_txpool_queued").set(pool.queued as f64);

@@ -78,8 +78,10 @@ pub enum RpcError {
     /// The node does not keep the catalog of things.
     #[error("this node keeps no catalog of things; start it with --http.explorer on a Pervade chain")]
     NoCatalog,
-    /// The observation index is still far from the last block of a query.
-    #[error("the observation index is being built and has reached block {indexed}; retry later, or set toBlock")]
+    /// The observation index lags or has stopped before the last block of a query.
+    #[error(
+        "the observation index is behind and has reached block {indexed}; retry later, use another node, or set toBlock"
+    )]
     IndexBehind {
         /// The last indexed block.
         indexed: u64,

@@ -3,8 +3,8 @@ use crate::{
     RpcError,
     api::{Api, Module, heavy, json},
     events::{indexed_head, missing_block},
-    limits::OBSERVATION_LAG_BLOCKS_MAX,
     observations::EntryBuilder,
+    observations::check_lag,
     pervade::{decode_set, validators},
     private::{Selection, bundle_page},
     receipt_proof::{encoded, prove_each},
@@ -58,9 +58,7 @@ fn page(api: &Api, request: &BundleRequest) -> Result<BundlePage, RpcError> {
     let (storage, started) = (api.storage(), Instant::now());
     let (head, indexed) = (storage.head().number(), indexed_head(storage)?);
     let end = request.to_block.map_or(head, |last| last.to::<u64>().min(head));
-    if end.saturating_sub(indexed) > OBSERVATION_LAG_BLOCKS_MAX {
-        return Err(RpcError::IndexBehind { indexed });
-    }
+    check_lag(storage, indexed, end)?;
     if request.complete && (request.to_block.is_none() || subject.is_some()) {
         return Err(RpcError::argument(0, "complete: specify a source and toBlock, and no subject"));
     }

@@ -156,6 +156,7 @@ fn publish(store: &Store, committing: &mut CommitState, executed: &ExecutedBlock
         let mut tip = store.tip.write();
         *tip = Arc::new(tip.with_state(executed.block.clone(), executed.state.clone()));
     }
+    store.observations.lag.lock().on_commit(number, std::time::Instant::now());
     store.heads.set(number);
     store.queue.push(executed.state.clone());
     committing.subscribers.retain(|subscriber| match subscriber.try_send(executed.clone()) {

@@ -97,7 +97,7 @@ pub use maintenance::{CheckProgress, CheckReport, CheckStage, ColumnStats, Conte
 pub use memory_disk::MemoryDisk;
 pub use observations::{
     AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, BindingChange, BlockObservations, Enrollment,
-    IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate,
+    IndexStatus, IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate,
     ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage, ObservationQuery,
     ObservationRecord, ROLLUP_CELLS_MAX, RetainedHistory, SearchedBlocks,
 };

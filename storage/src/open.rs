@@ -111,7 +111,7 @@ fn load(
 ) -> Result<Store, StorageError> {
     let (head, state, first_state) = read_markers(&database)?;
     let optional = |key| database.get(Column::Meta, key)?.map(|record| meta::decode_u64(&record)).transpose();
-    let observations = ObservationsState::load(&database)?;
+    let observations = ObservationsState::load(&database, head.0)?;
     let first_block = optional(meta::FIRST_BLOCK)?.unwrap_or_default();
     let is_writable_on_disk = !options.read_only && database.rocks().is_some();
     let head_marker = if is_writable_on_disk {

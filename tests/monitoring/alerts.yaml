@@ -270,6 +270,22 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeExecutionPanics"}', value: 1 }] }
 
+  - name: a lagging index
+    interval: 1m
+    input_series:
+      - { series: 'pervade_index_lag_seconds{job="pervade", instance="a"}', values: '10x3 11x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeIndexBehind"}', value: 1 }] }
+
+  - name: a stopped index
+    interval: 1m
+    input_series:
+      - { series: 'pervade_index_stopped{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeIndexBehind"}', value: 1 }] }
+
   - name: a failing sink
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@ use pervade_chainspec::ChainSpec;
 use pervade_rpc::ObservedBlock;
 use pervade_storage::Storage;
 use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     thread::{self, JoinHandle},
     time::Duration,
@@ -35,10 +36,15 @@ impl ObserverThread {
         let announce_after = storage.head().number();
         let work = move || {
             let mut observer = Observer::new(spec, storage);
-            if let Err(error) = run(&mut observer, announce_after, backfill_to, &announced, &shutdown) {
-                // The chain continues without the index. If a write failed, storage has already stopped the node.
-                tracing::error!(%error, "observation indexing stopped; restart the node or run `pervade datadir reindex`");
-            }
+            let index = || run(&mut observer, announce_after, backfill_to, &announced, &shutdown);
+            let error = match catch_unwind(AssertUnwindSafe(index)) {
+                Ok(Ok(())) => return,
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => "its thread panicked".to_owned(),
+            };
+            // The chain continues without the index. If a write failed, storage has already stopped the node.
+            observer.storage.set_index_stopped();
+            tracing::error!(%error, "observation indexing stopped; restart the node or run `pervade datadir reindex`");
         };
         let thread = thread::Builder::new().name("observer".into()).spawn(work);
         let thread = thread.map_err(|e| NodeError::Stopped { part: "the observer", reason: e.to_string() })?;

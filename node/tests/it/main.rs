@@ -3,6 +3,7 @@
 
 mod checkpoint;
 mod cluster_ledger;
+mod index_health;
 mod network;
 mod recovery;
 mod signer;

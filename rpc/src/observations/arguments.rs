@@ -5,7 +5,7 @@ use crate::{
     api::Api,
     block_id::BlockNumber,
     customer::confine,
-    limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
+    limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     params::{Arguments, Data, Number64},
     private::{PrivateHistory, ScanCursor, Selection},
 };
@@ -219,9 +219,7 @@ impl HistoryArguments {
         // The index lags slightly behind the head. Wait, so that a client that has just seen a block also finds it here.
         storage.wait_until_indexed(last, OBSERVATION_WAIT_MAX);
         let indexed = storage.next_unindexed_block().ok_or(RpcError::NotIndexed)?.saturating_sub(1);
-        if last.saturating_sub(indexed) > OBSERVATION_LAG_BLOCKS_MAX {
-            return Err(RpcError::IndexBehind { indexed });
-        }
+        super::check_lag(storage, indexed, last)?;
         Ok(filter)
     }
 

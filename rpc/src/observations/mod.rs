@@ -14,12 +14,13 @@ pub(crate) use history::{Coverage, Found, History, Page, Search};
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
+    limits::OBSERVATION_LAG_BLOCKS_MAX,
     params::{Arguments, Fixed, Number64},
 };
 use arguments::{NAMES, PAGE, RANGE};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_rpc_types::{Aggregate, AggregatePage, HistoryGap, ObservationPage, RegisteredThing};
-use pervade_storage::{Direction, IndexedObservation, ObservationAggregate, ObservationOrder};
+use pervade_storage::{Direction, IndexedObservation, ObservationAggregate, ObservationOrder, Storage};
 use std::num::NonZeroU64;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -33,6 +34,15 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getLatestValues", 1, latest_values)?;
     heavy(module, "pervade_getAggregates", 1, aggregates)?;
     heavy(module, "pervade_getSeries", 1, series::series)
+}
+
+/// Checks that a query up to block `last` may end at block `indexed`, which only a healthy index's short delay excuses.
+pub(crate) fn check_lag(storage: &Storage, indexed: u64, last: u64) -> Result<(), RpcError> {
+    match last.saturating_sub(indexed) {
+        0 => Ok(()),
+        1..=OBSERVATION_LAG_BLOCKS_MAX if storage.index_status().is_healthy() => Ok(()),
+        _ => Err(RpcError::IndexBehind { indexed }),
+    }
 }
 
 fn observations(api: &Api, arguments: &HistoryArguments) -> Result<Json, RpcError> {

@@ -107,7 +107,7 @@ pub(super) static FAILURES: [DocumentedError; 27] = [
     failure("account", "The node does not sign for this account.", || RpcError::UnknownAccount),
     failure("index", "The observation index has not been built yet, or this chain has none.", || RpcError::NotIndexed),
     failure("catalog", "The node runs without `--http.explorer`.", || RpcError::NoCatalog),
-    failure("indexing", "The observation index is being built and has not reached the requested blocks.", || {
+    failure("indexing", "The observation index lags or has stopped, and lacks some requested blocks.", || {
         RpcError::IndexBehind { indexed: 5_000 }
     }),
     failure(

@@ -134,6 +134,16 @@ async fn lagging_index_reports_its_last_block() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn stopped_index_fails_only_the_queries_that_it_cannot_complete() {
+    let node = observed().await;
+    node.storage.set_index_stopped();
+    node.mine();
+    let (_, message) = node.error("pervade_getAssetHistory", json!([BOX])).await;
+    assert!(message.contains("has reached block 5;"), "{message}");
+    assert_eq!(values(&node.call("pervade_getAssetHistory", json!([BOX, {"toBlock": "0x5"}])).await).len(), 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn receipt_proof_links_header_to_receipt() {
     let node = observed().await;
     let block = node.storage.block(3).unwrap().unwrap();

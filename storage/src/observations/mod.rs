@@ -22,6 +22,7 @@ mod aggregate;
 mod chain_order;
 mod dictionary;
 mod entries;
+mod lag;
 mod numbered;
 mod query;
 mod retention;
@@ -31,6 +32,7 @@ mod time_order;
 mod write;
 
 pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, ObservationAggregate};
+pub use lag::IndexStatus;
 pub use numbered::{NumberedObservation, NumberedPage};
 pub use query::{
     IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,
@@ -51,11 +53,12 @@ use crate::{
     columns::Column,
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
+use lag::IndexLag;
 use parking_lot::Mutex;
 use std::{
     ops::Range,
     sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use write::IndexWriter;
 
@@ -157,10 +160,11 @@ pub(crate) struct ObservationsState {
     /// The backfilled blocks below `first` that have been indexed so far.
     backfilled: Mutex<Range<u64>>,
     writer: Mutex<IndexWriter>,
+    pub(crate) lag: Mutex<IndexLag>,
 }
 
 impl ObservationsState {
-    pub(crate) fn load(database: &Database) -> Result<Self, StorageError> {
+    pub(crate) fn load(database: &Database, head: u64) -> Result<Self, StorageError> {
         let marker = |key| match database.get(Column::Meta, key)? {
             Some(record) => meta::decode_u64(&record),
             None => Ok(0),
@@ -170,6 +174,7 @@ impl ObservationsState {
             first: AtomicU64::new(marker(meta::FIRST_OBSERVED)?),
             backfilled: Mutex::new(marker(meta::OBSERVED_BACKFILL_START)?..marker(meta::OBSERVED_BACKFILL_END)?),
             writer: Mutex::default(),
+            lag: Mutex::new(IndexLag::new(head, Instant::now())),
         })
     }
 }
