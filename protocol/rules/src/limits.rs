@@ -173,8 +173,11 @@ parameters! {
         system_transactions_max: usize,
         /// The maximum number of scheduled calls that a block skips because the gas price exceeds their limit.
         skipped_calls_max: usize,
-        /// The delay, in seconds, before a scheduled call that cannot pay the base fee is considered again.
+        /// The delay, in seconds, before a scheduled call that cannot pay the base fee is considered again. It
+        /// doubles each time.
         postponed_seconds: u64,
+        /// The maximum number of times that a request's callback is postponed for the base fee. It is then withheld.
+        callback_postponements_max: u64,
         /// The maximum number of stale items, such as deleted triggers, that a block removes from the queue. It spreads
         /// the cleanup after a bulk deletion over several blocks.
         stale_items_max: usize,
@@ -253,6 +256,10 @@ parameters! {
         /// The maximum number of steps per payload. Each field, expression node, condition, record and element is one
         /// step.
         steps_max: u64,
+        /// The maximum work per payload. It also binds gateways and private readers, which pay no gas.
+        work_max: u64,
+        /// The maximum number of variables without a `with` entry in the rules and conditions of one document.
+        variables_max: usize,
         /// The maximum number of rules in a mapping.
         rules_max: usize,
         /// The maximum number of observations per payload.

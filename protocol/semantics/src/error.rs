@@ -4,6 +4,8 @@ use alloy_primitives::B256;
 
 /// The label of the step limit. Exceeding it ends the decoding of the payload.
 pub(crate) const STEPS: &str = "steps";
+/// The label of the work limit. Exceeding it fails the payload.
+pub(crate) const WORK: &str = "work units";
 /// The label of the observation limit. Exceeding it ends the decoding of the payload.
 pub(crate) const OBSERVATIONS: &str = "observations";
 
@@ -143,7 +145,7 @@ impl Error {
     pub(crate) fn affects_one_value(&self) -> bool {
         match self {
             Self::OutOfWork => false,
-            Self::LimitExceeded { what, .. } => !matches!(*what, STEPS | OBSERVATIONS),
+            Self::LimitExceeded { what, .. } => !matches!(*what, STEPS | WORK | OBSERVATIONS),
             _ => true,
         }
     }

@@ -1,6 +1,12 @@
 //! Metering: work is charged before it is performed, so that the caller can abort it.
-use crate::error::{Error, STEPS};
+use crate::{
+    error::{Error, STEPS, WORK},
+    number::{Decimal, Rational},
+};
 use pervade_rules::{MappingLimits, Rules, WorkPrices};
+
+/// The size up to which the price of reading a number covers scaling, comparing and formatting it, in bits.
+pub(crate) const ORDINARY_BITS_MAX: u64 = 256;
 
 /// A budget that pays for work. One work unit corresponds to about one unit of gas.
 pub trait Meter {
@@ -16,7 +22,7 @@ pub trait Meter {
     }
 }
 
-/// A [`Meter`] that counts work and never runs out.
+/// A [`Meter`] that counts work and never runs out. A mapping still stops at `work_max`.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct WorkCounter {
     /// The total number of work units charged.
@@ -30,9 +36,28 @@ impl Meter for WorkCounter {
     }
 }
 
-/// The accounting for one run. It charges a [`Meter`] and enforces `steps_max`.
+/// A meter that passes charges on until their sum exceeds a limit.
+struct LimitedMeter<'a> {
+    payer: &'a mut dyn Meter,
+    spent: u64,
+    limit: u64,
+}
+
+impl Meter for LimitedMeter<'_> {
+    fn spend(&mut self, work: u64) -> Result<(), Error> {
+        self.spent = self.spent.saturating_add(work);
+        self.payer.spend(work)?;
+        if self.spent > self.limit { Err(Error::LimitExceeded { what: WORK, limit: self.limit }) } else { Ok(()) }
+    }
+
+    fn rules(&self) -> &'static Rules {
+        self.payer.rules()
+    }
+}
+
+/// The accounting for one run. It charges a [`Meter`] and enforces `steps_max` and `work_max`.
 pub(crate) struct Work<'a> {
-    meter: &'a mut dyn Meter,
+    meter: LimitedMeter<'a>,
     steps: u64,
     pub(crate) prices: &'static WorkPrices,
     pub(crate) limits: &'static MappingLimits,
@@ -48,6 +73,7 @@ impl<'a> Work<'a> {
 
     /// Starts a run at the meter's prices, within the limits of the version that defined the mapping.
     pub(crate) fn within(limits: &'static MappingLimits, meter: &'a mut dyn Meter) -> Self {
+        let meter = LimitedMeter { payer: meter, spent: 0, limit: limits.work_max };
         Self { prices: &meter.rules().work, limits, meter, steps: 0, now_ms: 0 }
     }
 
@@ -67,7 +93,7 @@ impl<'a> Work<'a> {
 
     /// Charges for an arithmetic operation on numbers of `bits` bits.
     pub(crate) fn number(&mut self, bits: u64) -> Result<(), Error> {
-        number(self.meter, bits)
+        number(&mut self.meter, bits)
     }
 
     /// Charges the part of [`Self::number`] that depends on the size.
@@ -75,9 +101,32 @@ impl<'a> Work<'a> {
         self.meter.spend(size_price(self.prices, bits))
     }
 
-    /// Returns the underlying meter, for work that is not counted in steps.
+    /// Charges for an operation that is included in another price unless its numbers are unusually large.
+    pub(crate) fn large_number(&mut self, bits: u64) -> Result<(), Error> {
+        if bits > ORDINARY_BITS_MAX { self.number(bits) } else { Ok(()) }
+    }
+
+    /// Applies an operation, and charges for it like [`Self::large_number`].
+    pub(crate) fn calculate(
+        &mut self,
+        operation: fn(&Rational, &Rational) -> Result<Rational, Error>,
+        left: &Rational,
+        right: &Rational,
+    ) -> Result<Rational, Error> {
+        self.large_number(left.bits().saturating_add(right.bits()))?;
+        operation(left, right)
+    }
+
+    /// Converts a number to a decimal, at the price of finding its scale and its digits.
+    pub(crate) fn decimal(&mut self, number: &Rational) -> Result<Decimal, Error> {
+        self.large_number(number.bits())?;
+        self.large_number(number.bits())?;
+        number.to_decimal()
+    }
+
+    /// Returns the meter, for work that is not counted in steps.
     pub(crate) fn meter(&mut self) -> &mut dyn Meter {
-        self.meter
+        &mut self.meter
     }
 }
 
@@ -102,6 +151,23 @@ mod tests {
         let mut work = Work::new(&mut meter);
         assert_eq!((0..limit).try_for_each(|_| work.step()), Ok(()));
         assert_eq!(work.step(), Err(Error::LimitExceeded { what: STEPS, limit }));
+    }
+
+    #[test]
+    fn enforces_work_limit() {
+        let (mut meter, limit) = (WorkCounter::default(), Rules::LATEST.mapping.work_max);
+        let mut work = Work::new(&mut meter);
+        assert_eq!(work.spend(limit, 1), Ok(()));
+        assert_eq!(work.meter().spend(1), Err(Error::LimitExceeded { what: WORK, limit }));
+    }
+
+    #[test]
+    fn only_large_numbers_cost_extra() {
+        for (bits, expected) in [(ORDINARY_BITS_MAX, 0), (ORDINARY_BITS_MAX + 1, 400)] {
+            let mut meter = WorkCounter::default();
+            Work::new(&mut meter).large_number(bits).unwrap();
+            assert_eq!(meter.work, expected);
+        }
     }
 
     #[test]

@@ -163,6 +163,13 @@ impl SemanticModel {
         &self.properties
     }
 
+    /// Returns an upper bound on the memory of the model, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        let texts = self.properties.iter().flat_map(|property| [&property.iri, &property.unit]).chain([&self.iri]);
+        // Twice the content allows for spare capacity and the allocator's rounding.
+        texts.map(String::len).fold(size_of_val(self.properties()), usize::saturating_add).saturating_mul(2)
+    }
+
     /// Returns the index of the property with the given IRI.
     pub(crate) fn position(&self, iri: &str) -> Option<usize> {
         self.properties.iter().position(|property| property.iri == iri)

@@ -2,7 +2,7 @@
 use crate::{
     error::Error,
     json::{DocumentValue, quoted},
-    meter::Work,
+    meter::{ORDINARY_BITS_MAX, Work},
     number::{Decimal, Rational},
     text::number_end,
 };
@@ -49,9 +49,9 @@ impl RawValue {
     ///
     /// # Errors
     /// Returns [`Error::Inexact`] if a number has no finite decimal expansion.
-    pub(crate) fn to_value(&self) -> Result<DocumentValue, Error> {
+    pub(crate) fn to_value(&self, work: &mut Work<'_>) -> Result<DocumentValue, Error> {
         Ok(match self {
-            Self::Number(number) => DocumentValue::Number(number.to_decimal()?),
+            Self::Number(number) => DocumentValue::Number(work.decimal(number)?),
             Self::Text(text) => DocumentValue::Text(text.clone()),
             Self::Bool(value) => DocumentValue::Bool(*value),
             Self::Bytes(bytes) => DocumentValue::Bytes(bytes.clone()),
@@ -137,9 +137,9 @@ impl RawValue {
     ///
     /// # Errors
     /// Returns [`Error::Inexact`] if a number has no finite decimal expansion.
-    pub(crate) fn text(&self) -> Result<String, Error> {
+    pub(crate) fn text(&self, work: &mut Work<'_>) -> Result<String, Error> {
         Ok(match self {
-            Self::Number(number) => number.to_decimal()?.to_string(),
+            Self::Number(number) => work.decimal(number)?.to_string(),
             Self::Text(text) => text.clone(),
             Self::Bool(value) => value.to_string(),
             Self::Bytes(bytes) => format!("0x{}", alloy_primitives::hex::encode(bytes)),
@@ -202,11 +202,19 @@ impl RawValue {
         if values.is_empty() {
             return Ok(false);
         }
-        let each = work.prices.parse_byte.max(work.prices.number_words.saturating_mul(self.bits().div_ceil(64)));
+        let bits = self.bits();
+        let each = work.prices.parse_byte.max(work.prices.number_words.saturating_mul(bits.div_ceil(64)));
         work.spend(each, values.len())?;
         if matches!(self, Self::Number(_)) {
             // Comparing a number with strings requires parsing each string.
             work.spend(work.prices.parse_byte, values.iter().map(Self::size).fold(0, usize::saturating_add))?;
+        }
+        // `each` covers a product with a number of ordinary size.
+        for value in values.iter().filter(|value| matches!(self, Self::Number(_)) || matches!(value, Self::Number(_))) {
+            let listed_bits = value.bits();
+            if listed_bits > ORDINARY_BITS_MAX {
+                work.number(bits.saturating_add(listed_bits))?;
+            }
         }
         let parsed = if let Self::Text(text) = self { parse_number(text).map(Self::Number) } else { None };
         Ok(values.iter().any(|value| match (self, value) {

@@ -57,7 +57,8 @@ impl Decoder<'_> {
         let mapping = self.mapping;
         match mapping.normalize(B256::ZERO, payload, REFERENCE_MS, self) {
             Err(
-                Error::OutOfWork | Error::LimitExceeded { what: "steps" | "observations" | "bytes of a payload", .. },
+                Error::OutOfWork
+                | Error::LimitExceeded { what: "steps" | "work units" | "observations" | "bytes of a payload", .. },
             ) => None,
             result => Some(result.unwrap_or_default()),
         }

@@ -258,7 +258,8 @@ fn field(members: Members<'_>, defaults: FieldDefaults) -> Result<Field, Error> 
     let shift = members.count("shift", width)?.unwrap_or(0);
     let mask = mask(members)?;
     let mut absent = absent(members)?;
-    if let (FieldKind::Signed, FieldSize::Bits(bits)) = (kind, &size) {
+    // A skipped field can be far wider than any number.
+    if let (true, FieldKind::Signed, FieldSize::Bits(bits)) = (named, kind, &size) {
         let bits = u64::try_from(bits.saturating_sub(shift)).unwrap_or(u64::MAX);
         let bits = mask.as_ref().map_or(bits, |mask| bits.min(mask.bits()));
         absent.iter_mut().for_each(|value| *value = with_sign(value, bits));

@@ -302,9 +302,9 @@ impl LayoutReader<'_> {
                 let number = text.number();
                 let number =
                     number.ok_or_else(|| Error::InvalidValue { needed: "a number", found: text.describe() })?;
-                Some(RawValue::Number(scaled(field, number)?))
+                Some(RawValue::Number(scaled(field, number, work)?))
             }
-            Some(RawValue::Number(number)) => Some(RawValue::Number(scaled(field, number)?)),
+            Some(RawValue::Number(number)) => Some(RawValue::Number(scaled(field, number, work)?)),
             other => other,
         })
     }
@@ -399,6 +399,8 @@ impl LayoutReader<'_> {
                 (Some(Ok(Some(raw_value))), _) => {
                     if matches!(raw_value, RawValue::Text(_)) {
                         work.number(raw_value.bits())?;
+                    } else {
+                        work.large_number(raw_value.bits())?;
                     }
                     raw_value.number()
                 }
@@ -409,7 +411,10 @@ impl LayoutReader<'_> {
                 _ => None,
             });
         }
-        expression.evaluate(&values, work)
+        let result = expression.evaluate(&values, work)?;
+        // Callers round the result.
+        work.large_number(result.as_ref().map_or(0, Rational::bits))?;
+        Ok(result)
     }
 
     /// Evaluates an expression as a byte count or a repetition count.
@@ -425,12 +430,12 @@ impl LayoutReader<'_> {
     }
 }
 
-fn scaled(field: &Field, mut number: Rational) -> Result<Rational, Error> {
+fn scaled(field: &Field, mut number: Rational, work: &mut Work<'_>) -> Result<Rational, Error> {
     if let Some(scale) = &field.scale {
-        number = number.multiply(scale)?;
+        number = work.calculate(Rational::multiply, &number, scale)?;
     }
     if let Some(add) = &field.add {
-        number = number.add(add)?;
+        number = work.calculate(Rational::add, &number, add)?;
     }
     Ok(number)
 }

@@ -187,6 +187,7 @@ pub(super) fn segments(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<V
             bracketed(cursor, depth)?
         } else {
             cursor.at = before;
+            steps.iter_mut().for_each(Vec::shrink_to_fit);
             return Ok(steps);
         };
         steps = match (steps, step) {

@@ -29,6 +29,10 @@ const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "
 const FRAMING: [&str; 4] = ["checksum", "signature", "sequence", "inherit"];
 /// The additional members of a document for binary payloads.
 const BINARY: [&str; 4] = ["layout", "endian", "bitOrder", "port"];
+/// The most memory that one byte of a document compiles to, as in `1+1+1`, in bytes.
+const EXPANSION_MAX: usize = 256;
+/// The most memory that an implicit variable takes in addition, in bytes.
+const VARIABLE_BYTES: usize = 1_024;
 
 pub(crate) fn compile(
     model: &SemanticModel,
@@ -46,7 +50,8 @@ pub(crate) fn compile(
     if let Some(at) = find_oversized_number(&parsed) {
         return Err(Error::mapping(at, "number has too many digits or too large an exponent"));
     }
-    let mapping = document(model, format, &parsed, "", 0, protocol)?;
+    let mut mapping = document(model, format, &parsed, "", 0, protocol)?;
+    mapping.memory_bytes = mapping.memory_bytes.saturating_add(program.len().saturating_mul(EXPANSION_MAX));
     signed::check(&mapping).map(|()| mapping)
 }
 
@@ -117,6 +122,7 @@ pub(super) fn document(
         lines,
         in_each: false,
         now_at: None,
+        variables: 0,
         shared: SettingsCache::default(),
     };
     let (signature_rule, inheritance) = (SignatureRule::compile(members)?, Inheritance::compile(members, &context)?);
@@ -135,8 +141,13 @@ pub(super) fn document(
         rules.push(Rule::compile(value, &format!("{at}/observations/{position}"), members, model, &mut context)?);
     }
     let content = Content::compile(members, model, &mut context, depth)?.map(Box::new);
-    let CompileContext { inline, lines, now_at, .. } = context;
+    let CompileContext { inline, lines, now_at, variables, .. } = context;
+    let nested_bytes = content.as_ref().map_or(0, |content| content.mapping.memory_bytes);
     Ok(Mapping {
+        memory_bytes: variables
+            .saturating_mul(VARIABLE_BYTES)
+            .saturating_add(model.memory_bytes())
+            .saturating_add(nested_bytes),
         limits,
         checksum,
         signature_rule,

@@ -14,28 +14,28 @@ use crate::{
 pub(crate) enum Condition {
     Expression {
         expression: Expression,
-        inputs: Vec<Operand>,
+        inputs: Box<[Operand]>,
     },
     /// The operand equals one of the listed values.
     In {
-        operand: Operand,
-        values: Vec<RawValue>,
+        operand: Box<Operand>,
+        values: Box<[RawValue]>,
     },
     /// The operand is present or absent, depending on `exists`.
     Exists {
-        operand: Operand,
+        operand: Box<Operand>,
         exists: bool,
     },
     /// The path selects an explicit `null`, which differs from a missing value.
     Null(Path),
     /// The operand is a number within the inclusive bounds.
     Between {
-        operand: Operand,
+        operand: Box<Operand>,
         minimum: Option<Rational>,
         maximum: Option<Rational>,
     },
-    All(Vec<Condition>),
-    Any(Vec<Condition>),
+    All(Box<[Condition]>),
+    Any(Box<[Condition]>),
     Not(Box<Condition>),
 }
 
@@ -57,7 +57,7 @@ impl Condition {
             let each = expression.names().iter().map(|name| Operand::variable(name, at, context));
             return Ok(Self::Expression { inputs: each.collect::<Result<_, _>>()?, expression });
         }
-        for (name, build) in [("all", Self::All as fn(Vec<Self>) -> Self), ("any", Self::Any)] {
+        for (name, build) in [("all", Self::All as fn(Box<[Self]>) -> Self), ("any", Self::Any)] {
             if value.get(name).is_some() {
                 let members = Members::new(value, at, &[name])?;
                 let list = members.array(name)?.unwrap_or_default();
@@ -110,6 +110,9 @@ impl Condition {
                     raw_value => raw_value?,
                 };
                 let number = raw_value.map_or(Ok(None), |raw_value| raw_value.metered_number(work))?;
+                for bound in [minimum, maximum].into_iter().flatten() {
+                    work.large_number(bound.bits())?;
+                }
                 number.is_some_and(|number| {
                     minimum.as_ref().is_none_or(|minimum| *minimum <= number)
                         && maximum.as_ref().is_none_or(|maximum| number <= *maximum)
@@ -160,7 +163,7 @@ fn is_container(operand: &Operand, scope: Scope<'_>, work: &mut Work<'_>) -> Res
 fn compile_comparison(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Condition, Error> {
     let path =
         members.get("path").ok_or_else(|| members.invalid("path", "is required: it selects the value to test"))?;
-    let operand = Operand::standalone(path, &members.at("path"), context)?;
+    let operand = Box::new(Operand::standalone(path, &members.at("path"), context)?);
     let raw_value = |value: &DocumentValue, name: &str| {
         let raw_value = RawValue::from_value(value).ok().flatten();
         raw_value.ok_or_else(|| members.invalid(name, "must be a number, string or boolean"))
@@ -171,7 +174,7 @@ fn compile_comparison(members: Members<'_>, context: &mut CompileContext<'_>) ->
         return Ok(Condition::Null(path.clone()));
     }
     if let Some(value) = members.get("equals") {
-        return Ok(Condition::In { operand, values: vec![raw_value(value, "equals")?] });
+        return Ok(Condition::In { operand, values: Box::new([raw_value(value, "equals")?]) });
     }
     if let Some(list) = members.array("in")? {
         let values = list.iter().map(|value| raw_value(value, "in")).collect::<Result<_, _>>()?;

@@ -18,6 +18,7 @@ use crate::{
     base64, error::Error, json::DocumentValue, jsonpath::Path, meter::Work, model::SemanticModel, raw_value::RawValue,
 };
 use alloy_primitives::hex;
+use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Content {
@@ -30,7 +31,7 @@ pub(crate) struct Content {
     pub(crate) required: bool,
     pub(crate) mapping: Mapping,
     /// The binary fields that trigger decoding of the content.
-    pub(crate) fields: Vec<String>,
+    pub(crate) fields: Arc<[String]>,
 }
 
 /// The encoding of a nested payload within its envelope.
@@ -94,7 +95,7 @@ impl Content {
             return Err(members.invalid("port", "is required because the inner mapping reads the port"));
         }
         let setting = Setting::compile(members, document, context)?;
-        let fields = fields([&value].into_iter(), &setting);
+        let fields = fields([&value].into_iter(), &setting, members, context);
         Ok(Some(Self { value, encoding, each, port, setting, required: members.flag("required")?, mapping, fields }))
     }
 
@@ -122,6 +123,7 @@ impl Content {
         let mut bytes = self.decoded(value)?;
         if self.mapping.expects_port() {
             let port = port.ok_or(Error::NoValue)?;
+            work.large_number(port.bits())?;
             let number = port.number().and_then(|number| u8::try_from(number.floor()).ok());
             bytes.insert(0, number.ok_or_else(|| Error::InvalidValue { needed: "a port", found: port.describe() })?);
         }

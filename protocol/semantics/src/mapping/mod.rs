@@ -12,6 +12,7 @@ mod aggregate;
 mod checksum;
 mod compile;
 mod condition;
+mod conflict;
 mod content;
 mod decoded;
 mod document;
@@ -54,6 +55,7 @@ use alloy_primitives::B256;
 use checksum::Checksum;
 use content::Content;
 use event_time::{Clock, TimePolicy};
+use explain::Trace;
 use inherit::Inheritance;
 use operand::Operand;
 use pervade_rules::{MappingLimits, Rules, WorkPrices};
@@ -164,6 +166,7 @@ impl Format {
 pub struct Mapping {
     /// The limits of the protocol version that defined the mapping.
     limits: &'static MappingLimits,
+    memory_bytes: usize,
     checksum: Checksum,
     /// The location of a meter's own signature.
     signature_rule: Option<SignatureRule>,
@@ -215,6 +218,11 @@ impl Mapping {
     /// Returns the limits of the protocol version that defined the mapping.
     pub fn limits(&self) -> &'static MappingLimits {
         self.limits
+    }
+
+    /// Returns an upper bound on the memory of the mapping, in bytes. Ordinary mappings take far less.
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// Returns whether the mapping decodes records that a meter signs.
@@ -306,12 +314,14 @@ impl Mapping {
 
     /// Decodes a payload like [`Self::read_message`] and reports the outcome of each rule.
     pub fn explain(&self, subject: B256, payload: &[u8], now_ms: u64, meter: &mut dyn Meter) -> Explanation {
-        let mut applied = Vec::new();
+        let mut trace = Trace::default();
         let clock = Clock { now: EventTime::message(now_ms), enforces_tolerance: true };
-        let result = run::run(self, subject, payload, clock, meter, Some(&mut applied));
+        let result = run::run(self, subject, payload, clock, meter, Some(&mut trace));
+        let Trace { applied, unread, .. } = trace;
+        let conflicts = result.as_ref().map(|decoded| conflict::remaining(self, decoded)).unwrap_or_default();
         let rules = (0..self.rules.len()).map(|position| format!("/observations/{position}"));
         let unused = rules.filter(|rule| applied.iter().all(|step: &RuleApplication| step.rule != *rule)).collect();
-        Explanation { result, applied, unused }
+        Explanation { result, applied, unused, unread, conflicts }
     }
 
     /// Decodes a payload like [`Self::read`] and returns only the observations.

@@ -4,6 +4,7 @@ use crate::{
     error::Error,
     json::DocumentValue,
     limits::TEXT_BYTES_MAX,
+    meter::Work,
     model::{Property, ValueKind, from_i256, to_i256},
     number::{Decimal, Rational, Rounding},
     raw_value::{RawValue, parse_bool},
@@ -123,7 +124,12 @@ impl Observation {
 /// # Errors
 /// Returns [`Error::OutOfRange`] if the value is out of range, [`Error::Inexact`] if `exact` is set and rounding would
 /// be needed, and [`Error::InvalidValue`] if the value has the wrong type.
-pub(crate) fn observe(property: &Property, raw_value: &RawValue, exact: bool) -> Result<Observation, Error> {
+pub(crate) fn observe(
+    property: &Property,
+    raw_value: &RawValue,
+    exact: bool,
+    work: &mut Work<'_>,
+) -> Result<Observation, Error> {
     let kind = |needed| Error::InvalidValue { needed, found: raw_value.describe() };
     let mut observation = Observation {
         subject: B256::ZERO,
@@ -157,7 +163,7 @@ pub(crate) fn observe(property: &Property, raw_value: &RawValue, exact: bool) ->
             let flag = flag.ok_or_else(|| kind("true, false, 0 or 1 (use \"enum\" for other codes)"))?;
             observation.number = if flag { I256::ONE } else { I256::ZERO };
         }
-        ValueKind::Text => observation.data = bounded(raw_value.text()?.into_bytes())?,
+        ValueKind::Text => observation.data = bounded(raw_value.text(work)?.into_bytes())?,
         ValueKind::Bytes => {
             observation.data = bounded(match raw_value {
                 RawValue::Bytes(bytes) => bytes.clone(),
@@ -248,13 +254,19 @@ mod tests {
             {"iri":"urn:s","kind":"Text"}, {"iri":"urn:b","kind":"Bool"}, {"iri":"urn:p","kind":"Position"}]}"#;
         let model = SemanticModel::parse(model).unwrap();
         let [text, flag, position] = [0, 1, 2].map(|index: usize| &model.properties()[index]);
-        let of_length = |bytes| observe(text, &RawValue::Text("x".repeat(bytes)), false);
+        let of_length = |bytes| {
+            observe(text, &RawValue::Text("x".repeat(bytes)), false, &mut Work::new(&mut WorkCounter::default()))
+        };
         assert_eq!(of_length(TEXT_BYTES_MAX + 1), Err(Error::limit("bytes of a value", TEXT_BYTES_MAX)));
         let mut longest = of_length(TEXT_BYTES_MAX).unwrap();
         assert!(longest.is_canonical(text));
         longest.data.push(b'x');
         assert!(!longest.is_canonical(text));
-        assert!(observe(flag, &RawValue::Bool(false), false).unwrap().is_canonical(flag));
+        assert!(
+            observe(flag, &RawValue::Bool(false), false, &mut Work::new(&mut WorkCounter::default()))
+                .unwrap()
+                .is_canonical(flag)
+        );
         let mut place = observe_position(position, [&Rational::zero(); 2]).unwrap();
         for (longitude, is_canonical) in [(1_800_000_000, true), (1_800_000_001, false), (-1_800_000_001, false)] {
             place.number = pack(0, longitude);

@@ -40,7 +40,7 @@ pub(crate) enum OperandSource {
     Select(Selector),
     Compute {
         expression: Expression,
-        inputs: Vec<Operand>,
+        inputs: Box<[Operand]>,
     },
     Constant(RawValue),
     /// The variable `now`: the message's time in Unix seconds.
@@ -170,7 +170,11 @@ impl Operand {
 
     /// Compiles an implicit variable of an expression. Its name is used as a selector, except for `now`.
     pub(crate) fn variable(name: &str, at: &str, context: &mut CompileContext<'_>) -> Result<Self, Error> {
-        if name == "now" && context.fields.iter().all(|field| field != name) {
+        context.variables = context.variables.saturating_add(1);
+        if context.variables > context.protocol.mapping.variables_max {
+            return Err(Error::limit("variables in expressions", context.protocol.mapping.variables_max));
+        }
+        if name == "now" && !context.has_field(name) {
             context.now_at.get_or_insert_with(|| at.to_owned());
             return Ok(Self::untransformed(OperandSource::Now));
         }
@@ -237,7 +241,7 @@ impl Operand {
         }
         let raw = match (&self.part, raw) {
             (Some(pattern), Some(raw)) => {
-                let text = raw.text()?;
+                let text = raw.text(work)?;
                 charge_match(&text, work)?;
                 let found = pattern.read(&text).and_then(|values| values.first().map(|(_, value)| (*value).to_owned()));
                 found.map(RawValue::Text)
@@ -264,7 +268,7 @@ impl Operand {
             None => raw,
             Some(names) => {
                 work.spend(work.prices.step, names.codes.len())?;
-                match names.mapped(&raw)? {
+                match names.mapped(&raw, work)? {
                     Some(raw_value) => raw_value,
                     None => return Ok(None),
                 }
@@ -280,10 +284,10 @@ impl Operand {
             number = table.at(&number, work)?;
         }
         if let Some(scale) = &self.scale {
-            number = number.multiply(scale)?;
+            number = work.calculate(Rational::multiply, &number, scale)?;
         }
         if let Some(add) = &self.add {
-            number = number.add(add)?;
+            number = work.calculate(Rational::add, &number, add)?;
         }
         Ok(Some(RawValue::Number(number)))
     }
@@ -338,7 +342,7 @@ pub(crate) fn inputs(
     members: Members<'_>,
     expression: &Expression,
     context: &mut CompileContext<'_>,
-) -> Result<Vec<Operand>, Error> {
+) -> Result<Box<[Operand]>, Error> {
     let with = members.get("with");
     if let Some(names) =
         with.map(|with| with.as_object().ok_or_else(|| members.invalid("with", "must be an object"))).transpose()?
@@ -379,8 +383,8 @@ impl Enumeration {
     }
 
     /// Returns the value for a code, or `None` if the code maps to no value.
-    fn mapped(&self, raw: &RawValue) -> Result<Option<RawValue>, Error> {
-        let code = normalize_code(&raw.text()?);
+    fn mapped(&self, raw: &RawValue, work: &mut Work<'_>) -> Result<Option<RawValue>, Error> {
+        let code = normalize_code(&raw.text(work)?);
         match (self.codes.iter().find(|(known, _)| *known == code), &self.otherwise) {
             (Some((_, mapped)), _) => Ok(Some(mapped.clone())),
             (None, UnknownCode::Replace(fallback)) => Ok(Some(fallback.clone())),
@@ -392,9 +396,16 @@ impl Enumeration {
     }
 
     /// Returns the code for a value, parsed as a number or boolean if possible.
-    pub(crate) fn code(&self, mapped: &RawValue) -> Option<RawValue> {
-        let (code, _) = self.codes.iter().find(|(_, known)| known.loosely_equals(mapped))?;
-        Some(match (code.as_str(), Decimal::parse(code)) {
+    pub(crate) fn code(&self, mapped: &RawValue, work: &mut Work<'_>) -> Result<RawValue, Error> {
+        let mut codes = self.codes.iter();
+        let code = loop {
+            let (code, known) = codes.next().ok_or(Error::NoValue)?;
+            work.spend(work.prices.parse_byte, mapped.size())?;
+            if mapped.is_one_of(std::slice::from_ref(known), work)? {
+                break code;
+            }
+        };
+        Ok(match (code.as_str(), Decimal::parse(code)) {
             ("true", _) => RawValue::Bool(true),
             ("false", _) => RawValue::Bool(false),
             (_, Ok(number)) => RawValue::Number(number.to_rational()),

@@ -14,6 +14,7 @@ use crate::{
     mapping::Format,
     model::{SemanticModel, ValueKind},
 };
+use std::sync::Arc;
 
 /// A compiled entry of `observations`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +32,7 @@ pub(crate) struct Rule {
     /// The number of decimal places to use when encoding.
     pub(crate) decimals: Option<i32>,
     /// The binary fields that trigger the rule.
-    pub(crate) fields: Vec<String>,
+    pub(crate) fields: Arc<[String]>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,7 +112,7 @@ impl Rule {
             required: members.flag("required")?,
             exact: members.flag("exact")?,
             decimals: members.count("decimals", 100)?.map(|count| i32::try_from(count).unwrap_or(0)),
-            fields: fields(value.selectors(), &setting),
+            fields: fields(value.selectors(), &setting, members, context),
             value,
             setting,
         })
@@ -132,13 +133,27 @@ pub(crate) fn each(members: Members<'_>, context: &mut CompileContext<'_>) -> Re
 
 /// Returns the binary fields that trigger a rule: those of its value, or else those of its condition. Inline fields are
 /// visible in every scope, so they are ignored if there are any layout fields.
-pub(crate) fn fields<'s>(selectors: impl Iterator<Item = &'s Selector>, setting: &Setting) -> Vec<String> {
+pub(crate) fn fields<'s>(
+    selectors: impl Iterator<Item = &'s Selector>,
+    setting: &Setting,
+    members: Members<'_>,
+    context: &mut CompileContext<'_>,
+) -> Arc<[String]> {
+    let triggering = |mut fields: Vec<String>| -> Arc<[String]> {
+        if fields.iter().any(|field| !is_inline(field)) {
+            fields.retain(|field| !is_inline(field));
+        }
+        fields.into()
+    };
     let mut fields: Vec<_> = selectors.filter_map(Selector::field).collect();
-    if let (true, Some(when)) = (fields.is_empty(), &setting.when) {
+    let (true, Some(when)) = (fields.is_empty(), &setting.when) else { return triggering(fields) };
+    let of_condition = || {
         when.fields(&mut fields);
+        triggering(fields)
+    };
+    if members.has("when") {
+        of_condition()
+    } else {
+        context.shared.when_fields.get_or_insert_with(of_condition).clone()
     }
-    if fields.iter().any(|field| !is_inline(field)) {
-        fields.retain(|field| !is_inline(field));
-    }
-    fields
 }

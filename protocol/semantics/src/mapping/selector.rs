@@ -9,10 +9,10 @@ use crate::{
     meter::Work,
     raw_value::RawValue,
     senml::{Measurement, Record},
-    text::{Line, LinePatterns, Pattern},
+    text::{Line, LinePatterns, Pattern, nearest_first},
 };
 use pervade_rules::Rules;
-use std::fmt;
+use std::{cmp::Reverse, fmt};
 
 /// The location of a value in a payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +86,7 @@ pub(crate) struct CompileContext<'a> {
     pub(crate) layout: Option<&'a Layout>,
     /// The valid top-level names: ABI parameters or Protocol Buffers fields. It is `None` for formats without a schema.
     pub(crate) parameters: Option<Vec<String>>,
-    /// The field names that the binary layout or the line patterns define.
+    /// The field names that the binary layout or the line patterns define, sorted.
     pub(crate) fields: Vec<String>,
     /// The inline binary fields collected from rules so far.
     pub(crate) inline: Vec<Field>,
@@ -96,6 +96,8 @@ pub(crate) struct CompileContext<'a> {
     pub(crate) in_each: bool,
     /// The JSON pointer of the first expression that reads `now`.
     pub(crate) now_at: Option<String>,
+    /// The number of implicit variables so far. Each is a whole operand, but can take only two bytes to write.
+    pub(crate) variables: usize,
     /// The document-level settings that have been compiled so far.
     pub(crate) shared: SettingsCache,
 }
@@ -161,8 +163,12 @@ impl CompileContext<'_> {
         Ok(path)
     }
 
+    pub(super) fn has_field(&self, name: &str) -> bool {
+        self.fields.binary_search_by(|known| known.as_str().cmp(name)).is_ok()
+    }
+
     fn field_named(&self, name: &str, at: &str) -> Result<Selector, Error> {
-        if self.fields.iter().any(|known| known == name) {
+        if self.has_field(name) {
             return Ok(Selector::Field(name.to_owned()));
         }
         let reason = match (self.format, self.fields.is_empty()) {
@@ -279,10 +285,8 @@ impl<'a> Scope<'a> {
             },
             (Self::Tree { key, .. }, Selector::Key) => Ok(key.map(|key| RawValue::Text(key.to_owned()))),
             (Self::Text { lines, current }, Selector::Field(name)) => {
-                // If the current line lacks the field, search the preceding lines first and then the following ones.
-                let (before, after) = lines.split_at_checked(current.saturating_add(1)).unwrap_or((lines, &[]));
                 let mut visited = 0usize;
-                let found = before.iter().rev().chain(after).find_map(|line| {
+                let found = nearest_first(lines, *current).find_map(|line| {
                     visited = visited.saturating_add(1);
                     line.get(name)
                 });
@@ -305,14 +309,15 @@ impl<'a> Scope<'a> {
         if selector.matches(current) {
             return Ok(Some(current));
         }
-        // Prefer a record with the same time, and then the one with the most similar name. This pairs a
-        // latitude with its own longitude, and a value with the unit of its own instance.
-        let mut nearest: Option<((bool, usize), &Record)> = None;
+        // Prefer a record with the same time, then the one with the most similar name, and then the closest in time.
+        // This pairs a latitude with its own longitude, and a value with the unit of its own instance.
+        let mut nearest: Option<(_, &Record)> = None;
         work.spend(work.prices.scan_entry, pack.len())?;
         let mut visited = 0usize;
         for record in pack.iter().filter(|record| selector.matches(record)) {
             visited = visited.saturating_add(record.name.len());
-            let rank = (record.time_ms == current.time_ms, similarity(&record.name, &current.name));
+            let distance = distance_ms(record, current);
+            let rank = (distance == Some(0), similarity(&record.name, &current.name), distance.map(Reverse));
             if nearest.is_none_or(|(best, _)| rank > best) && !selector.is_other_instance(current, record) {
                 nearest = Some((rank, record));
             }
@@ -329,6 +334,12 @@ impl<'a> Scope<'a> {
         work.spend(work.prices.step, visited)?;
         Ok(found)
     }
+}
+
+/// Returns the time between two records, or `None` if only one of them is dated. That time would depend on when the
+/// message arrives.
+pub(super) fn distance_ms(record: &Record, other: &Record) -> Option<u64> {
+    (record.is_time_relative == other.is_time_relative).then_some(record.time_ms.abs_diff(other.time_ms))
 }
 
 /// Returns the length of the common prefix plus the length of the common suffix of two names.

@@ -21,6 +21,8 @@ pub(crate) struct Setting {
 #[derive(Default)]
 pub(crate) struct SettingsCache {
     when: BTreeMap<bool, Arc<Condition>>,
+    /// The fields that `when` reads. Formats with fields have no `each`.
+    pub(super) when_fields: Option<Arc<[String]>>,
     time: BTreeMap<bool, Arc<Time>>,
     subject: BTreeMap<bool, Arc<Subject>>,
 }

@@ -114,40 +114,41 @@ impl Subject {
                             work.prices.parse_byte,
                             if let RawValue::Text(text) = &raw_value { text.len() } else { 0 },
                         )?;
-                        found.push(to_subject(&raw_value)?);
+                        found.push(to_subject(&raw_value, work)?);
                     }
                     return Ok(found);
                 }
-                Ok(vec![to_subject(&required(operand, work)?)?])
+                Ok(vec![to_subject(&required(operand, work)?, work)?])
             }
             Self::Part(operand) => {
                 let Some(name) = operand.evaluate(scope, work)? else { return Ok(defaults.to_vec()) };
-                let name = name.text()?;
+                let name = name.text(work)?;
                 work.spend(work.prices.parse_byte, name.len().saturating_add(32).saturating_mul(defaults.len()))?;
                 Ok(defaults.iter().map(|whole| keccak256([whole.as_slice(), name.as_bytes()].concat())).collect())
             }
             Self::Eui(operand) => {
                 let raw_value = required(operand, work)?;
-                let name = identifier::parse_server_eui(&to_identifier(&raw_value)?);
+                let name = identifier::parse_server_eui(&to_identifier(&raw_value, work)?);
                 let name = name.ok_or_else(|| invalid("an EUI-64 or a MAC address", &raw_value))?;
                 Ok(vec![keccak256(name)])
             }
             Self::Epc(operand) => {
                 let raw_value = required(operand, work)?;
-                let name = identifier::parse_reader_epc(&to_identifier(&raw_value)?);
+                let name = identifier::parse_reader_epc(&to_identifier(&raw_value, work)?);
                 Ok(vec![keccak256(name.ok_or_else(|| invalid("an EPC (hexadecimal, base64 or a URN)", &raw_value))?)])
             }
             Self::Barcode(operand) => {
                 let raw_value = required(operand, work)?;
-                let link = identifier::barcode(&to_identifier(&raw_value)?);
+                let link = identifier::barcode(&to_identifier(&raw_value, work)?);
                 Ok(vec![keccak256(link.ok_or_else(|| invalid("a barcode with a GS1 key", &raw_value))?)])
             }
             Self::Gs1 { primary: (identifier, operand), qualifiers } => {
                 let raw_value = required(operand, work)?;
-                let mut key = Gs1Key { primary: (identifier, to_identifier(&raw_value)?), qualifiers: Vec::new() };
+                let mut key =
+                    Gs1Key { primary: (identifier, to_identifier(&raw_value, work)?), qualifiers: Vec::new() };
                 for (identifier, operand) in qualifiers {
                     if let Some(raw_value) = operand.evaluate(scope, work)? {
-                        key.qualifiers.push((identifier, to_identifier(&raw_value)?));
+                        key.qualifiers.push((identifier, to_identifier(&raw_value, work)?));
                     }
                 }
                 let link =
@@ -163,16 +164,16 @@ fn invalid(needed: &'static str, found: &RawValue) -> Error {
 }
 
 /// Converts an identifier to a string. Bytes become hexadecimal digits.
-fn to_identifier(raw_value: &RawValue) -> Result<String, Error> {
+fn to_identifier(raw_value: &RawValue, work: &mut Work<'_>) -> Result<String, Error> {
     match raw_value {
         RawValue::Bytes(bytes) => Ok(hex::encode(bytes)),
-        other => other.text(),
+        other => other.text(work),
     }
 }
 
 /// Converts an identifier to a subject. Up to 32 bytes are left-padded, longer byte strings are hashed, strings are
 /// hashed in canonical form, and numbers become a 256-bit word.
-fn to_subject(raw_value: &RawValue) -> Result<B256, Error> {
+fn to_subject(raw_value: &RawValue, work: &mut Work<'_>) -> Result<B256, Error> {
     let word = |number: BigInt| to_i256(&number).map(|number| B256::from(number.into_raw()));
     match raw_value {
         RawValue::Text(text) => match text.strip_prefix("0x").filter(|digits| digits.len() == 64) {
@@ -180,9 +181,10 @@ fn to_subject(raw_value: &RawValue) -> Result<B256, Error> {
             None => Ok(identifier::subject(text)),
         },
         RawValue::Bytes(bytes) if bytes.len() <= 32 => Ok(B256::left_padding_from(bytes)),
-        RawValue::Bytes(bytes) => Ok(keccak256(bytes)),
+        RawValue::Bytes(bytes) => work.spend(work.prices.scan_byte, bytes.len()).map(|()| keccak256(bytes)),
         RawValue::Bool(flag) => Ok(B256::from(U256::from(u8::from(*flag)))),
         RawValue::Number(number) => {
+            work.large_number(number.bits())?;
             let integer = number.to_scaled(0, Rounding::Exact)?;
             // An identifier above the int256 range is treated as a uint256.
             let wrapped = if integer.bits() == 256 { integer - (BigInt::from(1) << 256u32) } else { integer };

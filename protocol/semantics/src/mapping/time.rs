@@ -242,7 +242,7 @@ impl TimeFormat {
             }
             // Some devices send all digits of a timestamp as one number.
             Self::Written(pattern, _) => to_unix_seconds(
-                pattern.read(&raw_value.text()?, zone),
+                pattern.read(&raw_value.text(work)?, zone),
                 "a timestamp in the mapping's format",
                 raw_value,
             ),
@@ -258,7 +258,7 @@ fn joined(parts: &[Operand], scope: Scope<'_>, work: &mut Work<'_>) -> Result<Op
     let mut texts = Vec::with_capacity(parts.len());
     for part in parts {
         let Some(raw_value) = part.evaluate(scope, work)? else { return Ok(None) };
-        texts.push(raw_value.text()?);
+        texts.push(raw_value.text(work)?);
     }
     Ok(Some(RawValue::Text(texts.join(" "))))
 }

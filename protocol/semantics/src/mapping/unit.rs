@@ -186,7 +186,7 @@ impl RuleUnit {
                 Some(RawValue::Number(number)) if *codes == UnitVocabulary::Cefact => {
                     Some((cefact_code(&number)?, *codes))
                 }
-                Some(raw_value) => Some((raw_value.text()?, *codes)),
+                Some(raw_value) => Some((raw_value.text(work)?, *codes)),
                 None => record_unit,
             },
         };

@@ -70,12 +70,12 @@ impl Rational {
     /// Returns the fraction in lowest terms. This is expensive, so use it only for values that are computed once.
     #[must_use]
     pub fn reduced(&self) -> Self {
-        let (short, long) = match self.numerator.bits() < self.denominator.bits() {
-            true => (&self.numerator, &self.denominator),
-            false => (&self.denominator, &self.numerator),
-        };
-        // Take the remainder first. Otherwise the binary GCD needs one step per bit of the longer number.
-        let divisor = if short.is_zero() { long.clone() } else { short.gcd(&(long % short)) };
+        // Euclid's algorithm needs few steps for a short literal such as `7e-190/3e-190`. The library's needs one per bit.
+        let (mut divisor, mut rest) = (self.denominator.clone(), self.numerator.abs());
+        while !rest.is_zero() {
+            divisor %= &rest;
+            std::mem::swap(&mut divisor, &mut rest);
+        }
         Self { numerator: &self.numerator / &divisor, denominator: &self.denominator / &divisor }
     }
 
@@ -170,27 +170,12 @@ impl Rational {
     /// Returns [`Error::Inexact`] if the decimal expansion is infinite, and [`Error::LimitExceeded`] if it has too many
     /// digits.
     pub fn to_decimal(&self) -> Result<Decimal, Error> {
-        let reduced = self.reduced();
-        let twos = reduced.denominator.trailing_zeros().unwrap_or(0);
-        let mut rest = &reduced.denominator >> twos;
-        let mut fives = 0u64;
-        // Count the factors of five bit by bit, which takes only a few divisions.
-        for count in (0..FIVES_BITS).rev().map(|bit| 1u32.wrapping_shl(bit)) {
-            // Each factor of five takes more than two bits.
-            if rest.bits() <= u64::from(count).saturating_mul(2) {
-                continue;
-            }
-            let (quotient, remainder) = rest.div_rem(&BigInt::from(5).pow(count));
-            if remainder.is_zero() {
-                rest = quotient;
-                fives = fives.saturating_add(count.into());
-            }
-        }
-        if !rest.is_one() {
-            return Err(Error::Inexact);
-        }
-        let digits = i32::try_from(twos.max(fives)).unwrap_or(i32::MAX);
-        Decimal::new(reduced.to_scaled(digits.saturating_neg(), Rounding::Exact)?, digits.saturating_neg())
+        let Some(own_twos) = self.numerator.trailing_zeros() else { return Ok(Decimal::from(0)) };
+        // Only twos and fives may remain in the denominator. Counting them is far cheaper than reducing the fraction.
+        let twos = self.denominator.trailing_zeros().unwrap_or(0);
+        let fives = count_fives(&self.denominator >> twos).saturating_sub(count_fives(&self.numerator >> own_twos));
+        let exponent = i32::try_from(twos.saturating_sub(own_twos).max(fives)).unwrap_or(i32::MAX).saturating_neg();
+        Decimal::new(self.to_scaled(exponent, Rounding::Exact)?, exponent)
     }
 
     /// Returns whether the number is zero.
@@ -214,6 +199,26 @@ impl Rational {
         }
         Ok(())
     }
+}
+
+/// Counts the factors of five in a nonzero number. It finds the count bit by bit, which takes only a few divisions.
+fn count_fives(mut number: BigInt) -> u64 {
+    if !(&number % 5u32).is_zero() {
+        return 0;
+    }
+    let mut fives = 0u64;
+    for count in (0..FIVES_BITS).rev().map(|bit| 1u32.wrapping_shl(bit)) {
+        // Each factor of five takes more than two bits.
+        if number.bits() <= u64::from(count).saturating_mul(2) {
+            continue;
+        }
+        let (quotient, remainder) = number.div_rem(&(power_of_ten(count) >> count));
+        if remainder.is_zero() {
+            number = quotient;
+            fives = fives.saturating_add(count.into());
+        }
+    }
+    fives
 }
 
 impl From<BigInt> for Rational {
@@ -250,7 +255,10 @@ impl Ord for Rational {
             bits(&number.numerator).saturating_sub(bits(&number.denominator))
         };
         let sign = self.numerator.sign();
-        if sign != Sign::NoSign && sign == other.numerator.sign() && power(self).abs_diff(power(other)) > 2 {
+        if sign == Sign::NoSign || sign != other.numerator.sign() {
+            return sign.cmp(&other.numerator.sign());
+        }
+        if power(self).abs_diff(power(other)) > 2 {
             let by_size = power(self).cmp(&power(other));
             return if sign == Sign::Minus { by_size.reverse() } else { by_size };
         }

@@ -95,7 +95,7 @@ impl Schema {
         };
         while let Some(token) = parser.next() {
             match token {
-                "message" => parser.message("", 0)?,
+                "message" => parser.message("")?,
                 "enum" => parser.enumeration("")?,
                 "package" => {
                     parser.package = parser.name()?;
@@ -223,11 +223,12 @@ impl<'a> SchemaParser<'a> {
         }
     }
 
-    fn message(&mut self, outer: &str, depth: usize) -> Result<(), String> {
-        if depth >= DEPTH_MAX {
+    fn message(&mut self, outer: &str) -> Result<(), String> {
+        let name = format!("{outer}{}", self.name()?);
+        // A dot in a name also opens a scope, in which the type of each field is searched.
+        if name.matches('.').count() >= DEPTH_MAX {
             return Err(format!("messages may be nested at most {DEPTH_MAX} levels deep"));
         }
-        let name = format!("{outer}{}", self.name()?);
         let inner = format!("{name}.");
         let position = self.messages.len();
         self.messages.push((name, Vec::new()));
@@ -239,7 +240,7 @@ impl<'a> SchemaParser<'a> {
                 "}" if oneof.is_some() => oneof = None,
                 "}" => return Ok(()),
                 ";" => {}
-                "message" => self.message(&inner, depth.saturating_add(1))?,
+                "message" => self.message(&inner)?,
                 "enum" => self.enumeration(&inner)?,
                 "option" | "reserved" | "extensions" => self.skip_statement(),
                 "oneof" if oneof.is_none() => {
@@ -324,11 +325,18 @@ impl<'a> SchemaParser<'a> {
             Some(root) => format!("unknown message {root}"),
             None => "schema has no message definitions".to_owned(),
         })?;
+        let mut types = BTreeMap::new();
+        for (position, (name, _)) in self.messages.iter().enumerate() {
+            types.entry(name.as_str()).or_insert(ProtoType::Message(position));
+        }
+        for (position, (name, _)) in self.enums.iter().enumerate() {
+            types.entry(name.as_str()).or_insert(ProtoType::Enum(position));
+        }
         let mut messages = Vec::with_capacity(self.messages.len());
         for (scope, raw) in &self.messages {
             let mut message = Message::default();
             for field in raw {
-                let kind = self.kind(scope, field.kind);
+                let kind = self.kind(&types, scope, field.kind);
                 let kind = kind.ok_or_else(|| format!("{}: unknown type {}", field.name, field.kind))?;
                 let label = match (kind, field.label) {
                     (ProtoType::Message(_), Label::Implicit) => Label::Optional,
@@ -345,7 +353,7 @@ impl<'a> SchemaParser<'a> {
     }
 
     /// Resolves a type name from within `scope`, searching from the innermost scope outward.
-    fn kind(&self, scope: &str, name: &str) -> Option<ProtoType> {
+    fn kind(&self, types: &BTreeMap<&str, ProtoType>, scope: &str, name: &str) -> Option<ProtoType> {
         if let Some((_, kind)) = SCALARS.iter().find(|(known, _)| *known == name) {
             return Some(*kind);
         }
@@ -353,11 +361,8 @@ impl<'a> SchemaParser<'a> {
         let mut scope = Some(scope);
         while let Some(outer) = scope {
             let full = if outer.is_empty() { name.to_owned() } else { format!("{outer}.{name}") };
-            if let Some(position) = self.messages.iter().position(|(known, _)| *known == full) {
-                return Some(ProtoType::Message(position));
-            }
-            if let Some(position) = self.enums.iter().position(|(known, _)| *known == full) {
-                return Some(ProtoType::Enum(position));
+            if let Some(kind) = types.get(full.as_str()) {
+                return Some(*kind);
             }
             scope = match outer.rsplit_once('.') {
                 Some((outer, _)) => Some(outer),

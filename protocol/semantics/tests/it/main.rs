@@ -12,6 +12,7 @@ mod guesses;
 mod jsonpath_grammar;
 mod mapping_schema;
 mod mappings;
+mod memory;
 mod messages;
 mod meters;
 mod no_floats;

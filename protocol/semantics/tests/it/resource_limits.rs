@@ -93,6 +93,12 @@ fn enforces_limits_on_the_size_depth_patterns_and_fields_of_a_document() {
     check(Format::Json, 16, "levels deep", |depth| {
         document(&format!(r#""when":{}"a"{},"#, r#"{"not":"#.repeat(depth - 1), "}".repeat(depth - 1)))
     });
+    check(Format::Json, Rules::LATEST.mapping.variables_max, "variables in expressions", |count| {
+        document(&format!(r#""when":{{"all":{:?}}},"#, vec!["a"; count]))
+    });
+    check(Format::Protobuf, 16, "levels deep", |depth| {
+        document(&format!(r#""schema":"message {} {{}}","#, vec!["A"; depth].join(".")))
+    });
     let max = Rules::LATEST.mapping.rules_max;
     check(Format::Text, max, "patterns of a mapping", |count| {
         document(&format!(r#""lines":{:?},"#, vec!["{a}"; count]))
@@ -147,12 +153,13 @@ fn surcharge(words: u64) -> u64 {
 
 #[test]
 fn values_codes_and_aggregates_are_charged_by_the_size_of_their_numbers() {
+    let formatting = 2 * (Rules::LATEST.work.number + 16 * 16 * Rules::LATEST.work.number_words);
     // 1e300 has 16 words. In a string, it is estimated at 19.
     for (members, payload, expected) in [
-        ("", "N", surcharge(16)),
+        ("", "N", surcharge(16) + formatting),
         (r#","enum":{},"otherwise":"x""#, r#""N""#, surcharge(19)),
         // Each element is transformed, read, and combined with the result so far.
-        (r#","aggregate":"max""#, "[N,N]", 5 * surcharge(16) + surcharge(32)),
+        (r#","aggregate":"max""#, "[N,N]", 5 * surcharge(16) + surcharge(32) + formatting),
     ] {
         let program = format!(r#"{{"observations":[{{"property":"urn:s","value":"$"{members}}}]}}"#);
         let [small, large] = ["1e001", "1e300"].map(|number| {
@@ -182,7 +189,8 @@ fn conversions_are_charged_by_size_and_fixed_ones_are_reduced_up_to_512_bits() {
     let factors = ["1.10*05.10*05", "1.10*77.10*77", "2.10*77.10*77"];
     let [small, reduced, large] = factors.map(|factor| work(factor, &format!(r#""m.{factor}""#)));
     assert_eq!(reduced, small);
-    assert_eq!(large, (small.0 + surcharge(9), small.1 + 2 * surcharge(9)));
+    let formatting = 2 * (Rules::LATEST.work.number + 9 * 9 * Rules::LATEST.work.number_words);
+    assert_eq!(large, (small.0 + surcharge(9), small.1 + 2 * surcharge(9) + formatting));
     let [small, unreduced, _] = factors.map(|factor| work(factor, r#"{"path":"$.u"}"#).0);
     assert_eq!(unreduced - small, surcharge(9));
 }
@@ -239,4 +247,42 @@ fn numeric_strings_are_charged_only_when_used_as_numbers() {
     };
     assert_eq!(work("urn:s", "12e3901"), work("urn:s", "12x3901"));
     assert!(work("urn:t", "12e3901") > 100_000);
+}
+
+#[test]
+fn large_constants_are_charged_wherever_they_are_used() {
+    // Each case has the members of a field and of a rule, and whether encoding uses the constant too.
+    for (field, rule, is_encoded) in [
+        ("", r#","scale":N"#, true),
+        ("", r#","add":N,"scale":0"#, false),
+        ("", r#","absent":["N"]"#, false),
+        ("", r#","table":[[-1,0],[N,0]]"#, false),
+        ("", r#","when":{"path":"t","maximum":N}"#, false),
+        (r#","scale":N"#, "", true),
+        (r#","offset":"0*N""#, "", true),
+    ] {
+        let program = format!(
+            r#"{{"layout":[{{"name":"t","bits":8{field}}}],"observations":[{{"property":"urn:s","value":"t"{rule}}}]}}"#
+        );
+        let program = if is_encoded { program.replace("urn:s", "urn:t") } else { program };
+        let [small, large] = ["1e1", "1e300"].map(|number| {
+            let mapping = compile(Format::Binary, &program.replace('N', number)).unwrap();
+            let [mut decoding, mut encoding] = [WorkCounter::default(); 2];
+            let found = mapping.normalize(B256::ZERO, &[0], NOW, &mut decoding).unwrap();
+            assert!(!is_encoded || mapping.write(&found, &mut encoding) == Ok(vec![0]), "{program}");
+            (decoding.work, encoding.work)
+        });
+        assert!(large.0 >= small.0 + surcharge(16), "{program}");
+        assert!(!is_encoded || large.1 >= small.1 + surcharge(16), "{program}");
+    }
+}
+
+#[test]
+fn a_reader_that_pays_no_gas_stops_at_the_work_limit() {
+    let program = r#"{"observations":[{"property":"urn:s","each":"$","value":"@","scale":3,"add":1}]}"#;
+    let (mapping, mut counter) = (compile(Format::Json, program).unwrap(), WorkCounter::default());
+    let (payload, limit) = (format!("[{}]", ["7e-4000"; 200].join(",")), Rules::LATEST.mapping.work_max);
+    let result = mapping.read(B256::ZERO, payload.as_bytes(), NOW, &mut counter);
+    assert_eq!(result, Err(Error::LimitExceeded { what: "work units", limit }));
+    assert!(counter.work < limit + limit / 10, "{}", counter.work);
 }

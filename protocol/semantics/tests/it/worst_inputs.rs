@@ -90,6 +90,14 @@ fn cases() -> Vec<Case> {
             let program = r#"{"observations":[{"property":"urn:s","each":"$","value":"@"}]}"#;
             normalize(Format::Json, program, format!("[{}]", vec!["7e-4090"; 250].join(",")).into_bytes())
         }),
+        case("scaled fractions as strings", {
+            let (scale, add) =
+                (format!("{}/{}1", "7".repeat(450), "93".repeat(225)), format!("1/{}", "851".repeat(150)));
+            let program = format!(
+                r#"{{"observations":[{{"property":"urn:s","each":"$","value":"@","scale":"{scale}","add":"{add}"}}]}}"#
+            );
+            normalize(Format::Json, &program, filled("1,", "[", "]"))
+        }),
         case("long string compared with many values", {
             let condition = format!(r#"{{"path":"$.b","in":[{}]}}"#, vec!["1"; 11_000].join(","));
             let program = format!(

@@ -1,12 +1,13 @@
 //! Applies a compiled mapping to a payload.
 mod nested;
 mod signed;
+mod unread;
 
 use super::{
-    DecodedPayload, Format, Mapping,
+    DecodedPayload, Format, Mapping, conflict,
     decoded::ValueRejected,
     event_time::{Clock, EventTime, TimePolicy, Timestamp},
-    explain::{RuleApplication, RuleOutcome},
+    explain::{RuleApplication, RuleOutcome, Trace},
     observation::{Observation, observe, observe_position},
     parse,
     rule::{Rule, RuleValue},
@@ -60,7 +61,7 @@ pub(super) fn run(
     payload: &[u8],
     clock: Clock,
     meter: &mut dyn Meter,
-    steps: Option<&mut Vec<RuleApplication>>,
+    steps: Option<&mut Trace>,
 ) -> Result<DecodedPayload, Error> {
     let mut work = Work::within(mapping.limits, meter);
     if payload.len() > work.limits.payload_bytes_max {
@@ -81,6 +82,7 @@ pub(super) fn run(
         }
         outcome => outcome?,
     }
+    conflict::reject_counters(mapping, &mut decoded, &mut work)?;
     match decoded.rejected.first() {
         // If values were rejected and none was accepted, fail with the first reason.
         Some(first) if decoded.observations.is_empty() => Err(first.reason.clone()),
@@ -108,7 +110,7 @@ struct MappingRun<'a> {
     at: &'a str,
     decoded: &'a mut DecodedPayload,
     signed: &'a mut SignedRecord,
-    steps: Option<&'a mut Vec<RuleApplication>>,
+    steps: Option<&'a mut Trace>,
 }
 
 impl MappingRun<'_> {
@@ -216,6 +218,7 @@ impl MappingRun<'_> {
             }
             check_required(rule.required, found)?;
         }
+        self.list_unread_numbers(root);
         let Some(content) = &mapping.content else { return Ok(()) };
         let Some(each) = &content.each else {
             return self.apply_content(content, whole, defaults, work);
@@ -269,7 +272,7 @@ impl MappingRun<'_> {
 
     fn records(&mut self, pack: &[Record], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
         if let Some(steps) = &mut self.steps {
-            steps.extend(RuleApplication::mixed_times(self.at, pack));
+            steps.applied.extend(RuleApplication::mixed_times(self.at, pack));
         }
         if let Some(current) = pack.first() {
             self.read_sequence(Scope::Senml { pack, current }, work)?;
@@ -278,7 +281,7 @@ impl MappingRun<'_> {
         for (position, rule) in mapping.rules.iter().enumerate() {
             work.step()?;
             let wanted: Vec<_> = rule.value.selectors().filter_map(Selector::record).collect();
-            work.spend(work.prices.parse_byte, pack.len().saturating_mul(wanted.len().saturating_sub(1)))?;
+            work.spend(work.prices.parse_byte, pack.len().max(1).saturating_mul(wanted.len().saturating_sub(1)))?;
             let has_match = |selector: &&RecordSelector| pack.iter().any(|record| selector.matches(record));
             // An expression may run with some variables missing, so use the first selector that matches any record.
             let first = wanted.first().copied().filter(|_| !rule.value.is_computed());
@@ -290,7 +293,7 @@ impl MappingRun<'_> {
             for current in pack {
                 work.step()?;
                 if main.is_some_and(|selector| !selector.matches(current))
-                    || (is_aggregated && !times.insert(current.time_ms))
+                    || (is_aggregated && !times.insert((current.time_ms, current.is_time_relative)))
                 {
                     continue;
                 }
@@ -303,17 +306,16 @@ impl MappingRun<'_> {
             if !found && let (Some(steps), Some(selector)) = (&mut self.steps, main) {
                 let property = mapping.model.properties().get(rule.property);
                 let property = property.map(|property| property.iri.clone()).unwrap_or_default();
-                steps.push(RuleApplication::without_record(
+                steps.applied.push(RuleApplication::without_record(
                     format!("{}/observations/{position}", self.at),
                     property,
                     selector,
                     pack,
                 ));
             }
-            if !found && rule.required {
-                return Err(Error::NoValue);
-            }
+            check_required(rule.required, found)?;
         }
+        self.list_unread_records(pack);
         let Some(content) = &mapping.content else { return Ok(()) };
         let Selector::Record(selector) = &content.value else { return check_required(content.required, false) };
         let mut found = false;
@@ -338,7 +340,7 @@ impl MappingRun<'_> {
             work.step()?;
             let wanted = rule.value.selectors().filter_map(Selector::field);
             let wanted: Vec<_> = wanted.chain(rule.fields.iter().cloned()).collect();
-            work.spend(work.prices.parse_byte, lines.len().saturating_mul(wanted.len()))?;
+            work.spend(work.prices.parse_byte, lines.len().max(1).saturating_mul(wanted.len()))?;
             let main = wanted.iter().find(|name| lines.iter().any(|line| line.contains_key(*name)));
             for (current, line) in lines.iter().enumerate() {
                 work.step()?;
@@ -351,13 +353,14 @@ impl MappingRun<'_> {
                     let property = mapping.model.properties().get(rule.property);
                     let property = property.map(|property| property.iri.clone()).unwrap_or_default();
                     let rule = format!("{}/observations/{position}", self.at);
-                    steps.push(RuleApplication::without_line(rule, property, selector, payload));
+                    steps.applied.push(RuleApplication::without_line(rule, property, selector, payload));
                 }
                 if rule.required {
                     return Err(Error::NoValue);
                 }
             }
         }
+        self.list_unread_lines(lines, payload);
         let Some(content) = &mapping.content else { return Ok(()) };
         let Some(name) = content.value.field() else { return check_required(content.required, false) };
         let mut found = false;
@@ -390,7 +393,7 @@ impl MappingRun<'_> {
         if let Some(steps) = &mut self.steps {
             let outcome = outcome.clone().unwrap_or_else(RuleOutcome::ValueRejected);
             let property = property.map(|property| property.iri.clone()).unwrap_or_default();
-            steps.push(RuleApplication::new(at(), property, rule.value.selectors(), scope, outcome));
+            steps.applied.push(RuleApplication::new(at(), property, rule.value.selectors(), scope, outcome));
         }
         match outcome {
             Err(reason) if !rule.required && reason.affects_one_value() => {
@@ -418,6 +421,7 @@ impl MappingRun<'_> {
         {
             return Ok(RuleOutcome::ConditionFalse);
         }
+        self.mark_as_read(rule, scope);
         let property = self.mapping.model.properties().get(rule.property).ok_or(Error::NoValue)?;
         let mut observation = match &rule.value {
             RuleValue::One(operand) => match operand.evaluate(scope, work)? {
@@ -429,7 +433,7 @@ impl MappingRun<'_> {
                         }
                         _ => raw_value,
                     };
-                    observe(property, &raw_value, rule.exact)?
+                    observe(property, &raw_value, rule.exact, work)?
                 }
             },
             RuleValue::Position { latitude, longitude } => {
@@ -471,7 +475,7 @@ impl MappingRun<'_> {
         let resolved = time.resolve(scope, defaults.native_time, defaults.clock, work)?;
         if let (Some(steps), Some(fault)) = (&mut self.steps, resolved.fault) {
             let (at, outcome) = (format!("{}/time", self.at), RuleOutcome::TimeReplaced(fault));
-            steps.push(RuleApplication::new(at, String::new(), time.selectors().into_iter(), scope, outcome));
+            steps.applied.push(RuleApplication::new(at, String::new(), time.selectors().into_iter(), scope, outcome));
         }
         Ok(resolved.time)
     }

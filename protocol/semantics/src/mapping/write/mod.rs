@@ -105,14 +105,14 @@ impl PayloadBuilder {
         match &rule.value {
             RuleValue::One(operand) => {
                 let raw_value = to_raw_value(rule, operand, observation, work)?;
-                self.put(operand, raw_value, rule, observation, at)?;
+                self.put(operand, raw_value, rule, observation, at, work)?;
             }
             RuleValue::Position { latitude, longitude } => {
                 let (north, east) = unpack(observation.number);
                 for (operand, number) in [(latitude, north), (longitude, east)] {
                     let degrees = Decimal::new(number, -7)?.to_rational();
                     let raw_value = RawValue::Number(raw(rule, operand, degrees, work)?);
-                    self.put(operand, raw_value, rule, observation, at)?;
+                    self.put(operand, raw_value, rule, observation, at, work)?;
                 }
             }
         }
@@ -123,12 +123,12 @@ impl PayloadBuilder {
                 return Err(Error::mapping(format!("{at}/time"), "cannot encode a time that has several parts"));
             };
             let raw_value = match encode_time(format, observation.time_ms, at)? {
-                RawValue::Number(number) => RawValue::Number(unscaled(operand, number)?),
+                RawValue::Number(number) => RawValue::Number(unscaled(operand, number, work)?),
                 other => other,
             };
-            self.put(operand, raw_value, rule, observation, at)?;
+            self.put(operand, raw_value, rule, observation, at, work)?;
         }
-        self.conditions(rule.setting.when.as_deref(), rule, observation, at)
+        self.conditions(rule.setting.when.as_deref(), rule, observation, at, work)
     }
 
     /// Writes the values that the rule's condition requires. Only equality conditions can be encoded.
@@ -138,14 +138,19 @@ impl PayloadBuilder {
         rule: &Rule,
         observation: &Observation,
         at: &str,
+        work: &mut Work<'_>,
     ) -> Result<(), Error> {
         match when {
             Some(Condition::In { operand, values }) if !matches!(self, Self::Senml(_)) => match values.first() {
-                Some(value) => self.put(operand, value.clone(), rule, observation, at),
+                Some(value) => {
+                    work.spend(work.prices.number, 1)?;
+                    self.put(operand, value.clone(), rule, observation, at, work)
+                }
                 None => Ok(()),
             },
             Some(Condition::All(conditions)) => {
-                conditions.iter().try_for_each(|inner| self.conditions(Some(inner), rule, observation, at))
+                work.spend(work.prices.step, conditions.len())?;
+                conditions.iter().try_for_each(|inner| self.conditions(Some(inner), rule, observation, at, work))
             }
             _ => Ok(()),
         }
@@ -158,6 +163,7 @@ impl PayloadBuilder {
         rule: &Rule,
         observation: &Observation,
         at: &str,
+        work: &mut Work<'_>,
     ) -> Result<(), Error> {
         let OperandSource::Select(selector) = &operand.source else {
             return match operand.source {
@@ -173,7 +179,7 @@ impl PayloadBuilder {
         }
         match (self, selector) {
             (Self::Tree(root), Selector::Tree(path)) => {
-                insert_at(root, &path.steps, raw_value.to_value()?).map_err(|reason| Error::mapping(at, reason))
+                insert_at(root, &path.steps, raw_value.to_value(work)?).map_err(|reason| Error::mapping(at, reason))
             }
             (Self::Packet(values), Selector::Field(name)) => {
                 values.insert(name.clone(), raw_value);
@@ -200,7 +206,7 @@ impl PayloadBuilder {
                 let mut members = BTreeMap::from([
                     ("n".to_owned(), DocumentValue::Text(name)),
                     ("t".to_owned(), DocumentValue::Number(time)),
-                    (value.to_owned(), raw_value.to_value()?),
+                    (value.to_owned(), raw_value.to_value(work)?),
                 ]);
                 if let Some(unit) = unit.filter(|_| value == "v") {
                     members.insert("u".to_owned(), DocumentValue::Text(unit));
@@ -243,7 +249,7 @@ fn to_raw_value(
     };
     match &operand.names {
         None => Ok(meaning),
-        Some(names) => names.code(&meaning).ok_or(Error::NoValue),
+        Some(names) => names.code(&meaning, work),
     }
 }
 
@@ -257,7 +263,7 @@ fn raw(rule: &Rule, operand: &Operand, number: Rational, work: &mut Work<'_>) ->
         _ => number,
     };
     work.number(number.bits())?;
-    let number = unscaled(operand, number)?;
+    let number = unscaled(operand, number, work)?;
     match rule.decimals {
         Some(decimals) => {
             let exponent = decimals.saturating_neg();
@@ -268,16 +274,16 @@ fn raw(rule: &Rule, operand: &Operand, number: Rational, work: &mut Work<'_>) ->
     }
 }
 
-fn unscaled(operand: &Operand, number: Rational) -> Result<Rational, Error> {
+fn unscaled(operand: &Operand, number: Rational, work: &mut Work<'_>) -> Result<Rational, Error> {
     if operand.table.is_some() {
         return Err(Error::mapping("/table", "cannot encode a value with a lookup table"));
     }
     let number = match &operand.add {
-        Some(add) => number.subtract(add)?,
+        Some(add) => work.calculate(Rational::subtract, &number, add)?,
         None => number,
     };
     match &operand.scale {
-        Some(scale) => number.divide(scale),
+        Some(scale) => work.calculate(Rational::divide, &number, scale),
         None => Ok(number),
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     error::Error,
     expression::Expression,
     json::quoted,
-    meter::{Work, WorkCounter},
+    meter::Work,
     number::{Rational, Rounding},
     raw_value::RawValue,
 };
@@ -32,11 +32,11 @@ pub(super) fn write(
                 "only layouts that consist of plain fields can be encoded",
             ));
         };
-        writer.field(field, values, &format!("/layout/{position}"))?;
+        writer.field(field, values, &format!("/layout/{position}"), work)?;
     }
     for field in &mapping.inline {
         work.step()?;
-        writer.field(field, values, "/observations")?;
+        writer.field(field, values, "/observations", work)?;
     }
     Ok(writer.payload)
 }
@@ -50,15 +50,21 @@ struct PacketWriter<'a> {
 }
 
 impl PacketWriter<'_> {
-    fn field(&mut self, field: &Field, values: &BTreeMap<String, RawValue>, at: &str) -> Result<(), Error> {
+    fn field(
+        &mut self,
+        field: &Field,
+        values: &BTreeMap<String, RawValue>,
+        at: &str,
+        work: &mut Work<'_>,
+    ) -> Result<(), Error> {
         if let Some(offset) = &field.offset {
-            let offset = constant(offset)
+            let offset = constant(offset, work)?
                 .ok_or_else(|| Error::mapping(at, "encoding requires a constant, non-negative offset"))?;
             self.at = offset.saturating_mul(8).saturating_add(field.bit).saturating_add(self.start);
         }
         let size = match &field.size {
             FieldSize::Bits(bits) => *bits,
-            FieldSize::Bytes(bytes) => constant(bytes)
+            FieldSize::Bytes(bytes) => constant(bytes, work)?
                 .ok_or_else(|| Error::mapping(at, "encoding requires a constant field size"))?
                 .saturating_mul(8),
             FieldSize::Rest => return Err(Error::mapping(at, "encoding requires a constant field size")),
@@ -67,8 +73,10 @@ impl PacketWriter<'_> {
         if self.at.saturating_add(size).div_ceil(8) > self.bytes_max {
             return Err(Error::limit("bytes of a payload", self.bytes_max));
         }
+        // Fields may overlap, so the size of the payload does not pay for them.
+        work.spend(work.prices.scan_byte, size / 8)?;
         let raw = match field.name.as_ref().and_then(|name| values.get(name)) {
-            Some(raw_value) => encode(field, raw_value, size, at)?,
+            Some(raw_value) => encode(field, raw_value, size, at, work)?,
             None => BigInt::ZERO,
         };
         let order: BitOrder = self.layout.order;
@@ -81,7 +89,7 @@ impl PacketWriter<'_> {
 }
 
 /// Returns the bits of a field as an unsigned integer.
-fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<BigInt, Error> {
+fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str, work: &mut Work<'_>) -> Result<BigInt, Error> {
     if matches!(field.kind, FieldKind::Text | FieldKind::Hex | FieldKind::Bytes) {
         let mut bytes = match (field.kind, raw_value) {
             (FieldKind::Hex, RawValue::Text(text)) => {
@@ -97,12 +105,13 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<
         bytes.resize(size / 8, 0);
         return Ok(BigInt::from_bytes_be(Sign::Plus, &bytes));
     }
+    work.large_number(raw_value.bits())?;
     let mut number = raw_value.number().ok_or(Error::NoValue)?;
     if let Some(add) = &field.add {
-        number = number.subtract(add)?;
+        number = work.calculate(Rational::subtract, &number, add)?;
     }
     if let Some(scale) = &field.scale {
-        number = number.divide(scale)?;
+        number = work.calculate(Rational::divide, &number, scale)?;
     }
     let integer = number.to_scaled(0, Rounding::Exact)?;
     let mut width = u64::try_from(size).unwrap_or(u64::MAX).saturating_sub(field.shift);
@@ -138,7 +147,10 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<
     {
         let field = match &field.name {
             Some(name) if !is_inline(name) => quoted(name),
-            _ => format!("at offset {}", field.offset.as_ref().and_then(constant).unwrap_or(0)),
+            _ => format!(
+                "at offset {}",
+                field.offset.as_ref().map_or(Ok(None), |offset| constant(offset, work))?.unwrap_or(0)
+            ),
         };
         let bits = u64::try_from(size).unwrap_or(u64::MAX);
         return Err(Error::OutsideMask { field, raw: format!("{raw:#x}"), mask: format!("{mask:#x}"), bits });
@@ -147,9 +159,10 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str) -> Result<
 }
 
 /// Evaluates a constant expression.
-fn constant(expression: &Expression) -> Option<usize> {
-    let mut counter = WorkCounter::default();
+fn constant(expression: &Expression, work: &mut Work<'_>) -> Result<Option<usize>, Error> {
     let names: Vec<Option<Rational>> = vec![None; expression.names().len()];
-    let value = expression.evaluate(&names, &mut Work::new(&mut counter)).ok()??;
-    usize::try_from(value.to_scaled(0, Rounding::Exact).ok()?).ok()
+    match expression.evaluate(&names, work) {
+        Err(error) if !error.affects_one_value() => Err(error),
+        value => Ok(value.ok().flatten().and_then(|value| value.to_scaled(0, Rounding::Exact).ok()?.try_into().ok())),
+    }
 }
