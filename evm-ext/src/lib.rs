@@ -87,6 +87,7 @@ pub use pervade_precompiles::{
     database::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, SeriesQuery},
     semantics::StoredMapping,
 };
+pub use pervade_semantics::MappingCache;
 pub use queries::{binding, database_entries, database_page, governance, mapping, private, things, upgrades, urgency};
 pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{

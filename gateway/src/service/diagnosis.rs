@@ -6,16 +6,15 @@ use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
-use pervade_semantics::{Error, EventTime, Format, Mapping, Property, SemanticModel, WorkCounter};
-use schnellru::{ByLength, LruMap};
+use pervade_semantics::{Error, EventTime, Format, Mapping, MappingCache, Property, SemanticModel, WorkCounter};
 use serde_json::json;
 use std::time::UNIX_EPOCH;
 use tokio::sync::mpsc;
 
 /// The maximum number of messages that wait for an explanation. Further ones are counted without it.
 const QUEUED_MAX: usize = 512;
-/// The maximum number of compiled mappings in the cache.
-const MAPPINGS_MAX: u32 = 64;
+/// The size of the cache of compiled mappings.
+const MAPPINGS_BYTES_MAX: usize = 16 << 20;
 
 /// A message that the chain rejected, or some of whose values it rejected.
 #[derive(Debug, Clone)]
@@ -42,14 +41,15 @@ impl Diagnoser {
         let (queue, mut queued) = mpsc::channel::<RejectedMessage>(QUEUED_MAX);
         let board = status.clone();
         tokio::spawn(async move {
-            let mut mappings = LruMap::new(ByLength::new(MAPPINGS_MAX));
+            let mut mappings = MappingCache::<Mapping, MAPPINGS_BYTES_MAX>::new();
             while let Some(message) = queued.recv().await {
                 let origin = origin(&chain, &message).await.unwrap_or_else(|| message.thing.into());
                 if message.is_decoding
                     && mappings.get(&message.mapping).is_none()
                     && let Some(mapping) = fetch_mapping(&chain, message.mapping).await
                 {
-                    mappings.insert(message.mapping, mapping);
+                    let bytes = mapping.memory_bytes();
+                    mappings.insert(message.mapping, mapping, bytes);
                 }
                 let mapping = mappings.get(&message.mapping).filter(|_| message.is_decoding);
                 let causes = mapping.map(|mapping| causes(mapping, &message)).unwrap_or_default();

@@ -142,6 +142,8 @@ pub const REJECTIONS_SHOWN_MAX: usize = 64;
 pub const MESSAGE_CACHE_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of fleet devices whose enrollment state is cached, at about 200 bytes each.
 pub const INSTANCES_MAX: u32 = 262_144;
+/// The maximum size of that cache in bytes. It applies first if the devices have many or long values.
+pub const INSTANCES_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of devices that the status lists as waiting for enrollment. New entries replace existing ones.
 pub const WAITING_SHOWN_MAX: usize = 1_024;
 /// The maximum number of journal entries that are checked against the chain in one iteration.

@@ -23,20 +23,19 @@ use pervade_chainspec::{
 };
 use pervade_contracts::IThings;
 use pervade_evm_ext::{
-    StoredMapping, binding,
+    MappingCache, StoredMapping, binding,
     canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block},
     mapping, things,
 };
 use pervade_rpc::ObservedBlock;
 use pervade_storage::{BlockObservations, Enrollment, LogFilter, ObservationOrigin, Receipt, Storage, StorageError};
 use schnellru::{ByLength, LruMap};
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc};
 
 /// The number of sources whose fleet is cached, at about 80 bytes each. Beyond it, a message can cost one more read.
 const FLEET_CACHE_MAX: u32 = 1 << 18;
-/// The maximum number of cached mappings. The cache is cleared when it is full. A consortium typically has a few
-/// hundred mappings.
-const MAPPING_CACHE_MAX: usize = 1_024;
+/// The size of the cache of compiled mappings.
+const MAPPING_CACHE_BYTES_MAX: usize = 64 << 20;
 /// The number of blocks requested from the log index at a time while scanning for bindings.
 const BINDING_BLOCKS: usize = 1_024;
 /// The maximum number of attempts to read a state that is being pruned concurrently.
@@ -46,7 +45,7 @@ const READ_ATTEMPTS_MAX: usize = 8;
 pub struct Observer {
     spec: Arc<ChainSpec>,
     storage: Storage,
-    mappings: BTreeMap<B256, StoredMapping>,
+    mappings: MappingCache<StoredMapping, MAPPING_CACHE_BYTES_MAX>,
     /// The fleet of each source. It cannot change once the source has reported something.
     fleets: LruMap<B256, Option<B256>>,
     /// The blocks whose binding changes [`Self::scan_bindings`] has stored.
@@ -59,7 +58,7 @@ impl Observer {
         Self {
             spec,
             storage,
-            mappings: BTreeMap::new(),
+            mappings: MappingCache::new(),
             fleets: LruMap::new(ByLength::new(FLEET_CACHE_MAX)),
             bindings_scanned: 0..0,
         }
@@ -241,11 +240,8 @@ impl CanonicalContext for ObserverContext<'_> {
             return Ok(Some(known.clone()));
         }
         let found = self.observer.stored_mapping(*id)?;
-        if self.observer.mappings.len() >= MAPPING_CACHE_MAX {
-            self.observer.mappings.clear();
-        }
         if let Some(found) = &found {
-            self.observer.mappings.insert(*id, found.clone());
+            self.observer.mappings.insert(*id, found.clone(), found.mapping.memory_bytes());
         }
         Ok(found)
     }

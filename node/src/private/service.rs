@@ -18,7 +18,7 @@ use pervade_client::rpc_types::{
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
-use pervade_rpc::{Mappings, PrivateProgress, PrivateStreams};
+use pervade_rpc::{MessageDates, PrivateProgress, PrivateStreams};
 use pervade_storage::Storage;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
@@ -296,9 +296,9 @@ impl PrivateStreams for PrivateService {
             if self.store.staged(id).len() >= STAGED_BATCHES_MAX {
                 settle_staged(&mut head, &self.store, id, &stream)?;
             }
-            let mappings = Mappings::of(&mut head.state, &messages)?;
+            let dates = MessageDates::of(&mut head.state, &messages)?;
             let header =
-                self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| mappings.date(it))?;
+                self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| dates.date(it))?;
             let (first_ms, last_ms) = (U64::from(header.first_ms), U64::from(header.last_ms));
             let header = PrivateBatchHeader { root: header.root, count: header.count, first_ms, last_ms };
             Ok(PrivateStaging { header, not_enrolled })

@@ -36,6 +36,7 @@
 pub mod abi;
 mod base64;
 mod binary;
+mod cache;
 mod calendar;
 pub mod cbor;
 pub mod cefact;
@@ -63,6 +64,7 @@ mod text;
 pub mod ucum;
 mod xml;
 
+pub use cache::MappingCache;
 pub use calendar::{parse_rfc3339, write_rfc3339};
 pub use error::Error;
 pub use extract::{Extracted, extract};

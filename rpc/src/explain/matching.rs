@@ -9,8 +9,9 @@ use pervade_contracts::{
     ISemantics::ValueKind,
     IThings::{Trigger, TriggerKind},
 };
-use pervade_evm_ext::{StoredMapping, mapping};
+use pervade_evm_ext::mapping;
 use pervade_rpc_types::{KeyType, StageProblem, TrustLevel};
+use pervade_semantics::SemanticModel;
 use pervade_storage::{IndexedObservation, ObservationRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,13 @@ const LISTED_MAX: usize = 12;
 /// A device and the mappings that it is known to use.
 pub(super) struct Matcher<'a> {
     device: &'a Device,
-    mappings: BTreeMap<B256, StoredMapping>,
+    mappings: BTreeMap<B256, MappingTarget>,
+}
+
+/// The model of a mapping, which takes far less memory than the mapping.
+struct MappingTarget {
+    model: B256,
+    definition: SemanticModel,
 }
 
 /// Returns whether a trigger evaluates readings, and not whole messages or the time.
@@ -56,7 +63,9 @@ impl<'a> Matcher<'a> {
         let used = device.readings.iter().flatten().map(|reading| &reading.record.mapping_id);
         let mut mappings = BTreeMap::new();
         for id in device.mappings.iter().flatten().chain(used).collect::<BTreeSet<_>>().into_iter().take(MAPPINGS_MAX) {
-            mappings.extend(mapping(api.spec(), api.storage().latest_view(), *id)?.map(|stored| (*id, stored)));
+            mappings.extend(mapping(api.spec(), api.storage().latest_view(), *id)?.map(|stored| {
+                (*id, MappingTarget { model: stored.model, definition: stored.mapping.model().clone() })
+            }));
         }
         Ok(Self { device, mappings })
     }
@@ -86,13 +95,12 @@ impl<'a> Matcher<'a> {
                 &format!("zero or {ids}"),
             );
         }
-        let models =
-            list(current.iter().map(|(_, stored)| format!("{} ({})", stored.model, stored.mapping.model().iri())));
+        let models = list(current.iter().map(|(_, stored)| format!("{} ({})", stored.model, stored.definition.iri())));
         current.retain(|(_, stored)| config.property.is_zero() || stored.model == config.model);
         if current.is_empty() {
             return recreate(format!("the thing does not use the model {}", config.model), &models);
         }
-        let properties = || current.iter().flat_map(|(_, stored)| stored.mapping.model().properties());
+        let properties = || current.iter().flat_map(|(_, stored)| stored.definition.properties());
         let selected = || properties().filter(|property| passes(config.property, property.id));
         if selected().next().is_none() {
             let with = format!("the keccak256 hash of one of {}", list(properties().map(|property| &property.iri)));

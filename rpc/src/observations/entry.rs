@@ -7,27 +7,32 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
 use pervade_evm_ext::{canonical::value_json, mapping};
 use pervade_rpc_types::{ObservationEntry, ObservedValue, REPLAY_DESCRIPTION, SourceLog, TimeSource, TrustLevel};
+use pervade_semantics::MappingCache;
 use pervade_storage::{
     IndexedObservation, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageError, Transaction,
     TransactionLocation,
 };
 use serde_json::value::RawValue;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The JSON names of the observation origins, in declaration order.
 const ORIGINS: [&str; 4] = ["observed", "event", "call", "translation"];
 /// The JSON names of `ISemantics.ValueKind`, in declaration order.
 const KINDS: [&str; 5] = ["number", "text", "bool", "bytes", "position"];
-/// The maximum number of mappings in the IRI cache. When it is full, it is cleared.
-const IRI_CACHE_MAX: usize = 1_024;
+/// The size of the cache of one call or subscription.
+const LABELS_BYTES_MAX: usize = 1 << 20;
+
+/// What entries show of a mapping.
+struct MappingLabels {
+    /// The IRIs of the model's properties.
+    iris: BTreeMap<B256, String>,
+    marks_replays: bool,
+}
 
 /// A builder for response entries, which caches the data that they share.
 #[derive(Default)]
 pub(crate) struct EntryBuilder {
-    /// The property IRIs of each mapping.
-    iris: BTreeMap<B256, BTreeMap<B256, String>>,
-    /// Those of the mappings in `iris` that mark replayed messages.
-    replays: BTreeSet<B256>,
+    labels: MappingCache<MappingLabels, LABELS_BYTES_MAX>,
     /// The transaction of the previous entry. A batch has hundreds of observations.
     last: Option<Provenance>,
 }
@@ -144,7 +149,7 @@ impl EntryBuilder {
             source: record.source,
             fleet: record.fleet,
             possible_duplicate: record.possible_duplicate,
-            replayed: self.replays.contains(&record.mapping_id),
+            replayed: self.labels.get(&record.mapping_id).is_some_and(|labels| labels.marks_replays),
             trust_level: TrustLevel::from_abi(record.trust_level).filter(|level| *level != TrustLevel::None),
             mapping_id: record.mapping_id,
             observation: ObservedValue {
@@ -166,19 +171,15 @@ impl EntryBuilder {
 
     /// Returns the IRI of a property from the model of a mapping.
     pub(crate) fn iri(&mut self, api: &Api, mapping_id: B256, property: B256) -> Result<Option<String>, RpcError> {
-        if !self.iris.contains_key(&mapping_id) {
+        if self.labels.get(&mapping_id).is_none() {
             let stored = mapping(api.spec(), api.storage().latest_view(), mapping_id)?;
-            if self.iris.len() >= IRI_CACHE_MAX {
-                self.iris.clear();
-                self.replays.clear();
-            }
             let document = latest_state(api).mapping_documents(mapping_id)?.into_iter().next().unwrap_or_default();
-            if String::from_utf8_lossy(&document).contains(&format!(r#""description":"{REPLAY_DESCRIPTION}"#)) {
-                self.replays.insert(mapping_id);
-            }
+            let marks_replays =
+                String::from_utf8_lossy(&document).contains(&format!(r#""description":"{REPLAY_DESCRIPTION}"#));
+            let bytes = stored.as_ref().map_or(0, |stored| stored.mapping.model().memory_bytes());
             let iris = stored.map(|stored| stored.iris().map(|(id, iri)| (id, iri.to_owned())).collect());
-            self.iris.insert(mapping_id, iris.unwrap_or_default());
+            self.labels.insert(mapping_id, MappingLabels { iris: iris.unwrap_or_default(), marks_replays }, bytes);
         }
-        Ok(self.iris.get(&mapping_id).and_then(|iris| iris.get(&property)).cloned())
+        Ok(self.labels.get(&mapping_id).and_then(|labels| labels.iris.get(&property)).cloned())
     }
 }

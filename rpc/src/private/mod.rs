@@ -24,7 +24,7 @@ mod time_order;
 pub(crate) use bundle::bundle_page;
 pub(crate) use gaps::TombstoneCache;
 pub(crate) use history::{CommittedMessage, PrivateHistory};
-pub use readings::Mappings;
+pub use readings::{Mappings, MessageDates};
 pub(crate) use scan::{Scan, ScanCursor, Visit};
 pub(crate) use selection::Selection;
 pub(crate) use subscription::PrivateSubscription;

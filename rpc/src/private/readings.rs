@@ -1,35 +1,57 @@
 //! Applies the chain's mappings to private messages: to date them for a batch, and to read them for a query.
 use super::{PrivateView, gaps::gap};
 use crate::RpcError;
-use alloy_primitives::{B256, map::B256Map};
+use alloy_primitives::{B256, Bytes};
 use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
 use pervade_private_streams::{
     DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Signer, Span, StoredMessage,
 };
 use pervade_rpc_types::{GapReason, TrustLevel};
+use pervade_semantics::MappingCache;
 use pervade_storage::{ObservationOrigin, ObservationRecord, StateView, StorageError};
+use std::collections::BTreeMap;
 
 /// The number of messages that the search for the original of a replay reads at once.
 const REPLAY_READ_MESSAGES: usize = 256;
+/// The size of the cache of one call.
+const MAPPINGS_BYTES_MAX: usize = 16 << 20;
 
-/// The mappings that one call has loaded.
-#[derive(Debug, Default)]
-pub struct Mappings(B256Map<Option<Decoder>>);
+/// The event times of a gateway's messages.
+#[derive(Debug)]
+pub struct MessageDates(BTreeMap<(u64, B256, Bytes, Bytes), Span>);
 
-impl Mappings {
-    /// Loads the mappings of a gateway's messages.
+impl MessageDates {
+    /// Dates the messages with their mappings.
     ///
     /// # Errors
     /// Returns an error if the state cannot be read.
     pub fn of(state: &mut PrivateState<'_, StateView>, messages: &[DeviceMessage]) -> Result<Self, StorageError> {
-        let mut mappings = Self::default();
-        messages.iter().try_for_each(|next| mappings.load(state, next.message.mapping))?;
-        Ok(mappings)
+        let (mut mappings, mut dates) = (Mappings::default(), BTreeMap::new());
+        for DeviceMessage { message, .. } in messages {
+            mappings.load(state, message.mapping)?;
+            dates.insert(Self::key(message), mappings.date(message));
+        }
+        Ok(Self(dates))
     }
 
     /// Returns the event times to declare for one of these messages.
     pub fn date(&self, message: &Message) -> Span {
+        self.0.get(&Self::key(message)).copied().unwrap_or(Span::at(message.time_ms))
+    }
+
+    fn key(message: &Message) -> (u64, B256, Bytes, Bytes) {
+        (message.time_ms, message.mapping, message.payload.clone(), message.signature.clone())
+    }
+}
+
+/// The mappings that one call has loaded most recently.
+#[derive(Debug, Default)]
+pub struct Mappings(MappingCache<Option<Decoder>, MAPPINGS_BYTES_MAX>);
+
+impl Mappings {
+    /// Returns the event times of a message whose mapping has just been loaded.
+    fn date(&self, message: &Message) -> Span {
         let decoder = self.get(message).filter(|decoder| decoder.reads_timestamps());
         message.date(|time| decoder?.decode(B256::ZERO, time, &message.payload).ok())
     }
@@ -64,11 +86,21 @@ impl Mappings {
         Ok(message.read(stored.span, signer, decode))
     }
 
-    fn load(&mut self, state: &mut PrivateState<'_, StateView>, mapping: B256) -> Result<(), StorageError> {
-        if let std::collections::hash_map::Entry::Vacant(entry) = self.0.entry(mapping) {
-            entry.insert(state.decoder(mapping)?);
+    /// Returns the decoder of a mapping, if it is defined.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read.
+    pub fn load(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        mapping: B256,
+    ) -> Result<Option<&Decoder>, StorageError> {
+        if self.0.get(&mapping).is_none() {
+            let decoder = state.decoder(mapping)?;
+            let bytes = decoder.as_ref().map_or(0, Decoder::memory_bytes);
+            self.0.insert(mapping, decoder, bytes);
         }
-        Ok(())
+        Ok(self.0.get(&mapping).and_then(Option::as_ref))
     }
 
     fn get(&self, message: &Message) -> Option<&Decoder> {

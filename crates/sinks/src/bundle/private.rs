@@ -33,7 +33,7 @@ use pervade_rpc_types::{
     BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ReadingKind, TimeSource,
     TrustLevel,
 };
-use pervade_semantics::{Format, Mapping, Property, SemanticModel, WorkCounter};
+use pervade_semantics::{Format, Mapping, MappingCache, Property, SemanticModel, WorkCounter};
 use std::collections::BTreeMap;
 
 /// The progress through the bundles of a file.
@@ -185,13 +185,16 @@ fn committed_leaves(
     Ok(leaves)
 }
 
+/// The size of the cache of compiled mappings.
+const MAPPINGS_BYTES_MAX: usize = 64 << 20;
+
 /// Decodes proved messages with the mappings of a bundle.
 struct MessageReader<'a> {
     /// The state that has the versions of the mappings, if the bundle proves it.
     semantics: Option<ProvedStorage<'a>>,
     /// The documents by their hashes, which are the IDs of mappings and models.
     documents: B256Map<&'a [u8]>,
-    mappings: B256Map<Option<Mapping>>,
+    mappings: MappingCache<Option<Mapping>, MAPPINGS_BYTES_MAX>,
     subject: Option<B256>,
     period: Period,
     domain: Option<SigningDomain>,
@@ -212,9 +215,11 @@ impl MessageReader<'_> {
         let message = Message { time_ms: time_ms.to(), mapping: id, possible_duplicate, payload, signature };
         require(private::leaf(salt, (&message).into()) == leaf.hash, NOT_COMMITTED)?;
         proved.messages += 1;
-        if self.documents.contains_key(&id) && !self.mappings.contains_key(&id) {
+        if self.documents.contains_key(&id) && self.mappings.get(&id).is_none() {
             let version = mapping_version(self.semantics.as_ref().ok_or(UNPROVED)?.load(mapping_slot(id))?);
-            self.mappings.insert(id, Rules::for_version(version).and_then(|rules| compile(rules, &self.documents, id)));
+            let mapping = Rules::for_version(version).and_then(|rules| compile(rules, &self.documents, id));
+            let bytes = mapping.as_ref().map_or(0, Mapping::memory_bytes);
+            self.mappings.insert(id, mapping, bytes);
         }
         let (tag, mapping) = (proved.device, self.mappings.get(&id).and_then(Option::as_ref));
         let signer = proved.key.as_ref().zip(self.domain).map(|(key, domain)| Signer { tag, key, domain });

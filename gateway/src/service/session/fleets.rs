@@ -5,7 +5,7 @@
 //!               └─no──► allowed by the enrollment rule? ──yes──────────────► checked; its batch enrolls the device
 //!                                   └──no──► listed as waiting; the message becomes a dead letter
 //! ```
-use super::{ServiceState, Session};
+use super::{ServiceState, Session, instances::InstanceCache};
 use crate::{
     GatewayError, Tenant,
     journal::{EntryKind, FleetDevice, JournaledMessage, Page},
@@ -20,7 +20,6 @@ use crate::{
 };
 use alloy_primitives::B256;
 use pervade_contracts::{IThings, OFFLINE_MAPPING, Rules, fleet};
-use schnellru::{ByLength, LruMap};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
     sync::Arc,
@@ -29,7 +28,7 @@ use std::{
 /// The gateway's state for the devices of all fleets.
 pub(super) struct Fleets {
     checked_until: u64,
-    instances: LruMap<B256, IThings::Instance>,
+    instances: InstanceCache,
     /// The names of each fleet's placeholders in the order of an instance's values. A retired fleet has none.
     variables: BTreeMap<B256, Vec<String>>,
     unenrolled: Arc<BTreeSet<B256>>,
@@ -38,10 +37,9 @@ pub(super) struct Fleets {
 
 impl Default for Fleets {
     fn default() -> Self {
-        let instances = LruMap::new(ByLength::new(INSTANCES_MAX));
         Self {
             checked_until: 0,
-            instances,
+            instances: InstanceCache::new(),
             variables: BTreeMap::new(),
             unenrolled: Arc::default(),
             signed: BTreeMap::new(),
@@ -85,7 +83,7 @@ impl Fleets {
 
     /// Invalidates the state of all devices.
     pub(super) fn forget(&mut self) {
-        self.instances.clear();
+        self.instances = InstanceCache::new();
         self.variables.clear();
     }
 

@@ -4,6 +4,7 @@ mod blocks;
 mod commands;
 mod fleet_commands;
 mod fleets;
+mod instances;
 mod private;
 mod sending;
 mod streams;

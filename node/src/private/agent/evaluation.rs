@@ -10,7 +10,7 @@ use pervade_contracts::{
     OFFLINE_MAPPING,
     private::Disclosure,
 };
-use pervade_evm_ext::private::{Decoder, Judge, PrivateTrigger, Source};
+use pervade_evm_ext::private::{Judge, PrivateTrigger, Source};
 use pervade_private_streams::{
     Presence, Readings, SignedId, Store, StoredMessage, is_signed_without_time, trie_leaves,
 };
@@ -31,8 +31,6 @@ pub(super) struct Evaluation {
     pub(super) committed: Judge,
     /// The first batch of each signed message that a Silence trigger has counted.
     signed: BTreeMap<SignedId, u64>,
-    /// The decoder of the trigger's mapping. A Silence trigger has none.
-    decoder: Option<Decoder>,
     /// Whether the operator has been told that the trigger ignores messages without a signed time.
     has_warned: bool,
     pub(super) scan: DeviceScan,
@@ -41,17 +39,12 @@ pub(super) struct Evaluation {
 impl Evaluation {
     /// Creates the evaluation of a trigger whose stream has `batches` batches.
     pub(super) fn new(head: &mut Head<'_>, trigger: PrivateTrigger, batches: u64) -> Result<Self> {
-        let decoder = match trigger.config.kind {
-            TriggerKind::Silence => None,
-            _ => head.state.decoder(trigger.config.mappingId)?,
-        };
         let times = trigger.config.startTime..trigger.terms.expiry;
         let scan = DeviceScan::new(head, trigger.config.thing, [trigger.terms.device].into(), times, batches)?;
         Ok(Self {
             committed: Judge::new(trigger.clone()),
             signed: BTreeMap::new(),
             judge: Judge::new(trigger),
-            decoder,
             has_warned: false,
             scan,
         })
@@ -60,11 +53,15 @@ impl Evaluation {
     /// Adds what [`DeviceScan::advance`] visits, and returns whether there were any messages.
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, batches: u64, revision: u64) -> Result<bool> {
         let (mut has_messages, mut has_counted_replay, mut mappings) = (false, false, Mappings::default());
-        let Self { judge, committed, signed, decoder, has_warned, scan } = self;
+        let Self { judge, committed, signed, has_warned, scan } = self;
         scan.advance(head, store, batches, revision, &mut |head, batch, stored| {
             has_messages = true;
             committed.add_batch(batch);
             let Some(stored) = stored else { return Ok(()) };
+            let decoder = match judge.trigger().config.kind {
+                TriggerKind::Silence => None,
+                _ => mappings.load(&mut head.state, judge.trigger().config.mappingId)?.cloned(),
+            };
             if let Some(decoder) = decoder.as_ref() {
                 let needs_time = judge.trigger().config.minTrustLevel == TrustLevel::Device;
                 if needs_time && is_signed_without_time(borrowed(&stored.message)) && !std::mem::replace(has_warned, true) {

@@ -10,20 +10,18 @@ use alloy_sol_types::{SolCall, SolValue};
 use parking_lot::Mutex;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{IPrecompile::Limit, ProtocolVersion, Rules};
-use pervade_semantics::{Format, Mapping, SemanticModel};
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use pervade_semantics::{Format, Mapping, MappingCache, SemanticModel};
+use std::sync::Arc;
 
 /// The model, format and program of a mapping. The mapping's ID is the hash of their ABI encoding.
 type Document = (B256, ISemantics::Format, Bytes);
 
-/// The maximum number of cached mappings. It is many times the number of device types in a typical consortium.
-const COMPILED_MAX: usize = 256;
+/// The size of the cache of compiled mappings, which holds about 400 documents of 1 KiB.
+const COMPILED_BYTES_MAX: usize = 128 << 20;
 
 /// The process-wide cache of compiled mappings.
-static COMPILED: Mutex<MappingCache> = Mutex::new(MappingCache { mappings: BTreeMap::new(), order: VecDeque::new() });
+static COMPILED: Mutex<MappingCache<(MappingSource, Arc<Mapping>), COMPILED_BYTES_MAX>> =
+    Mutex::new(MappingCache::new());
 
 /// The input from which a cached mapping was compiled.
 ///
@@ -34,25 +32,6 @@ struct MappingSource {
     model: SemanticModel,
     format: ISemantics::Format,
     program: Bytes,
-}
-
-struct MappingCache {
-    mappings: BTreeMap<B256, (MappingSource, Arc<Mapping>)>,
-    /// The IDs in insertion order, oldest first.
-    order: VecDeque<B256>,
-}
-
-impl MappingCache {
-    fn insert(&mut self, id: B256, compiled: (MappingSource, Arc<Mapping>)) {
-        if self.mappings.insert(id, compiled).is_none() {
-            self.order.push_back(id);
-        }
-        while self.order.len() > COMPILED_MAX {
-            if let Some(oldest) = self.order.pop_front() {
-                self.mappings.remove(&oldest);
-            }
-        }
-    }
 }
 
 pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineMappingCall) -> Result<B256, PrecompileError> {
@@ -89,17 +68,16 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, Pre
     let program_bytes = program.len();
     charge_compiling(frame, program_bytes)?;
     let source = MappingSource { version, model: models::load(frame, model_id)?, format: form, program };
-    let find = |compiled: &MappingCache| {
-        compiled.mappings.get(&id).filter(|(known, _)| *known == source).map(|(_, mapping)| mapping.clone())
-    };
-    let known = find(&COMPILED.lock());
+    let known = COMPILED.lock().get(&id).filter(|(known, _)| *known == source).map(|(_, mapping)| mapping.clone());
     let mapping = match known {
         Some(mapping) => mapping,
         None => {
             let rules = Rules::for_version(version).ok_or_else(|| unknown_mapping(id))?;
             let mapping = Mapping::compile_with(&source.model, format(form)?, &source.program, rules);
             let mapping = Arc::new(mapping.map_err(|_| unknown_mapping(id))?);
-            COMPILED.lock().insert(id, (source, mapping.clone()));
+            let bytes =
+                mapping.memory_bytes().saturating_add(source.model.memory_bytes()).saturating_add(program_bytes);
+            COMPILED.lock().insert(id, (source, mapping.clone()), bytes);
             mapping
         }
     };

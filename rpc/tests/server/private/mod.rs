@@ -25,7 +25,7 @@ use pervade_evm_ext::{
     private::{self as state, PrivateState},
 };
 use pervade_private_streams::{Access, Commitment, Definition, DeviceKey, DeviceMessage, Message, Scope, Span, Store};
-use pervade_rpc::{LocalCalls, Mappings, PrivateProgress, PrivateStreams, RpcConfig};
+use pervade_rpc::{LocalCalls, MessageDates, PrivateProgress, PrivateStreams, RpcConfig};
 use pervade_rpc_types::{PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, PrivateSubmission};
 use pervade_sinks::NodeClient;
 use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
@@ -359,16 +359,16 @@ impl Fixture {
             },
         });
         let messages = messages.collect();
-        self.commit_messages(messages, Mappings::date).await;
+        self.commit_messages(messages, MessageDates::date).await;
     }
 
     /// Commits a batch, with the event times that `date` declares.
-    async fn commit_messages(&mut self, messages: Vec<DeviceMessage>, date: fn(&Mappings, &Message) -> Span) {
-        let mappings = Mappings::of(&mut self.state(), &messages).unwrap();
+    async fn commit_messages(&mut self, messages: Vec<DeviceMessage>, date: fn(&MessageDates, &Message) -> Span) {
+        let dates = MessageDates::of(&mut self.state(), &messages).unwrap();
         self.batches += 1;
         let header = self
             .origin
-            .stage(&self.definition, signer().address(), self.batches, messages, |it| date(&mappings, it))
+            .stage(&self.definition, signer().address(), self.batches, messages, |it| date(&dates, it))
             .unwrap();
         let (stream, sequence, root, count) = (self.stream, self.batches, header.root, header.count);
         let times = (header.first_ms, header.last_ms);

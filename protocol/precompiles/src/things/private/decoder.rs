@@ -75,6 +75,11 @@ impl Decoder {
         self.mapping.model()
     }
 
+    /// Returns an upper bound on the memory of the mapping, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        self.mapping.compiled().memory_bytes()
+    }
+
     /// Returns whether a reading can have another time than its message.
     pub fn reads_timestamps(&self) -> bool {
         self.mapping.compiled().reads_timestamps()

@@ -88,7 +88,7 @@ impl Community {
             private.push(DeviceMessage { device_id: device_id(*device), message });
         }
         self.fixture.send(&IThings::publishBatchCall { messages }).await;
-        self.fixture.commit_messages(private, Mappings::date).await;
+        self.fixture.commit_messages(private, MessageDates::date).await;
     }
 
     /// Funds an agreement for the devices 1 to 3, at a weight of 3 for eight hours and of 7 afterward.

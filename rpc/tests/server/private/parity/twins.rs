@@ -102,7 +102,7 @@ impl Fixture {
         for next in private.iter_mut().filter(|it| it.message.claimed_id().is_some_and(|id| id.time_ms < DAY_MS)) {
             next.message.time_ms = block_ms;
         }
-        self.commit_messages(private, Mappings::date).await;
+        self.commit_messages(private, MessageDates::date).await;
         block_ms
     }
 
