@@ -4,6 +4,7 @@ use crate::{
     config::{LogConfig, LogFormat},
 };
 use parking_lot::Mutex;
+use pervade_rpc::ACCESS_LOG_TARGET;
 use std::{
     fs::{File, OpenOptions},
     io::{self, IsTerminal, Write},
@@ -128,7 +129,7 @@ pub fn set_level(text: &str) -> Result<(), String> {
             ));
         }
     };
-    replace(EnvFilter::try_new(directives).map_err(|error| format!("`{text}`: {error}"))?);
+    replace(EnvFilter::try_new(with_access_log(directives)).map_err(|error| format!("`{text}`: {error}"))?);
     Ok(())
 }
 
@@ -146,9 +147,14 @@ fn filter(quiet: bool, verbosity: u8) -> Result<EnvFilter, NodeError> {
             setting: "verbosity",
             reason: format!("RUST_LOG is malformed: {e}"),
         };
-        return EnvFilter::try_new(directives).map_err(invalid);
+        return EnvFilter::try_new(with_access_log(&directives)).map_err(invalid);
     }
-    Ok(EnvFilter::new(directives(quiet, verbosity)))
+    Ok(EnvFilter::new(with_access_log(directives(quiet, verbosity))))
+}
+
+/// Extends filter directives so that no log level hides the access log, which has its own setting.
+fn with_access_log(directives: &str) -> String {
+    format!("{directives},{ACCESS_LOG_TARGET}=info")
 }
 
 fn directives(quiet: bool, verbosity: u8) -> &'static str {

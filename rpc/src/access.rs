@@ -32,7 +32,7 @@ pub(crate) struct OpenWebSocket {
 
 impl OpenWebSocket {
     /// Describes a socket that was opened with `credential`, and schedules its end if the grant expires.
-    pub(crate) fn new(connection: &Arc<Connection>, credential: Option<Credential>, grant: Grant) -> Self {
+    pub(crate) fn new(connection: &Arc<Connection>, credential: Option<Credential>, grant: &Grant) -> Self {
         let (connection, mut expiry) = (Arc::downgrade(connection), JoinSet::new());
         if let Some(time) = grant.expiry {
             let connection = connection.clone();

@@ -35,6 +35,8 @@ pub struct RpcConfig {
     pub requires_key: bool,
     /// Whether this is a development node, on which requests without an API key also have the role `private`.
     pub is_development: bool,
+    /// Whether to log private and admin calls, and refusals, with the target [`crate::ACCESS_LOG_TARGET`].
+    pub access_log: bool,
     /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: Vec<IpAddr>,
     /// The TLS configuration of the HTTP and WebSocket listeners, or `None` to disable TLS. The ALPN protocols are `h2`
@@ -62,6 +64,7 @@ impl Default for RpcConfig {
             tokens: None,
             requires_key: false,
             is_development: false,
+            access_log: false,
             proxies: Vec::new(),
             tls: None,
             explorer: false,

@@ -6,6 +6,9 @@ use pervade_evm_ext::{BlockError, ExecutionError, SimulationError, TraceError, T
 use pervade_storage::StorageError;
 use pervade_txpool::PoolError;
 
+/// The error code "Unauthorized" of EIP-1193.
+pub(crate) const UNAUTHORIZED: i32 = 4100;
+
 /// An error response to a JSON-RPC request.
 #[derive(Debug, thiserror::Error)]
 pub enum RpcError {
@@ -244,8 +247,7 @@ impl RpcError {
             | Self::LogBlocks { .. }
             | Self::LogResults { .. }
             | Self::Busy => -32005,
-            // "Unauthorized" in EIP-1193.
-            Self::RoleRequired { .. } | Self::PrivateRoleRequired | Self::NotOwnDevice => 4100,
+            Self::RoleRequired { .. } | Self::PrivateRoleRequired | Self::NotOwnDevice => UNAUTHORIZED,
             Self::Reverted { .. } => 3,
             Self::SyncTimeout { .. } => 4,
             Self::Storage(

@@ -1,6 +1,7 @@
 //! The HTTP layer in front of JSON-RPC: access control, health probes and the explorer.
 use crate::{
     access::{AccessLists, OpenWebSocket},
+    access_log::{AccessLog, ClientLog},
     clients::{Caller, Clients, Connection, Credential, Exchange, Unauthenticated},
     explorer,
 };
@@ -11,6 +12,7 @@ use jsonrpsee::{
     server::{HttpBody, HttpRequest, HttpResponse},
 };
 use std::{
+    fmt::Display,
     future::{Ready, ready},
     net::IpAddr,
     sync::Arc,
@@ -76,6 +78,8 @@ pub(crate) struct Access {
     pub(crate) clients: Clients,
     /// Whether to serve the explorer.
     pub(crate) explorer: bool,
+    /// The access log, if it is enabled.
+    pub(crate) log: Option<AccessLog>,
 }
 
 /// A layer that applies [`Access`] to a service.
@@ -114,7 +118,7 @@ where
             return Either::Left(ready(Ok(response)));
         }
         if let Err(error) = self.access.identify(&mut request) {
-            return Either::Left(ready(Ok(unauthorized(&error))));
+            return Either::Left(ready(Ok(self.access.unauthorized(&request, &error))));
         }
         if is_upgrade(&request) {
             request.extensions_mut().insert(Transport::Ws);
@@ -130,6 +134,9 @@ impl Access {
         let identity = &self.lists.get().identity;
         let credential = Credential::of_request(request.uri(), request.headers());
         let grant = identity.authenticate(credential.as_ref())?;
+        if let Some(log) = self.log_of(request, grant.name.as_ref()) {
+            request.extensions_mut().insert(log);
+        }
         let extensions = request.extensions_mut();
         extensions.insert(grant.roles);
         let (Some(connection), Some(exchange)) =
@@ -138,11 +145,33 @@ impl Access {
             return Ok(());
         };
         if is_upgrade(request) {
-            self.lists.track(OpenWebSocket::new(&connection, credential, grant));
+            self.lists.track(OpenWebSocket::new(&connection, credential, &grant));
         }
-        let client = self.clients.client(identity.client(grant, request.headers(), connection.address));
+        let client = self.clients.client(identity.client(&grant, request.headers(), connection.address));
         request.extensions_mut().insert(Caller::new(client, connection, exchange));
         Ok(())
+    }
+
+    /// Returns the access log for the sender of a request, if it is enabled.
+    fn log_of(&self, request: &HttpRequest, name: Option<&Arc<str>>) -> Option<ClientLog> {
+        let log = self.log.as_ref()?;
+        let peer = request.extensions().get::<Arc<Connection>>().map(|connection| connection.address.to_canonical());
+        Some(log.client(name.cloned(), peer.map(|peer| self.lists.get().identity.origin(request.headers(), peer))))
+    }
+
+    /// Logs the refusal of a request, and returns its response.
+    fn refuse(&self, request: &HttpRequest, status: u16, reason: &dyn Display) -> HttpResponse {
+        if let Some(log) = self.log_of(request, None) {
+            log.refusal(None, reason);
+        }
+        text(status, format!("{reason}\n"))
+    }
+
+    /// Returns a 401 response. Its challenge makes a browser ask for the key, and then send it with every request.
+    fn unauthorized(&self, request: &HttpRequest, error: &Unauthenticated) -> HttpResponse {
+        let mut response = self.refuse(request, 401, error);
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(r#"Basic realm="Pervade API key""#));
+        response
     }
 
     /// Returns the response if this layer handles the request, or `None` to pass it on to JSON-RPC.
@@ -155,11 +184,12 @@ impl Access {
             _ => {}
         }
         if upgrade {
-            return (!self.origin_allowed(header(request, "origin"))).then(|| text(403, "origin not allowed\n".into()));
+            return (!self.origin_allowed(header(request, "origin")))
+                .then(|| self.refuse(request, 403, &"origin not allowed"));
         }
         let host = header(request, "host").or_else(|| request.uri().host());
         if !is_host_allowed(&self.lists.get().vhosts, host) {
-            return Some(text(403, "invalid host specified; add it to --http.vhosts to allow it\n".into()));
+            return Some(self.refuse(request, 403, &"invalid host specified; add it to --http.vhosts to allow it"));
         }
         get.then(|| self.page(request))
     }
@@ -171,7 +201,7 @@ impl Access {
         let credential = || Credential::of_request(request.uri(), request.headers());
         match identity.authenticate(None).or_else(|_| identity.authenticate(credential().as_ref())) {
             Ok(_) => explorer::file(request).filter(|_| self.explorer).unwrap_or_else(|| text(200, GREETING.into())),
-            Err(error) => unauthorized(&error),
+            Err(error) => self.unauthorized(request, &error),
         }
     }
 
@@ -234,13 +264,6 @@ pub(crate) fn text(status: u16, body: String) -> HttpResponse {
     HttpResponse::from_parts(parts, body)
 }
 
-/// Returns a 401 response. Its challenge makes a browser ask for the key, and then send it with every request.
-fn unauthorized(error: &Unauthenticated) -> HttpResponse {
-    let mut response = text(401, format!("{error}\n"));
-    response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(r#"Basic realm="Pervade API key""#));
-    response
-}
-
 /// Returns a CORS layer that checks each request against the current list of origins.
 pub(crate) fn cors(lists: AccessLists) -> CorsLayer {
     let allowed = AllowOrigin::predicate(move |origin, _| {
@@ -268,6 +291,7 @@ mod tests {
             ready: Probe::new(|| Err("starting".into())),
             clients: Clients::new(&RpcLimits::default()),
             explorer: false,
+            log: None,
         }
     }
 

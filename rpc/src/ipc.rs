@@ -4,10 +4,14 @@
 //! messages follow each other without a delimiter. Subscriptions require a WebSocket.
 use crate::{
     RpcError,
+    access_log::ClientLog,
     limits::{IPC_CONNECTIONS_MAX, WS_SEND_TIME_MAX},
 };
-use jsonrpsee::{MethodCallback, Methods, server::StopHandle, types::ErrorObjectOwned};
-use serde::Deserialize;
+use jsonrpsee::{
+    MethodCallback, Methods,
+    server::StopHandle,
+    types::{ErrorObjectOwned, Request},
+};
 use serde_json::{json, value::RawValue};
 use std::{
     fs::{self, Permissions},
@@ -55,7 +59,13 @@ pub fn bind_private(path: &Path) -> io::Result<BlockingListener> {
 }
 
 /// Serves connections until it is stopped. Each connection's requests are handled sequentially.
-pub(crate) async fn serve(listener: UnixListener, methods: Methods, limits: Limits, stop: StopHandle) {
+pub(crate) async fn serve(
+    listener: UnixListener,
+    methods: Methods,
+    limits: Limits,
+    log: Option<ClientLog>,
+    stop: StopHandle,
+) {
     let mut stopped = pin!(stop.clone().shutdown());
     let slots = Arc::new(Semaphore::new(IPC_CONNECTIONS_MAX));
     loop {
@@ -65,9 +75,9 @@ pub(crate) async fn serve(listener: UnixListener, methods: Methods, limits: Limi
         };
         let Ok(slot) = slots.clone().acquire_owned().await else { return };
         let Ok((stream, _)) = accepted else { continue };
-        let (methods, stop) = (methods.clone(), stop.clone());
+        let (methods, log, stop) = (methods.clone(), log.clone(), stop.clone());
         tokio::spawn(async move {
-            let served = pin!(serve_client(stream, &methods, limits));
+            let served = pin!(serve_client(stream, &methods, limits, log.as_ref()));
             // An error only means that the client has disconnected.
             let _ = futures_util::future::select(served, pin!(stop.shutdown())).await;
             drop(slot);
@@ -82,12 +92,17 @@ pub(crate) struct Limits {
     pub(crate) batch_entries_max: usize,
 }
 
-async fn serve_client(mut stream: UnixStream, methods: &Methods, limits: Limits) -> io::Result<()> {
+async fn serve_client(
+    mut stream: UnixStream,
+    methods: &Methods,
+    limits: Limits,
+    log: Option<&ClientLog>,
+) -> io::Result<()> {
     let mut received = Vec::new();
     loop {
         while let Some((length, message)) = next_message(&received) {
             let response = match message {
-                Ok(message) => handle_message(methods, limits, &message).await,
+                Ok(message) => handle_message(methods, limits, log, &message).await,
                 Err(error) => error_response(-32700, &format!("parse error: {error}")),
             };
             let is_broken = length == 0;
@@ -119,16 +134,16 @@ fn next_message(received: &[u8]) -> Option<(usize, Result<Box<RawValue>, serde_j
     }
 }
 
-async fn handle_message(methods: &Methods, limits: Limits, message: &RawValue) -> String {
+async fn handle_message(methods: &Methods, limits: Limits, log: Option<&ClientLog>, message: &RawValue) -> String {
     if !message.get().starts_with('[') {
-        return call(methods, message.get()).await;
+        return call(methods, log, message.get()).await;
     }
     match serde_json::from_str::<Vec<&RawValue>>(message.get()) {
         Ok(calls) if calls.is_empty() => error_response(-32600, "empty batch"),
         Ok(calls) if calls.len() <= limits.batch_entries_max => {
             let mut responses = Vec::with_capacity(calls.len());
             for request in calls {
-                responses.push(call(methods, request.get()).await);
+                responses.push(call(methods, log, request.get()).await);
             }
             format!("[{}]", responses.join(","))
         }
@@ -136,12 +151,14 @@ async fn handle_message(methods: &Methods, limits: Limits, message: &RawValue) -
     }
 }
 
-async fn call(methods: &Methods, request: &str) -> String {
-    #[derive(Deserialize)]
-    struct Name<'a> {
-        method: &'a str,
-    }
-    let method = serde_json::from_str(request).ok().and_then(|Name { method }| methods.method(method));
+async fn call(methods: &Methods, log: Option<&ClientLog>, request: &str) -> String {
+    let method = serde_json::from_str::<Request<'_>>(request).ok().and_then(|request| {
+        let method = methods.method(request.method_name())?;
+        if let Some(log) = log {
+            log.call(request.method_name(), request.params().as_str());
+        }
+        Some(method)
+    });
     if let Some(MethodCallback::Subscription(_) | MethodCallback::Unsubscription(_)) = method {
         let error = ErrorObjectOwned::from(RpcError::NotificationsUnsupported);
         return error_response(error.code(), error.message());

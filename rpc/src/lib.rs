@@ -28,6 +28,7 @@
 //! holds no account keys, except for the well-known keys of a development network.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 mod access;
+mod access_log;
 mod admin;
 mod api;
 mod block_id;
@@ -88,6 +89,7 @@ mod validator_status;
 mod web3;
 
 pub use access::AccessLists;
+pub use access_log::ACCESS_LOG_TARGET;
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{

@@ -5,9 +5,11 @@
 //! concurrently, so that 50 submitted transactions wait for one sync of the pool's journal instead of 50.
 use crate::{
     Role, Roles, RpcError, RpcLimits,
+    access_log::{ClientLog, reaches_private},
     api::{self, Api, Cost, Inline},
     clients::{Budget, CallGuard, Caller},
     customer,
+    errors::UNAUTHORIZED,
     http::Transport,
     limits::{BATCH_CONCURRENCY, BATCH_SLICE_MAX},
 };
@@ -24,7 +26,7 @@ use jsonrpsee::{
     types::{ErrorObjectOwned, Id, Request},
 };
 use metrics::{Counter, Histogram, counter, histogram};
-use std::{collections::BTreeMap, mem, ops::ControlFlow, sync::Arc, time::Instant};
+use std::{collections::BTreeMap, fmt::Display, mem, ops::ControlFlow, sync::Arc, time::Instant};
 use tracing::{Instrument, Span};
 
 /// The methods of one listener, with their metrics.
@@ -34,6 +36,8 @@ pub(crate) struct MethodTable {
 }
 
 struct Method {
+    name: &'static str,
+    reaches_private: bool,
     http: bool,
     ws: bool,
     cost: Cost,
@@ -50,6 +54,8 @@ impl MethodTable {
     /// from registered names, so clients cannot increase their number.
     pub(crate) fn new(methods: &[api::Method], http: impl Fn(&str) -> bool, ws: impl Fn(&str) -> bool) -> Self {
         let method = |&api::Method { name, cost, inline, arguments_max, .. }: &api::Method| Method {
+            name,
+            reaches_private: reaches_private(name),
             http: http(name),
             ws: ws(name),
             cost,
@@ -85,9 +91,15 @@ impl MethodTable {
                     Some(roles) => customer::admit(roles, name, &request.params()),
                     None => Err(RpcError::RoleRequired { role: method.role }),
                 };
-                admitted.map(|()| method).inspect_err(|_| method.failed.increment(1))
+                admitted.map(|()| method).inspect_err(|error| {
+                    method.failed.increment(1);
+                    origin.log_refusal(method, error);
+                })
             }
-            _ => {
+            known => {
+                if let Some(method) = known {
+                    origin.log_refusal(method, &"the method is not enabled");
+                }
                 self.unknown.increment(1);
                 Err(RpcError::MethodNotFound { method: name.chars().take(64).collect() })
             }
@@ -96,8 +108,11 @@ impl MethodTable {
 }
 
 impl Method {
-    /// Updates the metrics after a call.
-    fn record(&self, started: Instant, response: &MethodResponse) {
+    /// Updates the metrics after a call, and logs a refusal by its handler.
+    fn record(&self, origin: &Origin<'_>, started: Instant, response: &MethodResponse) {
+        if response.as_error_code() == Some(UNAUTHORIZED) {
+            origin.log_refusal(self, &"the credential does not cover the data");
+        }
         let outcome = if response.is_error() { &self.failed } else { &self.succeeded };
         outcome.increment(1);
         self.seconds.record(started.elapsed());
@@ -117,6 +132,12 @@ impl<'a> Origin<'a> {
     pub(crate) fn new(extensions: &'a Extensions) -> Self {
         let is_ws = extensions.get::<Transport>() == Some(&Transport::Ws);
         Self { extensions, caller: extensions.get(), roles: extensions.get(), is_ws }
+    }
+
+    fn log_refusal(&self, method: &Method, reason: &dyn Display) {
+        if let Some(log) = self.extensions.get::<ClientLog>() {
+            log.refusal(Some(method.name), reason);
+        }
     }
 
     /// Schedules a call on a WebSocket fairly. Over HTTP, calls are part of a task that is already scheduled.
@@ -166,7 +187,7 @@ impl<'a> Deferred<'a, '_> {
         };
         request.extensions = origin.extensions.clone();
         let response = span.in_scope(|| handler(request)).instrument(span).await;
-        method.record(started, &response);
+        method.record(origin, started, &response);
         response
     }
 }
@@ -191,13 +212,19 @@ impl Dispatcher {
         let started = Instant::now();
         let span = tracing::debug_span!("rpc_request", method = request.method_name());
         let has_private_role = origin.roles.is_some_and(Roles::reads_private);
+        if has_private_role
+            && method.reaches_private
+            && let Some(log) = origin.extensions.get::<ClientLog>()
+        {
+            log.call(method.name, request.params().as_str());
+        }
         let result = span.in_scope(|| {
             method.inline.run(&self.api, &request.params(), method.arguments_max, origin.caller, has_private_role)
         });
         let Some(result) = result else { return ControlFlow::Continue(Deferred { request, method, started, span }) };
         let bytes_max = self.limits().response_bytes_max as usize;
         let response = MethodResponse::response(request.id, result.into_response(), bytes_max);
-        method.record(started, &response);
+        method.record(origin, started, &response);
         ControlFlow::Break(response)
     }
 

@@ -2,6 +2,7 @@
 use crate::{
     RpcConfig, RpcContext,
     access::AccessLists,
+    access_log::AccessLog,
     api::Api,
     catalog::CatalogHandle,
     cbor::CborLayer,
@@ -114,6 +115,7 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers,
         ready,
         clients: api.clients.clone(),
         explorer: config.explorer,
+        log: config.access_log.then(AccessLog::default),
     });
     let start =
         |address, transports| Listener { config: &config, access: &access, api: &api, transports }.start(address);
@@ -130,7 +132,13 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers,
                 batch_entries_max: config.limits.batch_entries_max as usize,
             };
             let (stop, server) = stop_channel();
-            tokio::spawn(ipc::serve(listener, methods()?.into(), limits, stop));
+            tokio::spawn(ipc::serve(
+                listener,
+                methods()?.into(),
+                limits,
+                access.log.as_ref().map(AccessLog::operator),
+                stop,
+            ));
             Some(server)
         }
         None => None,

@@ -1,6 +1,7 @@
 //! Tests what a platform needs from a node: mounted settings, an access log, and rotating keys of an identity provider.
 use crate::access::{RunningNode, free_ports, http, pervade, succeed};
 use pervade_testkit::Process;
+use serde_json::{Value, json};
 use std::{
     fs::{self, Permissions},
     io::{BufRead, BufReader},
@@ -48,4 +49,46 @@ fn socket_is_in_the_data_directory_if_the_working_directory_is_read_only() {
     let _node = Process::spawn(command(&format!("{start} pervade.ipc")).stdout(Stdio::null()).stderr(writer)).unwrap();
     assert!(BufReader::new(&log).lines().any(|line| line.unwrap().contains("node started")));
     assert!(command("admin log-level info").output().unwrap().status.success());
+}
+
+fn call(port: u16, credential: &str, method: &str, params: &Value) -> String {
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+    http(port, &format!("POST /{credential}"), &request.to_string())
+}
+
+#[test]
+fn access_log_has_private_calls_admin_calls_and_refusals_but_no_secrets() {
+    let (dir, [port]) = (tempfile::tempdir().unwrap(), free_ports());
+    let (dir, private, public) = (dir.path(), "secret-of-the-owner", "secret-of-the-guest");
+    fs::write(dir.join("keys"), format!("{private} read,private\n{public} read\n")).unwrap();
+    fs::set_permissions(dir.join("keys"), Permissions::from_mode(0o600)).unwrap();
+    let flags = "--dev --ipcpath pervade.ipc --rpc.auth --rpc.keys keys --rpc.access-log --log.format json";
+    let node = RunningNode::start(dir, port, flags);
+    node.wait_until("it starts", || node.log().contains("node started"));
+    succeed(dir, "admin log-level off,pervade_access=off");
+    let device = format!("0x{}", "ab".repeat(32));
+    for key in [private, private, public, "secret-with-a-typo"] {
+        call(port, key, "eth_chainId", &json!([]));
+        call(port, key, "pervade_getObservations", &json!([{"source": device, "private": true}]));
+        call(port, key, "pervade_putPrivateDefinition", &json!([{"secret": device}]));
+    }
+    call(port, private, "admin_reload", &json!([]));
+
+    let log = node.log();
+    let lines = log.lines().filter(|line| line.contains("pervade_access"));
+    let lines: Vec<Value> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
+    let fields =
+        |line: &Value| ["kind", "client", "address", "method"].map(|key| line[key].as_str().unwrap_or("-")).join(" ");
+    let expected = [
+        "admin operator - admin_setLogLevel",
+        "private key:15855a3f 127.0.0.1 pervade_getObservations",
+        "private key:15855a3f 127.0.0.1 pervade_putPrivateDefinition",
+        "refused key:bf42da9e 127.0.0.1 pervade_getObservations",
+        "refused key:bf42da9e 127.0.0.1 pervade_putPrivateDefinition",
+        "refused anonymous 127.0.0.1 -",
+        "refused key:15855a3f 127.0.0.1 admin_reload",
+    ];
+    assert_eq!(Vec::from_iter(lines.iter().map(fields)), expected, "{log}");
+    assert_eq!(lines[1]["detail"], device);
+    assert!(log.matches(&device).count() == 1 && !log.contains("secret-"), "{log}");
 }

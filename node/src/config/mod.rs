@@ -363,6 +363,7 @@ impl NodeConfig {
             tokens,
             requires_key: self.rpc.auth,
             is_development: self.dev.enabled,
+            access_log: self.rpc.access_log,
             proxies: self.proxies()?,
             tls: tls.transpose()?,
             http: self.http.enabled.then_some(SocketAddr::new(self.http.addr, self.http.port)),

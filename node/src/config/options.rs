@@ -266,6 +266,8 @@ section! {
         /// Require an API key from --rpc.keys or a token for HTTP, WebSocket and the explorer. Health probes stay open
         /// [default: false]
         auth ["rpc.auth", "PERVADE_RPC_AUTH"] = false;
+        /// Log the calls that can reach private data, admin calls and refusals, at any log level [default: false]
+        access_log ["rpc.access-log", "PERVADE_RPC_ACCESS_LOG"] = false;
         /// Accept transactions without a chain ID (EIP-155), which are valid on every chain. Multicall3 and CreateX are
         /// deployed with such transactions [default: false; true with --dev]
         allow_unprotected_txs ["rpc.allow-unprotected-txs", "PERVADE_RPC_ALLOW_UNPROTECTED_TXS"] = dev;

@@ -1,18 +1,23 @@
 //! Authenticates a request, and attributes it to a client by its API key or token, or else by its IP address.
 use super::ClientId;
-use crate::{Roles, RpcConfig, TokenIssuer, tokens::InvalidToken};
-use alloy_primitives::{B128, B256, keccak256};
+use crate::{Roles, RpcConfig, TokenIssuer, access_log::shorten, tokens::InvalidToken};
+use alloy_primitives::{B128, B256, hex, keccak256};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use hyper::{
     HeaderMap, Uri,
     header::{AUTHORIZATION, ORIGIN, UPGRADE},
 };
+use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeMap,
     fmt,
     net::{IpAddr, SocketAddr},
+    sync::Arc,
     time::SystemTime,
 };
+
+/// The number of bytes of its SHA-256 hash by which the access log names an API key.
+const FINGERPRINT_BYTES: usize = 4;
 
 /// The API keys, identity provider and trusted proxies with which clients are identified.
 #[derive(Debug, Default)]
@@ -35,10 +40,12 @@ impl fmt::Debug for Credential {
 }
 
 /// The access that a request has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Grant {
     /// The client that the credential identifies, if the request has one.
     client: Option<ClientId>,
+    /// The name of that client in the access log.
+    pub(crate) name: Option<Arc<str>>,
     pub(crate) roles: Roles,
     /// The time at which the access ends, if it does.
     pub(crate) expiry: Option<SystemTime>,
@@ -60,7 +67,8 @@ pub(crate) enum Unauthenticated {
 impl Identity {
     pub(crate) fn new(config: &RpcConfig) -> Self {
         let keys = config.keys.iter().enumerate().map(|(index, key)| {
-            (keccak256(&key.secret), Grant { client: Some(ClientId::Key(index)), roles: key.roles, expiry: None })
+            let name = Some(format!("key:{}", hex::encode(&Sha256::digest(&key.secret)[..FINGERPRINT_BYTES])).into());
+            (keccak256(&key.secret), Grant { client: Some(ClientId::Key(index)), name, roles: key.roles, expiry: None })
         });
         Self {
             keys: keys.collect(),
@@ -80,25 +88,26 @@ impl Identity {
             // An API key never contains a dot, and a token always does.
             (Some(Credential(token)), Some(issuer)) if token.contains(&b'.') => {
                 let token = issuer.verify(token)?;
+                let name = Some(format!("token:{}", shorten(&token.subject)).into());
                 let client = ClientId::Subject(B128::from_slice(&keccak256(token.subject)[..B128::len_bytes()]));
-                Ok(Grant { client: Some(client), roles: token.roles, expiry: token.expiry })
+                Ok(Grant { client: Some(client), name, roles: token.roles, expiry: token.expiry })
             }
             (Some(Credential(key)), issuer) if self.requires_key || !self.keys.is_empty() || issuer.is_some() => {
-                self.keys.get(&keccak256(key)).copied().ok_or(Unauthenticated::UnknownKey)
+                self.keys.get(&keccak256(key)).cloned().ok_or(Unauthenticated::UnknownKey)
             }
             (None, _) if self.requires_key => Err(Unauthenticated::MissingKey),
-            _ if self.is_development => Ok(Grant { client: None, roles: Roles::ALL, expiry: None }),
-            _ => Ok(Grant { client: None, roles: Roles::IMPLIED, expiry: None }),
+            _ if self.is_development => Ok(Grant { client: None, name: None, roles: Roles::ALL, expiry: None }),
+            _ => Ok(Grant { client: None, name: None, roles: Roles::IMPLIED, expiry: None }),
         }
     }
 
     /// Identifies the client of an authenticated request from `address`.
-    pub(crate) fn client(&self, grant: Grant, headers: &HeaderMap, address: IpAddr) -> ClientId {
+    pub(crate) fn client(&self, grant: &Grant, headers: &HeaderMap, address: IpAddr) -> ClientId {
         grant.client.unwrap_or_else(|| self.origin(headers, address.to_canonical()).into())
     }
 
     /// Returns the last address in the forwarding chain that is not a trusted proxy. Earlier addresses can be forged.
-    fn origin(&self, headers: &HeaderMap, address: IpAddr) -> IpAddr {
+    pub(crate) fn origin(&self, headers: &HeaderMap, address: IpAddr) -> IpAddr {
         if !self.proxies.contains(&address) {
             return address;
         }
@@ -160,7 +169,7 @@ mod tests {
     fn identify(config: &RpcConfig, path: &str, lines: &[(&'static str, &str)]) -> Result<ClientId, Unauthenticated> {
         let (identity, headers) = (Identity::new(config), headers(lines));
         let grant = identity.authenticate(Credential::of_request(&path.parse().unwrap(), &headers).as_ref())?;
-        Ok(identity.client(grant, &headers, address("192.0.2.1")))
+        Ok(identity.client(&grant, &headers, address("192.0.2.1")))
     }
 
     fn with_keys(requires_key: bool) -> RpcConfig {
@@ -200,7 +209,7 @@ mod tests {
         let identity = Identity::new(&RpcConfig { proxies, ..RpcConfig::default() });
         let client = |from: &str, lines: &[&str]| {
             let lines: Vec<_> = lines.iter().map(|line| ("x-forwarded-for", *line)).collect();
-            identity.client(identity.authenticate(None).unwrap(), &headers(&lines), address(from))
+            identity.client(&identity.authenticate(None).unwrap(), &headers(&lines), address(from))
         };
         let is = |text: &str| ClientId::from(address(text));
         assert_eq!(client("192.0.2.9", &["198.51.100.1"]), is("192.0.2.9"));

@@ -50,6 +50,7 @@ port = {http_port}
 # Every client needs an API key. Append /KEY to the URL.
 [rpc]
 auth = true
+access-log = true
 keys = "{API_KEYS_FILE}"
 {tls}
 "#
