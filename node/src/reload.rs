@@ -8,6 +8,7 @@ use crate::{
     NodeError,
     config::{NodeConfig, NodeOptions},
     gateway, logging,
+    shutdown::Shutdown,
 };
 use pervade_gateway::Bindings;
 use pervade_p2p::{Multiaddr, NetworkConfig, NetworkHandle, PeerId};
@@ -16,8 +17,17 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
+    time::Duration,
 };
-use tokio::sync::mpsc;
+use tokio::{
+    sync::mpsc,
+    time::{MissedTickBehavior, interval, timeout},
+};
+
+/// The interval at which the keys of an identity provider are read again.
+const KEY_REFRESH_PERIOD: Duration = Duration::from_secs(60);
+/// The shortest such interval that tokens of unknown signers can cause. Anyone can send those.
+const KEY_REFRESH_PERIOD_MIN: Duration = Duration::from_secs(10);
 
 /// The sources of a node's settings.
 #[derive(Debug, Clone)]
@@ -87,8 +97,13 @@ impl Reloader {
         };
         let new = source.read()?;
         // Validate everything before applying anything.
-        let (access, peers) = (new.rpc_config()?, new.network_config(Path::new(""))?);
+        let (mut access, peers) = (new.rpc_config()?, new.network_config(Path::new(""))?);
         peers.check()?;
+        if let Some(provider) = new.rpc.provider()?.filter(|_| new.rpc.jwks_url().is_some()) {
+            // An outage of the provider must not prevent other changes, such as the revocation of an API key.
+            let is_unchanged = before.rpc.provider()?.as_ref() == Some(&provider);
+            access.tokens = if is_unchanged { targets.access.tokens() } else { Some(provider.load().await?) };
+        }
         let bindings = match &targets.gateway {
             Some(_) if new.gateway.is_enabled() => Some(gateway::embedded_bindings(&new.gateway, before.dev.enabled)?),
             _ => None,
@@ -121,6 +136,40 @@ impl Reloader {
         }
         *before = applied;
         Ok(reloaded)
+    }
+
+    /// Keeps the keys of the identity provider current until shutdown.
+    pub(crate) async fn follow_provider(self, shutdown: Shutdown) {
+        let Some(ReloadTargets { access, .. }) = self.0.targets.get() else { return };
+        let mut pace = interval(KEY_REFRESH_PERIOD_MIN);
+        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let follow = async {
+            loop {
+                if let Err(error) = self.refresh_keys(access).await {
+                    tracing::warn!(%error, "cannot refresh the identity provider's keys; keeping the current ones");
+                }
+                let _ = timeout(KEY_REFRESH_PERIOD, access.unknown_signer_seen()).await;
+                pace.tick().await;
+            }
+        };
+        tokio::select! {
+            () = shutdown.triggered() => {}
+            () = follow => {}
+        }
+    }
+
+    async fn refresh_keys(&self, access: &AccessLists) -> Result<(), NodeError> {
+        // The lock keeps a slow download from undoing a reload.
+        let running = self.0.running.lock().await;
+        let Some(config) = running.as_ref() else { return Ok(()) };
+        let Some(provider) = config.rpc.provider()? else { return Ok(()) };
+        let tokens = provider.load().await?;
+        if access.tokens().as_ref() != Some(&tokens) {
+            let keys = tokens.key_count();
+            access.replace_tokens(tokens);
+            tracing::info!(keys, "loaded the identity provider's keys");
+        }
+        Ok(())
     }
 
     /// Reloads the settings and logs the result.

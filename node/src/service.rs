@@ -275,6 +275,7 @@ impl Node {
         let targets = ReloadTargets { network: network.clone(), access: rpc.access.clone(), gateway: bindings };
         reloader.attach(config, targets).await;
         tokio::spawn(reload_on_sighup(reloader.clone(), shutdown.clone()));
+        tokio::spawn(reloader.clone().follow_provider(shutdown.clone()));
         let monitors = [
             tokio::spawn(chain_time::monitor(storage, shutdown.clone())),
             tokio::spawn(upgrades::monitor(ledger.clone(), shutdown.clone())),

@@ -1,6 +1,6 @@
 //! The access rules and the TLS certificate, which an operator can reload while the server runs.
 use crate::{
-    Role, Roles, RpcConfig,
+    Role, Roles, RpcConfig, TokenIssuer,
     clients::{Connection, Credential, Grant, Identity},
 };
 use hyper::{HeaderMap, Uri};
@@ -9,7 +9,7 @@ use std::{
     sync::{Arc, Weak},
     time::SystemTime,
 };
-use tokio::task::JoinSet;
+use tokio::{sync::Notify, task::JoinSet};
 use tokio_rustls::rustls::ServerConfig;
 
 /// A handle to the access rules of the running servers. Clones share the rules.
@@ -18,6 +18,8 @@ pub struct AccessLists {
     rules: Arc<RwLock<Arc<AccessRules>>>,
     /// The open WebSockets. Their number is limited like that of all connections.
     sockets: Arc<Mutex<Vec<OpenWebSocket>>>,
+    /// The signal for [`Self::unknown_signer_seen`].
+    pub(crate) unknown_signer: Arc<Notify>,
 }
 
 /// A WebSocket, which keeps the roles that it was opened with.
@@ -59,7 +61,7 @@ impl OpenWebSocket {
 }
 
 /// One version of the access rules. A request uses the same version from start to finish.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct AccessRules {
     /// The allowed host names, or `*` for all.
     pub(crate) vhosts: Vec<String>,
@@ -76,13 +78,38 @@ pub(crate) struct AccessRules {
 impl AccessLists {
     /// Creates the rules of a configuration.
     pub fn new(config: &RpcConfig) -> Self {
-        Self { rules: Arc::new(RwLock::new(Arc::new(AccessRules::from_config(config)))), sockets: Arc::default() }
+        Self {
+            rules: Arc::new(RwLock::new(Arc::new(AccessRules::from_config(config)))),
+            sockets: Arc::default(),
+            unknown_signer: Arc::default(),
+        }
     }
 
     /// Replaces the rules with those of a new configuration, and closes the WebSockets whose key was removed or has
     /// other roles. In-flight requests keep the old rules.
     pub fn replace(&self, config: &RpcConfig) {
-        let (rules, mut sockets) = (Arc::new(AccessRules::from_config(config)), self.sockets.lock());
+        self.update(|rules| *rules = AccessRules::from_config(config));
+    }
+
+    /// Returns the identity provider with its current keys.
+    pub fn tokens(&self) -> Option<TokenIssuer> {
+        self.get().identity.tokens.clone()
+    }
+
+    /// Replaces only the identity provider, and closes the WebSockets whose tokens are no longer valid.
+    pub fn replace_tokens(&self, tokens: TokenIssuer) {
+        self.update(|rules| rules.identity.tokens = Some(tokens));
+    }
+
+    /// Waits until a token that no current key has signed has been presented since the previous call.
+    pub async fn unknown_signer_seen(&self) {
+        self.unknown_signer.notified().await;
+    }
+
+    fn update(&self, change: impl FnOnce(&mut AccessRules)) {
+        let mut sockets = self.sockets.lock();
+        let mut rules = self.get();
+        change(Arc::make_mut(&mut rules));
         *self.rules.write() = rules.clone();
         sockets.retain(|socket| socket.enforce(&rules));
     }

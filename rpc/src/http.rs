@@ -4,6 +4,7 @@ use crate::{
     access_log::{AccessLog, ClientLog},
     clients::{Caller, Clients, Connection, Credential, Exchange, Unauthenticated},
     explorer,
+    tokens::InvalidToken,
 };
 use futures_util::future::Either;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
@@ -169,6 +170,9 @@ impl Access {
 
     /// Returns a 401 response. Its challenge makes a browser ask for the key, and then send it with every request.
     fn unauthorized(&self, request: &HttpRequest, error: &Unauthenticated) -> HttpResponse {
+        if *error == Unauthenticated::InvalidToken(InvalidToken::Signature) {
+            self.lists.unknown_signer.notify_one();
+        }
         let mut response = self.refuse(request, 401, error);
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(r#"Basic realm="Pervade API key""#));
         response

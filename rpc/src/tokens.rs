@@ -16,7 +16,7 @@ const CLOCK_SKEW: Duration = Duration::from_secs(5);
 const SCOPE_PREFIX: &str = "pervade:";
 
 /// An identity provider whose tokens the node accepts.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct TokenIssuer {
     issuer: String,
     audience: String,
@@ -25,8 +25,14 @@ pub struct TokenIssuer {
 
 #[derive(Debug, Clone)]
 struct SigningKey {
-    id: Option<String>,
+    jwk: Jwk,
     key: DecodingKey,
+}
+
+impl PartialEq for SigningKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.jwk == other.jwk
+    }
 }
 
 /// The reason why a JSON Web Key Set cannot be used.
@@ -110,14 +116,18 @@ impl TokenIssuer {
         let keys = serde_json::from_str::<KeySet>(key_set)?.keys.into_iter().filter_map(|key| {
             let jwk: Jwk = serde_json::from_value(key).ok()?;
             let key = DecodingKey::from_jwk(&jwk).ok().filter(|key| key.family() != AlgorithmFamily::Hmac)?;
-            matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature))
-                .then_some(SigningKey { id: jwk.common.key_id, key })
+            matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature)).then_some(SigningKey { jwk, key })
         });
         let keys: Vec<_> = keys.collect();
         if keys.is_empty() {
             return Err(KeySetError::NoKey);
         }
-        Ok(Self { issuer: issuer.to_owned(), audience: audience.to_owned(), keys })
+        Ok(Self { keys, ..Self::without_keys(issuer, audience) })
+    }
+
+    /// Creates an issuer whose keys are not known yet, so that all of its tokens are rejected.
+    pub fn without_keys(issuer: &str, audience: &str) -> Self {
+        Self { issuer: issuer.to_owned(), audience: audience.to_owned(), keys: Vec::new() }
     }
 
     /// Returns the number of usable keys.
@@ -131,7 +141,8 @@ impl TokenIssuer {
             return Err(InvalidToken::Malformed);
         }
         let header = decode_header(token).map_err(|_| InvalidToken::Malformed)?;
-        let is_named = |key: &&SigningKey| key.id == header.kid || (header.kid.is_none() && self.keys.len() == 1);
+        let is_named =
+            |key: &&SigningKey| key.jwk.common.key_id == header.kid || (header.kid.is_none() && self.keys.len() == 1);
         let key = &self.keys.iter().find(is_named).ok_or(InvalidToken::Signature)?.key;
         // The key decides which algorithms are acceptable, never the token.
         let mut rules = Validation::new_for_family(key.family());

@@ -111,6 +111,7 @@ fn errors_name_the_invalid_setting() {
         ("", &["--dev", "--rpc.evmtimeout", "0"], "rpc.evmtimeout"),
         ("", &["--datadir", "d", "--validator.signer-cert", "a.pem"], "--validator.signer:"),
         ("", &["--dev", "--rpc.auth"], "--rpc.keys"),
+        ("[rpc]\njwks = 'http://id.example'\njwt-issuer = 'i'\njwt-audience = 'a'", &["--dev"], "an https URL"),
         ("", &["--dev", "--rpc.jwks", "keys.json"], "--rpc.jwt-issuer"),
         ("", &["--dev", "--allowed-peers", "x"], "--closed"),
         ("", &["--dev", "--closed", "--allowed-peers", "x"], "not a peer ID"),

@@ -4,10 +4,12 @@ use pervade_testkit::Process;
 use serde_json::{Value, json};
 use std::{
     fs::{self, Permissions},
-    io::{BufRead, BufReader},
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
     os::unix::fs::{PermissionsExt, symlink},
     path::Path,
     process::Stdio,
+    thread,
 };
 
 #[test]
@@ -91,4 +93,35 @@ fn access_log_has_private_calls_admin_calls_and_refusals_but_no_secrets() {
     assert_eq!(Vec::from_iter(lines.iter().map(fields)), expected, "{log}");
     assert_eq!(lines[1]["detail"], device);
     assert!(log.matches(&device).count() == 1 && !log.contains("secret-"), "{log}");
+}
+
+#[test]
+fn new_key_of_the_identity_provider_needs_no_reload_and_outlasts_an_outage() {
+    /// An Ed25519 key, and a token that names it `new` and expires in 2286.
+    const KEY: &str = "mrIxbMRcSdHMLma6EI2It-w-_ZqViwizQJMWWzYLtYI";
+    const TOKEN: &str = "eyJhbGciOiJFZERTQSIsImtpZCI6Im5ldyJ9.\
+        eyJpc3MiOiJpIiwiYXVkIjoiYSIsInN1YiI6ImVycCIsInNjb3BlIjoicGVydmFkZTpyZWFkIiwiZXhwIjo5OTk5OTk5OTk5fQ.\
+        WBXVTjLCi96ZLGt6cTVmM3r0v9gECicGQaNpw-mxQY2UFkkxNDPuSje8AamSY_7vZ0V-GDxicS37wfOmuMRlBg";
+    let (dir, [port]) = (tempfile::tempdir().unwrap(), free_ports());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let tokens =
+        format!("--rpc.jwks http://{} --rpc.jwt-issuer i --rpc.jwt-audience a", listener.local_addr().unwrap());
+    let provider = thread::spawn(move || {
+        for id in ["old", "new"] {
+            let (mut stream, _) = listener.accept().unwrap();
+            assert!(BufReader::new(&stream).lines().any(|line| line.unwrap().is_empty()));
+            let keys = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": id, "x": KEY}]});
+            write!(stream, "HTTP/1.0 200 OK\r\n\r\n{keys}").unwrap();
+        }
+    });
+    let node = RunningNode::start(dir.path(), port, &format!("--dev --ipcpath pervade.ipc --rpc.auth {tokens}"));
+    node.wait_until("it has a key", || {
+        ["node started", "loaded the identity"].iter().all(|line| node.log().contains(line))
+    });
+    let is_accepted = || call(port, TOKEN, "eth_chainId", &json!([])).contains("result");
+    assert!(!is_accepted());
+    node.wait_until("it has the new key", is_accepted);
+    provider.join().unwrap();
+    succeed(dir.path(), "admin reload");
+    assert!(is_accepted());
 }

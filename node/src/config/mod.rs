@@ -12,7 +12,7 @@ use crate::{
     NodeError,
     datadir::DataDir,
     files,
-    keys::{read_api_keys, read_token_issuer},
+    keys::read_api_keys,
     signer::{SignerSettings, TlsFiles},
     tls,
 };
@@ -306,6 +306,7 @@ impl NodeConfig {
         }
         self.network_config(Path::new(""))?;
         self.proxies()?;
+        self.rpc.provider()?;
         storage_options(&self.store, &self.history).map(drop)
     }
 
@@ -354,10 +355,7 @@ impl NodeConfig {
         let keys = self.rpc.keys.as_deref().map(read_api_keys).transpose()?;
         let key = |certificate| self.rpc.tls_key.as_deref().unwrap_or(certificate);
         let tls = self.rpc.tls_cert.as_deref().map(|certificate| tls::server(certificate, key(certificate)));
-        let tokens = match (&self.rpc.jwks, &self.rpc.jwt_issuer, &self.rpc.jwt_audience) {
-            (Some(file), Some(issuer), Some(audience)) => Some(read_token_issuer(file, issuer, audience)?),
-            _ => None,
-        };
+        let tokens = self.rpc.provider()?.map(|provider| provider.load_offline()).transpose()?;
         Ok(RpcConfig {
             keys: keys.unwrap_or_default(),
             tokens,

@@ -287,8 +287,9 @@ section! {
         /// File with one API key per line, followed by its roles: KEY read,send,debug. Each key has its own rate limits,
         /// regardless of the client's address
         keys: PathBuf ["rpc.keys", "PERVADE_RPC_KEYS", "FILE"];
-        /// File with the JSON Web Key Set of an identity provider, whose access tokens then work like API keys
-        jwks: PathBuf ["rpc.jwks", "PERVADE_RPC_JWKS", "FILE"];
+        /// URL or file with the JSON Web Key Set of an identity provider, whose access tokens then work like API keys.
+        /// The node reads it again every minute
+        jwks: PathBuf ["rpc.jwks", "PERVADE_RPC_JWKS", "SOURCE"];
         /// The iss claim that a token must have
         jwt_issuer: String ["rpc.jwt-issuer", "PERVADE_RPC_JWT_ISSUER", "URL"];
         /// The name of this node in the aud claim of a token

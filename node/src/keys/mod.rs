@@ -2,11 +2,12 @@
 //!
 //! A keystore file is never readable by other users (mode 0600), and it appears under its final name only after it is
 //! complete and synced to disk. This module never prints or logs a secret.
+mod provider;
 mod secret;
 
 pub(crate) use pervade_host::check_mode;
 pub use pervade_host::{read_keystore, read_new_password, read_password, stored_address, write_keystore};
-pub use secret::{read_api_keys, read_token_issuer};
+pub use secret::read_api_keys;
 
 use alloy_primitives::{Address, Bytes};
 use alloy_signer_local::PrivateKeySigner;

@@ -1,8 +1,8 @@
-//! Reads the files with which the RPC server authenticates its clients.
+//! Reads the API keys with which the RPC server authenticates its clients.
 use crate::NodeError;
 use pervade_host::read_secret;
-use pervade_rpc::{ApiKey, TokenIssuer};
-use std::{fs, path::Path};
+use pervade_rpc::ApiKey;
+use std::path::Path;
 
 /// The minimum length of an API key in characters, so that it cannot be guessed.
 const API_KEY_LENGTH_MIN: usize = 16;
@@ -22,15 +22,6 @@ pub fn read_api_keys(file: &Path) -> Result<Vec<ApiKey>, NodeError> {
         keys.push(key.map_err(|reason| invalid(file, "rpc.keys", format!("line {number}: {reason}")))?);
     }
     Ok(keys)
-}
-
-/// Reads the JSON Web Key Set of an identity provider. The keys are public, so any user may read the file.
-///
-/// # Errors
-/// Returns an error if the file is unreadable or malformed, or has no usable key.
-pub fn read_token_issuer(file: &Path, issuer: &str, audience: &str) -> Result<TokenIssuer, NodeError> {
-    let key_set = fs::read_to_string(file).map_err(NodeError::file("read", file))?;
-    TokenIssuer::new(issuer, audience, &key_set).map_err(|error| invalid(file, "rpc.jwks", error.to_string()))
 }
 
 fn parse_api_key(line: &str, earlier: &[ApiKey]) -> Result<ApiKey, String> {
@@ -55,7 +46,7 @@ fn invalid(file: &Path, field: &str, reason: String) -> NodeError {
 mod tests {
     use super::*;
     use pervade_rpc::Roles;
-    use std::os::unix::fs::PermissionsExt;
+    use std::{fs, os::unix::fs::PermissionsExt};
 
     fn secret_file(text: &str, mode: u32) -> tempfile::NamedTempFile {
         let file = tempfile::NamedTempFile::new().unwrap();

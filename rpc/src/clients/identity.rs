@@ -20,11 +20,11 @@ use std::{
 const FINGERPRINT_BYTES: usize = 4;
 
 /// The API keys, identity provider and trusted proxies with which clients are identified.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Identity {
     /// The grants by the hash of their API key. Hashing prevents the lookup time from leaking information about keys.
     keys: BTreeMap<B256, Grant>,
-    tokens: Option<TokenIssuer>,
+    pub(crate) tokens: Option<TokenIssuer>,
     requires_key: bool,
     is_development: bool,
     proxies: Vec<IpAddr>,

@@ -138,7 +138,8 @@ fn write(dir: &Path, datadir: &DataDir, backup: &Path, head: u64) -> Result<Mani
 fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
     let NodeConfig { operator, network, validator, gateway, private, rpc, .. } = config;
     let keys = [&validator.key, &operator.password, &private.key, &private.password, &gateway.key, &gateway.password];
-    let access = [&validator.signer_cert, &validator.signer_ca, &rpc.keys, &rpc.jwks, &rpc.tls_cert, &rpc.tls_key];
+    let jwks = if rpc.jwks_url().is_some() { &None } else { &rpc.jwks };
+    let access = [&validator.signer_cert, &validator.signer_ca, &rpc.keys, jwks, &rpc.tls_cert, &rpc.tls_key];
     keys.into_iter().chain(access).chain([&network.nodekey, &gateway.config, &operator.sinks]).flatten()
 }
 
