@@ -1,4 +1,4 @@
-//! The EVM context: block, transaction, state and the conditions that abort execution.
+//! The EVM context: block, transaction, state and Pervade's additions.
 use crate::{
     creation::Creations,
     state::{BlockState, StateError},
@@ -10,16 +10,12 @@ use revm::{
     Context, Journal,
     context::{BlockEnv, CfgEnv, TxEnv},
 };
-use std::{sync::Arc, time::Instant};
-
-/// The number of jumps and calls between two checks of the deadline.
-const TICKS_PER_CLOCK_CHECK: u32 = 1024;
+use std::sync::Arc;
 
 /// The context that instructions and precompiles run in.
 pub type PervadeContext<R> = Context<BlockEnv, TxEnv, CfgEnv, BlockState<R>, Journal<BlockState<R>>, Control>;
 
-/// Tracks the conditions that abort execution from outside the EVM's rules: a deadline and a failed state read. Blocks
-/// are executed without a deadline.
+/// Pervade's part of the context: the chain's rules, and what execution records outside of the state.
 #[derive(Debug, Default)]
 pub struct Control {
     /// The hash of the genesis block. revm's configuration has no field for it, so the precompiles read it from here.
@@ -34,30 +30,12 @@ pub struct Control {
     pub(crate) called_back: Address,
     /// Who is behind the contracts that the running transaction creates.
     pub(crate) creations: Creations,
-    deadline: Option<Instant>,
-    ticks: u32,
-    expired: bool,
     failure: Option<StateError>,
     /// The most recent revert of a precompile. It is only read to build error messages after the execution.
     last_revert: Option<PrecompileRevert>,
 }
 
 impl Control {
-    /// Creates a control that aborts execution at `deadline`.
-    pub fn until(deadline: Instant) -> Self {
-        Self { deadline: Some(deadline), ..Self::default() }
-    }
-
-    /// Returns whether a deadline is set.
-    pub(crate) fn has_deadline(&self) -> bool {
-        self.deadline.is_some()
-    }
-
-    /// Returns whether execution was aborted by the deadline.
-    pub fn expired(&self) -> bool {
-        self.expired
-    }
-
     /// Takes the state error that aborted a precompile, if any.
     pub fn take_failure(&mut self) -> Option<StateError> {
         self.failure.take()
@@ -80,28 +58,5 @@ impl Control {
         let text = error.to_string();
         self.failure = Some(error);
         text
-    }
-
-    /// Checks the deadline periodically. It is called at every `JUMPDEST` and call, so every loop reaches it. The code
-    /// size bounds the work between two ticks.
-    pub(crate) fn tick(&mut self) -> Result<(), String> {
-        let Some(deadline) = self.deadline else { return Ok(()) };
-        self.ticks = self.ticks.wrapping_add(1);
-        if self.ticks.is_multiple_of(TICKS_PER_CLOCK_CHECK) && Instant::now() >= deadline {
-            self.expired = true;
-        }
-        if self.expired { Err("deadline".into()) } else { Ok(()) }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn deadline_is_noticed_at_the_next_clock_check() {
-        let mut control = Control::until(Instant::now());
-        assert_eq!((1..=TICKS_PER_CLOCK_CHECK).find(|_| control.tick().is_err()), Some(TICKS_PER_CLOCK_CHECK));
-        assert!(control.expired() && control.tick().is_err());
     }
 }

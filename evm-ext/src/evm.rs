@@ -1,5 +1,6 @@
 //! Builds the EVM: revm with mainnet rules, Pervade's precompiles, an optional inspector and an optional deadline.
 use crate::{
+    call::STEP_GAS,
     context::{Control, PervadeContext},
     creation::{checked_create, tracked_call},
     environment::Environment,
@@ -34,13 +35,13 @@ pub(crate) fn build<R: StateReader, I>(
     environment: Environment,
     precompiles: Precompiles,
     inspector: I,
-    mut control: Control,
 ) -> PervadeEvm<R, I> {
     let Environment { cfg, block, net_gas_metering, genesis_hash } = environment;
+    let mut control = Control::default();
     control.genesis_hash = genesis_hash;
     let spec = cfg.spec;
     let mut instruction = EthInstructions::new_mainnet_with_spec(spec);
-    if control.has_deadline() {
+    if state.limits.apply() {
         instruction.insert_instruction(opcode::JUMPDEST, Instruction::new(checked_jumpdest::<R>), JUMPDEST_GAS);
     }
     // Replace only the implementation. The gas cost depends on the fork and is in a separate table.
@@ -73,11 +74,12 @@ pub(crate) fn build<R: StateReader, I>(
     Evm { ctx, inspector, instruction, precompiles, frame_stack: FrameStack::new() }
 }
 
+/// Implements `JUMPDEST` with a check of the deadline, which every loop then reaches.
 fn checked_jumpdest<R: StateReader>(
     context: InstructionContext<'_, PervadeContext<R>, EthInterpreter>,
 ) -> InstructionExecResult {
-    context.host.chain.tick().map_err(|text| {
-        context.host.error = Err(ContextError::Custom(text));
+    context.host.journaled_state.database.limits.tick(STEP_GAS).map_err(|exceeded| {
+        context.host.error = Err(ContextError::Custom(exceeded.message()));
         InstructionResult::FatalExternalError
     })
 }

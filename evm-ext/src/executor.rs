@@ -7,9 +7,7 @@
 //! finish:             requests (EIP-6110, 7002, 7251), block and ommer rewards, withdrawals
 //! ```
 use crate::{
-    BlockError,
-    context::Control,
-    creation,
+    BlockError, creation,
     environment::{environment, waive_fees},
     evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles, StepBlock, protocol_step},
@@ -131,19 +129,18 @@ impl<'a, R: StateReader> BlockExecutor<'a, R> {
     /// # Errors
     /// Returns an error if the state cannot be read.
     pub fn new(spec: &'a ChainSpec, header: &Header, merged: bool, state: BlockState<R>) -> Result<Self, StateError> {
-        Self::with_inspector(spec, header, merged, state, (), Control::default())
+        Self::with_inspector(spec, header, merged, state, ())
     }
 }
 
 impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
-    /// Like [`BlockExecutor::new`], but with an inspector and a control that can abort execution.
+    /// Like [`BlockExecutor::new`], but with an inspector.
     pub(crate) fn with_inspector(
         spec: &'a ChainSpec,
         header: &Header,
         merged: bool,
         mut state: BlockState<R>,
         inspector: I,
-        control: Control,
     ) -> Result<Self, StateError> {
         let forks = spec.forks_of(header, merged);
         let mut environment = environment(spec, &forks, header);
@@ -155,7 +152,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         let system_gas =
             settings.as_ref().map_or(0, |settings| settings.system_gas(precompiles.rules()).min(header.gas_limit));
         let is_open = settings.is_some_and(|settings| settings.is_open_block(header.number, precompiles.rules()));
-        let evm = build(state, environment, precompiles, inspector, control);
+        let evm = build(state, environment, precompiles, inspector);
         Ok(Self {
             evm,
             spec,
@@ -463,6 +460,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         match self.evm.system_call(contract, input) {
             Ok(output) => {
                 self.state_mut().commit(output.state);
+                self.state_mut().limits.note_system_gas(output.result.tx_gas_used());
                 Ok(output.result)
             }
             Err(EVMError::Database(error)) => Err(error.into()),

@@ -77,7 +77,6 @@ fn price(slot: &SStoreResult) -> (u64, i64) {
 mod tests {
     use super::*;
     use crate::{
-        context::Control,
         environment::Environment,
         evm::build,
         precompiles::{PrecompileSet, Precompiles},
@@ -107,7 +106,7 @@ mod tests {
         let environment =
             Environment { cfg, block: BlockEnv::default(), net_gas_metering: true, genesis_hash: Default::default() };
         let precompiles = Precompiles::new(SpecId::PETERSBURG, PrecompileSet::default());
-        let mut evm = build(state, environment, precompiles, (), Control::default());
+        let mut evm = build(state, environment, precompiles, ());
         let call = TxEnv { caller: SENDER, kind: TxKind::Call(CONTRACT), gas_limit: 1_000_000, ..TxEnv::default() };
         let result = evm.transact(TxEnv { chain_id: Some(1), value: U256::ZERO, ..call }).unwrap().result;
         let pushes = 2 * 3 * writes.len() as u64;

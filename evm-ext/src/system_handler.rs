@@ -101,6 +101,7 @@ impl<R: StateReader, I> SystemHandler<R, I> {
         let result = self.call(evm, &callback)?;
         let succeeded = result.result.is_ok();
         let used = if result.result.is_ok_or_revert() { limit.saturating_sub(result.gas.remaining()) } else { limit };
+        evm.ctx.journaled_state.database.limits.note_system_gas(used);
         let refund = if succeeded { result.gas.refunded() } else { 0 };
         let gas = start_gas.saturating_add(used);
         let ended = self.run_bookkeeping(evm, |frame| {

@@ -7,6 +7,7 @@ mod access_list;
 mod estimate;
 mod fees;
 mod handler;
+mod limits;
 mod overrides;
 mod quick;
 mod request;
@@ -14,6 +15,7 @@ mod result;
 mod runner;
 
 pub(crate) use handler::{CallHandler, halt_on_nonce_overflow};
+pub(crate) use limits::{Exceeded, RequestLimits, STEP_GAS};
 pub(crate) use overrides::apply_overrides;
 pub use quick::{QUICK_CALL_GAS_MAX, quick_call};
 pub use request::{AccountOverride, BlockOverrides, CallRequest, StateOverrides};

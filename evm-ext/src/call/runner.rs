@@ -1,13 +1,13 @@
 //! [`CallRunner`]: an EVM configured for read-only calls instead of transactions.
 use super::{
-    CallEnvironment, CallRequest, fees,
+    CallEnvironment, CallRequest, RequestLimits, fees,
     handler::{CallHandler, halt_on_nonce_overflow},
     overrides::apply_overrides,
     result::invalid_message,
 };
 use crate::{
     ExecutionError,
-    context::{Control, PervadeContext},
+    context::PervadeContext,
     environment::{environment, is_merged, waive_fees},
     evm::{PervadeEvm, build},
     precompiles::{PrecompileSet, Precompiles},
@@ -27,7 +27,6 @@ use revm::{
     inspector::InspectorHandler,
     interpreter::interpreter::EthInterpreter,
 };
-use std::time::Instant;
 
 /// Runs a call request any number of times. Changes are never committed to its state.
 pub(crate) struct CallRunner<'a, I = ()> {
@@ -35,7 +34,6 @@ pub(crate) struct CallRunner<'a, I = ()> {
     /// Whether the chain has a system account, which calls may not use as their sender.
     has_system_account: bool,
     has_free_gas: bool,
-    limit_ms: u64,
 }
 
 impl<'a, I> CallRunner<'a, I> {
@@ -72,17 +70,17 @@ impl<'a, I> CallRunner<'a, I> {
         cfg.tx_gas_limit_cap = Some(u64::MAX);
         cfg.disable_nonce_check = true;
 
+        let limits = RequestLimits::start(*time_max, call_environment.gas_max);
         let mut state = BlockState::new(*view);
         // Overriding the timestamp with an earlier one does not deactivate precompiles.
         let latest = header.timestamp.max(call_environment.header.timestamp);
         let forks = BlockForks { timestamp: latest, ..forks };
         let mut precompiles = Precompiles::new(cfg.spec, PrecompileSet::active(spec, &forks, &mut state)?);
         apply_overrides(&mut state, &mut precompiles, state_overrides)?;
-        let control = Control::until(Instant::now().checked_add(*time_max).unwrap_or_else(Instant::now));
-        let evm = build(state, environment, precompiles, inspector, control);
-        let limit_ms = u64::try_from(time_max.as_millis()).unwrap_or(u64::MAX);
+        state.limits = limits;
+        let evm = build(state, environment, precompiles, inspector);
         let (has_system_account, has_free_gas) = (spec.pervade().is_some(), spec.has_free_gas());
-        Ok(Self { evm, has_system_account, has_free_gas, limit_ms })
+        Ok(Self { evm, has_system_account, has_free_gas })
     }
 
     /// Converts the request into a transaction with this gas limit. As in geth, `BASEFEE` returns zero if the request
@@ -147,7 +145,8 @@ impl<'a, I> CallRunner<'a, I> {
 
     /// Runs a transaction without an inspector.
     pub(crate) fn run(&mut self, transaction: TxEnv) -> Result<ExecutionResult, RunError> {
-        self.evm.ctx.tx = transaction;
+        self.limits().start_over();
+        self.start(transaction)?;
         let result = CallHandler::new(false).run(&mut self.evm);
         Ok(self.finish(result)?.result)
     }
@@ -157,15 +156,17 @@ impl<'a, I> CallRunner<'a, I> {
     where
         I: Inspector<PervadeContext<&'a StateView>, EthInterpreter>,
     {
+        self.limits().start_over();
         Ok(self.inspect_with_state(transaction)?.result)
     }
 
-    /// Like [`Self::inspect`], but also returns the uncommitted state changes.
+    /// Like [`Self::inspect`], but also returns the uncommitted state changes. The caller may keep them, so such runs
+    /// share their system gas.
     pub(crate) fn inspect_with_state(&mut self, transaction: TxEnv) -> Result<ResultAndState, RunError>
     where
         I: Inspector<PervadeContext<&'a StateView>, EthInterpreter>,
     {
-        self.evm.ctx.tx = transaction;
+        self.start(transaction)?;
         let result = CallHandler::new(false).inspect_run(&mut self.evm);
         self.finish(result)
     }
@@ -195,19 +196,26 @@ impl<'a, I> CallRunner<'a, I> {
         &self.evm
     }
 
+    /// Returns the limits that all runs share.
+    pub(crate) const fn limits(&self) -> &RequestLimits {
+        &self.evm.ctx.journaled_state.database.limits
+    }
+
+    fn start(&mut self, transaction: TxEnv) -> Result<(), ExecutionError> {
+        self.limits().tick(transaction.gas_limit)?;
+        self.evm.ctx.tx = transaction;
+        Ok(())
+    }
+
     fn finish(&mut self, result: Result<ExecutionResult, EVMError<StateError>>) -> Result<ResultAndState, RunError> {
         // The changes are not committed, but the state keeps its cache of reads.
         let state = self.evm.finalize();
         self.evm.ctx.error = Ok(());
-        let error = match result {
+        let error = match self.limits().conclude(result)? {
             Ok(result) => return Ok(ResultAndState::new(halt_on_nonce_overflow(result), state)),
             Err(error) => error,
         };
-        let control = &mut self.evm.ctx.chain;
-        if control.expired() {
-            return Err(ExecutionError::Timeout { limit_ms: self.limit_ms }.into());
-        }
-        if let Some(failure) = control.take_failure() {
+        if let Some(failure) = self.evm.ctx.chain.take_failure() {
             return Err(ExecutionError::Storage(failure.0).into());
         }
         match error {

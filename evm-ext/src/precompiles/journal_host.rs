@@ -18,11 +18,25 @@ pub(super) struct JournalHost<'a, R: StateReader> {
     is_top_level: bool,
     /// The caller's meter, after the rest of the call has moved to another one.
     detached_from: Option<Gas>,
+    /// Whether this is the bookkeeping of a system transaction.
+    is_protocol: bool,
 }
 
 impl<'a, R: StateReader> JournalHost<'a, R> {
     pub(super) fn new(context: &'a mut PervadeContext<R>, gas_limit: u64, is_top_level: bool) -> Self {
-        Self { prices: &context.chain.rules.gas, context, gas: Gas::new(gas_limit), is_top_level, detached_from: None }
+        Self {
+            prices: &context.chain.rules.gas,
+            context,
+            gas: Gas::new(gas_limit),
+            is_top_level,
+            detached_from: None,
+            is_protocol: false,
+        }
+    }
+
+    /// Creates a host for the bookkeeping of a system transaction.
+    pub(super) fn for_protocol(context: &'a mut PervadeContext<R>, gas_limit: u64) -> Self {
+        Self { is_protocol: true, ..Self::new(context, gas_limit, false) }
     }
 
     /// Returns the meter that the caller pays for.
@@ -44,7 +58,14 @@ impl<'a, R: StateReader> JournalHost<'a, R> {
 
 impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
     fn charge(&mut self, gas: u64) -> Result<(), PrecompileError> {
-        if self.gas.record_regular_cost(gas) { Ok(()) } else { Err(PrecompileError::OutOfGas) }
+        if !self.gas.record_regular_cost(gas) {
+            return Err(PrecompileError::OutOfGas);
+        }
+        let limits = &self.context.journaled_state.database.limits;
+        if self.is_protocol || self.detached_from.is_some() {
+            limits.note_system_gas(gas);
+        }
+        Ok(limits.tick(gas)?)
     }
 
     fn gas_left(&self) -> u64 {
@@ -173,7 +194,7 @@ fn write_refund(prices: &GasPrices, slot: &SStoreResult) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{state::BlockState, test_utils::MemoryState};
+    use crate::{call::RequestLimits, state::BlockState, test_utils::MemoryState};
     use pervade_contracts::Rules;
     use revm::{context_interface::cfg::GasParams, primitives::hardfork::SpecId};
 
@@ -229,6 +250,14 @@ mod tests {
         }
         host.attach_gas().unwrap();
         assert_eq!(host.gas_left(), 880);
+    }
+
+    #[test]
+    fn deadline_interrupts_a_precompile_that_has_gas_left() {
+        let mut context = context();
+        context.journaled_state.database.limits = RequestLimits::start(std::time::Duration::ZERO, 0);
+        let mut host = JournalHost::new(&mut context, u64::MAX, true);
+        assert!((0..1_000u64).any(|slot| host.load(ACCOUNT, U256::from(slot)).is_err()));
     }
 
     #[test]

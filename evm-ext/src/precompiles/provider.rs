@@ -1,6 +1,7 @@
 //! The precompile provider for revm, which combines the fork's Ethereum precompiles with Pervade's.
 use super::{journal_host::JournalHost, state_error};
 use crate::{
+    call::Exceeded,
     context::PervadeContext,
     queries::governance::fork_time_in,
     state::{BlockState, StateError},
@@ -155,7 +156,8 @@ impl<R: StateReader> PrecompileProvider<PervadeContext<R>> for Precompiles {
         context: &mut PervadeContext<R>,
         inputs: &CallInputs,
     ) -> Result<Option<InterpreterResult>, String> {
-        context.chain.tick()?;
+        // Ethereum's precompiles cannot be interrupted, so every call counts with all of its gas before it starts.
+        context.journaled_state.database.limits.tick(inputs.gas_limit).map_err(Exceeded::message)?;
         if self.moved.is_empty() && self.own.by_address.is_empty() {
             return self.ethereum.run(context, inputs);
         }
@@ -234,7 +236,7 @@ pub(crate) fn run_as_protocol<R: StateReader, T>(
     body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
 ) -> Result<(T, u64), PrecompileError> {
     let call = precompile_call(chain, address, context, &[]);
-    let mut host = JournalHost::new(context, gas_limit, false);
+    let mut host = JournalHost::for_protocol(context, gas_limit);
     let value = body(&mut Frame::new(call, &mut host))?;
     Ok((value, host.into_gas().total_gas_spent()))
 }
@@ -262,7 +264,7 @@ fn precompile_call<'a, R: StateReader>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{context::Control, environment::Environment, evm::build, state::BlockState, test_utils::MemoryState};
+    use crate::{environment::Environment, evm::build, state::BlockState, test_utils::MemoryState};
     use alloy_primitives::{TxKind, U256, hex};
     use pervade_precompiles::PrecompileRevert;
     use revm::{
@@ -317,7 +319,6 @@ mod tests {
             Environment { cfg, block: BlockEnv::default(), net_gas_metering: false, genesis_hash: Default::default() },
             precompiles,
             (),
-            Control::default(),
         );
         let call = TxEnv { caller: SENDER, kind: TxKind::Call(to), data: data.into(), gas_limit, ..TxEnv::default() };
         let output = evm.transact(TxEnv { chain_id: Some(1), ..call }).unwrap();

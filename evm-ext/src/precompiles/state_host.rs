@@ -1,7 +1,8 @@
 //! [`StateHost`]: the host for protocol steps between transactions and for queries outside of execution. It charges no
-//! gas and writes directly to the block's state.
+//! gas and writes directly to the block's state. Its work only counts toward the limits of an RPC request.
 use super::state_error;
 use crate::{
+    call::STEP_GAS,
     state::{BlockState, StateError},
     version::active_rules,
 };
@@ -12,8 +13,7 @@ use pervade_precompiles::{Frame, PrecompileCall, PrecompileError, PrecompileHost
 use pervade_storage::{StateReader, StorageError};
 use revm::Database;
 
-/// The maximum number of slots that one protocol step may read, which is ten times what a full block needs. Without a
-/// limit, the overridden state of a simulation could keep a step running for hours.
+/// The maximum number of slots that one protocol step may read, which is ten times what a full block needs.
 const LOADS_MAX: u64 = 1 << 20;
 
 pub(crate) struct StateHost<'a, R> {
@@ -80,8 +80,8 @@ pub(crate) fn protocol_step<R: StateReader, T>(
 }
 
 impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
-    fn charge(&mut self, _gas: u64) -> Result<(), PrecompileError> {
-        Ok(())
+    fn charge(&mut self, gas: u64) -> Result<(), PrecompileError> {
+        Ok(self.state.limits.use_system_gas(gas)?)
     }
 
     fn gas_left(&self) -> u64 {
@@ -105,6 +105,7 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
+        self.charge(STEP_GAS)?;
         let left = self.loads_left.checked_sub(1);
         self.loads_left =
             left.ok_or_else(|| PrecompileError::internal("a step of the protocol reads too much state"))?;
@@ -112,6 +113,7 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
     }
 
     fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError> {
+        self.charge(STEP_GAS)?;
         Ok(self.state.set_slot(account, slot, value)?)
     }
 
@@ -123,10 +125,12 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
     }
 
     fn balance(&mut self, account: Address) -> Result<U256, PrecompileError> {
+        self.charge(STEP_GAS)?;
         Ok(self.state.account(account)?.map_or(U256::ZERO, |account| account.balance))
     }
 
     fn code_hash(&mut self, account: Address) -> Result<B256, PrecompileError> {
+        self.charge(STEP_GAS)?;
         let account = self.state.account(account)?.filter(|account| !account.is_empty_code_hash());
         Ok(account.map_or(B256::ZERO, |account| account.code_hash))
     }
@@ -140,7 +144,9 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
     }
 
     fn content(&mut self, hash: B256) -> Result<Bytes, PrecompileError> {
-        Ok(self.state.content(hash)?)
+        let content = self.state.content(hash)?;
+        self.charge(STEP_GAS.saturating_add(content.len() as u64))?;
+        Ok(content)
     }
 
     fn keep_content(&mut self, content: Bytes) -> Result<B256, PrecompileError> {

@@ -5,9 +5,8 @@ use super::{
     transaction::{TransactionDefaults, invalid_transaction, rule, unsigned_transaction},
 };
 use crate::{
-    BlockError, BlockOverrides, CallOutcome, CallRequest, CallResult, ExecutionError,
-    call::{CallHandler, apply_overrides, halt_on_nonce_overflow, invalid_message},
-    context::Control,
+    BlockOverrides, CallOutcome, CallRequest, CallResult, ExecutionError,
+    call::{CallHandler, RequestLimits, apply_overrides, halt_on_nonce_overflow, invalid_message},
     environment::{is_merged, waive_fees},
     execute::transaction_error,
     executor::BlockExecutor,
@@ -32,14 +31,13 @@ use revm::{
     inspector::InspectorHandler,
     state::EvmState,
 };
-use std::time::Instant;
 
 type Executor<'a> = BlockExecutor<'a, &'a StateView, CallLogs>;
 
 /// The limits that all blocks of a simulation share.
 pub(super) struct Simulator<'e, 'a> {
     pub(super) environment: &'e SimulationEnvironment<'a>,
-    pub(super) deadline: Instant,
+    pub(super) limits: RequestLimits,
     /// The gas that the remaining calls may use.
     pub(super) gas_left: u64,
     /// The number of bytes that the remaining calls may return.
@@ -54,16 +52,9 @@ impl<'a> Simulator<'_, 'a> {
         parent: &(Header, B256),
         state: BlockState<&'a StateView>,
     ) -> Result<(SimulatedBlock, BlockState<&'a StateView>), SimulationError> {
-        self.check_time()?;
+        self.limits.check_clock()?;
         let result = self.execute(request, parent, state);
-        // The deadline also aborts system calls and system transactions, which then report a block error. Report the
-        // timeout instead.
-        result.map_err(|error| match error {
-            SimulationError::Block(BlockError::Invalid { .. } | BlockError::Transaction { .. }) => {
-                self.check_time().err().unwrap_or(error)
-            }
-            other => other,
-        })
+        self.limits.conclude(result)?
     }
 
     fn execute(
@@ -81,9 +72,8 @@ impl<'a> Simulator<'_, 'a> {
             header.extra_data = extra_data;
             header.nonce = HeaderVersions { version, announcement: None }.encode();
         }
-        let control = Control::until(self.deadline);
         let logs = CallLogs::new(self.environment.trace_transfers);
-        let mut executor = BlockExecutor::with_inspector(spec, &header, merged, state, logs, control)?;
+        let mut executor = BlockExecutor::with_inspector(spec, &header, merged, state, logs)?;
         let evm = executor.evm_mut();
         // Calls may exceed the transaction gas cap (EIP-7825).
         evm.ctx.cfg.tx_gas_limit_cap = Some(u64::MAX);
@@ -114,6 +104,7 @@ impl<'a> Simulator<'_, 'a> {
         let withdrawals = header.withdrawals_root.map(|_| Withdrawals::new(requested));
         header.withdrawals_root = withdrawals.as_ref().map(|withdrawals| roots::withdrawals_root(withdrawals));
         let (outcome, state) = executor.finish_state(&header, &[], withdrawals.as_ref())?;
+        self.limits.check_clock()?;
         header.state_root = self.environment.view.update(&state.changes())?.state_root;
         header.transactions_root = roots::transactions_root(&transactions);
         (header.receipts_root, header.logs_bloom) = roots::receipts_root(&outcome.receipts);
@@ -162,7 +153,7 @@ impl<'a> Simulator<'_, 'a> {
         header: &Header,
         request: &CallRequest,
     ) -> Result<(Transaction, SimulatedCall), SimulationError> {
-        self.check_time()?;
+        self.limits.check_clock()?;
         let spec = self.environment.spec;
         let from = request.from.unwrap_or_default();
         if spec.pervade().is_some() && from == SYSTEM_ACCOUNT {
@@ -208,16 +199,6 @@ impl<'a> Simulator<'_, 'a> {
         Ok((transaction, SimulatedCall { result, logs }))
     }
 
-    /// Checks the deadline between calls, because computing roots and applying overrides also takes time.
-    fn check_time(&self) -> Result<(), SimulationError> {
-        if Instant::now() < self.deadline { Ok(()) } else { Err(self.timeout()) }
-    }
-
-    fn timeout(&self) -> SimulationError {
-        let limit_ms = u64::try_from(self.environment.time_max.as_millis()).unwrap_or(u64::MAX);
-        ExecutionError::Timeout { limit_ms }.into()
-    }
-
     fn run(
         &self,
         executor: &mut Executor<'a>,
@@ -233,9 +214,6 @@ impl<'a> Simulator<'_, 'a> {
             Ok(result) => return Ok((halt_on_nonce_overflow(result), changes)),
             Err(error) => error,
         };
-        if evm.ctx.chain.expired() {
-            return Err(self.timeout());
-        }
         if let Some(failure) = evm.ctx.chain.take_failure() {
             return Err(failure.into());
         }

@@ -18,6 +18,7 @@ pub use transaction::{TransactionDefaults, unsigned_transaction};
 
 use crate::{
     BlockError, BlockOverrides, CallRequest, CallResult, ExecutionError, StateOverrides,
+    call::RequestLimits,
     state::{BlockState, StateError},
 };
 use alloy_consensus::Header;
@@ -25,7 +26,7 @@ use alloy_primitives::{B256, U256};
 use block::Simulator;
 use pervade_chainspec::ChainSpec;
 use pervade_storage::{RecoveredBlock, StateView, StorageError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The maximum number of blocks in a simulation, including those that fill gaps. As in geth, it equals the range of
 /// `BLOCKHASH`.
@@ -174,10 +175,11 @@ pub fn simulate(
     requests: Vec<BlockRequest>,
 ) -> Result<Vec<SimulatedBlock>, SimulationError> {
     let requests = order::fill_gaps(environment.base, requests)?;
-    let deadline = Instant::now().checked_add(environment.time_max).unwrap_or_else(Instant::now);
+    let limits = RequestLimits::start(environment.time_max, environment.gas_max);
     let mut state = BlockState::new(environment.view);
+    state.limits = limits.clone();
     let (gas_left, output_bytes_left) = (environment.gas_max, environment.output_bytes_max);
-    let mut simulator = Simulator { environment, deadline, gas_left, output_bytes_left };
+    let mut simulator = Simulator { environment, limits, gas_left, output_bytes_left };
     let mut parent = (environment.base.clone(), environment.base_hash);
     let mut blocks = Vec::with_capacity(requests.len());
     for request in requests {

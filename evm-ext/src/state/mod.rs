@@ -5,7 +5,7 @@
 //!                                    ^------------- commit after each transaction
 //!                                    '--> StateChanges (sorted difference from the parent)
 //! ```
-use crate::code_cache::CodeCache;
+use crate::{call::RequestLimits, code_cache::CodeCache};
 use alloy_consensus::EMPTY_ROOT_HASH;
 use alloy_primitives::{
     Address, B256, Bytes, KECCAK256_EMPTY, U256, keccak256,
@@ -50,6 +50,8 @@ pub struct BlockState<R> {
     block_hashes: BTreeMap<u64, B256>,
     /// Whether state overrides have been applied.
     has_overrides: bool,
+    /// The limits of the RPC request that executes on this state, if any.
+    pub(crate) limits: RequestLimits,
 }
 
 #[derive(Clone)]
@@ -80,6 +82,7 @@ impl<R: StateReader> BlockState<R> {
             content: BTreeMap::new(),
             block_hashes: BTreeMap::new(),
             has_overrides: false,
+            limits: RequestLimits::default(),
         }
     }
 

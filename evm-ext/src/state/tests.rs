@@ -1,7 +1,6 @@
 //! Tests of what the state of a block reports to the EVM and to storage.
 use super::*;
 use crate::{
-    context::Control,
     environment::Environment,
     evm::build,
     precompiles::{PrecompileSet, Precompiles},
@@ -31,7 +30,6 @@ fn run(spec: SpecId, state: MemoryState, calls: &[TxEnv]) -> StateChanges {
         Environment { cfg, block: BlockEnv::default(), net_gas_metering: false, genesis_hash: Default::default() },
         precompiles,
         (),
-        Control::default(),
     );
     for (nonce, call) in (0u64..).zip(calls) {
         let call = TxEnv { caller: SENDER, nonce, gas_limit: 1_000_000, chain_id: Some(1), ..call.clone() };
@@ -115,7 +113,6 @@ fn rejects_creation_at_account_with_storage() {
         Environment { cfg, block: BlockEnv::default(), net_gas_metering: false, genesis_hash: Default::default() },
         precompiles,
         (),
-        Control::default(),
     );
     let create = TxEnv { caller: SENDER, kind: TxKind::Create, gas_limit: 100_000, ..TxEnv::default() };
     let output = evm.transact(TxEnv { chain_id: Some(1), ..create }).unwrap();

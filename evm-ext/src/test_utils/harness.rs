@@ -1,7 +1,6 @@
 //! An in-memory chain that executes transactions on revm, one at a time.
 use super::MemoryState;
 use crate::{
-    context::Control,
     creation,
     environment::Environment,
     evm::{PervadeEvm, build},
@@ -122,7 +121,7 @@ impl Harness {
             ..BlockEnv::default()
         };
         let environment = Environment { cfg, block, net_gas_metering: false, genesis_hash: DOMAIN.genesis_hash };
-        let mut evm = build(BlockState::new(state), environment, precompiles, (), Control::default());
+        let mut evm = build(BlockState::new(state), environment, precompiles, ());
         evm.ctx.chain.head_hash = Some(BLOCK_HASH);
         Self { evm, chain, logs: Vec::new(), gas_used: 0, gas_limit: 1 << 40, system_gas: 1 << 40 }
     }

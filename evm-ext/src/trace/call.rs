@@ -6,7 +6,12 @@ use super::{
     precompiles::{CALL_BYTES_MAX, PrecompileCalls},
     replay::{StateBefore, TracedRun},
 };
-use crate::{CallEnvironment, CallRequest, ExecutionError, call::CallRunner, context::PervadeContext, evm::PervadeEvm};
+use crate::{
+    CallEnvironment, CallRequest, ExecutionError,
+    call::{CallRunner, RequestLimits},
+    context::PervadeContext,
+    evm::PervadeEvm,
+};
 use alloy_rpc_types_trace::geth::{GethDebugTracingOptions, GethTrace, mux::MuxFrame};
 use pervade_storage::StateView;
 use revm::{
@@ -26,11 +31,12 @@ pub fn trace_call(
     options: GethDebugTracingOptions,
 ) -> Result<GethTrace, TraceError> {
     let mut bytes_left = TRACE_BYTES_MAX;
+    let limits = RequestLimits::start(environment.time_max, environment.gas_max);
     match Tracer::new(options)? {
-        Tracer::Geth(options) => trace(environment, request, &options, &mut bytes_left),
+        Tracer::Geth(options) => trace(environment, request, &options, &limits, &mut bytes_left),
         Tracer::Mux(tracers) => {
             let traces = tracers.into_iter().map(|(tracer, options)| {
-                let trace = trace(environment, request, &options, &mut bytes_left)?;
+                let trace = trace(environment, request, &options, &limits, &mut bytes_left)?;
                 Ok((tracer, trace))
             });
             Ok(MuxFrame(traces.collect::<Result<_, TraceError>>()?).into())
@@ -48,9 +54,13 @@ fn trace(
     environment: &CallEnvironment<'_>,
     request: &CallRequest,
     options: &GethDebugTracingOptions,
+    limits: &RequestLimits,
     bytes_left: &mut usize,
 ) -> Result<GethTrace, TraceError> {
     let mut runner = CallRunner::new(environment, inspector(options, *bytes_left)?)?;
+    // Each tracer runs the call again, within one deadline.
+    limits.start_over();
+    runner.evm_mut().ctx.journaled_state.database.limits = limits.clone();
     let outcome = run_call(&mut runner, environment, request, environment.gas_max, is_exceeded)?;
     let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = runner.evm_mut();
     *bytes_left = bytes_left.saturating_sub(inspector.bytes());

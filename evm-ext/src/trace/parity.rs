@@ -130,7 +130,8 @@ pub fn call_traces(
         let Evm { ctx, inspector, .. }: &mut PervadeEvm<_, _> = runner.evm_mut();
         let before = StateBefore(RefCell::new(&mut ctx.journaled_state.database));
         let traces = results(&mut inspector.inner, &outcome, types, before)?;
-        creation::commit(ctx, outcome.state)?;
+        let committed = creation::commit(ctx, outcome.state);
+        runner.limits().conclude(committed)??;
         Ok(traces)
     };
     calls.iter().map(&mut trace).collect()

@@ -2,7 +2,8 @@
 use super::{TRACE_BYTES_MAX, TraceEnvironment, TraceError};
 use crate::{
     BlockError, ExecutionError,
-    context::{Control, PervadeContext},
+    call::RequestLimits,
+    context::PervadeContext,
     environment::waive_fees,
     execute::transaction_error,
     executor::{BlockExecutor, TransactionError},
@@ -24,7 +25,7 @@ use revm::{
     interpreter::interpreter::EthInterpreter,
     state::AccountInfo,
 };
-use std::{cell::RefCell, ops::Range, time::Instant};
+use std::{cell::RefCell, ops::Range};
 
 /// The next transaction to replay. It can be run several times, because its changes are applied only when the replay
 /// moves on.
@@ -62,15 +63,18 @@ where
 {
     let TraceEnvironment { spec, view, merged, time_max } = *environment;
     let header = block.header();
-    let control = Control::until(Instant::now().checked_add(time_max).unwrap_or_else(Instant::now));
-    let mut executor = BlockExecutor::with_inspector(spec, header, merged, BlockState::new(view), idle, control)?;
-    executor.start(header)?;
+    // A committed block has no overrides, so the rules bound its system gas.
+    let (limits, mut state) = (RequestLimits::start(time_max, u64::MAX), BlockState::new(view));
+    state.limits = limits.clone();
+    let mut executor = limits.conclude(BlockExecutor::with_inspector(spec, header, merged, state, idle))??;
+    limits.conclude(executor.start(header))??;
     let user_count = system::user_transactions(spec, block);
     let transactions = block.block.body.transactions.iter().zip(&block.senders);
     for (index, (transaction, sender)) in transactions.enumerate().take(wanted.end) {
+        limits.check_clock()?;
         if index == user_count {
             // Dequeue the scheduled calls. The result is unused, because the block already has their transactions.
-            executor.system_transactions()?;
+            limits.conclude(executor.system_transactions())??;
         }
         let (sender, is_system) = (*sender, index >= user_count);
         let environment = *environment;
@@ -86,7 +90,7 @@ where
         if wanted.contains(&index) {
             each(&mut replayed)?;
         }
-        replayed.apply()?;
+        limits.conclude(replayed.apply())??;
     }
     Ok(())
 }
@@ -106,7 +110,7 @@ where
         let result = match (self.is_system, self.environment.spec.pervade_shared()) {
             (true, Some(chain)) => {
                 let work = SystemWork::decode(self.transaction.to(), self.transaction.input());
-                let work = work.ok_or_else(|| self.failed(TransactionError::SystemAccount))?;
+                let work = work.ok_or_else(|| failed(self.index, TransactionError::SystemAccount))?;
                 let evm = self.executor.evm_mut();
                 evm.ctx.tx = TxEnv::from_recovered_tx(self.transaction, SYSTEM_ACCOUNT);
                 let result = SystemHandler::inspected(chain, work).inspect_run(evm);
@@ -121,6 +125,7 @@ where
                 evm.inspect_tx(transaction)
             }
         };
+        let result = self.executor.evm_mut().ctx.journaled_state.database.limits.conclude(result)?;
         let outcome = match result {
             Ok(outcome) => self.outcome.insert(outcome),
             Err(_) if is_exceeded(&self.executor.evm_mut().inspector) => {
@@ -128,7 +133,7 @@ where
             }
             Err(error) => {
                 let error = self.executor.transaction_error(error);
-                return Err(self.failed(error));
+                return Err(failed(self.index, error));
             }
         };
         let Evm { ctx, inspector, .. } = self.executor.evm_mut();
@@ -146,26 +151,12 @@ where
             None if is_system => executor.transact_system(transaction),
             None => executor.transact(transaction, sender),
         };
-        done.map_err(|error| failed(executor, &self.environment, self.index, error))
-    }
-
-    fn failed(&mut self, error: TransactionError) -> TraceError {
-        failed(self.executor, &self.environment, self.index, error)
+        done.map_err(|error| failed(self.index, error))
     }
 }
 
-/// Converts the error of a replayed transaction. The transaction succeeded before, so the cause is a timeout or a
-/// storage failure.
-fn failed<I>(
-    executor: &mut BlockExecutor<'_, &StateView, I>,
-    environment: &TraceEnvironment<'_>,
-    index: usize,
-    error: TransactionError,
-) -> TraceError {
-    if executor.evm_mut().ctx.chain.expired() {
-        let limit_ms = u64::try_from(environment.time_max.as_millis()).unwrap_or(u64::MAX);
-        return ExecutionError::Timeout { limit_ms }.into();
-    }
+/// Converts the error of a replayed transaction. The transaction succeeded before, so the cause is in the storage.
+fn failed(index: usize, error: TransactionError) -> TraceError {
     match transaction_error(index, error) {
         BlockError::Storage(error) => ExecutionError::Storage(error).into(),
         error => error.into(),

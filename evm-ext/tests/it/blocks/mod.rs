@@ -5,6 +5,7 @@ mod calls;
 mod executor;
 mod hostile;
 mod network;
+mod overrides;
 mod proposals;
 mod quick_calls;
 mod requests;
