@@ -43,7 +43,7 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), RpcErr
     let failure = match status {
         RequestStatus::Parked => {
             let output = newest::<CallbackFailed>(api, &[&[id.into()]], 1)?.pop();
-            let end = output.map_or_else(|| "failed".into(), |(_, event)| failed_call(&event.output));
+            let end = output.map_or_else(|| "failed or could not run".into(), |(_, event)| failed_call(&event.output));
             problem(format!("the callback {end}"), "remove the cause, and call retryCallback or retryCallbackWithGas")
         }
         RequestStatus::Settled => {

@@ -41,6 +41,7 @@
 //! 48    mapping(bytes32 => Counts)                              counts.rs
 //! ```
 mod accounts;
+mod backoff;
 mod balances;
 mod counts;
 mod description;

@@ -45,11 +45,12 @@ pub(super) fn note(frame: &mut Frame<'_>, is_congested: bool) -> Result<()> {
     if now == 0 || (!is_congested && now <= frame.call().base_fee) {
         return Ok(());
     }
-    let next = if is_congested { now.saturating_add(step(now).max(1)) } else { now.saturating_sub(step(now)) };
+    let next = if is_congested { now.saturating_add(step(now)) } else { now.saturating_sub(step(now)) };
     let word = NEXT.set_u64(NOW.set_u64(U256::ZERO, now), next);
     frame.store(THINGS_ADDRESS, DUE_PRICE, NUMBER.set_u64(word, frame.call().block_number))
 }
 
+/// Returns the change of the price in one block. Without the minimum, it would never fall below 7 wei.
 fn step(price: u64) -> u64 {
-    price.checked_div(BASE_FEE_MAX_CHANGE_DENOMINATOR).unwrap_or_default()
+    price.checked_div(BASE_FEE_MAX_CHANGE_DENOMINATOR).unwrap_or_default().max(1)
 }

@@ -1,12 +1,13 @@
 //! Gas quotas for chains with free gas, and the permission to run scheduled calls.
 //!
 //! The callbacks and actions of all contracts of a member may use a fixed amount of gas per period. Calls that exceed it
-//! wait for the next period, behind the calls of other payers. The evaluation of the member's triggers may use the same
+//! wait for a later period, behind the calls of other payers. The evaluation of the member's triggers may use the same
 //! amount again, so that waiting calls do not stop a trigger from queuing its firings.
 //!
 //! ```text
 //! Quota at keccak256(key . 16), where the key comes from governance::quota_key:
-//!   bits 0-63 period number, 64-127 gas of calls in that period, 128-191 gas of evaluation in that period
+//!   bits 0-63 period number, 64-127 gas of calls in that period, 128-191 gas of evaluation in that period,
+//!   192-223 the last period to which a call was postponed, 224-255 the number of calls postponed to it
 //! ```
 use super::{QUOTAS, Result};
 use crate::{
@@ -24,6 +25,8 @@ use pervade_chainspec::{
 const PERIOD: Field = Field::new(0, 64);
 const CALLS: Field = Field::new(64, 64);
 const EVALUATION: Field = Field::new(128, 64);
+const BACKLOG_PERIOD: Field = Field::new(192, 32);
+const BACKLOG_CALLS: Field = Field::new(224, 32);
 
 fn has_prices(frame: &Frame<'_>) -> bool {
     !frame.call().chain.has_free_gas()
@@ -67,9 +70,21 @@ fn period(frame: &Frame<'_>) -> u64 {
     frame.call().block_timestamp.checked_div(frame.rules().limits.quota_period_seconds).unwrap_or_default()
 }
 
-/// Returns the start of the next period in Unix seconds.
-pub(super) fn next_period(frame: &Frame<'_>) -> u64 {
-    period(frame).saturating_add(1).saturating_mul(frame.rules().limits.quota_period_seconds)
+/// Books a later period for a call that exceeds the payer's quota, and returns its start in Unix seconds.
+///
+/// A period takes no more calls than the quota could pay for, so a long backlog is not checked in every period.
+pub(super) fn book_period(frame: &mut Frame<'_>, payer: Address) -> Result<u64> {
+    let (rules, mut booked) = (frame.rules(), period(frame).saturating_add(1));
+    if let Some(Quota { slot, word }) = Quota::load(frame, payer)? {
+        let limit = governance::value_at(frame, Parameter::QuotaGas, frame.call().block_number)?;
+        let call_gas_min = rules.gas.scheduled_intrinsic.saturating_add(rules.gas.scheduled_finish);
+        let (last, calls) = (BACKLOG_PERIOD.get_u64(word), BACKLOG_CALLS.get_u64(word).saturating_add(1));
+        let is_full = calls.saturating_mul(call_gas_min) > limit;
+        booked = booked.max(last.saturating_add(is_full.into()));
+        let word = BACKLOG_CALLS.set_u64(word, if booked == last { calls } else { 1 });
+        frame.store(THINGS_ADDRESS, slot, BACKLOG_PERIOD.set_u64(word, booked))?;
+    }
+    Ok(booked.saturating_mul(rules.limits.quota_period_seconds))
 }
 
 /// The gas that a payer's member has used in the current period.
@@ -88,7 +103,8 @@ impl Quota {
         let slot = frame.mapping_of(QUOTAS, key)?;
         let stored = frame.load(THINGS_ADDRESS, slot)?;
         let is_current = PERIOD.get_u64(stored) == period(frame);
-        Ok(Some(Self { slot, word: if is_current { stored } else { PERIOD.set_u64(U256::ZERO, period(frame)) } }))
+        let unused = EVALUATION.set_u64(CALLS.set_u64(stored, 0), 0);
+        Ok(Some(Self { slot, word: if is_current { stored } else { PERIOD.set_u64(unused, period(frame)) } }))
     }
 }
 

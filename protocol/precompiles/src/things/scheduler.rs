@@ -4,9 +4,12 @@
 //! [`plan`] checks the timers in the queue and selects its calls. [`start_call`] and [`finish_call`] run before and
 //! after each call.
 use super::{
-    IThings, Result, ScheduledCall, balances, measurements, price,
+    IThings, Result, ScheduledCall,
+    backoff::Backoff,
+    balances, measurements, price,
     queue::{self, QueueEntry},
-    quotas, requests,
+    quotas,
+    requests::{self, Request},
     triggers::{self, Delivery, Funding, Trigger, changes},
     uptime::Clock,
     wheel,
@@ -166,13 +169,26 @@ impl Plan {
     fn add_request(&mut self, frame: &mut Frame<'_>, front: Front, id: U256) -> Result<()> {
         let due = requests::due(frame, id)?.filter(|_| !self.requests.contains(&id));
         let Some((callback_gas, max_fee)) = due else { return self.take_stale(frame, front) };
-        let is_withheld = callback_gas > 0 && !quotas::may_run(frame, front.payer)?;
+        let (request, call) = (Request::load(frame, id)?, ScheduledCall::Request(id));
+        let backoff = request.backoff(frame)?;
+        if backoff.is_waiting(frame) {
+            return self.take_stale(frame, front);
+        }
+        let is_underpriced = U256::from(frame.call().base_fee) > max_fee;
+        let is_withheld = (callback_gas > 0 && !quotas::may_run(frame, front.payer)?)
+            || (is_underpriced && backoff.count >= frame.rules().limits.callback_postponements_max);
+        if is_underpriced && !is_withheld {
+            let backoff = backoff.next(frame);
+            request.set_backoff(frame, backoff)?;
+            return self.postpone(frame, front, call, backoff.until);
+        }
         let limits = match is_withheld {
             true => CallLimits { callback_gas: 0, max_fee: U256::MAX },
             false => CallLimits { callback_gas, max_fee },
         };
         // A request's cost was reserved when it was created.
-        if self.add(frame, front, ScheduledCall::Request(id), limits)? {
+        if self.add(frame, front, call, limits)? {
+            request.set_backoff(frame, Backoff::default())?;
             self.requests.insert(id);
             if is_withheld {
                 requests::withhold_callback(frame, id)?;
@@ -182,7 +198,8 @@ impl Plan {
     }
 
     fn add_action(&mut self, frame: &mut Frame<'_>, front: Front, id: U256) -> Result<()> {
-        let Some(mut trigger) = Trigger::find(frame, id)? else { return self.take_stale(frame, front) };
+        let found = Trigger::find(frame, id)?.filter(|trigger| !trigger.backoff.is_waiting(frame));
+        let Some(mut trigger) = found else { return self.take_stale(frame, front) };
         if !quotas::may_run(frame, front.payer)? {
             trigger.forbid(frame)?;
         }
@@ -202,6 +219,11 @@ impl Plan {
                 return trigger.dequeued(frame, 0);
             }
         };
+        if U256::from(frame.call().base_fee) > max_fee {
+            trigger.backoff = trigger.backoff.next(frame);
+            self.postpone(frame, front, call, trigger.backoff.until)?;
+            return trigger.save(frame);
+        }
         if self.add(frame, front, call, CallLimits { callback_gas: trigger.action_gas(), max_fee })? {
             self.promised.insert(front.payer, promised.saturating_add(wei));
             trigger.dequeued(frame, 1)?;
@@ -209,23 +231,19 @@ impl Plan {
         Ok(())
     }
 
-    /// Plans the front call if it can run in this block, and returns whether it does.
-    ///
-    /// A call that cannot pay the base fee or exceeds its payer's quota returns to the timer wheel for a while.
-    /// Otherwise many such calls could block all others.
+    /// Returns the front call to the timer wheel, so that calls that cannot run do not block the others.
+    fn postpone(&mut self, frame: &mut Frame<'_>, front: Front, call: ScheduledCall, until: u64) -> Result<()> {
+        self.skipped = self.skipped.saturating_add(1);
+        front.take(frame)?;
+        wheel::put(frame, until, front.payer, call)
+    }
+
+    /// Plans the front call, whose cap covers the base fee, if it can run in this block. Returns whether it does.
     fn add(&mut self, frame: &mut Frame<'_>, front: Front, call: ScheduledCall, limits: CallLimits) -> Result<bool> {
         let (gas, has_callback) = (worst_gas(frame, limits.callback_gas), limits.callback_gas > 0);
-        let postponed_until = if U256::from(frame.call().base_fee) > limits.max_fee {
-            Some(frame.call().block_timestamp.saturating_add(frame.rules().limits.postponed_seconds))
-        } else if has_callback && !quotas::allows(frame, front.payer, gas)? {
-            Some(quotas::next_period(frame))
-        } else {
-            None
-        };
-        if let Some(time) = postponed_until {
-            self.skipped = self.skipped.saturating_add(1);
-            front.take(frame)?;
-            return wheel::put(frame, time, front.payer, call).map(|()| false);
+        if has_callback && !quotas::allows(frame, front.payer, gas)? {
+            let until = quotas::book_period(frame, front.payer)?;
+            return self.postpone(frame, front, call, until).map(|()| false);
         }
         if U256::from(price::of_block(frame)?) > limits.max_fee {
             self.skipped = self.skipped.saturating_add(1);
@@ -247,16 +265,18 @@ impl Plan {
 
 /// Starts a system transaction, and returns the contract call to make, if any.
 pub fn start_call(frame: &mut Frame<'_>, item: ScheduledCall) -> Result<Option<Callback>> {
+    // Only the overridden state of a simulation can ask for more.
+    let gas_max = u64::from(frame.rules().limits.callback_gas_max);
     match item {
         ScheduledCall::Trigger(id) => {
             let Some(mut trigger) = Trigger::find(frame, id)? else { return Ok(None) };
             let Some(delivery) = trigger.start_delivery(frame)? else { return Ok(None) };
-            let (to, input, gas) = (delivery.owner, delivery.input.clone(), delivery.action_gas);
+            let (to, input, gas) = (delivery.owner, delivery.input.clone(), delivery.action_gas.min(gas_max));
             Ok(Some(Callback { to, input, gas, purpose: Purpose::Trigger(id, delivery) }))
         }
         ScheduledCall::Request(id) => {
             let Some((request, input)) = requests::start_call(frame, id)? else { return Ok(None) };
-            let gas = request.callback_gas(frame)?;
+            let gas = request.callback_gas(frame)?.min(gas_max);
             Ok(Some(Callback { to: request.requester(), input, gas, purpose: Purpose::Request(id) }))
         }
     }

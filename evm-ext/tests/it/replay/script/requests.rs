@@ -118,6 +118,7 @@ pub(super) fn record(chain: &mut Recorder) {
     mapped(chain, thing, telemetry);
     callbacks(chain, thing);
     capacity(chain);
+    underpriced(chain);
 }
 
 fn creation(chain: &mut Recorder, thing: B256) {
@@ -418,6 +419,23 @@ fn callbacks(chain: &mut Recorder, thing: B256) {
     chain.send(REQUESTER, retryCallbackCall { requestId: failing[2] }).gives("Status.Expired");
     chain.block();
     chain.send(OTHER, resultOfCall { requestId: failing[2] });
+}
+
+/// Postpones a callback that can never pay the base fee until it is withheld.
+fn underpriced(chain: &mut Recorder) {
+    let fleet = fleet(chain, "urn:underpriced:{{N}}");
+    let thing = chain.get(OWNER, enrollment(fleet, &["1"]))[0];
+    chain.send(OWNER, grantCall { operations: 1, ..grant(thing, REQUESTER) });
+    let request = Request { maxFeePerGas: 1, ..read(chain, thing, Aggregation::Gateway) };
+    let id = chain.get(REQUESTER, requestCall { request_: request });
+    let report = respond(chain, id, &GATEWAYS[..1], b"1");
+    chain.send(OTHER, report);
+    for postponements in 0..18 {
+        chain.wait(10 << postponements);
+    }
+    chain.block();
+    chain.send(REQUESTER, retryCallbackCall { requestId: id });
+    chain.block();
 }
 
 fn capacity(chain: &mut Recorder) {

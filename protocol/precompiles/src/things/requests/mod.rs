@@ -252,7 +252,7 @@ pub(super) fn start_call(frame: &mut Frame<'_>, id: U256) -> Result<Option<(Requ
     Ok(Some((request, input.into())))
 }
 
-/// Cancels the callback of a request whose system transaction is planned, because the requester may not run it.
+/// Cancels the callback of a request whose system transaction is planned, because it may not run or cannot pay.
 pub(super) fn withhold_callback(frame: &mut Frame<'_>, id: U256) -> Result<()> {
     Request::load(frame, id)?.set_callback(frame, Callback::None)
 }

@@ -7,7 +7,7 @@
 //!   +1   thing, +2 mapping
 //!   +3   bits 0-63 deadline, 64-127 created, 128-159 maxResultBytes, 160-191 callbackGas, 192-223 input length,
 //!        224-255 result length
-//!   +4   bits 0-31 onResult, 32-63 onFailure, 64-191 maxFeePerGas
+//!   +4   bits 0-31 onResult, 32-63 onFailure, 64-191 maxFeePerGas, 208-255 postponements (backoff.rs)
 //!   +5   string affordance, +6 input, +7 result (both inline or as a blob); +8 keccak256 of the result
 //!   +9   bits 0-127 reserved wei, 128-255 the part of it that is the fetch fee
 //!   +10  address[] gateways at the time of creation
@@ -25,7 +25,9 @@ use crate::{
     slots::{Field, offset, word},
     things::{
         IThings::{self, Aggregation, Operation, Status},
-        REQUESTS, Result, custom,
+        REQUESTS, Result,
+        backoff::Backoff,
+        custom,
         entry::{read_accounts, write_accounts},
     },
 };
@@ -285,6 +287,15 @@ impl Request {
 
     pub(super) fn max_fee(&self, frame: &mut Frame<'_>) -> Result<U256> {
         Ok(MAX_FEE.get(self.field(frame, 4)?))
+    }
+
+    pub(in crate::things) fn backoff(&self, frame: &mut Frame<'_>) -> Result<Backoff> {
+        Ok(Backoff::from_word(self.field(frame, 4)?))
+    }
+
+    pub(in crate::things) fn set_backoff(&self, frame: &mut Frame<'_>, backoff: Backoff) -> Result<()> {
+        let word = self.field(frame, 4)?;
+        self.set_field(frame, 4, backoff.set(word))
     }
 
     /// Returns the maximum cost of the callback in wei.

@@ -57,3 +57,12 @@ fn any_congestion_is_forgotten_after_a_bounded_number_of_blocks() {
     assert!(at(&mut host, last, price::of_block) > BASE_FEE);
     assert_eq!(at(&mut host, last + 1, price::of_block), BASE_FEE);
 }
+
+#[test]
+fn price_falls_back_to_a_base_fee_of_one_wei() {
+    let mut host = congested(1);
+    let prices = [2, 3].map(|block_number| {
+        host.run_in(THINGS_ADDRESS, |call| PrecompileCall { block_number, base_fee: 1, ..call }, price::of_block)
+    });
+    assert_eq!(prices.map(Result::unwrap), [2, 1]);
+}

@@ -1,6 +1,6 @@
 //! Tests of gas quotas on chains with free gas.
 use super::host;
-use crate::{memory_host::MemoryHost, things::quotas};
+use crate::{PrecompileCall, memory_host::MemoryHost, things::quotas};
 use alloy_primitives::Address;
 use pervade_chainspec::{
     BaseFeeRule, MemberConfig, PermissionRule, PervadeConfig, Rules,
@@ -57,4 +57,23 @@ fn evaluation_needs_a_permission_only_with_free_gas() {
         let left = permissioned(base_fee, 0).run(THINGS_ADDRESS, |frame| quotas::evaluation_left(frame, OTHER));
         assert_eq!(left.unwrap(), expected);
     }
+}
+
+#[test]
+fn a_period_takes_only_as_many_postponed_calls_as_the_quota_could_pay_for() {
+    let (mut host, limits, gas) = (free(), &Rules::LATEST.limits, &Rules::LATEST.gas);
+    let mut book = |period: u64, payer| {
+        let block_timestamp = period * limits.quota_period_seconds;
+        let time = host.run_in(
+            THINGS_ADDRESS,
+            |call| PrecompileCall { block_timestamp, ..call },
+            |frame| quotas::book_period(frame, payer),
+        );
+        time.unwrap() / limits.quota_period_seconds
+    };
+    let most = limits.quota_gas_default / (gas.scheduled_intrinsic + gas.scheduled_finish);
+    for period in [6, 7] {
+        assert!((0..most).all(|_| book(5, OTHER) == period));
+    }
+    assert_eq!([book(6, OTHER), book(6, RELAYER), book(9, OTHER)], [8, 7, 10]);
 }

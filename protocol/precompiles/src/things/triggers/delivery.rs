@@ -12,7 +12,9 @@ use crate::{
     Frame,
     things::{
         IThings::{Firing, FiringKind, SuspensionReason, TriggerKind, TriggerStatus},
-        Result, balances, price,
+        Result,
+        backoff::Backoff,
+        balances, price,
     },
 };
 use alloy_primitives::{Address, Bytes, U256};
@@ -84,7 +86,15 @@ impl Trigger {
     /// it. The trigger rejoins the queue if it has more.
     pub(in crate::things) fn dequeued(&mut self, frame: &mut Frame<'_>, calls: u64) -> Result<()> {
         (self.is_scheduled, self.planned) = (false, self.planned.saturating_add(calls));
+        self.backoff = Backoff::default();
         self.save(frame)
+    }
+
+    /// Ends the wait of a postponed call early if the base fee has fallen. Saving the trigger then queues the call.
+    pub(super) fn wake(&mut self, frame: &Frame<'_>) {
+        if self.backoff.is_waiting(frame) && U256::from(frame.call().base_fee) <= self.max_fee() {
+            (self.is_scheduled, self.backoff) = (false, Backoff::default());
+        }
     }
 
     /// Stops the trigger without a notice, because its owner may not run scheduled calls. A suspended trigger keeps its

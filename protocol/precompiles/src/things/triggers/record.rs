@@ -10,7 +10,9 @@ use crate::{
     slots::{Field, offset, word},
     things::{
         IThings::{self, SuspensionReason, TriggerStatus},
-        Result, TRIGGERS, balances, custom,
+        Result, TRIGGERS,
+        backoff::Backoff,
+        balances, custom,
         queue::{self, ScheduledCall},
     },
 };
@@ -25,7 +27,7 @@ const ENTRIES: u64 = 4;
 const SUBJECT_STATES: u64 = 5;
 const SHARED_STATE: u64 = 6;
 
-// The head word.
+// The head word, which ends with the backoff.
 const OWNER: Field = Field::new(0, 160);
 const STATUS: Field = Field::new(160, 2);
 const REASON: Field = Field::new(162, 2);
@@ -75,6 +77,7 @@ pub(in crate::things) struct Trigger {
     pub(super) outbox: Outbox,
     /// Whether the queue of scheduled calls or the timer wheel has an entry for the trigger's next call.
     pub(super) is_scheduled: bool,
+    pub(in crate::things) backoff: Backoff,
     /// The number of this block's system transactions that will call the action.
     pub(super) planned: u64,
     /// Whether a `Silence` trigger on a single thing has not had any reading yet.
@@ -248,6 +251,7 @@ impl Trigger {
                 },
             },
             is_scheduled: IS_SCHEDULED.is_set(head),
+            backoff: Backoff::from_word(head),
             planned: PLANNED.get_u64(head),
             awaits_first_reading: AWAITS_FIRST_READING.is_set(head),
             is_private,
@@ -298,6 +302,6 @@ impl Trigger {
             head = place.set_u64(head, watch.place.into());
             marks = revision.set_u64(marks, watch.revision);
         }
-        [OWNER.set_address(head, self.owner), outbox, marks]
+        [OWNER.set_address(self.backoff.set(head), self.owner), outbox, marks]
     }
 }

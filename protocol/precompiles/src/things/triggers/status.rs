@@ -125,11 +125,12 @@ impl Trigger {
     }
 
     /// Reacts to everything that has happened to the watched things: retirement, skipped messages, changes to their
-    /// fleets, and the loss of the grant.
+    /// fleets, and the loss of the grant. It also notices a lower base fee.
     pub(super) fn catch_up(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         if self.status == TriggerStatus::Ended {
             return Ok(());
         }
+        self.wake(frame);
         let Some(things) = self.things(frame)? else { return self.end_with_notice(frame) };
         if !self.is_active() {
             return Ok(());

@@ -14,6 +14,7 @@ mod members;
 mod meter_records;
 mod names;
 mod permissions;
+mod postponements;
 mod prices;
 mod publishing;
 mod quotas;

@@ -49,3 +49,34 @@ fn a_block_runs_a_bounded_number_of_calls() {
     world.harness.next_block(limits.postponed_seconds);
     assert_eq!([(); 2].map(|()| planned(&mut world, BASE_FEE)), [limits.system_transactions_max, 1]);
 }
+
+#[test]
+fn an_action_below_the_base_fee_is_checked_ever_more_rarely_and_never_lost() {
+    let (mut world, mut delay) = (with_due([100_000]), 0);
+    world.harness.evm.ctx.block.basefee = BASE_FEE + 1;
+    for postponements in 0..25 {
+        assert!(world.wait(delay).is_empty());
+        let next = world.harness.as_protocol(THINGS_ADDRESS, next_due_time).unwrap().unwrap();
+        delay = next - world.harness.block().1;
+        assert_eq!(delay, Rules::LATEST.limits.postponed_seconds << postponements);
+    }
+    world.harness.evm.ctx.block.basefee = BASE_FEE;
+    assert_eq!(kinds(&world.wait(delay)), [FiringKind::Triggered]);
+}
+
+#[test]
+fn a_message_wakes_a_postponed_action_once_it_can_pay() {
+    let mut world = World::new();
+    world.create(world.on_thing(TriggerKind::Published));
+    for (base_fee, calls) in [(BASE_FEE + 1, 0), (BASE_FEE + 1, 0), (BASE_FEE, 3), (BASE_FEE + 1, 0)] {
+        world.harness.evm.ctx.block.basefee = base_fee;
+        world.harness.start_block(1);
+        world.report(&[(1, 1)]);
+        assert_eq!(world.deliver().len(), calls);
+    }
+    // The timer of the first postponement has no effect on the second.
+    assert!(world.wait(9).is_empty());
+    world.harness.evm.ctx.block.basefee = BASE_FEE;
+    assert_eq!(world.wait(1).len(), 1);
+    assert!(world.is_idle());
+}
