@@ -122,14 +122,14 @@ pub const PERMISSIONS_ALL: u8 = PERMISSION_SEND | PERMISSION_DEPLOY | PERMISSION
 /// about one unit of precompile gas, so indexing a block takes at most a few times as long as executing a full block,
 /// whichever mappings are bound.
 pub const CANONICAL_WORK_PER_GAS: u64 = 4;
-/// The minimum work budget of each log from a bound contract, regardless of what earlier logs in the transaction used.
+/// The minimum work budget of a bound contract's first log, regardless of what earlier logs in the transaction used.
 /// It prevents one contract from exhausting the budget for another's log, and fits a mapping with three rules.
 pub const CANONICAL_WORK_PER_LOG_MIN: u64 = 8_192;
 /// The work charged for storing one observation in the index, which takes about 300 bytes in four records.
 pub const CANONICAL_WORK_PER_OBSERVATION: u64 = 1_600;
 /// The transaction gas required per additional byte of mapping documents read, beyond the size of the largest document.
 /// It accounts for recompiling a bound mapping.
-pub const CANONICAL_GAS_PER_PROGRAM_BYTE: u64 = 4;
+pub const CANONICAL_GAS_PER_PROGRAM_BYTE: u64 = 16;
 
 // --- Genesis --------------------------------------------------------------------------------------------
 

@@ -130,6 +130,13 @@ groups:
           summary: "The observation index of {{ $labels.instance }} lags or has stopped"
           description: "Queries for recent readings fail, and sinks wait. `/ready` and the log have the reason."
           runbook: docs/how-to/asset-history.md#for-operators
+      - alert: PervadeEventsSkipped
+        expr: max by (job) (increase(pervade_observations_over_budget_total[30m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The observation index skipped events of a contract"
+          description: "Their mapping takes more work than the transaction's gas allows. The nodes' logs name the block and the mapping."
+          runbook: docs/how-to/asset-history.md#limits
       - alert: PervadeDiskFull
         expr: pervade_disk_free_bytes / pervade_disk_size_bytes < 0.2
         for: 5m

@@ -72,6 +72,7 @@ pub fn install() {
 /// and `increase` would miss the first event.
 fn initialize() {
     stalled(0, 1.0);
+    counter!("pervade_observations_over_budget_total").increment(0);
     counter!("pervade_execution_panics_total").increment(0);
     counter!("pervade_consensus_missed_proposals_total").increment(0);
     counter!("pervade_consensus_late_proposals_total").increment(0);
@@ -135,6 +136,7 @@ fn describe() {
     describe_gauge!("pervade_index_stopped", "Whether observation indexing has failed");
     describe_counter!("pervade_observations_total", "Observations indexed by this process");
     describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
+    describe_counter!("pervade_observations_over_budget_total", "Bound logs and calls skipped for lack of gas");
     describe_metrics();
     crate::sinks::describe_metrics();
     crate::private::describe_metrics();

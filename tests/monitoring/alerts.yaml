@@ -286,6 +286,14 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeIndexBehind"}', value: 1 }] }
 
+  - name: skipped events
+    interval: 1m
+    input_series:
+      - { series: 'pervade_observations_over_budget_total{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeEventsSkipped"}', value: 1 }] }
+
   - name: a failing sink
     interval: 1m
     input_series:

@@ -2,10 +2,14 @@
 //!
 //! ```text
 //! total      gas used * CANONICAL_WORK_PER_GAS
-//! per item   the remaining total, minus CANONICAL_WORK_PER_LOG_MIN for each later item,
-//!            but at least CANONICAL_WORK_PER_LOG_MIN
+//! guarantee  CANONICAL_WORK_PER_LOG_MIN for the call and for each contract's first log; for its other logs, no more
+//!            than their own gas * CANONICAL_WORK_PER_GAS
+//! per item   the remaining total, minus the guarantees of the later items, but at least its own guarantee
 //! ```
-use alloy_primitives::B256;
+//!
+//! Reaching a contract and emitting a log cost more gas than their guarantees are worth, so the guarantees exceed the
+//! total only by what a gas refund (EIP-3529) takes from it.
+use alloy_primitives::{B256, Log};
 use pervade_chainspec::{
     Rules,
     params::{
@@ -13,65 +17,97 @@ use pervade_chainspec::{
         CANONICAL_WORK_PER_OBSERVATION,
     },
 };
+use pervade_precompiles::semantics::StoredMapping;
 use pervade_semantics::{Error, Meter};
-use std::collections::BTreeSet;
+use pervade_storage::StorageError;
+use revm::interpreter::gas::{LOG, LOGDATA, LOGTOPIC};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    vec,
+};
+
+/// The size of a string or bytes value that is charged as one more observation.
+const VALUE_BYTES_PER_OBSERVATION: usize = 128;
 
 /// The decoding budget of one transaction.
 pub(super) struct DecodeBudget {
     /// The work that finished items have not spent.
     left: u64,
-    /// The number of items that have not started.
-    items: u64,
+    /// The guarantees of the items that have not started.
+    guarantees: vec::IntoIter<u64>,
+    /// Their sum.
+    reserved: u64,
     /// The work limit of the current item.
     item_limit: u64,
     /// The work that the current item has spent.
     spent: u64,
-    /// The mappings that have been loaded for this transaction.
-    loaded: BTreeSet<B256>,
-    /// The number of mapping bytes that may still be loaded.
+    /// The mappings of this transaction. Keeping them here means that no cache can cause a second compilation.
+    loaded: BTreeMap<B256, StoredMapping>,
+    /// The number of mapping bytes after which no further mapping is loaded.
     program_bytes: u64,
 }
 
 impl DecodeBudget {
-    pub(super) fn new(gas_used: u64, items: usize) -> Self {
-        let largest = u64::try_from(Rules::LATEST.mapping.program_bytes_max).unwrap_or(u64::MAX);
+    /// Creates the budget for `items`, in which `None` stands for the call.
+    pub(super) fn new<'a>(gas_used: u64, items: impl IntoIterator<Item = Option<&'a Log>>) -> Self {
+        let mut contracts = BTreeSet::new();
+        let guarantees = items.into_iter().map(|log| match log.filter(|log| !contracts.insert(log.address)) {
+            Some(log) => log_gas(log).saturating_mul(CANONICAL_WORK_PER_GAS).min(CANONICAL_WORK_PER_LOG_MIN),
+            None => CANONICAL_WORK_PER_LOG_MIN,
+        });
+        let guarantees: Vec<u64> = guarantees.collect();
+        let largest = Rules::LATEST.mapping.program_bytes_max as u64;
         Self {
             left: gas_used.saturating_mul(CANONICAL_WORK_PER_GAS),
-            items: u64::try_from(items).unwrap_or(u64::MAX),
+            reserved: guarantees.iter().sum(),
+            guarantees: guarantees.into_iter(),
             item_limit: 0,
             spent: 0,
-            loaded: BTreeSet::new(),
+            loaded: BTreeMap::new(),
             program_bytes: largest.saturating_add(gas_used.checked_div(CANONICAL_GAS_PER_PROGRAM_BYTE).unwrap_or(0)),
         }
     }
 
+    /// Ends the current item and starts the next.
     pub(super) fn start_item(&mut self) {
-        self.items = self.items.saturating_sub(1);
-        let reserved = self.items.saturating_mul(CANONICAL_WORK_PER_LOG_MIN);
-        self.item_limit = self.left.saturating_sub(reserved).max(CANONICAL_WORK_PER_LOG_MIN);
+        let guarantee = self.guarantees.next().unwrap_or(0);
+        self.left = self.left.saturating_sub(self.spent);
+        self.reserved = self.reserved.saturating_sub(guarantee);
+        self.item_limit = self.left.saturating_sub(self.reserved).max(guarantee);
         self.spent = 0;
     }
 
-    pub(super) fn end_item(&mut self) {
-        self.left = self.left.saturating_sub(self.spent);
-    }
-
-    /// Charges for loading a mapping of `bytes` bytes. Each mapping is charged once.
-    pub(super) fn load(&mut self, id: B256, bytes: usize) -> Result<(), Error> {
-        if self.loaded.contains(&id) {
-            return Ok(());
+    /// Returns a mapping, or the reason why its item cannot be decoded. Each mapping is read and charged once, and none
+    /// is read once the bytes are used up.
+    pub(super) fn load(
+        &mut self,
+        id: B256,
+        context: &mut dyn super::CanonicalContext,
+    ) -> Result<Result<StoredMapping, Error>, StorageError> {
+        if let Some(stored) = self.loaded.get(&id) {
+            return Ok(Ok(stored.clone()));
         }
-        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        self.program_bytes = self.program_bytes.checked_sub(bytes).ok_or(Error::OutOfWork)?;
-        self.loaded.insert(id);
-        Ok(())
+        if self.program_bytes == 0 {
+            return Ok(Err(Error::OutOfWork));
+        }
+        let Some(stored) = context.mapping(&id)? else { return Ok(Err(Error::NoValue)) };
+        self.program_bytes = self.program_bytes.saturating_sub(stored.program_bytes as u64);
+        self.loaded.insert(id, stored.clone());
+        Ok(Ok(stored))
     }
 
-    /// Charges for storing this many observations.
-    pub(super) fn charge_observations(&mut self, observations: usize) -> Result<(), Error> {
-        let count = u64::try_from(observations).unwrap_or(u64::MAX);
-        self.spend(count.saturating_mul(CANONICAL_WORK_PER_OBSERVATION))
+    /// Charges for storing observations whose string or bytes values have these sizes.
+    pub(super) fn charge_observations(&mut self, value_bytes: impl IntoIterator<Item = usize>) -> Result<(), Error> {
+        let count: usize =
+            value_bytes.into_iter().map(|bytes| bytes.div_ceil(VALUE_BYTES_PER_OBSERVATION).max(1)).sum();
+        self.spend((count as u64).saturating_mul(CANONICAL_WORK_PER_OBSERVATION))
     }
+}
+
+/// Returns the gas of the instruction that emitted a log.
+fn log_gas(log: &Log) -> u64 {
+    let topics = LOGTOPIC.saturating_mul(log.topics().len() as u64);
+    LOG.saturating_add(topics).saturating_add(LOGDATA.saturating_mul(log.data.data.len() as u64))
 }
 
 impl Meter for DecodeBudget {
@@ -88,55 +124,62 @@ impl Meter for DecodeBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloy_primitives::{Address, Bytes};
 
     #[test]
     fn expensive_item_leaves_minimum_for_later_items() {
         let gas = 30_000;
-        let mut budget = DecodeBudget::new(gas, 3);
+        let mut budget = DecodeBudget::new(gas, [None; 3]);
         budget.start_item();
         let first = gas * CANONICAL_WORK_PER_GAS - 2 * CANONICAL_WORK_PER_LOG_MIN;
         assert_eq!(budget.spend(first), Ok(()));
         assert_eq!(budget.spend(1), Err(Error::OutOfWork));
-        budget.end_item();
         for _ in 0..2 {
             budget.start_item();
             assert_eq!(budget.spend(CANONICAL_WORK_PER_LOG_MIN), Ok(()));
             assert_eq!(budget.spend(1), Err(Error::OutOfWork));
-            budget.end_item();
         }
     }
 
     #[test]
     fn unused_work_passes_to_next_item() {
-        let mut budget = DecodeBudget::new(100_000, 2);
+        let mut budget = DecodeBudget::new(100_000, [None; 2]);
         budget.start_item();
         assert_eq!(budget.spend(100), Ok(()));
-        budget.end_item();
         budget.start_item();
         assert_eq!(budget.spend(100_000 * CANONICAL_WORK_PER_GAS - 100), Ok(()));
         assert_eq!(budget.spend(1), Err(Error::OutOfWork));
     }
 
     #[test]
-    fn limits_mapping_bytes_and_charges_each_mapping_once() {
-        let gas = 40_000;
-        let mut budget = DecodeBudget::new(gas, 4);
-        assert_eq!(
-            budget.load(B256::repeat_byte(1), Rules::LATEST.mapping.program_bytes_max),
-            Ok(()),
-            "the largest mapping always fits"
-        );
-        assert_eq!(budget.load(B256::repeat_byte(1), Rules::LATEST.mapping.program_bytes_max), Ok(()));
-        let more = usize::try_from(gas / CANONICAL_GAS_PER_PROGRAM_BYTE).unwrap();
-        assert_eq!(budget.load(B256::repeat_byte(2), more + 1), Err(Error::OutOfWork));
-        assert_eq!(budget.load(B256::repeat_byte(3), more), Ok(()));
+    fn cheap_logs_neither_exceed_the_total_nor_starve_another_contract() {
+        let log = |contract| Log::new_unchecked(Address::repeat_byte(contract), vec![B256::ZERO], Bytes::new());
+        let (logs, gas) = ([vec![log(1); 999], vec![log(2)]].concat(), 21_000 + 1_000 * 750);
+        let (mut budget, mut total) = (DecodeBudget::new(gas, logs.iter().map(Some)), 0);
+        for _ in &logs {
+            budget.start_item();
+            assert!(budget.item_limit >= 750 * CANONICAL_WORK_PER_GAS);
+            budget.spend(budget.item_limit).unwrap();
+            total += budget.spent;
+        }
+        assert_eq!((total, budget.spent), (gas * CANONICAL_WORK_PER_GAS, CANONICAL_WORK_PER_LOG_MIN));
+    }
+
+    #[test]
+    fn long_value_is_charged_as_several_observations() {
+        for (bytes, count) in [(0, 1), (VALUE_BYTES_PER_OBSERVATION, 1), (VALUE_BYTES_PER_OBSERVATION + 1, 2)] {
+            let mut budget = DecodeBudget::new(0, [None]);
+            budget.start_item();
+            budget.charge_observations([bytes]).unwrap();
+            assert_eq!(budget.spent, count * CANONICAL_WORK_PER_OBSERVATION);
+        }
     }
 
     #[test]
     fn minimum_log_budget_covers_three_observations() {
-        let mut budget = DecodeBudget::new(0, 1);
+        let mut budget = DecodeBudget::new(0, [None]);
         budget.start_item();
-        assert_eq!(budget.charge_observations(3), Ok(()));
+        assert_eq!(budget.charge_observations([0; 3]), Ok(()));
         const {
             assert!(
                 CANONICAL_WORK_PER_LOG_MIN - 3 * CANONICAL_WORK_PER_OBSERVATION > 3_000,

@@ -69,8 +69,15 @@ pub struct DecodeFailure {
     pub log: Option<u32>,
     /// The ID of the mapping.
     pub mapping_id: B256,
-    /// The reason for the failure.
+    /// The reason for the failure, or for the first rejected value.
     pub reason: Error,
+}
+
+impl DecodeFailure {
+    /// Returns whether the item was skipped because its transaction used too little gas to pay for decoding it.
+    pub fn is_over_budget(&self) -> bool {
+        self.reason == Error::OutOfWork
+    }
 }
 
 /// Extracts the observations and binding changes from a block.
@@ -181,7 +188,11 @@ impl BlockDecoder<'_> {
                 items.extend(self.event(log, position)?);
             }
         }
-        let mut budget = DecodeBudget::new(position_in_block.gas_used, items.len());
+        let logs = items.iter().map(|item| match item.payload {
+            ItemPayload::Log(log) => Some(log),
+            ItemPayload::Input(_) => None,
+        });
+        let mut budget = DecodeBudget::new(position_in_block.gas_used, logs);
         let mut observed = observed.into_iter().peekable();
         for (index, item) in items.iter().enumerate() {
             while let Some((_, record)) = observed.next_if(|(before, _)| *before <= index) {
@@ -264,9 +275,8 @@ impl BlockDecoder<'_> {
     }
 
     fn item(&mut self, item: &BoundItem<'_>, transaction: u32, budget: &mut DecodeBudget) -> Result<(), StorageError> {
-        let Some(stored) = self.context.mapping(&item.mapping_id)? else { return Ok(()) };
-        let read = self.read(item, &stored, budget);
-        budget.end_item();
+        budget.start_item();
+        let read = budget.load(item.mapping_id, self.context)?.and_then(|stored| self.read(item, &stored, budget));
         match read {
             Ok(decoded) => {
                 let (log, source, mapping_id) = (item.log, item.source, item.mapping_id);
@@ -278,7 +288,7 @@ impl BlockDecoder<'_> {
                 );
                 let failure =
                     |rejected: ValueRejected| DecodeFailure { transaction, log, mapping_id, reason: rejected.reason };
-                self.out.failures.extend(decoded.rejected.into_iter().map(failure));
+                self.out.failures.extend(decoded.rejected.into_iter().next().map(failure));
             }
             Err(reason) => {
                 let (log, mapping_id) = (item.log, item.mapping_id);
@@ -294,8 +304,6 @@ impl BlockDecoder<'_> {
         stored: &StoredMapping,
         budget: &mut DecodeBudget,
     ) -> Result<DecodedPayload, Error> {
-        budget.start_item();
-        budget.load(item.mapping_id, stored.program_bytes)?;
         if stored.mapping.format() != item.format {
             return Err(Error::NoValue);
         }
@@ -306,7 +314,7 @@ impl BlockDecoder<'_> {
             }
             ItemPayload::Input(input) => stored.mapping.read(item.subject, input, self.time_ms, budget)?,
         };
-        budget.charge_observations(decoded.observations.len())?;
+        budget.charge_observations(decoded.observations.iter().map(|found| found.data.len()))?;
         Ok(decoded)
     }
 }

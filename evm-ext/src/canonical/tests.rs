@@ -2,7 +2,10 @@ use super::{CanonicalBlock, CanonicalContext, bindings_of, interpret_block, valu
 use alloy_consensus::{Header, Signed, TxLegacy, TxType};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, Log, Signature, TxKind, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, sol};
-use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_chainspec::{
+    Rules,
+    params::{CANONICAL_GAS_PER_PROGRAM_BYTE, SEMANTICS_ADDRESS},
+};
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
 use pervade_semantics::{Error, Format, Mapping, SemanticModel};
@@ -34,6 +37,7 @@ struct TestContext {
     mappings: BTreeMap<B256, StoredMapping>,
     bindings: BTreeMap<(Address, B256), B256>,
     lookups: usize,
+    loads: usize,
 }
 
 impl CanonicalContext for TestContext {
@@ -43,6 +47,7 @@ impl CanonicalContext for TestContext {
     }
 
     fn mapping(&mut self, id: &B256) -> Result<Option<StoredMapping>, StorageError> {
+        self.loads += 1;
         Ok(self.mappings.get(id).cloned())
     }
 }
@@ -283,4 +288,25 @@ fn budget_depends_only_on_the_gas_of_its_own_transaction() {
     let block = read(&mut context, vec![listed(120_000), listed(21_000)]);
     let failures: Vec<_> = block.failures.into_iter().map(|failure| (failure.transaction, failure.reason)).collect();
     assert_eq!(failures, [(1, Error::OutOfWork)]);
+}
+
+#[test]
+fn loads_each_mapping_once_and_none_beyond_the_limit() {
+    let limit = Rules::LATEST.mapping.program_bytes_max + (60_000 / CANONICAL_GAS_PER_PROGRAM_BYTE) as usize;
+    for (program_bytes, loads, skipped) in [(limit - 1, 2, 0), (limit, 1, 1)] {
+        let mut context = context();
+        context.bindings.insert((SHOP, Listed::SIGNATURE_HASH), GREEDY);
+        context.mappings.get_mut(&SEALED).unwrap().program_bytes = program_bytes;
+        let logs = vec![sealed(CARRIER, 280), log(SHOP, &Listed { values: vec![1] }), sealed(CARRIER, 290)];
+        let block = read(&mut context, vec![sent(SHOP, [], logs)]);
+        let reported = block.failures.iter().filter(|failure| failure.is_over_budget()).count();
+        assert_eq!((context.loads, reported, summarize(&block).len()), (loads, skipped, 3 - skipped));
+    }
+}
+
+#[test]
+fn plain_events_pay_for_their_own_decoding() {
+    // 1,381 gas is the price of the log alone.
+    let batch = TestTransaction { gas_used: 21_000 + 500 * 1_381, ..sent(SHOP, [], vec![sealed(CARRIER, 280); 500]) };
+    assert_eq!(summarize(&read(&mut context(), vec![batch])).len(), 500);
 }

@@ -139,6 +139,17 @@ impl Observer {
                 "mapping failed to decode bound data"
             );
         }
+        let skipped: Vec<_> = canonical.failures.iter().filter(|failure| failure.is_over_budget()).collect();
+        if let Some(first) = skipped.first() {
+            tracing::warn!(
+                height = number,
+                count = skipped.len(),
+                first_transaction = first.transaction,
+                first_mapping = %first.mapping_id,
+                "skipped bound logs or calls that take more work to decode than their gas allows"
+            );
+            metrics::counter!("pervade_observations_over_budget_total").increment(skipped.len() as u64);
+        }
         self.storage.put_enrollments(&enrollments_of(&receipts))?;
         for record in canonical.records.observations.iter_mut().filter(|at| at.origin == ObservationOrigin::Observed) {
             record.fleet = self.fleet_of(record.source, number)?;
