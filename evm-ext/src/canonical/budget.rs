@@ -28,6 +28,8 @@ use std::{
 
 /// The size of a string or bytes value that is charged as one more observation.
 const VALUE_BYTES_PER_OBSERVATION: usize = 128;
+/// The memory of the compiled mappings of a transaction, after which no further mapping is loaded.
+pub(super) const LOADED_BYTES_MAX: usize = 64 << 20;
 
 /// The decoding budget of one transaction.
 pub(super) struct DecodeBudget {
@@ -43,6 +45,8 @@ pub(super) struct DecodeBudget {
     spent: u64,
     /// The mappings of this transaction. Keeping them here means that no cache can cause a second compilation.
     loaded: BTreeMap<B256, StoredMapping>,
+    /// Their memory.
+    loaded_bytes: usize,
     /// The number of mapping bytes after which no further mapping is loaded.
     program_bytes: u64,
 }
@@ -64,6 +68,7 @@ impl DecodeBudget {
             item_limit: 0,
             spent: 0,
             loaded: BTreeMap::new(),
+            loaded_bytes: 0,
             program_bytes: largest.saturating_add(gas_used.checked_div(CANONICAL_GAS_PER_PROGRAM_BYTE).unwrap_or(0)),
         }
     }
@@ -87,11 +92,12 @@ impl DecodeBudget {
         if let Some(stored) = self.loaded.get(&id) {
             return Ok(Ok(stored.clone()));
         }
-        if self.program_bytes == 0 {
+        if self.program_bytes == 0 || self.loaded_bytes >= LOADED_BYTES_MAX {
             return Ok(Err(Error::OutOfWork));
         }
         let Some(stored) = context.mapping(&id)? else { return Ok(Err(Error::NoValue)) };
         self.program_bytes = self.program_bytes.saturating_sub(stored.program_bytes as u64);
+        self.loaded_bytes = self.loaded_bytes.saturating_add(stored.mapping.memory_bytes());
         self.loaded.insert(id, stored.clone());
         Ok(Ok(stored))
     }

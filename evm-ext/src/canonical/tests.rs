@@ -1,4 +1,8 @@
-use super::{CanonicalBlock, CanonicalContext, bindings_of, interpret_block, value_json};
+use super::{
+    CanonicalBlock, CanonicalContext, bindings_of,
+    budget::{DecodeBudget, LOADED_BYTES_MAX},
+    interpret_block, value_json,
+};
 use alloy_consensus::{Header, Signed, TxLegacy, TxType};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, Log, Signature, TxKind, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, sol};
@@ -309,4 +313,16 @@ fn plain_events_pay_for_their_own_decoding() {
     // 1,381 gas is the price of the log alone.
     let batch = TestTransaction { gas_used: 21_000 + 500 * 1_381, ..sent(SHOP, [], vec![sealed(CARRIER, 280); 500]) };
     assert_eq!(summarize(&read(&mut context(), vec![batch])).len(), 500);
+}
+
+#[test]
+fn limits_the_memory_of_the_mappings_of_a_transaction() {
+    let (mut context, mut budget) = (context(), DecodeBudget::new(u64::MAX, []));
+    let stored = context.mappings[&SEALED].clone();
+    let count = LOADED_BYTES_MAX.div_ceil(stored.mapping.memory_bytes());
+    for index in 0..=count {
+        let id = B256::from(U256::from(index));
+        context.mappings.insert(id, stored.clone());
+        assert_eq!(budget.load(id, &mut context).unwrap().is_ok(), index < count);
+    }
 }
