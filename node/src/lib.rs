@@ -50,6 +50,7 @@ pub mod producer;
 pub mod recovery;
 mod relay;
 pub mod reload;
+pub mod reserve;
 pub mod service;
 pub mod shutdown;
 pub mod signer;

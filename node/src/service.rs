@@ -21,6 +21,7 @@ use crate::{
     producer::Producer,
     relay::Relay,
     reload::{ReloadTargets, Reloader},
+    reserve,
     shutdown::Shutdown,
     sinks::{self, SinkPositions},
     upgrades,
@@ -124,7 +125,7 @@ pub struct Node {
     blocks: Option<oneshot::Receiver<Result<(), NodeError>>>,
     network: Option<NetworkHandle>,
     observer: Option<ObserverThread>,
-    monitors: [JoinHandle<()>; 2],
+    monitors: [JoinHandle<()>; 3],
     gateway: Option<JoinHandle<()>>,
     sinks: JoinHandle<()>,
     private: Option<RunningPrivate>,
@@ -277,6 +278,7 @@ impl Node {
         tokio::spawn(reload_on_sighup(reloader.clone(), shutdown.clone()));
         tokio::spawn(reloader.clone().follow_provider(shutdown.clone()));
         let monitors = [
+            tokio::spawn(reserve::maintain(datadir, shutdown.clone())),
             tokio::spawn(chain_time::monitor(storage, shutdown.clone())),
             tokio::spawn(upgrades::monitor(ledger.clone(), shutdown.clone())),
         ];

@@ -7,6 +7,7 @@ use pervade_node::{
     NodeError,
     ledger::{Certificates, Ledger},
     observer::Observer,
+    reserve,
 };
 use pervade_storage::{CheckProgress, CheckStage, HistoryMode, Storage, StorageOptions};
 use std::{
@@ -165,6 +166,7 @@ fn show(bar: &ProgressBar, progress: CheckProgress) {
 }
 
 fn prune(args: &PruneArgs) -> Result<(), NodeError> {
+    reserve::release(&args.data.datadir()?)?;
     let (spec, storage) = open(&args.data, false)?;
     // Opening the ledger first recovers any state that a crash lost.
     let ledger = Ledger::open(spec, storage)?;

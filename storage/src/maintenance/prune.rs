@@ -10,6 +10,8 @@ use std::sync::atomic::Ordering;
 
 /// The maximum number of blocks pruned per batch.
 const BLOCKS_PER_BATCH: usize = 64;
+/// The number of deleted records after which the space of the pruned blocks is first reclaimed.
+const FIRST_RECLAIM_RECORDS: usize = 4_096;
 
 /// The result of pruning the state history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub struct PruneReport {
 }
 
 const HISTORY_COLUMNS: [Column; 4] = [Column::History, Column::HistoryIndex, Column::Content, Column::ContentRefs];
+/// The columns with most of a block's bytes. Their keys start with its number, so old blocks compact to almost nothing.
+const NUMBERED_COLUMNS: [Column; 4] = [Column::Transactions, Column::Receipts, Column::Certificates, Column::Headers];
 const BLOCK_COLUMNS: [Column; 8] = [
     Column::Headers,
     Column::Bodies,
@@ -48,12 +52,19 @@ impl Storage {
         let _committing = store.committing.lock();
         store.database.check_writable("prune")?;
         store.queue.wait_until_empty(store)?;
+        let (mut deleted, mut reclaim_at) = (0usize, FIRST_RECLAIM_RECORDS);
         loop {
             let first = self.first_block();
             let mut batch = store.database.batch();
             old_blocks::prune_except_latest(store, &mut batch, blocks, BLOCKS_PER_BATCH as u64)?;
             let done = self.first_block() == first;
+            deleted = deleted.saturating_add(batch.len());
             store.database.write(batch, done)?;
+            // Deletions take space until they are compacted. On a full disk, each round makes room for a larger one.
+            if done || deleted >= reclaim_at {
+                self.compact_up_to(&NUMBERED_COLUMNS, Some(block_key(self.first_block())))?;
+                reclaim_at = deleted.saturating_mul(2);
+            }
             if done {
                 break;
             }
@@ -97,9 +108,13 @@ impl Storage {
     }
 
     pub(crate) fn compact(&self, columns: &[Column]) -> Result<(), StorageError> {
+        self.compact_up_to(columns, None)
+    }
+
+    fn compact_up_to(&self, columns: &[Column], end: Option<[u8; 8]>) -> Result<(), StorageError> {
         let Some(rocks) = self.store().database.rocks() else { return Ok(()) };
         for column in columns {
-            rocks.compact_range_cf(handle(rocks, *column)?, None::<&[u8]>, None::<&[u8]>);
+            rocks.compact_range_cf(handle(rocks, *column)?, None::<&[u8]>, end);
         }
         Ok(())
     }
