@@ -125,6 +125,8 @@ try_all() {
   need SoftHSM softhsm2 softhsm softhsm starts softhsm2-util --version
   # Simulates wrong clocks.
   need faketime faketime libfaketime libfaketime starts faketime --version
+  # The guide to encrypted backups.
+  need restic restic restic restic starts restic version
   # Tests the alert rules.
   need Prometheus prometheus golang-github-prometheus prometheus starts promtool --version
   # The target of the PostgreSQL sink, its certificate, and the Kafka consumer of the guide.
