@@ -16,6 +16,8 @@ pub const UPLINK_BYTES_MAX: usize = 64 * 1024;
 pub const BACKLOG_BYTES_MAX: usize = 1024 * 1024;
 /// The largest message that is read from a broker, if only to keep it as a dead letter.
 pub const KEPT_BYTES_MAX: usize = UNSETTLED_BYTES_MAX / 2;
+/// The length of the start of a larger AMQP message that its dead letter keeps, so that its sender can be found.
+pub const KEPT_START_BYTES: usize = 1_024;
 /// The maximum number of delivered but unsettled messages per subscription connection.
 ///
 /// The gateway requests this window from brokers, so it adds to their queue while the journal is stalled. It is also the
@@ -120,6 +122,8 @@ pub const MODBUS_RETRY_FACTOR: u32 = 19;
 pub const MODBUS_MEMORY: Duration = Duration::from_secs(60 * 60);
 /// The maximum number of silent units and addresses that a Modbus line remembers.
 pub const MODBUS_FAULTS_MAX: usize = 4_096;
+/// The maximum number of bytes that are searched for a Modbus response. This is four of the longest RTU frames.
+pub const MODBUS_RECEIVED_BYTES_MAX: usize = 1_024;
 /// The maximum number of addresses in one Modbus read. This is the protocol's limit for registers.
 pub const MODBUS_READ_REGISTERS_MAX: usize = 125;
 /// The maximum number of addresses in one Modbus write. This is the protocol's limit for registers.

@@ -1,9 +1,9 @@
 """Three meters on pymodbus, behind an adapter with the faults of real installations.
 
-    meters.py PORT tcp|deaf|rtu|serial
+    meters.py PORT tcp|deaf|rtu|serial|echo
 
 `deaf` ignores requests in the first second of each connection, and `rtu` is RTU over TCP. `serial` is RTU on a
-pseudo-terminal, whose path is sent to whoever connects to the port.
+pseudo-terminal, whose path is sent to whoever connects to the port. `echo` is such a line that returns each request.
 
 holding 0-199   1000 times the unit ID, plus the address
 holding 200     the number of reads of the addresses above
@@ -22,7 +22,8 @@ from pymodbus.server import ModbusTcpServer
 from pymodbus.simulator import DataType, SimData, SimDevice
 
 PORT, MODE = int(sys.argv[1]), sys.argv[2]
-IS_RTU = MODE in ("rtu", "serial")
+IS_SERIAL = MODE in ("serial", "echo")
+IS_RTU = IS_SERIAL or MODE == "rtu"
 POWER, COUNTER, SETPOINT, SLOW = 99, 200, 201, 202
 switched_off = {3}
 
@@ -54,11 +55,13 @@ async def main():
     clients = []
 
     def forward(request):
+        if MODE == "echo":
+            clients[0](request)
         if request[0 if IS_RTU else 6] not in switched_off:
             requests.write(request)
 
     async def serve(reader, writer):
-        if MODE == "serial":
+        if IS_SERIAL:
             writer.write(os.ttyname(terminal).encode())
         else:
             awake_at = time.monotonic() + (MODE == "deaf")
@@ -68,7 +71,7 @@ async def main():
                     forward(request)
         writer.close()
 
-    if MODE == "serial":
+    if IS_SERIAL:
         line, terminal = os.openpty()
         tty.setraw(terminal)
         clients.append(lambda response: os.write(line, response))

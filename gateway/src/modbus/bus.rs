@@ -5,7 +5,12 @@ use super::{
     point::{Point, Span, Table},
     station::Station,
 };
-use crate::{error::Failure, exchange::Exchange, limits::MODBUS_GATHERING_TIME, sampling::after_command};
+use crate::{
+    error::Failure,
+    exchange::Exchange,
+    limits::MODBUS_GATHERING_TIME,
+    sampling::{ReadBack, after_command},
+};
 use std::{
     pin::pin,
     sync::{Arc, Weak},
@@ -24,6 +29,7 @@ pub(super) struct Bus {
 /// A write, which passes the gate of its command only once nothing else can delay it.
 struct GatedWrite {
     request: Request<'static>,
+    is_read_back: bool,
     /// The channel on which the line asks the caller for permission.
     gate: mpsc::Sender<oneshot::Sender<()>>,
 }
@@ -111,8 +117,9 @@ impl Bus {
                 Response::WriteMultipleRegisters(address, count),
             ),
         };
+        let is_read_back = ReadBack::start(&exchange.form)?.is_some();
         let (gate, mut asked) = mpsc::channel(1);
-        let mut submitted = pin!(self.submit(station, point.span(), Some(GatedWrite { request, gate })));
+        let mut submitted = pin!(self.submit(station, point.span(), Some(GatedWrite { request, is_read_back, gate })));
         let answer = tokio::select! {
             answer = &mut submitted => answer,
             Some(permit) = asked.recv() => {
@@ -185,6 +192,12 @@ async fn send(line: &mut Line, turn: &Turn<Work>) -> Result<Response, Problem> {
                 }
                 Err(_) => return Err(Problem::Withheld),
             }
+        } else if (line.is_rtu() || !write.is_read_back) && line.could_mistake_echo(&write.request) {
+            // A read shows whether the line echoes, even if the unit refuses it. With Modbus TCP, an echo makes every
+            // read fail, so reading back is enough.
+            if let Err(problem @ Problem::Unreachable(_)) = line.read(turn.station, &request, &is_wanted).await {
+                return Err(problem);
+            }
         }
         return line.write(turn.station, &write.request, write.is_permitted(), &is_wanted).await;
     }
@@ -209,9 +222,12 @@ fn words(response: &Response) -> Vec<u16> {
 fn failure(point: &Point, problem: Problem) -> Failure {
     let exception = match problem {
         Problem::Silent | Problem::Withheld | Problem::Exception(ExceptionCode::GatewayTargetDevice) => {
-            let advice =
-                "check that the unit is on, its ID, the table and the line's settings, or raise the timeout or delay";
+            let advice = "check that the unit is on, its ID, the table, the line's settings and whether an adapter \
+                          needs modbus+tcp or modbus+rtu+tcp, or raise the timeout or delay";
             return Failure { reason: format!("{point}: no response; {advice}"), ..Failure::timeout() };
+        }
+        Problem::Unanswered(cause) => {
+            return Failure { reason: format!("{point}: no response: {cause}"), ..Failure::timeout() };
         }
         Problem::Unreachable(reason) => return Failure::unreachable(reason),
         Problem::Disconnected => return Failure::unreachable(format!("{point}: the connection was closed")),

@@ -2,14 +2,21 @@
 //!
 //! A late response must never be taken for the next one. A connection whose request was not completed correctly is
 //! therefore closed. RTU has no transaction IDs, so it also waits for the late response and discards it.
-use super::{serial::SerialLine, station::Station};
+use super::{
+    serial::SerialLine,
+    station::Station,
+    tap::Tap,
+    traffic::{Echo, Traffic},
+};
 use crate::limits::{MODBUS_RESPONSE_TIMEOUT, MODBUS_SERIAL_WAIT};
+use parking_lot::Mutex;
 use std::{
     fmt,
     fs::File,
     io::{self, Read},
     net::SocketAddr,
     os::fd::AsFd,
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
@@ -56,6 +63,8 @@ pub(super) enum Problem {
     /// The request was not sent, because earlier ones had no response or its caller has given up.
     Withheld,
     Silent,
+    /// Something other than a response has arrived, for the given reason.
+    Unanswered(String),
     Disconnected,
     Invalid(String),
     Exception(ExceptionCode),
@@ -63,6 +72,7 @@ pub(super) enum Problem {
 
 struct Connection {
     client: Context,
+    traffic: Arc<Mutex<Traffic>>,
     /// A second, non-blocking handle, through which input is discarded.
     input: File,
     opened_at: Instant,
@@ -82,17 +92,24 @@ pub(super) struct Line {
     connection: Option<Connection>,
     /// The time after connecting for which the server was found to ignore requests.
     deaf_for: Duration,
+    echo: Echo,
     idle_since: Instant,
 }
 
 impl Line {
     pub(super) fn new(endpoint: Endpoint) -> Self {
-        Self { endpoint, connection: None, deaf_for: Duration::ZERO, idle_since: Instant::now() }
+        Self { endpoint, connection: None, deaf_for: Duration::ZERO, echo: Echo::Unknown, idle_since: Instant::now() }
     }
 
     /// Returns the time that the next request will wait because the line has to be opened.
     pub(super) fn opening_time(&self, station: Station) -> Duration {
         if self.connection.is_some() { Duration::ZERO } else { station.delay.max(self.deaf_for) }
+    }
+
+    /// Returns whether an echo could pass for the response to `request`. A new connection may reach another adapter.
+    pub(super) fn could_mistake_echo(&self, request: &Request<'_>) -> bool {
+        is_mirrored(request)
+            && (self.echo == Echo::Unknown || !self.connection.as_ref().is_some_and(Connection::discard_input))
     }
 
     /// Sends a read, which is safe to repeat. Nothing is sent once `is_wanted` returns false.
@@ -174,22 +191,27 @@ impl Line {
 
     async fn open(&mut self, station: Station) -> Result<Connection, Problem> {
         let (endpoint, is_rtu) = (&self.endpoint, self.is_rtu());
+        let traffic = Arc::new(Mutex::new(Traffic::default()));
         let opening = async {
             let address = match endpoint {
-                Endpoint::Serial(line) => return line.open().map(|(port, input)| (rtu::attach(port), input)),
+                Endpoint::Serial(line) => {
+                    return line.open().map(|(port, input)| (rtu::attach(Tap::rtu(port, &traffic)), input));
+                }
                 Endpoint::Tcp(address) | Endpoint::RtuOverTcp(address) => *address,
             };
             let stream = timeout(station.timeout.max(MODBUS_RESPONSE_TIMEOUT), TcpStream::connect(address)).await??;
             stream.set_nodelay(true)?;
             let input = File::from(stream.as_fd().try_clone_to_owned()?);
-            Ok((if is_rtu { rtu::attach(stream) } else { tcp::attach(stream) }, input))
+            let client =
+                if is_rtu { rtu::attach(Tap::rtu(stream, &traffic)) } else { tcp::attach(Tap::tcp(stream, &traffic)) };
+            Ok((client, input))
         };
         let unreachable = |error: io::Error| Problem::Unreachable(format!("{endpoint}: {error}"));
         let (client, input) = opening.await.map_err(unreachable)?;
-        Ok(Connection { client, input, opened_at: Instant::now() })
+        Ok(Connection { client, traffic, input, opened_at: Instant::now() })
     }
 
-    const fn is_rtu(&self) -> bool {
+    pub(super) const fn is_rtu(&self) -> bool {
         !matches!(self.endpoint, Endpoint::Tcp(_))
     }
 
@@ -210,6 +232,8 @@ impl Line {
             return Err(Problem::Withheld);
         }
         connection.discard_input();
+        *connection.traffic.lock() =
+            Traffic { echo: self.echo, is_mirrored: is_mirrored(request), ..Traffic::default() };
         connection.client.set_slave(Slave(station.unit));
         let result = match timeout(limit, connection.client.call(request.clone())).await {
             Err(_) => Err(Problem::Silent),
@@ -221,13 +245,50 @@ impl Line {
             Ok(Err(Error::Protocol(error))) => Err(Problem::Invalid(error.to_string())),
             Ok(Ok(response)) => response.map_err(Problem::Exception),
         };
-        if self.is_rtu() && matches!(result, Err(Problem::Silent | Problem::Invalid(_))) {
+        let traffic = std::mem::take(&mut *connection.traffic.lock());
+        let result = if self.is_rtu() { self.review_rtu(&traffic, result) } else { self.review_tcp(&traffic, result) };
+        if self.is_rtu() && matches!(result, Err(Problem::Silent | Problem::Unanswered(_) | Problem::Invalid(_))) {
             // The next request may be another thing's, so a short timeout does not shorten this wait.
             sleep(station.timeout.max(MODBUS_RESPONSE_TIMEOUT)).await;
         }
         self.idle_since = Instant::now();
         result
     }
+
+    /// Learns whether the line echoes, and explains a timeout during which something has arrived.
+    fn review_rtu(&mut self, traffic: &Traffic, result: Result<Response, Problem>) -> Result<Response, Problem> {
+        self.echo = traffic.observed_echo();
+        if result != Err(Problem::Silent) {
+            return result;
+        }
+        if traffic.received.is_empty() {
+            // Unlike a network, a serial port does not hold an echo back.
+            if self.echo == Echo::Unknown && matches!(self.endpoint, Endpoint::Serial(_)) {
+                self.echo = Echo::Absent;
+            }
+            return result;
+        }
+        Err(Problem::Unanswered(traffic.diagnosis()))
+    }
+
+    /// Rejects an echo. It comes from a transparent adapter, whose units do not understand Modbus TCP.
+    fn review_tcp(&mut self, traffic: &Traffic, result: Result<Response, Problem>) -> Result<Response, Problem> {
+        if traffic.received.is_empty() {
+            return result;
+        }
+        if !traffic.is_mirrored {
+            self.echo = if traffic.received.starts_with(&traffic.sent) { Echo::Present } else { Echo::Absent };
+        }
+        if self.echo == Echo::Present {
+            return Err(Problem::Unanswered("a transparent adapter echoes the request; use modbus+rtu+tcp".to_owned()));
+        }
+        result
+    }
+}
+
+/// Returns whether a unit confirms a request with a copy of it.
+const fn is_mirrored(request: &Request<'_>) -> bool {
+    matches!(request, Request::WriteSingleCoil(..) | Request::WriteSingleRegister(..))
 }
 
 #[cfg(test)]

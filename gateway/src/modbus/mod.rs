@@ -12,6 +12,8 @@ mod planner;
 mod point;
 mod serial;
 mod station;
+mod tap;
+mod traffic;
 mod value;
 
 pub use point::{ABSENT_TERM, BITS_TERM, OFFSET_TERM, SCALE_FACTOR_TERM, SCALE_TERM};

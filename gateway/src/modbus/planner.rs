@@ -129,6 +129,7 @@ impl<T> Planner<T> {
             Some(Problem::Withheld | Problem::Exception(ServerDeviceBusy)) => return jobs,
             Some(
                 Problem::Silent
+                | Problem::Unanswered(_)
                 | Problem::Invalid(_)
                 | Problem::Disconnected
                 | Problem::Exception(GatewayTargetDevice | GatewayPathUnavailable),

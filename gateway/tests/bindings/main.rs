@@ -8,6 +8,7 @@ mod ipfs;
 mod libcoap;
 mod modbus;
 mod modbus_lines;
+mod modbus_wiring;
 mod mosquitto;
 mod mqtt;
 mod nginx;

@@ -75,6 +75,21 @@ async fn rtu_never_takes_a_late_response_for_the_next_one() {
 }
 
 #[tokio::test]
+async fn serial_adapter_with_an_echo_needs_no_setting() {
+    let meters = Meters::start("meters-echo", "modbus+rtu").await;
+    let (gateway, blind) = (&meters.gateway, json!({"pervade:readBack": false}));
+    assert_fails(
+        write(gateway, &meters.point("1/900", &blind), "1").await,
+        FailureCode::RejectedByThing,
+        "exception 2",
+    );
+    write(gateway, &meters.point("1/8", &blind), "77").await.unwrap();
+    assert_eq!([meters.value("1/8").await, meters.value("2/8").await], [77, 2008]);
+    let multiple = meters.point("1/9", &json!({"modv:function": "writeMultipleHoldingRegisters"}));
+    assert_eq!(body(write(gateway, &multiple, "5").await)["value"], 5);
+}
+
+#[tokio::test]
 async fn a_hundred_adjacent_registers_take_one_request() {
     let meters = Meters::start("meters-tcp", "modbus+tcp").await;
     let paths: Vec<_> = (0..100).map(|address| format!("1/{address}")).collect();
