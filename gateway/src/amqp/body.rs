@@ -2,7 +2,7 @@
 //!
 //! RabbitMQ converts a single `data` section into a plain body. It passes any other body on in the encoding of AMQP 1.0
 //! (part 3, section 3.2), and sets the property `type` to `amqp-1.0`. Qpid Proton sends strings and bytes that way.
-use crate::error::Failure;
+use crate::{error::Failure, limits::KEPT_START_BYTES};
 use lapin::message::Delivery;
 
 /// The descriptor of a `data` section.
@@ -13,8 +13,14 @@ const VALUE: u8 = 0x77;
 /// Replaces an AMQP 1.0 body by the string or bytes that it holds. Other bodies are left as they are.
 ///
 /// # Errors
-/// Returns a `Malformed` failure for a body of another type, such as a map.
-pub(super) fn unwrap(delivery: &mut Delivery) -> Result<(), Failure> {
+/// Returns a `Malformed` failure for a body of another type, such as a map. Returns `TooLarge` for one above
+/// `bytes_max`, which the connection has cut off, and leaves only its start.
+pub(super) fn unwrap(delivery: &mut Delivery, bytes_max: usize) -> Result<(), Failure> {
+    if delivery.data.len() > bytes_max {
+        delivery.data.truncate(KEPT_START_BYTES);
+        delivery.data.shrink_to_fit();
+        return Err(Failure::too_large_for(bytes_max));
+    }
     if delivery.properties.kind().as_ref().is_some_and(|kind| kind.as_str() == "amqp-1.0") {
         delivery.data = content(&delivery.data).ok_or_else(|| {
             Failure::malformed("the AMQP 1.0 body is neither a string nor binary; send JSON as a string")

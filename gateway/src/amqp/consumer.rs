@@ -7,7 +7,7 @@ use super::{
     next, rebind, reply_code, short_string,
 };
 use crate::{
-    error::{Failure, FailureCode},
+    error::Failure,
     exchange::{BindingContext, Exchange},
     identity::{Identity, MessageId, QueuePosition, StreamPosition, fingerprint},
     limits,
@@ -48,7 +48,6 @@ pub(super) async fn run_subscription(
     session: &str,
     sink: &mut SubscriptionSink,
 ) -> Result<Infallible, Failure> {
-    // A larger message is not read at all, and blocks the queue until an operator removes it.
     let meter = MemoryMeter::new(limits::KEPT_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
     let endpoint = sink.connection.endpoint;
     sink.position
@@ -96,17 +95,10 @@ pub(super) async fn run_subscription(
     loop {
         tokio::select! {
             delivery = next(&mut consumer), if waiting.is_none() && !window.is_full() => {
-                let mut delivery = match delivery {
-                    Err(failure) if failure.code == FailureCode::TooLarge => {
-                        // Retries fail until an operator removes the message, so keep increasing the backoff.
-                        sink.set_established(false);
-                        return Err(Failure { transient: true, ..failure });
-                    }
-                    other => other?,
-                };
+                let mut delivery = delivery?;
                 let id = message_id(&delivery, acks.add(delivery.delivery_tag, delivery.redelivered));
                 let received_bytes = delivery.data.len();
-                let fault = body::unwrap(&mut delivery).err().map(Box::new);
+                let fault = body::unwrap(&mut delivery, limits::KEPT_BYTES_MAX).err().map(Box::new);
                 meter.release(received_bytes.saturating_sub(delivery.data.len()));
                 waiting = Some((delivery, id, fault));
             }

@@ -13,9 +13,12 @@
 //!
 //! payload of a content body, type 3: a fragment of the body
 //! ```
+//!
+//! A message can be rejected only once `lapin` has delivered it. The scanner therefore cuts an oversized body off one
+//! byte past the limit, and its receiver recognizes it by that length.
+use bytes::BytesMut;
 use futures_util::task::AtomicWaker;
 use std::{
-    io,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -26,14 +29,6 @@ use std::{
 /// The memory that `lapin` needs per message besides the body: method, properties and bookkeeping.
 pub(super) const PER_MESSAGE_BYTES: usize = 4 * 1024;
 
-/// The error for a content header that declares an oversized body.
-#[derive(Debug, thiserror::Error)]
-#[error("incoming message of {bytes} bytes exceeds the limit of {bytes_max} bytes")]
-pub(super) struct MessageTooLarge {
-    bytes: u64,
-    bytes_max: usize,
-}
-
 /// A shared counter of the bytes that were read but not yet released.
 #[derive(Debug, Clone)]
 pub(super) struct MemoryMeter(Arc<MeterState>);
@@ -41,18 +36,20 @@ pub(super) struct MemoryMeter(Arc<MeterState>);
 #[derive(Debug)]
 struct MeterState {
     held: AtomicUsize,
-    message_bytes_max: usize,
+    /// The length at which a body is cut off.
+    cut_bytes: usize,
     held_bytes_max: usize,
     reader: AtomicWaker,
 }
 
 impl MemoryMeter {
-    /// Creates a meter that rejects messages above `message_bytes_max` and pauses reading while at least
+    /// Creates a meter that cuts off messages above `message_bytes_max` and pauses reading while at least
     /// `held_bytes_max` bytes are held. The second limit is raised if necessary, so that a single message always fits.
     pub(super) fn new(message_bytes_max: usize, held_bytes_max: usize) -> Self {
-        let held_bytes_max = held_bytes_max.max(message_bytes_max.saturating_add(PER_MESSAGE_BYTES).saturating_add(1));
+        let cut_bytes = message_bytes_max.saturating_add(1);
+        let held_bytes_max = held_bytes_max.max(cut_bytes.saturating_add(PER_MESSAGE_BYTES).saturating_add(1));
         let reader = AtomicWaker::new();
-        Self(Arc::new(MeterState { held: AtomicUsize::new(0), message_bytes_max, held_bytes_max, reader }))
+        Self(Arc::new(MeterState { held: AtomicUsize::new(0), cut_bytes, held_bytes_max, reader }))
     }
 
     /// Releases the memory of a processed message with the given body length.
@@ -81,21 +78,14 @@ impl MemoryMeter {
     fn hold(&self, bytes: usize) {
         self.0.held.fetch_add(bytes, Ordering::AcqRel);
     }
-
-    fn begin_message(&self, bytes: u64) -> io::Result<()> {
-        let bytes_max = self.0.message_bytes_max;
-        if usize::try_from(bytes).is_ok_and(|bytes| bytes <= bytes_max) {
-            self.hold(PER_MESSAGE_BYTES);
-            return Ok(());
-        }
-        Err(io::Error::other(MessageTooLarge { bytes, bytes_max }))
-    }
 }
 
 const CONTENT_HEADER: u8 = 2;
 const CONTENT_BODY: u8 = 3;
 /// The length of a frame header: type, channel and size.
 const FRAME_HEAD_BYTES: usize = 7;
+/// The header of a heartbeat frame, which has no payload.
+const HEARTBEAT_HEAD: [u8; FRAME_HEAD_BYTES] = [8, 0, 0, 0, 0, 0, 0];
 /// The length of the fixed part of a content header: class, weight and body size.
 const CONTENT_HEAD_BYTES: usize = 12;
 
@@ -104,51 +94,81 @@ const CONTENT_HEAD_BYTES: usize = 12;
 pub(super) struct FrameScanner {
     /// The frame header, followed by the fixed part of a content header if the frame has one.
     head: Vec<u8>,
-    /// The number of bytes left to skip in this frame. `is_body` indicates whether they belong to a message body.
-    skip_bytes: usize,
+    /// The rest of the frame, once its header is complete.
+    rest: Option<FrameRest>,
+    /// The number of bytes that the current body may still have. Only one channel receives messages at a time.
+    body_room: usize,
+}
+
+/// The bytes before the frame-end byte: first those that are passed on, and then those that are dropped.
+#[derive(Debug)]
+struct FrameRest {
+    passed: usize,
+    dropped: usize,
     is_body: bool,
 }
 
 impl FrameScanner {
-    /// Scans the next bytes of the stream and charges their content to `meter`.
-    ///
-    /// # Errors
-    /// Returns an error if a content header declares an oversized body.
-    pub(super) fn pass(&mut self, mut bytes: &[u8], meter: &MemoryMeter) -> io::Result<()> {
-        while !bytes.is_empty() {
-            if self.skip_bytes > 0 {
-                let (skipped, rest) = bytes.split_at(self.skip_bytes.min(bytes.len()));
-                self.skip_bytes = self.skip_bytes.saturating_sub(skipped.len());
-                if self.is_body {
-                    // The frame-end byte is not part of the body.
-                    meter.hold(skipped.len().saturating_sub(usize::from(self.skip_bytes == 0)));
+    /// Scans the next bytes of the stream, appends those for `lapin` to `output`, and charges their content to `meter`.
+    pub(super) fn pass(&mut self, mut bytes: &[u8], meter: &MemoryMeter, output: &mut BytesMut) {
+        while let Some((&byte, after)) = bytes.split_first() {
+            bytes = match &mut self.rest {
+                None => {
+                    self.head.push(byte);
+                    self.rest = self.parse_header(meter, output);
+                    after
                 }
-                bytes = rest;
-            } else if let Some((byte, rest)) = bytes.split_first() {
-                self.head.push(*byte);
-                bytes = rest;
-                self.parse_header(meter)?;
-            }
+                Some(rest) if rest.passed > 0 => {
+                    let (part, after) = bytes.split_at(rest.passed.min(bytes.len()));
+                    rest.passed -= part.len();
+                    if rest.is_body {
+                        meter.hold(part.len());
+                    }
+                    output.extend_from_slice(part);
+                    after
+                }
+                Some(rest) if rest.dropped > 0 => {
+                    let (part, after) = bytes.split_at(rest.dropped.min(bytes.len()));
+                    rest.dropped -= part.len();
+                    after
+                }
+                Some(_) => {
+                    output.extend_from_slice(&[byte]);
+                    self.head.clear();
+                    self.rest = None;
+                    after
+                }
+            };
         }
-        Ok(())
     }
 
-    /// Parses the buffered header once it is complete and determines how many bytes to skip.
-    fn parse_header(&mut self, meter: &MemoryMeter) -> io::Result<()> {
-        let Some((frame, content)) = self.head.split_first_chunk::<FRAME_HEAD_BYTES>() else { return Ok(()) };
+    /// Passes the buffered header on once it is complete, with the sizes that remain after the cut.
+    fn parse_header(&mut self, meter: &MemoryMeter, output: &mut BytesMut) -> Option<FrameRest> {
+        let (frame, content) = self.head.split_first_chunk_mut::<FRAME_HEAD_BYTES>()?;
         let [kind, _, _, size @ ..] = *frame;
-        let size = usize::try_from(u32::from_be_bytes(size)).unwrap_or(usize::MAX);
+        let size = u32::from_be_bytes(size) as usize;
         let needed = if kind == CONTENT_HEADER { CONTENT_HEAD_BYTES.min(size) } else { 0 };
         if content.len() < needed {
-            return Ok(());
+            return None;
         }
-        if let Some(body_size) = content.last_chunk().filter(|_| needed == CONTENT_HEAD_BYTES) {
-            meter.begin_message(u64::from_be_bytes(*body_size))?;
+        if let Some(body_size) = content.last_chunk_mut::<8>().filter(|_| needed == CONTENT_HEAD_BYTES) {
+            self.body_room = meter.0.cut_bytes;
+            *body_size = u64::from_be_bytes(*body_size).min(self.body_room as u64).to_be_bytes();
+            meter.hold(PER_MESSAGE_BYTES);
         }
-        self.skip_bytes = size.saturating_sub(needed).saturating_add(1);
-        self.is_body = kind == CONTENT_BODY;
-        self.head.clear();
-        Ok(())
+        let mut rest = FrameRest { passed: size - needed, dropped: 0, is_body: kind == CONTENT_BODY };
+        if rest.is_body {
+            rest.passed = size.min(self.body_room);
+            rest.dropped = size - rest.passed;
+            self.body_room -= rest.passed;
+            *frame.last_chunk_mut::<4>()? = (rest.passed as u32).to_be_bytes();
+            if rest.passed == 0 {
+                // Otherwise, `lapin` would take the broker for dead while a long body crosses a slow link.
+                *frame = HEARTBEAT_HEAD;
+            }
+        }
+        output.extend_from_slice(&self.head);
+        Some(rest)
     }
 }
 
@@ -185,18 +205,26 @@ mod tests {
     }
 
     #[test]
-    fn enforces_message_size_limit() {
-        let meter = MemoryMeter::new(LARGEST, 0);
-        FrameScanner::default().pass(&message(LARGEST, 300), &meter).unwrap();
-        let error = FrameScanner::default().pass(&content_header(LARGEST + 1), &meter).unwrap_err();
-        assert!(error.get_ref().is_some_and(|inner| inner.is::<MessageTooLarge>()), "{error}");
+    fn cuts_a_body_off_one_byte_past_the_limit() {
+        let heartbeat = [8_u8, 0, 0, 0, 0, 0, 0, 0xce];
+        for (body, dropped_frames) in [(LARGEST, 0), (LARGEST + 1, 0), (LARGEST + 2, 0), (3_000, 6)] {
+            for chunk in [1, 5, 10_000] {
+                let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
+                let (kept, mut output) = (body.min(LARGEST + 1), BytesMut::new());
+                for part in [message(body, 300), message(9, 300)].concat().chunks(chunk) {
+                    frames.pass(part, &meter, &mut output);
+                }
+                assert_eq!(output, [message(kept, 300), heartbeat.repeat(dropped_frames), message(9, 300)].concat());
+                assert_eq!(held(&meter), kept + 9 + 2 * PER_MESSAGE_BYTES);
+            }
+        }
     }
 
     #[test]
     fn does_not_count_frames_without_content() {
         let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
         for _ in 0..100_000 {
-            frames.pass(&frame(8, b""), &meter).unwrap();
+            frames.pass(&frame(8, b""), &meter, &mut BytesMut::new());
         }
         assert_eq!(held(&meter), 0);
     }
@@ -205,12 +233,12 @@ mod tests {
     fn pauses_reading_at_limit_until_memory_is_released() {
         let message_bytes = 500 + PER_MESSAGE_BYTES;
         let (meter, mut frames) = (MemoryMeter::new(LARGEST, 3 * message_bytes), FrameScanner::default());
-        frames.pass(&message(500, 300), &meter).unwrap();
-        frames.pass(&message(500, 300), &meter).unwrap();
-        frames.pass(&message(499, 300), &meter).unwrap();
+        frames.pass(&message(500, 300), &meter, &mut BytesMut::new());
+        frames.pass(&message(500, 300), &meter, &mut BytesMut::new());
+        frames.pass(&message(499, 300), &meter, &mut BytesMut::new());
         assert!(has_capacity(&meter));
         // The next content header alone takes the total past the limit.
-        frames.pass(&content_header(1), &meter).unwrap();
+        frames.pass(&content_header(1), &meter, &mut BytesMut::new());
         assert!(!has_capacity(&meter));
         meter.release(500);
         assert!(has_capacity(&meter));
@@ -219,14 +247,14 @@ mod tests {
     #[test]
     fn always_reads_single_largest_message() {
         let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
-        frames.pass(&message(LARGEST, 300), &meter).unwrap();
+        frames.pass(&message(2 * LARGEST, 300), &meter, &mut BytesMut::new());
         assert!(has_capacity(&meter));
     }
 
     #[tokio::test]
     async fn release_wakes_blocked_reader() {
         let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
-        frames.pass(&[message(LARGEST, 300), message(LARGEST, 300)].concat(), &meter).unwrap();
+        frames.pass(&[message(LARGEST, 300), message(LARGEST, 300)].concat(), &meter, &mut BytesMut::new());
         assert!(!has_capacity(&meter));
         let release = async {
             tokio::task::yield_now().await;
@@ -246,7 +274,7 @@ mod tests {
             let mut rest = bytes.as_slice();
             for cut in cuts.iter().cycle() {
                 let (part, after) = rest.split_at((*cut).min(rest.len()));
-                frames.pass(part, &meter).unwrap();
+                frames.pass(part, &meter, &mut BytesMut::new());
                 rest = after;
                 if rest.is_empty() {
                     break;

@@ -24,7 +24,7 @@ pub(crate) use binding::AmqpBinding;
 use crate::{
     binding::Call,
     command::Stage,
-    error::{Failure, FailureCode},
+    error::Failure,
     exchange::{BindingContext, BindingResponse, Exchange},
     limits,
     policy::Admitted,
@@ -41,7 +41,7 @@ use lapin::{
     types::{FieldTable, ShortString},
     uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo, SASLMechanism},
 };
-use meter::{MemoryMeter, MessageTooLarge};
+use meter::MemoryMeter;
 use std::sync::Mutex;
 use stream::{MeteredStream, SocketlessRuntime, StreamGuard};
 
@@ -158,7 +158,7 @@ async fn request(
             let mut delivery = next(replies).await?;
             meter.release(delivery.data.len());
             if delivery.properties.correlation_id().as_ref() == Some(&key) {
-                body::unwrap(&mut delivery)?;
+                body::unwrap(&mut delivery, limits::RESPONSE_BYTES_MAX)?;
                 let content_type = content_type(&delivery);
                 return Ok(BindingResponse { content_type, body: delivery.data.into(), is_retained: false });
             }
@@ -321,9 +321,6 @@ fn failure(error: lapin::Error) -> Failure {
     match error.kind() {
         ErrorKind::ProtocolError(reply) if !TRANSIENT_CODES.contains(&reply.get_id()) => {
             Failure::rejected(format!("broker rejected the request: {reply}"))
-        }
-        ErrorKind::IOError(io) if io.get_ref().is_some_and(|inner| inner.is::<MessageTooLarge>()) => {
-            Failure::new(FailureCode::TooLarge, io.to_string())
         }
         _ => Failure::unreachable(error.to_string()),
     }

@@ -7,6 +7,7 @@ use async_rs::{
     traits::{Executor, Reactor, RuntimeKit},
     util::Task,
 };
+use bytes::BytesMut;
 use futures_io::{AsyncRead, AsyncWrite};
 use futures_util::Stream;
 use std::{
@@ -33,6 +34,8 @@ pub(super) struct MeteredStream {
     transport: Box<dyn Transport>,
     meter: MemoryMeter,
     frames: FrameScanner,
+    /// The scanned bytes of the last read that `lapin` has not taken yet.
+    output: BytesMut,
     /// Completes when the guard is dropped, and is `None` from then on.
     guard: Option<oneshot::Receiver<()>>,
 }
@@ -40,7 +43,8 @@ pub(super) struct MeteredStream {
 impl MeteredStream {
     pub(super) fn new(transport: Box<dyn Transport>, meter: MemoryMeter) -> (Self, StreamGuard) {
         let (sender, guard) = oneshot::channel();
-        (Self { transport, meter, frames: FrameScanner::default(), guard: Some(guard) }, StreamGuard(sender))
+        let (frames, output) = (FrameScanner::default(), BytesMut::new());
+        (Self { transport, meter, frames, output, guard: Some(guard) }, StreamGuard(sender))
     }
 
     /// Returns an error once the guard has been dropped.
@@ -58,12 +62,22 @@ impl MeteredStream {
 impl AsyncRead for MeteredStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         self.poll_guard(context)?;
-        ready!(self.meter.poll_capacity(context));
+        let Self { transport, meter, frames, output, .. } = &mut *self;
         let mut buffer = ReadBuf::new(buffer);
-        ready!(Pin::new(&mut self.transport).poll_read(context, &mut buffer))?;
-        let Self { frames, meter, .. } = &mut *self;
-        frames.pass(buffer.filled(), meter)?;
-        Poll::Ready(Ok(buffer.filled().len()))
+        if output.is_empty() {
+            ready!(meter.poll_capacity(context));
+            ready!(Pin::new(transport).poll_read(context, &mut buffer))?;
+            frames.pass(buffer.filled(), meter, output);
+            if output.is_empty() && !buffer.filled().is_empty() {
+                // A length of 0 would mean that the stream has ended.
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            buffer.clear();
+        }
+        let length = output.len().min(buffer.remaining());
+        buffer.put_slice(&output.split_to(length));
+        Poll::Ready(Ok(length))
     }
 }
 
@@ -170,10 +184,10 @@ mod tests {
             far.write_all(&[3, 0, 1, 0, 0, 0, 1, 7, 0xce]).await.unwrap();
         }
         assert_eq!(read(&mut stream).await.unwrap(), 58);
-        far.write_all(&[8]).await.unwrap();
+        far.write_all(&[8, 0, 0, 0, 0, 0, 0, 0xce]).await.unwrap();
         assert!(futures_util::poll!(Box::pin(read(&mut stream))).is_pending());
         meter.release(1);
-        assert_eq!(read(&mut stream).await.unwrap(), 1);
+        assert_eq!(read(&mut stream).await.unwrap(), 8);
     }
 
     #[tokio::test]

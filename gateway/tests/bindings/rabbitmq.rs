@@ -9,15 +9,12 @@ use crate::{
 use futures_util::StreamExt;
 use lapin::{
     BasicProperties, Channel, Connection, ConnectionProperties, ExchangeKind,
-    options::{
-        BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, ExchangeDeclareOptions, QueueDeclareOptions,
-        QueuePurgeOptions,
-    },
+    options::{BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, ExchangeDeclareOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable},
 };
 use pervade_gateway::{
     Bindings, FailureCode, InboundMessage, MessageId, Operation, StreamPosition, Thing,
-    limits::{UNSETTLED_BYTES_MAX, UPLINK_BYTES_MAX},
+    limits::{KEPT_BYTES_MAX, UNSETTLED_BYTES_MAX, UPLINK_BYTES_MAX},
 };
 use pervade_testkit::Process;
 use std::{fs, process::Command, time::Duration};
@@ -332,16 +329,17 @@ async fn slow_rabbitmq_redelivers_messages_until_accepted() {
         taken += 1;
     }
 
-    // A message that is too large to read is reported repeatedly until it is removed.
-    publish(&vec![b'a'; UNSETTLED_BYTES_MAX / 2 + 1]).await;
-    for _ in 0..2 {
+    // A message that is too large to keep is reported once, and does not hold up the next one.
+    for bytes in [KEPT_BYTES_MAX, KEPT_BYTES_MAX + 1, KEPT_BYTES_MAX * 3 / 2] {
+        publish(&vec![b'a'; bytes]).await;
+        publish(b"7".as_slice()).await;
         let failure = events.next().await.unwrap().unwrap_err();
         assert_eq!((failure.code, failure.transient), (FailureCode::TooLarge, true), "{failure}");
+        assert_eq!(failure.reason.contains(&KEPT_BYTES_MAX.to_string()), bytes > KEPT_BYTES_MAX, "{failure}");
+        let next = events.next().await.unwrap().unwrap();
+        assert_eq!(next.body[..], *b"7");
+        next.ack_handle.accept();
     }
-    // The message cannot be purged while it is being delivered.
-    while channel.queue_purge("opened".into(), QueuePurgeOptions::default()).await.unwrap() == 0 {}
-    send("7").await;
-    message_with_body(&mut events, "7").await.ack_handle.accept();
 
     // A subscription to an exchange uses the gateway's own queue, which keeps messages while the gateway is offline.
     let options = ExchangeDeclareOptions { durable: true, ..Default::default() };
