@@ -360,6 +360,37 @@ async fn presets_are_commanded_from_the_command_line() -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasmota_confirms_a_write_in_each_topic_layout() -> eyre::Result<()> {
+    /// The device's `FullTopic` with `%` for the prefix, and the last level and the member of its reply.
+    const LAYOUTS: [[&str; 3]; 5] = [
+        // https://github.com/arendst/Tasmota/issues/4606
+        ["plug/%", "RESULT", "POWER"],
+        // https://github.com/arendst/Tasmota/issues/1891
+        ["/%/basic", "RESULT", "POWER"],
+        // https://github.com/arendst/Tasmota/issues/5268
+        ["house/attic/fan/%", "RESULT", "POWER1"],
+        // https://github.com/arendst/Tasmota/issues/3266
+        ["%/strip", "POWER", "POWER"],
+        ["house/%/dual", "POWER1", "POWER1"],
+    ];
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let _devices = mqtt_responder(testbed.broker.port(), "#", |message| {
+        let addressed = LAYOUTS.into_iter().filter(|[full, ..]| message.topic == full.replace('%', "cmnd") + "/Power");
+        addressed
+            .map(|[full, level, member]| (full.replace('%', "stat") + "/" + level, json!({ member: "ON" })))
+            .collect()
+    })
+    .await?;
+    for (index, [full, ..]) in LAYOUTS.into_iter().enumerate() {
+        let topic = full.replace('%', "tele");
+        testbed.run(&format!("thing add urn:x:{index} --mqtt BROKER/{topic}/SENSOR --commands tasmota"))?;
+        assert!(testbed.run(&format!("thing write urn:x:{index} power ON"))?.contains("confirmed"), "{full}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn id_in_a_topic_level_ties_a_reply_to_its_command() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
