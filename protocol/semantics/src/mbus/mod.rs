@@ -64,7 +64,7 @@ pub(crate) fn parse(
         time_ms: now_ms,
         time: time.clone(),
         is_time_relative: true,
-        value: Some(value),
+        value,
         sum: None,
         update_time: None,
         other: BTreeMap::from_iter(is_summer_time.map(|bit| (SUMMER_TIME.to_owned(), DocumentValue::Bool(bit)))),
@@ -73,7 +73,7 @@ pub(crate) fn parse(
 }
 
 /// A record's name, UCUM unit and value, and the summer time bit of a time.
-type MbusRecord = (String, &'static str, Measurement, Option<bool>);
+type MbusRecord = (String, &'static str, Option<Measurement>, Option<bool>);
 
 /// The property of a record that has its summer time bit.
 pub(crate) const SUMMER_TIME: &str = "summer time";
@@ -153,7 +153,7 @@ impl<'a> MbusReader<'a> {
     }
 
     fn number(&mut self, found: &mut Vec<MbusRecord>) -> Result<(), Error> {
-        found.push(("id".to_owned(), "", Measurement::Text(data::digits(self.take(4)?)), None));
+        found.push(("id".to_owned(), "", Some(Measurement::Text(data::digits(self.take(4)?))), None));
         Ok(())
     }
 
@@ -162,11 +162,12 @@ impl<'a> MbusReader<'a> {
         let word = self.take(2)?.iter().rev().fold(0u16, |word, byte| word << 8 | u16::from(*byte));
         let letter = |shift: u32| u8::try_from(word.wrapping_shr(shift) & 0x1f).unwrap_or(0).saturating_add(b'@');
         let letters = [10, 5, 0].map(|shift| char::from(letter(shift))).iter().collect();
-        found.push(("manufacturer".to_owned(), "", Measurement::Text(letters), None));
+        found.push(("manufacturer".to_owned(), "", Some(Measurement::Text(letters)), None));
         Ok(())
     }
 
-    /// Reads one data record. Returns `None` if it has no valid value.
+    /// Reads one data record. An invalid time is dropped. Any other invalid record stays without a value, so that a
+    /// sum notices that it is incomplete.
     fn record(&mut self) -> Result<Option<MbusRecord>, Error> {
         let dif = self.byte()?;
         let (mut storage, mut tariff, mut part) = (u64::from(dif >> 6 & 1), 0u64, 0u64);
@@ -184,9 +185,6 @@ impl<'a> MbusReader<'a> {
         }
         let quantity = self.quantity()?;
         let mut data = Data::read(dif & 0x0f, self)?;
-        if quantity.is_error {
-            return Ok(None);
-        }
         if quantity.name == quantity::IDENTIFICATION {
             data = data.identification();
         }
@@ -194,29 +192,29 @@ impl<'a> MbusReader<'a> {
         name.push_str(match dif >> 4 & 3 {
             1 => " max",
             2 => " min",
-            // A value recorded during an error state is not a current value.
-            3 => return Ok(None),
             _ => "",
         });
-        for (word, number) in [("storage", storage), ("tariff", tariff), ("part", part)] {
+        // The tariff comes last, so that `energy tariff *` matches the tariffs of one register.
+        for (word, number) in [("storage", storage), ("part", part), ("tariff", tariff)] {
             if number > 0 {
                 name.push_str(&format!(" {word} {number}"));
             }
         }
         let is_summer_time = data.is_summer_time().filter(|_| quantity.is_time);
         let value = match quantity.is_time {
+            // A value recorded during an error state is not a current value.
+            _ if quantity.is_error || dif >> 4 & 3 == 3 => None,
             true => data.time().map(Measurement::Text),
             false => data.value(quantity.exponent)?,
         };
-        Ok(value.map(|value| {
-            (name, if matches!(value, Measurement::Number(_)) { quantity.unit } else { "" }, value, is_summer_time)
-        }))
+        let unit = if matches!(value, None | Some(Measurement::Number(_))) { quantity.unit } else { "" };
+        Ok((value.is_some() || !quantity.is_time).then_some((name, unit, value, is_summer_time)))
     }
 
     /// Reads the value information block (VIF and VIFEs).
     fn quantity(&mut self) -> Result<quantity::Quantity, Error> {
         let first = self.byte()?;
-        let mut quantity = match first {
+        Ok(match first {
             0xfb | 0xfd => {
                 let code = self.byte()?;
                 let quantity = quantity::lookup(Some(first), code & !EXTENSION_BIT);
@@ -225,7 +223,7 @@ impl<'a> MbusReader<'a> {
             // A plain-text unit follows, in reverse order.
             0x7c | 0xfc => {
                 let length = usize::from(self.byte()?);
-                let name: String = self.take(length)?.iter().rev().copied().map(char::from).collect();
+                let name = self.take(length)?.iter().rev().take(NAME_CHARACTERS_MAX).copied().map(char::from).collect();
                 let quantity = quantity::Quantity { name, ..quantity::lookup(None, 0x7f) };
                 if first & EXTENSION_BIT != 0 { self.read_extensions(quantity)? } else { quantity }
             }
@@ -238,19 +236,22 @@ impl<'a> MbusReader<'a> {
                     (true, _) => self.read_extensions(quantity)?,
                 }
             }
-        };
-        quantity.name = quantity.name.chars().take(NAME_CHARACTERS_MAX).collect();
-        Ok(quantity)
+        })
     }
 
     /// Applies the VIFE bytes that follow to a quantity.
     fn read_extensions(&mut self, mut quantity: quantity::Quantity) -> Result<quantity::Quantity, Error> {
+        let mut is_further = false;
         for position in 0u32.. {
             let code = self.extension(position)?;
             if code == EXTENSION_BIT | quantity::MANUFACTURER_SPECIFIC {
                 return self.read_manufacturer_codes(quantity, position.saturating_add(1));
             }
-            quantity.change(code & !EXTENSION_BIT);
+            match is_further {
+                true => quantity.name.push_str(&format!(" {:02x}", code & !EXTENSION_BIT)),
+                false => quantity.change(code & !EXTENSION_BIT),
+            }
+            is_further = !is_further && code == EXTENSION_BIT | quantity::FURTHER_TABLE;
             if code & EXTENSION_BIT == 0 {
                 break;
             }
@@ -294,7 +295,7 @@ impl<'a> MbusReader<'a> {
     }
 }
 
-/// The maximum length of a quantity name, in characters. Meters can supply their own names.
+/// The maximum length of a name that a meter supplies, in characters.
 const NAME_CHARACTERS_MAX: usize = 32;
 
 #[cfg(test)]

@@ -84,6 +84,8 @@ const DURATIONS: [(u8, &str); 4] =
 const TIME_UNITS: [&str; 4] = ["s", "min", "h", "d"];
 /// The code that introduces manufacturer-specific extensions.
 pub(super) const MANUFACTURER_SPECIFIC: u8 = 0x7f;
+/// The VIFE code after which the next one is from another table, which has the phases and quadrants.
+pub(super) const FURTHER_TABLE: u8 = 0x7c;
 /// The name of the record that holds the meter number.
 pub(super) const IDENTIFICATION: &str = "identification";
 /// The quantities that have no unit.
@@ -122,11 +124,14 @@ pub(super) fn lookup(table: Option<u8>, code: u8) -> Quantity {
 }
 
 impl Quantity {
-    /// Applies a VIFE code (EN 13757-3, table 15), which may change the scale, direction or meaning. Unknown codes are
-    /// ignored.
+    /// Applies a VIFE code (EN 13757-3, table 15), which may change the scale, direction or meaning. An unknown code
+    /// becomes part of the name, so that the record is never taken for the plain quantity.
     pub(super) fn change(&mut self, code: u8) {
         match code {
-            0x01..=0x1f => self.is_error = true,
+            // The code for "no error".
+            0x00 => {}
+            0x01..=0x11 | 0x15..=0x1c => self.is_error = true,
+            0x3b => self.name.push_str(" forward"),
             0x3c => self.name.push_str(" returned"),
             0x40 | 0x48 => self.name.push_str(" limit"),
             0x41 | 0x49 => self.derive_quantity(" exceeds", ""),
@@ -136,7 +141,7 @@ impl Quantity {
             0x6a | 0x6b | 0x6e | 0x6f => self.derive_timestamp(" time"),
             0x70..=0x77 => self.exponent = self.exponent.saturating_add(i32::from(code & 7)).saturating_sub(6),
             0x7d => self.exponent = self.exponent.saturating_add(3),
-            _ => {}
+            _ => self.name.push_str(&format!(" vife {code:02x}")),
         }
     }
 

@@ -15,7 +15,7 @@ fn read(digits: &str) -> Result<Vec<String>, Error> {
         };
         format!("{}={value}{}", record.name, record.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default())
     };
-    Ok(records.iter().map(describe).collect())
+    Ok(records.iter().filter(|record| record.value.is_some()).map(describe).collect())
 }
 
 #[test]
@@ -38,6 +38,11 @@ fn decodes_record_names_values_and_units() {
         ("426c 523c", "date storage 1=2026-12-18"),
         ("066d 051e11523c00", "time=2026-12-18T17:30:05"),
         ("0483 3c 39300000", "energy returned=12345 W.h"),
+        ("0483 3b 39300000", "energy forward=12345 W.h"),
+        ("8450 03 39300000", "energy part 1 tariff 1=12345 W.h"),
+        ("0493 7f 39300000", "volume vife 7f=12.345 m3"),
+        ("0483 fc 81 7d 39300000", "energy vife 7c 01=12345000 W.h"),
+        ("01e3 a2 23 05", "temperature difference vife 22 vife 23=5 K"),
         ("0493 7d 39300000", "volume=12345 m3"),
         ("0d78 04 34333231", "fabrication number=1234"),
         ("01fd17 00", "error flags=0"),
@@ -66,6 +71,13 @@ fn decodes_record_names_values_and_units() {
     }
     // None of these has a value: all-ones BCD, an invalid digit, an invalid time, no data, an error state, and filler.
     assert_eq!(read("0a5a ffff 0c06 7856341a 046d 8011523c 0006 3113 05 2f2f 0f 01"), Ok(Vec::new()));
+}
+
+#[test]
+fn only_a_scale_or_the_absence_of_errors_leaves_a_quantity_plain() {
+    let is_plain = |code: &u8| read(&format!("0193 {code:02x} 05")).unwrap().concat().starts_with("volume=");
+    let plain: Vec<u8> = (0..0x80).filter(is_plain).collect();
+    assert_eq!(hex::encode(plain), "0070717273747576777d");
 }
 
 /// The same heat meter response in wired and wireless framings.
