@@ -134,6 +134,7 @@ pub(super) async fn run(args: &TryArgs) -> Result<(), NodeError> {
     if read.applied.iter().any(|applied| applied.outcome == pervade_semantics::RuleOutcome::MixedTimes) {
         println!("warning    {MIXED_TIMES_WARNING}");
     }
+    read.warnings().iter().for_each(|warning| println!("warning    {warning}"));
     let invalid =
         |error: pervade_semantics::Error| NodeError::Mapping { file: file.clone(), reason: error.to_string() };
     let decoded = read.result.map_err(invalid)?;

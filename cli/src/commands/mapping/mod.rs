@@ -108,8 +108,8 @@ pub struct RunArgs {
 }
 
 /// The explanation of [`pervade_semantics::RuleOutcome::MixedTimes`].
-pub(super) const MIXED_TIMES_WARNING: &str = "the payload mixes dated and undated records, so a rule that reads several \
-    can pair the wrong ones; make the device date all records or none";
+pub(super) const MIXED_TIMES_WARNING: &str = "the payload mixes dated and undated records, which never count as \
+    simultaneous; to aggregate them, make the device date all records or none";
 
 /// Runs `pervade mapping`.
 ///

@@ -32,6 +32,7 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     if args.explain {
         explain(&explained);
     }
+    explained.warnings().iter().for_each(|warning| eprintln!("warning, {warning}"));
     // Like `translate` on chain, a translation keeps timestamps of any age.
     let translated = args.to.as_ref().map(|_| mapping.read(subject_id, &payload, now_ms, &mut WorkCounter::default()));
     let decoded = match translated.as_ref().unwrap_or(&explained.result) {

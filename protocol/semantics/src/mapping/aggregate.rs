@@ -3,13 +3,14 @@ use super::{
     Format,
     document::Members,
     operand::{Operand, OperandSource},
-    selector::{CompileContext, RecordSelector, Scope, Selector, record_value},
+    selector::{CompileContext, RecordSelector, Scope, Selector, distance_ms, record_value},
     tree::elements,
 };
 use crate::{
     error::Error, json::DocumentValue, jsonpath::Path, meter::Work, number::Rational, raw_value::RawValue,
     senml::Record,
 };
+use std::collections::BTreeSet;
 
 /// The compiled `aggregate` and `over` members of an operand.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,8 +81,14 @@ impl Aggregate {
             }
             (None, OperandSource::Select(Selector::Record(selector)), Scope::Senml { pack, current }) => {
                 let Some(records) = simultaneous(selector, pack, current, work)? else { return Ok(None) };
+                let mut names = BTreeSet::new();
                 for record in records {
                     work.step()?;
+                    // An M-Bus name stands for one register, whereas the elements of a Sparkplug array share theirs.
+                    if (self.format, self.function) == (Format::MBus, Function::Sum) && !names.insert(&record.name) {
+                        let found = format!("{} twice", RawValue::Text(record.name.clone()).describe());
+                        return Err(Error::InvalidValue { needed: "each register of a sum once", found });
+                    }
                     values.push(operand.transform(record_value(record), work)?);
                 }
             }
@@ -122,7 +129,7 @@ fn simultaneous<'r>(
 ) -> Result<Option<Vec<&'r Record>>, Error> {
     work.spend(work.prices.parse_byte, pack.len())?;
     let records: Vec<_> =
-        pack.iter().filter(|record| record.time_ms == current.time_ms && selector.matches(record)).collect();
+        pack.iter().filter(|record| distance_ms(record, current) == Some(0) && selector.matches(record)).collect();
     let Some(first) = records.first().copied() else { return Ok(None) };
     match records.iter().find(|record| record.unit != first.unit) {
         Some(other) => {

@@ -14,6 +14,7 @@ use crate::{
     text,
 };
 use alloy_primitives::B256;
+use std::collections::BTreeSet;
 
 /// A trace of one run of a mapping.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +25,28 @@ pub struct Explanation {
     pub applied: Vec<RuleApplication>,
     /// The JSON pointers of the rules that were never applied, because the payload contained nothing that they select.
     pub unused: Vec<String>,
+    /// The names of the registers and other numbers from which no rule takes a value. After 64 names, the list ends in `...`.
+    pub unread: Vec<String>,
+    /// A description of each property that keeps different numbers for one subject and time.
+    pub conflicts: Vec<String>,
+}
+
+impl Explanation {
+    /// Describes the conflicts and the unread registers, in one line each.
+    pub fn warnings(&self) -> Vec<String> {
+        let unread = (!self.unread.is_empty()).then(|| format!("no rule reads: {}", self.unread.join(", ")));
+        let conflicts = self.conflicts.iter().map(|found| format!("conflict: {found}"));
+        conflicts.chain(unread).map(|line| line.replace(char::is_control, " ")).collect()
+    }
+}
+
+/// The findings of a run that is being explained.
+#[derive(Default)]
+pub(super) struct Trace {
+    pub(super) applied: Vec<RuleApplication>,
+    pub(super) unread: Vec<String>,
+    /// The addresses of the values, records or lines of the current payload that rules have read.
+    pub(super) read: BTreeSet<usize>,
 }
 
 /// One application of a rule.
@@ -59,8 +82,8 @@ pub enum RuleOutcome {
     ConditionFalse,
     /// The payload's timestamp was replaced by the message's time, for this reason. The rule's own outcome follows.
     TimeReplaced(Error),
-    /// The payload has records with absolute times and others that are timed by the message. Rules pair and aggregate
-    /// records of equal time, so the message's time can change their values.
+    /// The payload has records with absolute times and others that are timed by the message. An aggregate never
+    /// combines the two kinds.
     MixedTimes,
     /// The value was rejected.
     ValueRejected(Error),

@@ -52,6 +52,12 @@ impl LinePatterns {
     }
 }
 
+/// Returns the lines in the order in which a field is searched: the current one, the preceding ones, and the following.
+pub(crate) fn nearest_first(lines: &[Line], current: usize) -> impl Iterator<Item = &Line> {
+    let (before, after) = lines.split_at_checked(current.saturating_add(1)).unwrap_or((lines, &[]));
+    before.iter().rev().chain(after)
+}
+
 /// Charges for matching `text` against one pattern.
 pub(crate) fn charge_match(text: &str, work: &mut Work<'_>) -> Result<(), Error> {
     work.step()?;

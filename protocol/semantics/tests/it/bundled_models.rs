@@ -23,7 +23,7 @@ fn file(name: &str) -> String {
 }
 
 /// Returns `directory/name` for each file that ends in `suffix`.
-fn names(suffix: &str) -> Vec<String> {
+pub(crate) fn names(suffix: &str) -> Vec<String> {
     let entries = |dir| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let files = entries(root()).filter(|path| path.is_dir()).flat_map(entries);
     files.filter_map(|path| Some(path.strip_prefix(root()).ok()?.to_str()?.strip_suffix(suffix)?.to_owned())).collect()

@@ -17,6 +17,7 @@ mod messages;
 mod meters;
 mod no_floats;
 mod octofhir;
+mod registers;
 mod resource_limits;
 mod ucum_functional;
 mod worst_inputs;

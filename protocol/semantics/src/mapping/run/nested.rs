@@ -37,8 +37,10 @@ impl MappingRun<'_> {
         };
         let at = || format!("{}/content", self.at);
         if let Some(steps) = &mut self.steps {
+            // A nested payload that failed has left its marks behind.
+            steps.read.clear();
             let outcome = outcome.clone().unwrap_or_else(RuleOutcome::ValueRejected);
-            steps.push(RuleApplication::new(at(), String::new(), [&content.value].into_iter(), scope, outcome));
+            steps.applied.push(RuleApplication::new(at(), String::new(), [&content.value].into_iter(), scope, outcome));
         }
         match outcome {
             Err(reason) if !content.required && reason.affects_one_value() => {
