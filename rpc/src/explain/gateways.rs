@@ -102,6 +102,9 @@ impl Reports {
                 if device.is_empty() || *device == thing.id { String::new() } else { format!(" from {device}") };
             path.note(format!("{messages} reported so far{origin}: {reason}"));
         }
+        if let Some(counts) = reports.counts(device).filter(|counts| !counts.warning.is_empty()) {
+            path.note(format!("in a sampled message{whose}, {}", counts.warning));
+        }
         for status in &reports.0 {
             let IntakeStatus { dead_letters, evicted, replayed, .. } =
                 status.intake.get(&device.source()).cloned().unwrap_or_default();

@@ -9,6 +9,7 @@ mod formats;
 mod gaps;
 mod latest;
 mod redelivery;
+mod registers;
 mod repeats;
 mod replay;
 mod split;
@@ -92,6 +93,8 @@ pub(super) struct Intake {
     backlog_warning: Option<&'static str>,
     /// A token of which each message holds a clone until it is durable.
     unsynced: Arc<()>,
+    /// The number of messages so far, which decides those that are sampled.
+    messages: u64,
 }
 
 impl Intake {
@@ -112,6 +115,7 @@ impl Intake {
         Self {
             feed,
             to,
+            messages: 0,
             redeliveries: Redeliveries::new(state),
             latest,
             gaps,
@@ -184,6 +188,7 @@ impl Intake {
             return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
         }
         let decoded = self.decode(&message, arrived_ms).await;
+        self.sample_registers(&message, arrived_ms).await;
         let parts = decoded.parts().unwrap_or_default().to_vec();
         let is_refused = decoded == Decoded::TooLarge && message.ack_handle.reaches_sender();
         let converted = match is_refused {

@@ -251,5 +251,6 @@ async fn encrypted_meter_is_read_as_a_thing_and_as_a_fleet_instance() -> eyre::R
         })
         .await?;
     }
-    Ok(())
+    let names_register = |output: &str| output.contains("no rule reads") && output.contains("volume storage 1");
+    super::explain::explained(&testbed, "urn:example:water", names_register).await
 }
