@@ -17,8 +17,8 @@ const FILE: &str = "reserve";
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
 /// The free space from which a disk needs no reserve.
 const AMPLE_BYTES: u64 = 16 << 30;
-/// The reserve for an empty database.
-const BASE_BYTES: u64 = 32 << 20;
+/// The reserve for an empty database. Opening it writes out its write buffers.
+const BASE_BYTES: u64 = 64 << 20;
 /// The largest reserve. RocksDB aims to compact at most 1.6 GiB at once.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 /// The unit of `st_blocks`.
@@ -29,7 +29,7 @@ fn wanted_bytes(database: u64, available: u64) -> u64 {
     if available >= AMPLE_BYTES {
         return 0;
     }
-    BASE_BYTES.saturating_add(database).min(RESERVE_BYTES_MAX).min(available / 3)
+    BASE_BYTES.saturating_add(database).min(RESERVE_BYTES_MAX).min(available / 2)
 }
 
 /// Grows the reserve until shutdown.
@@ -87,11 +87,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_follows_the_database_and_leaves_most_of_the_disk() {
+    fn size_follows_the_database_and_leaves_half_of_the_space() {
         assert_eq!(wanted_bytes(u64::MAX, AMPLE_BYTES), 0);
         assert_eq!(wanted_bytes(u64::MAX, AMPLE_BYTES - 1), RESERVE_BYTES_MAX);
         assert_eq!(wanted_bytes(7, AMPLE_BYTES - 1), BASE_BYTES + 7);
-        assert_eq!(wanted_bytes(7, 300), 100);
+        assert_eq!(wanted_bytes(7, 300), 150);
     }
 
     #[test]

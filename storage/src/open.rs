@@ -282,7 +282,11 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
         }
     }
     let cache = block_cache(options.block_cache_bytes);
-    let database_options = database_options(options);
+    let mut database_options = database_options(options);
+    if !options.preallocates {
+        let changed = database_options.get_options_from_string("allow_fallocate=false");
+        database_options = changed.map_err(StorageError::database("configure"))?;
+    }
     let list = || if exists { DB::list_cf(&database_options, &path) } else { Ok(Vec::new()) };
     // If the repair fails, RocksDB's original error is more informative.
     let repair = || !options.read_only && manifest::truncate_torn_tail(&path).unwrap_or(false);

@@ -55,6 +55,8 @@ pub struct StorageOptions {
     pub open_files_max: i32,
     /// Whether to open the directory read-only, without taking its lock.
     pub read_only: bool,
+    /// Whether RocksDB allocates space ahead of its writes. On a nearly full ext4, that takes all remaining space.
+    pub preallocates: bool,
 }
 
 impl Default for StorageOptions {
@@ -66,6 +68,7 @@ impl Default for StorageOptions {
             node_cache_bytes: NODE_CACHE_BYTES_DEFAULT,
             open_files_max: OPEN_FILES_MAX_DEFAULT,
             read_only: false,
+            preallocates: true,
         }
     }
 }

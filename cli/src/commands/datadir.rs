@@ -74,10 +74,15 @@ pub fn run(command: &DatadirCommand) -> Result<(), NodeError> {
 }
 
 /// Opens the directory in archive mode, so that nothing is pruned. These commands do not know the node's settings, and
-/// the defaults would prune an archive node.
+/// the defaults would prune an archive node. Nothing is preallocated, because the disk may be nearly full.
 pub(super) fn open(args: &DataDirArgs, read_only: bool) -> Result<(Arc<ChainSpec>, Storage), NodeError> {
-    let options =
-        StorageOptions { read_only, history: HistoryMode::Archive, blocks_kept: None, ..args.storage_options()? };
+    let options = StorageOptions {
+        read_only,
+        history: HistoryMode::Archive,
+        blocks_kept: None,
+        preallocates: false,
+        ..args.storage_options()?
+    };
     let datadir = if read_only { args.datadir()? } else { args.datadir_to_write()? };
     datadir.open_chain(args.chain.chain.as_deref(), options)
 }

@@ -468,5 +468,6 @@ pub fn storage_options(store: &StoreConfig, history: &HistoryConfig) -> Result<S
         node_cache_bytes: cache_bytes - block_cache_bytes,
         open_files_max: files::DATABASE_FILES_MAX,
         read_only: false,
+        preallocates: true,
     })
 }

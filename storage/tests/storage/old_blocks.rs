@@ -5,7 +5,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes, Log};
 use pervade_storage::{ExecutedBlock, HistoryMode, LogFilter, StateChanges, Storage, StorageError, StorageOptions};
-use std::fs;
+use std::{fs, os::unix::fs::MetadataExt};
 
 const KEPT: u64 = 5;
 /// The number of ancestors whose hashes a contract can read.
@@ -141,4 +141,20 @@ fn state_pruned_with_its_headers_stays_unavailable() {
     chain.open();
     assert_eq!(chain.storage().first_state(), first);
     assert!(matches!(chain.storage().view_at(1), Err(StorageError::Pruned { .. })));
+}
+
+#[test]
+fn pruning_in_several_rounds_needs_no_preallocated_space() {
+    let chain = Chain::with_options(StorageOptions { blocks_kept: None, preallocates: false, ..options() });
+    let storage = chain.storage();
+    let log = |topic| Log::new_unchecked(Address::ZERO, vec![B256::repeat_byte(topic)], Bytes::new());
+    for _ in 0..ANCESTORS + 80 {
+        storage.commit(block(storage, &StateChanges::default(), vec![(0..70).map(log).collect()])).unwrap();
+    }
+    storage.sync().unwrap();
+    for file in fs::read_dir(chain.dir.path().join("db")).unwrap().filter_map(|file| file.ok()?.metadata().ok()) {
+        assert!(file.blocks() * 512 < 2 * file.len() + (1 << 20), "{file:?}");
+    }
+    assert_eq!(storage.prune_blocks(KEPT).unwrap(), storage.first_state() - ANCESTORS);
+    assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
 }
