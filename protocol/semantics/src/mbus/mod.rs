@@ -43,7 +43,13 @@ pub(crate) fn parse(
             // Idle filler, which pads cipher blocks.
             0x2f => reader.at = reader.at.saturating_add(1),
             // The rest is manufacturer-specific data. 0x1f also signals that more telegrams follow.
-            0x0f | 0x1f => break,
+            0x0f | 0x1f => {
+                if !found.iter().any(|(_, _, value, _)| matches!(value, Some(Measurement::Number(_)))) {
+                    let reason = "the telegram has only manufacturer-specific data; decode it with a Binary layout";
+                    recovery.first.get_or_insert(Error::payload(reader.at, reason));
+                }
+                break;
+            }
             _ => {
                 work.number(64)?;
                 match reader.record() {

@@ -44,6 +44,8 @@ fn mbus_totals_come_from_the_right_registers() {
         (water, "681c1c6808017201000000b061010701000000041450c3000004947f1e000000f616", "500000 [volume vife 7f]"),
         (water, "01933b09 011307", "7 [volume forward]"),
         (water, "01933b09 01933c02", "9 [volume returned]"),
+        (water, "0f 011307", "refused"),
+        (water, "010307 0f 01", "[energy]"),
         (water, "011307 011308 013b01", "1 !"),
         (energy, "681d1d6808017201000000b0610102010000008c1004005001008c2004002500005716", "175000 150000 25000"),
         (energy, "010309 81100301 81300302", "9 1 [energy tariff 3]"),
