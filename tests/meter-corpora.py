@@ -20,6 +20,7 @@ from collections import Counter, namedtuple
 from datetime import datetime
 from pathlib import Path
 from xml.etree import ElementTree
+from zoneinfo import ZoneInfo
 
 MODELS = Path(__file__).resolve().parent.parent / "contracts/models"
 ENERGY, WATER = "smart-meter/mbus", "water-meter/mbus-water"
@@ -77,6 +78,9 @@ def p1_reference(text):
     parsed = parsers.TelegramParser({"checksum_support": False, "objects": list(objects.values())}).parse(text)
     fields, expected = dict(iter(parsed)), {}
     time = getattr(fields.get("P1_MESSAGE_TIMESTAMP"), "value", None)
+    if time and time.astimezone(ZoneInfo("Europe/Amsterdam")).strftime("%Z") != ("CEST" if re.search(r":1\.0\.0\(\d+S", text) else "CET"):
+        # dsmr_parser overrules the meter's season: see findings/dsmr-parser-standard-time-in-summer.sh.
+        time = None
     for name, total, tariff in [("ActiveEnergy", "IMPORTED", "USED"), ("ExportedEnergy", "EXPORTED", "DELIVERED")]:
         totals = [value for key, value in fields.items() if key == f"ELECTRICITY_{total}_TOTAL"]
         if parts := totals or [value for key, value in fields.items() if re.fullmatch(rf"ELECTRICITY_{tariff}_TARIFF_\d", key)]:
@@ -138,8 +142,10 @@ def judge(case, result):
                 return "wrong", f"{name} is {reading['value']} at {reading['time']}, expected {expected}"
     if not missing:
         return "right", ""
+    if result.returncode in (1, 2):
+        return "refused", re.sub(r"\n  .*", "", result.stderr).strip().replace("\n", "; ")
     # Nearly every telegram has unread registers, so only those of the missing kind count as a notice.
-    notice = re.search(r"^(error|rejected).*|no rule reads:.*(energy|volume(?! flow)|vif |:[12]\.8\.|:24\.).*", result.stderr, re.M | re.I)
+    notice = re.search(r"^rejected.*|no rule reads:.*(energy|volume(?! flow)|vif |:[12]\.8\.|:24\.).*", result.stderr, re.M | re.I)
     return ("refused", notice[0]) if notice else ("silently incomplete", ", ".join(sorted(missing)))
 
 
