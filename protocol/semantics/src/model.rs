@@ -10,6 +10,10 @@ use alloy_primitives::{B256, I256, keccak256};
 use num_bigint::{BigInt, Sign};
 use pervade_rules::Rules;
 
+/// The memory of a property without its strings. It decides what a node indexes, so it must not depend on the build.
+const PROPERTY_BYTES: usize = 192;
+const _: () = assert!(size_of::<Property>() <= PROPERTY_BYTES);
+
 /// The type of a property's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
@@ -166,8 +170,9 @@ impl SemanticModel {
     /// Returns an upper bound on the memory of the model, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let texts = self.properties.iter().flat_map(|property| [&property.iri, &property.unit]).chain([&self.iri]);
+        let fixed = self.properties.len().saturating_mul(PROPERTY_BYTES);
         // Twice the content allows for spare capacity and the allocator's rounding.
-        texts.map(String::len).fold(size_of_val(self.properties()), usize::saturating_add).saturating_mul(2)
+        texts.map(String::len).fold(fixed, usize::saturating_add).saturating_mul(2)
     }
 
     /// Returns the index of the property with the given IRI.
