@@ -435,16 +435,14 @@ await step('the outbox continues with another account or a restarted chain', asy
   assert.deepEqual(await collect(client.getRows(target)), []);
 });
 
-await step('the outbox reads an older file without the sender', async () => {
+await step('the outbox refuses an older file, untouched', async () => {
   const [target, path] = [await database(), join(directory, 'before')];
-  await (await withInFlight('before', add(target, 'a row'))).close();
+  await (await withInFlight('before', add(target, 'a row'), { eth_sendRawTransaction: lost })).close();
   const old = readFileSync(path, 'utf8').replace(/,"sender":"\w+","block":"\w+","timestamp":"\w+"/, '');
   assert.ok(!old.includes('sender'));
   writeFileSync(path, old);
-  const outbox = await Outbox.open(path);
-  assert.deepEqual(await outcomesOf(outbox), [[1, 'succeeded']]);
-  assert.equal((await collect(client.getRows(target))).length, 1);
-  await outbox.close();
+  await assert.rejects(Outbox.open(path), /older format/);
+  assert.equal(readFileSync(path, 'utf8'), old);
 });
 
 await step('the outbox raises the tip when it raises the fee', async () => {
@@ -555,8 +553,8 @@ await step('the outbox keeps an unfunded call until it is canceled', async () =>
   await outbox.close();
 });
 
-await step('the outbox skips invalid entries in an older file', async () => {
-  const [path, device] = [join(directory, 'older'), await registered('older')];
+await step('the outbox skips invalid entries in a damaged file', async () => {
+  const [path, device] = [join(directory, 'edited'), await registered('edited')];
   const messages = [await device.sign('1'), { ...(await device.sign('2')), thing: '0x12' }, await device.sign('3')];
   const entries = [{ call: { to: '0x12', data: '0x', value: '0x0' } }, ...messages.map((item) => ({ message: messageToJson(item) }))];
   writeFileSync(path, entries.map((entry, index) => `${JSON.stringify({ put: index + 1, entry })}\n`).join(''));

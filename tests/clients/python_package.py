@@ -472,16 +472,17 @@ def outbox_continues_with_another_account_or_a_restarted_chain():
 
 
 @step
-def outbox_reads_an_older_file_without_the_sender():
+def outbox_refuses_an_older_file_untouched():
     target = database()
-    outbox = with_in_flight("before", [w3.pervade.database.encode_abi("add", [*target, b"a row"])])
+    outbox = with_in_flight("before", [w3.pervade.database.encode_abi("add", [*target, b"a row"])], eth_sendRawTransaction=lost)
     outbox._file.executescript("""
         DROP TABLE deferred;
         UPDATE in_flight SET body = json_remove(body, '$.sender', '$.block', '$.timestamp');
     """)
     outbox.close()
-    assert [item.outcome for item in Outbox(directory / "before").deliver(w3, owner, period=0.01)] == ["succeeded"]
-    assert [row.value for row in w3.pervade.rows(*target)] == [b"a row"]
+    old = (directory / "before").read_bytes()
+    raises(ValueError, "older format", lambda: Outbox(directory / "before"))
+    assert (directory / "before").read_bytes() == old
 
 
 @step
@@ -591,8 +592,8 @@ def outbox_keeps_an_unfunded_call_until_it_is_canceled():
 
 
 @step
-def outbox_skips_invalid_entries_in_an_older_file():
-    outbox, sensor = Outbox(directory / "older"), device("older")
+def outbox_skips_invalid_entries_in_a_damaged_file():
+    outbox, sensor = Outbox(directory / "edited"), device("edited")
     call = {"to": FRIEND, "data": "0x", "value": 0, "gas": None}
     messages = sensor.sign("1"), replace(sensor.sign("2"), sequence=-1), sensor.sign("3")
     for entry in {**call, "to": FRIEND.lower()}, {**call, "to": "0x12"}, *({"message": str(item)} for item in messages):

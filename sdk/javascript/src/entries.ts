@@ -45,9 +45,7 @@ export function callEntry({ to, data = '0x', value = 0n, gas }: OutboxCall): Out
   return { call: { ...call, gas: numberToHex(gas) } };
 }
 
-/**
- * Returns the validation error of a stored entry, if any. Older files may contain entries that were never validated.
- */
+/** Returns the validation error of a stored entry, if any. The file has no checksums. */
 export function validationError(entry: OutboxEntry): string | undefined {
   try {
     if ('message' in entry) messageEntry(messageFromJson(entry.message));

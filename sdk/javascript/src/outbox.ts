@@ -56,8 +56,8 @@ type Attempt = { fee: Hex; tip: Hex; hash: Hex; raw: Hex; rejection?: string };
 /** The in-flight transaction and all attempts to send it, which share one nonce. */
 type InFlight = {
   ids: number[]; nonce: number; call: Call & { gas: Hex }; attempts: Attempt[];
-  /** The sender, and the chain's head before the first attempt. These fields are missing in older files. */
-  sender?: Address; block?: Hex; timestamp?: Hex;
+  /** The sender, and the chain's head before the first attempt. */
+  sender: Address; block: Hex; timestamp: Hex;
 };
 /** A temporarily rejected message and the time of its next retry, in Unix milliseconds. */
 type DeferredMessage = { id: number; due: number; rejections: number };
@@ -105,6 +105,10 @@ export class Outbox {
     const [journal, records] = await Journal.open(file);
     const outbox = new Outbox(journal);
     for (const record of records as JournalRecord[]) outbox.#apply(record);
+    if (outbox.#inFlight && !outbox.#inFlight.sender) {
+      await journal.close();
+      throw new Error('the outbox has an older format; deliver its entries with release 0.2.0, or use a new file');
+    }
     return outbox;
   }
 
@@ -170,7 +174,7 @@ export class Outbox {
     const inFlight = this.#inFlight;
     if (!inFlight) return (await this.#dropInvalid()) ?? ((await this.#sendNext(client, account)) ? [] : undefined);
     // Read the nonce before the receipts. If the nonce is used and there is still no receipt, another sender used it.
-    const { sender = account.address, block = '0x0', timestamp = '0x0' } = inFlight;
+    const { sender, block, timestamp } = inFlight;
     const head = await getBlock(client);
     const nonce = await getTransactionCount(client, { address: sender, blockNumber: head.number });
     const receipt = await receiptOf(client, inFlight.attempts);
@@ -193,7 +197,7 @@ export class Outbox {
     return inFlight.ids.map((id) => ({ id, outcome: 'unknown', code: 0, transactionHash: inFlight.attempts.at(-1)!.hash }));
   }
 
-  /** Removes the first entry if it is invalid, which can only happen in an older file. */
+  /** Removes the first entry if it is invalid, which can only happen in a damaged or edited file. */
   async #dropInvalid(): Promise<Delivery[] | undefined> {
     const [first] = this.#first(1);
     const reason = first && validationError(first[1]);

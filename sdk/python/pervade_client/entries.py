@@ -52,7 +52,7 @@ def call_entry(to: str, data: str, value: int, gas: int | None) -> dict[str, Any
 
 
 def validate_entry(entry: dict[str, Any]) -> dict[str, Any]:
-    """Validates a stored entry. Older files may contain entries that were never validated."""
+    """Validates a stored entry. The file has no checksums."""
     return message_entry(Message.parse(entry["message"])) if "message" in entry else call_entry(**entry)
 
 

@@ -104,8 +104,11 @@ class Outbox:
             CREATE TABLE IF NOT EXISTS entries (id INTEGER PRIMARY KEY AUTOINCREMENT, body TEXT NOT NULL);
             CREATE TABLE IF NOT EXISTS deferred (id INTEGER PRIMARY KEY, due REAL NOT NULL, rejections INTEGER NOT NULL);
             CREATE TABLE IF NOT EXISTS in_flight (id INTEGER PRIMARY KEY CHECK (id = 0), body TEXT NOT NULL);
-            COMMIT;
         """)
+        if (in_flight := self._in_flight()) and "sender" not in in_flight:
+            self._file.close()  # This rolls the transaction back.
+            raise ValueError("the outbox has an older format; deliver its entries with release 0.2.0, or use a new file")
+        self._file.execute("COMMIT")
 
     def close(self) -> None:
         self._file.close()
@@ -159,19 +162,19 @@ class Outbox:
                 continue
             # Read the nonce before the receipts. If the nonce is used and there is still no receipt, another sender
             # used it.
-            head, sender = w3.eth.get_block("latest"), in_flight.get("sender", account.address)
+            head, sender = w3.eth.get_block("latest"), in_flight["sender"]
             next_nonce = w3.eth.get_transaction_count(sender, head["number"])
             receipt = _receipt(w3, in_flight["attempts"])
             is_used = next_nonce > in_flight["nonce"]
             # Detect a chain that was restarted from genesis. A node that is merely behind has no newer blocks.
             is_other_chain = next_nonce < in_flight["nonce"] and (
-                head["number"] == 0 or head["timestamp"] > in_flight.get("timestamp", 0))
+                head["number"] == 0 or head["timestamp"] > in_flight["timestamp"])
             if receipt is not None:
                 yield from self._settle(w3, account, in_flight, receipt)
             elif not is_used and not is_other_chain and sender == account.address:
                 time.sleep(period)
                 self._send(w3, account, in_flight, "canceled" if in_flight["ids"] == self._canceled_ids else "")
-            elif self._carries_messages(in_flight) or is_used and _first_block(w3) <= in_flight.get("block", 0) + 1:
+            elif self._carries_messages(in_flight) or is_used and _first_block(w3) <= in_flight["block"] + 1:
                 # Messages are safe to resend. A call is resent only if it is in no block since it was sent and can no
                 # longer be included.
                 self._complete([])
@@ -181,7 +184,7 @@ class Outbox:
                     yield Delivery(id, "unknown", 0, in_flight["attempts"][-1]["hash"])
 
     def _drop_invalid(self) -> Delivery | None:
-        """Removes the first entry if it is invalid, which can only happen in an older file."""
+        """Removes the first entry if it is invalid, which can only happen in a damaged or edited file."""
         for id, entry in self._first(1):
             if reason := _validation_error(entry):
                 self._complete([id])

@@ -7,7 +7,6 @@ use alloy_rlp::{Decodable, Encodable, RlpDecodable, RlpEncodable};
 
 /// The in-flight transaction with all of its signed versions. It is stored as the RLP of these fields.
 #[derive(Debug, Clone, PartialEq, Eq, RlpEncodable, RlpDecodable)]
-#[rlp(trailing)]
 pub(super) struct InFlight {
     /// The IDs of the entries that the transaction carries.
     pub(super) ids: Vec<u64>,
@@ -15,8 +14,8 @@ pub(super) struct InFlight {
     pub(super) call: Call,
     /// The signed versions. They share a nonce, so at most one of them can be included.
     pub(super) attempts: Vec<SignedAttempt>,
-    /// The sender and the head at the first attempt. Older files omit it.
-    pub(super) origin: Option<SendContext>,
+    /// The sender and the head at the first attempt.
+    pub(super) origin: SendContext,
 }
 
 /// The sender of a transaction, and the chain's head before it was first sent.
@@ -36,8 +35,8 @@ pub(super) struct SignedAttempt {
     pub(super) max_fee: u128,
     pub(super) hash: B256,
     pub(super) raw: Bytes,
-    /// The tip, in wei per gas. Older files omit it, which means zero.
-    pub(super) tip: Option<u128>,
+    /// The tip, in wei per gas.
+    pub(super) tip: u128,
     /// Set if this version is an empty transaction that cancels the call.
     pub(super) is_cancellation: Option<bool>,
 }

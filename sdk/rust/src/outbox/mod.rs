@@ -200,8 +200,7 @@ impl Outbox {
         account: &Account<K>,
     ) -> Result<Progress, OutboxError> {
         let Some(in_flight) = self.store.in_flight()? else { return self.send_next(backend, account).await };
-        let unknown = SendContext { sender: account.address(), block: 0, timestamp: 0 };
-        let origin = in_flight.origin.unwrap_or(unknown);
+        let origin = in_flight.origin;
         // Read the nonce before the receipts. If the nonce is used and there is still no receipt, another sender used
         // it.
         let next = backend.nonce(origin.sender).await?;
@@ -245,7 +244,7 @@ impl Outbox {
         backend: &mut impl OutboxBackend,
         account: &Account<K>,
     ) -> Result<bool, OutboxError> {
-        let is_own = |in_flight: &InFlight| in_flight.origin.is_none_or(|origin| origin.sender == account.address());
+        let is_own = |in_flight: &InFlight| in_flight.origin.sender == account.address();
         let Some(mut in_flight) = self.store.in_flight()?.filter(is_own) else { return Ok(false) };
         if self.carries_messages()? {
             return Ok(false);
@@ -294,7 +293,7 @@ impl Outbox {
         let sender = account.address();
         let nonce = backend.nonce(sender).await?;
         let ChainHead { number: block, timestamp } = backend.head();
-        let origin = Some(SendContext { sender, block, timestamp });
+        let origin = SendContext { sender, block, timestamp };
         self.send(backend, account, InFlight { ids, nonce, call, attempts: Vec::new(), origin }).await
     }
 
@@ -321,7 +320,7 @@ impl Outbox {
         let mut fees = backend.fees();
         if let Some(last) = in_flight.attempts.last() {
             // A transaction pool accepts a replacement only if its tip is also higher.
-            let tip = last.tip.unwrap_or_default().saturating_mul(2).max(1).max(fees.max_priority_fee_per_gas);
+            let tip = last.tip.saturating_mul(2).max(1).max(fees.max_priority_fee_per_gas);
             fees.max_priority_fee_per_gas = tip.min(fees.max_fee_per_gas);
         }
         let empty = Call { to: account.address().into(), value: U256::ZERO, input: Bytes::new(), gas_limit: EMPTY_GAS };
@@ -331,7 +330,7 @@ impl Outbox {
             max_fee: fees.max_fee_per_gas,
             hash: signed.hash,
             raw: signed.raw,
-            tip: Some(fees.max_priority_fee_per_gas),
+            tip: fees.max_priority_fee_per_gas,
             is_cancellation: is_cancellation.then_some(true),
         });
         self.store.save_in_flight(in_flight)

@@ -17,6 +17,8 @@ const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries")
 const DEFERRED: TableDefinition<'_, (u64, u64), &[u8]> = TableDefinition::new("later");
 const IN_FLIGHT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("flight");
 const NUMBERS: TableDefinition<'_, u64, u64> = TableDefinition::new("numbers");
+/// The number of tables. One commit creates all of them.
+const TABLES: usize = 4;
 /// The size of the database's in-memory cache, in bytes.
 const CACHE_BYTES: usize = 1 << 20;
 
@@ -43,6 +45,9 @@ pub enum OutboxError {
     /// Another process has the outbox open.
     #[error("the outbox is in use")]
     InUse,
+    /// The file has an older format. Its records are unchanged.
+    #[error("the outbox has an older format; deliver its entries with release 0.2.0, or use a new file")]
+    Outdated,
     /// The file cannot be read or written. After a failed write, the outbox must be reopened.
     #[error("failed to access the outbox file: {reason}")]
     File {
@@ -104,10 +109,15 @@ impl OutboxStore {
         )
     }
 
-    /// Creates any missing tables, so that reads can open them.
+    /// Creates the tables of a new file, so that reads can open them.
     fn initialize(database: Database) -> Result<Self, OutboxError> {
-        if database.begin_read().map_err(database_error)?.open_table(DEFERRED).is_ok() {
-            return Ok(Self(database));
+        let read = database.begin_read().map_err(database_error)?;
+        let tables = read.list_tables().map_err(database_error)?.count();
+        drop(read);
+        match tables {
+            0 => {}
+            1..TABLES => return Err(OutboxError::Outdated),
+            _ => return Ok(Self(database)),
         }
         let transaction = database.begin_write().map_err(database_error)?;
         transaction.open_table(ENTRIES).map_err(database_error)?;

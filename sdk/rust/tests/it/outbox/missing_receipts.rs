@@ -1,10 +1,9 @@
 //! Tests transactions for which the node has no receipt, because of pruning, another account or another chain.
-use crate::outbox::{CHAIN_ID, Disk, MockChain, call, deliver, message, payer, put};
-use alloy_primitives::{B256, Bytes};
-use alloy_rlp::{Encodable, RlpEncodable};
+use crate::outbox::{CHAIN_ID, Disk, MockChain, deliver, payer, put};
+use alloy_primitives::B256;
 use pervade_client::{
-    Account, Call, Fees, Secp256k1Key,
-    outbox::{ChainHead, Delivery, DeliveryOutcome, Outbox, Progress},
+    Account, Secp256k1Key,
+    outbox::{ChainHead, Delivery, DeliveryOutcome, Outbox, OutboxError, Progress},
 };
 use redb::TableDefinition;
 
@@ -100,51 +99,21 @@ async fn waits_for_lagging_node() {
     assert_eq!(outcomes(&deliver(&mut outbox, &mut chain).await.unwrap()), [DeliveryOutcome::Succeeded]);
 }
 
-/// The stored format from before senders, blocks and tips were added.
-#[derive(RlpEncodable)]
-struct OldFlight {
-    ids: Vec<u64>,
-    nonce: u64,
-    call: Call,
-    attempts: Vec<OldAttempt>,
-}
-
-#[derive(RlpEncodable)]
-struct OldAttempt {
-    max_fee: u128,
-    hash: B256,
-    raw: Bytes,
-}
-
-#[tokio::test]
-async fn resumes_from_older_file_format() {
+/// The older format has no table of deferred entries.
+#[test]
+fn refuses_an_older_file_without_converting_it() {
     const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
     const FLIGHT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("flight");
     const NUMBERS: TableDefinition<'_, u64, u64> = TableDefinition::new("numbers");
-    use alloy_sol_types::SolValue;
-
-    let (disk, mut chain) = (Disk::cut_after(u64::MAX), MockChain::default());
-    let fees = Fees { max_fee_per_gas: 2_000, max_priority_fee_per_gas: 0 };
-    let signed = payer().sign(&call(0), 0, fees).unwrap();
-    let attempts = vec![OldAttempt { max_fee: 2_000, hash: signed.hash, raw: signed.raw }];
-    let in_flight = alloy_rlp::encode(OldFlight { ids: vec![0], nonce: 0, call: call(0), attempts });
+    let disk = Disk::cut_after(u64::MAX);
     let database = redb::Builder::new().create_with_backend(disk.plug()).unwrap();
     let change = database.begin_write().unwrap();
-    {
-        let mut entries = change.open_table(ENTRIES).unwrap();
-        let mut first = vec![1];
-        call(0).encode(&mut first);
-        entries.insert(0, &first[..]).unwrap();
-        entries.insert(1, &[&[2][..], &message(1).abi_encode()].concat()[..]).unwrap();
-        change.open_table(FLIGHT).unwrap().insert(0, &in_flight[..]).unwrap();
-        change.open_table(NUMBERS).unwrap().insert(0, 2).unwrap();
-    }
+    change.open_table(ENTRIES).unwrap();
+    change.open_table(FLIGHT).unwrap();
+    change.open_table(NUMBERS).unwrap();
     change.commit().unwrap();
     drop(database);
-    let mut outbox = Outbox::with_backend(disk.plug()).unwrap();
-    // The base fee has also risen.
-    chain.base_fee *= 4;
-    let delivered = deliver(&mut outbox, &mut chain).await.unwrap();
-    assert_eq!(outcomes(&delivered), [DeliveryOutcome::Succeeded, DeliveryOutcome::Succeeded]);
-    assert_eq!(chain.arrived, [0, 1]);
+    for _ in 0..2 {
+        assert!(matches!(Outbox::with_backend(disk.plug()), Err(OutboxError::Outdated)));
+    }
 }
