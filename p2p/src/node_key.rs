@@ -14,8 +14,11 @@ use std::{fs, io, os::unix::fs::MetadataExt, path::Path};
 const FILE_BYTES_MAX: u64 = 1_024;
 /// The file permissions: read and write for the owner only.
 const FILE_MODE: u32 = 0o600;
-/// The permissions of other users. The group may have any, because Kubernetes lets it write every file of a data volume.
-const FORBIDDEN_MODE: u32 = 0o007;
+/// The forbidden permission bits: any access by others, and write access by the group.
+const FORBIDDEN_MODE: u32 = 0o027;
+const GROUP_WRITE: u32 = 0o020;
+/// The bits that Kubernetes sets on the directories of a volume with an `fsGroup`: setgid and all group access.
+const GROUP_VOLUME_MODE: u32 = 0o2070;
 const SECRET: &str = "ed25519:";
 const PEER: &str = "peer:";
 
@@ -28,7 +31,8 @@ pub fn load_or_create_node_key(file: &Path) -> Result<Keypair, NetworkError> {
     let error = |error| NetworkError::File { file: file.to_owned(), error };
     match fs::metadata(file) {
         Ok(metadata) => {
-            if metadata.mode() & FORBIDDEN_MODE != 0 {
+            let excess = metadata.mode() & FORBIDDEN_MODE;
+            if excess != 0 && !(excess == GROUP_WRITE && is_on_volume_of(metadata.gid(), file)) {
                 return Err(invalid_key(
                     file,
                     "the file is accessible to other users (run chmod 600, or mount it with mode 0440)",
@@ -48,6 +52,13 @@ pub fn load_or_create_node_key(file: &Path) -> Result<Keypair, NetworkError> {
         }
         Err(other) => Err(error(other)),
     }
+}
+
+/// Returns whether a file is on a volume that belongs to a group. Kubernetes makes such a file writable for the group
+/// at every mount, and the group could replace it anyway.
+fn is_on_volume_of(group: u32, file: &Path) -> bool {
+    let directory = fs::metadata(pervade_fs::parent(file));
+    directory.is_ok_and(|found| found.gid() == group && found.mode() & GROUP_VOLUME_MODE == GROUP_VOLUME_MODE)
 }
 
 fn invalid_key(file: &Path, problem: &'static str) -> NetworkError {
@@ -123,9 +134,17 @@ mod tests {
         std::os::unix::fs::symlink(&file, &link).unwrap();
         assert!(load_or_create_node_key(&link).is_err());
         let key = load_or_create_node_key(&file).unwrap();
-        for mode in [0o440, 0o660] {
+        for (parent, mode, is_accepted) in [
+            (0o755, 0o440, true),
+            (0o2770, 0o660, true),
+            (0o770, 0o660, false),
+            (0o2750, 0o660, false),
+            (0o2770, 0o664, false),
+        ] {
+            fs::set_permissions(directory.path(), fs::Permissions::from_mode(parent)).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
-            assert_eq!(load_or_create_node_key(&link).unwrap().public(), key.public(), "{mode:o}");
+            let read = load_or_create_node_key(&link).ok().map(|read| read.public());
+            assert_eq!(read, is_accepted.then(|| key.public()), "{mode:o} in {parent:o}");
         }
     }
 
