@@ -1,7 +1,8 @@
 //! The access log: who called a method that can reach private data, who managed the node, and who was refused.
 //!
 //! A call is logged before it runs, so a client cannot avoid the line by disconnecting. No line has a credential, a
-//! path, a header or a result. Each client has its own budget of lines, so strangers cannot crowd out the others.
+//! path, a header or a result. Beyond the limits, refusals are only counted. Served calls are still written, but are
+//! no longer remembered.
 use alloy_primitives::{B256, keccak256};
 use metrics::counter;
 use parking_lot::Mutex;
@@ -17,11 +18,11 @@ use std::{
 pub const ACCESS_LOG_TARGET: &str = "pervade_access";
 /// The period to which the limits apply, and in which equal lines are written once.
 const PERIOD: Duration = Duration::from_secs(60);
-/// The maximum number of lines per period for all clients without a valid credential together.
+/// The maximum number of remembered lines per period for all clients without a valid credential together.
 const ANONYMOUS_LINES_MAX: usize = 60;
-/// The maximum number of lines per period for any other client.
+/// The maximum number of remembered lines per period for any other client.
 const CLIENT_LINES_MAX: usize = 600;
-/// The number of lines in a period after which only the operator's are written.
+/// The maximum number of remembered lines per period for all clients together.
 const LINES_MAX: usize = 10_000;
 /// The maximum number of hashes that are quoted from the arguments of a call.
 const HASHES_MAX: usize = 8;
@@ -30,6 +31,7 @@ const TEXT_CHARS_MAX: usize = 256;
 
 const ANONYMOUS: &str = "anonymous";
 const OPERATOR: &str = "operator";
+const REFUSED: &str = "refused";
 
 /// The frequent `pervade` methods that never read the private store. A new method is logged until it is listed here.
 const PUBLIC_METHODS: [&str; 13] = [
@@ -103,7 +105,7 @@ impl ClientLog {
 
     /// Logs the refusal of a request, or of a call of a registered method. The reason must not quote the request.
     pub(crate) fn refusal(&self, method: Option<&str>, reason: &dyn Display) {
-        self.write("refused", method, &reason.to_string());
+        self.write(REFUSED, method, &reason.to_string());
     }
 
     fn write(&self, kind: &str, method: Option<&str>, detail: &str) {
@@ -112,13 +114,13 @@ impl ClientLog {
         let verdict = self.log.0.lock().admit(&self.name, line, Instant::now());
         match verdict {
             Verdict::Repeated => {}
-            Verdict::OverLimit => counter!("pervade_rpc_access_log_dropped_total").increment(1),
-            Verdict::New | Verdict::Last => {
+            Verdict::OverLimit if kind == REFUSED => counter!("pervade_rpc_access_log_dropped_total").increment(1),
+            Verdict::New | Verdict::Last | Verdict::OverLimit => {
                 tracing::info!(target: ACCESS_LOG_TARGET, kind, client, address, method, detail, "access");
             }
         }
         if verdict == Verdict::Last {
-            tracing::warn!(target: ACCESS_LOG_TARGET, client, "access log limit reached for this minute");
+            tracing::warn!(target: ACCESS_LOG_TARGET, client, "access log omits further refusals in this minute");
         }
     }
 }
@@ -152,7 +154,6 @@ impl RecentLines {
         }
         let (used, free) = (own.map_or(0, BTreeSet::len), LINES_MAX.saturating_sub(self.count));
         let left = match &**client {
-            OPERATOR => CLIENT_LINES_MAX - used,
             ANONYMOUS => free.min(ANONYMOUS_LINES_MAX - used),
             _ => free.min(CLIENT_LINES_MAX - used),
         };
@@ -176,7 +177,7 @@ mod tests {
     #[test]
     fn each_client_has_its_own_lines_in_each_period() {
         let (mut lines, now) = (RecentLines::default(), Instant::now());
-        for (client, max) in [(ANONYMOUS, ANONYMOUS_LINES_MAX), ("a", CLIENT_LINES_MAX), (OPERATOR, CLIENT_LINES_MAX)] {
+        for (client, max) in [(ANONYMOUS, ANONYMOUS_LINES_MAX), ("a", CLIENT_LINES_MAX)] {
             let mut admit = |number| lines.admit(&client.into(), line(number), now);
             assert!((1..max).all(|number| admit(number) == Verdict::New));
             assert_eq!([1, max, max + 1].map(admit), [Verdict::Repeated, Verdict::Last, Verdict::OverLimit]);
@@ -186,12 +187,12 @@ mod tests {
     }
 
     #[test]
-    fn many_clients_are_bounded_together_and_cannot_hide_the_operator() {
+    fn many_clients_are_bounded_together() {
         let (mut lines, now) = (RecentLines::default(), Instant::now());
         let mut admit = |client: &str| lines.admit(&client.into(), line(0), now);
         assert!((1..LINES_MAX).all(|client| admit(&client.to_string()) == Verdict::New));
-        assert_eq!(["a", "b", OPERATOR].map(admit), [Verdict::Last, Verdict::OverLimit, Verdict::New]);
-        assert_eq!(lines.by_client.len(), LINES_MAX + 1);
+        assert_eq!(["a", "b"].map(admit), [Verdict::Last, Verdict::OverLimit]);
+        assert_eq!(lines.by_client.len(), LINES_MAX);
     }
 
     #[test]

@@ -93,6 +93,14 @@ fn access_log_has_private_calls_admin_calls_and_refusals_but_no_secrets() {
     assert_eq!(Vec::from_iter(lines.iter().map(fields)), expected, "{log}");
     assert_eq!(lines[1]["detail"], device);
     assert!(log.matches(&device).count() == 1 && !log.contains("secret-"), "{log}");
+
+    // A flood costs the client's refusals their lines, but hides none of its reads.
+    for number in 0..610 {
+        call(port, private, "pervade_getPrivateDefinition", &json!([format!("0x{number:064x}")]));
+    }
+    call(port, private, "admin_peers", &json!([]));
+    let counts = ["pervade_getPrivateDefinition", "omits further refusals", "admin_peers"];
+    assert_eq!(counts.map(|text| node.log().matches(text).count()), [610, 1, 0]);
 }
 
 #[test]
