@@ -176,8 +176,6 @@ parameters! {
         /// The delay, in seconds, before a scheduled call that cannot pay the base fee is considered again. It
         /// doubles each time.
         postponed_seconds: u64,
-        /// The maximum number of times that a request's callback is postponed for the base fee. It is then withheld.
-        callback_postponements_max: u64,
         /// The maximum number of stale items, such as deleted triggers, that a block removes from the queue. It spreads
         /// the cleanup after a bulk deletion over several blocks.
         stale_items_max: usize,

@@ -46,9 +46,10 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), RpcErr
             let end = output.map_or_else(|| "failed or could not run".into(), |(_, event)| failed_call(&event.output));
             problem(format!("the callback {end}"), "remove the cause, and call retryCallback or retryCallbackWithGas")
         }
-        RequestStatus::Settled => {
-            problem("the callback is queued", "wait for a block whose base fee is within its maxFeePerGas")
-        }
+        RequestStatus::Settled => problem(
+            "the callback is queued",
+            "wait, or call retryCallbackWithGas if the base fee has exceeded its maxFeePerGas",
+        ),
         _ => None,
     };
     path.stage("delivered", Some((is_reported && failure.is_none()).into()), "of 1 outcome", failure);

@@ -174,10 +174,8 @@ impl Plan {
         if backoff.is_waiting(frame) {
             return self.take_stale(frame, front);
         }
-        let is_underpriced = U256::from(frame.call().base_fee) > max_fee;
-        let is_withheld = (callback_gas > 0 && !quotas::may_run(frame, front.payer)?)
-            || (is_underpriced && backoff.count >= frame.rules().limits.callback_postponements_max);
-        if is_underpriced && !is_withheld {
+        let is_withheld = callback_gas > 0 && !quotas::may_run(frame, front.payer)?;
+        if !is_withheld && U256::from(frame.call().base_fee) > max_fee {
             let backoff = backoff.next(frame);
             request.set_backoff(frame, backoff)?;
             return self.postpone(frame, front, call, backoff.until);

@@ -101,7 +101,6 @@ pub(crate) const RULES: Rules = Rules {
         system_transactions_max: 1_024,
         skipped_calls_max: 256,
         postponed_seconds: 10,
-        callback_postponements_max: 18,
         stale_items_max: 1_024,
         proposal_gas_max: 268_435_456,
         scheduled_price_blocks_max: 128,

@@ -421,7 +421,7 @@ fn callbacks(chain: &mut Recorder, thing: B256) {
     chain.send(OTHER, resultOfCall { requestId: failing[2] });
 }
 
-/// Postpones a callback that can never pay the base fee until it is withheld.
+/// Postpones a callback that cannot pay the base fee, until another account pays for it.
 fn underpriced(chain: &mut Recorder) {
     let fleet = fleet(chain, "urn:underpriced:{{N}}");
     let thing = chain.get(OWNER, enrollment(fleet, &["1"]))[0];
@@ -430,11 +430,11 @@ fn underpriced(chain: &mut Recorder) {
     let id = chain.get(REQUESTER, requestCall { request_: request });
     let report = respond(chain, id, &GATEWAYS[..1], b"1");
     chain.send(OTHER, report);
-    for postponements in 0..18 {
+    for postponements in 0..4 {
         chain.wait(10 << postponements);
     }
     chain.block();
-    chain.send(REQUESTER, retryCallbackCall { requestId: id });
+    chain.send(OTHER, retryCallbackWithGasCall { requestId: id, callbackGas: 100_000 }).value(ETHER);
     chain.block();
 }
 

@@ -32,7 +32,9 @@ pub(crate) use source::RequestSource;
 use super::{
     CALLBACK_OVERHEAD_GAS_WORST,
     IThings::{self, Operation, ReportFault, Status},
-    Result, balances, custom,
+    Result,
+    backoff::Backoff,
+    balances, custom,
     entry::Thing,
     queue::{self, ScheduledCall},
     quotas,
@@ -131,7 +133,8 @@ pub(super) fn retry_callback(
     frame: &mut Frame<'_>,
     call: IThings::retryCallbackCall,
 ) -> Result<IThings::retryCallbackReturn> {
-    let request = parked(frame, call.requestId)?;
+    let request = Request::load(frame, call.requestId)?;
+    check_parked(frame, &request)?;
     let caller = frame.call().caller;
     // Every retry costs the requester gas, so only the requester may ask for one.
     if caller != request.requester() {
@@ -141,12 +144,21 @@ pub(super) fn retry_callback(
     Ok(IThings::retryCallbackReturn {})
 }
 
-/// Retries a callback with a higher gas limit.
+/// Retries a callback with a higher gas limit, or lets a postponed one pay the base fee.
 pub(super) fn retry_callback_with_gas(
     frame: &mut Frame<'_>,
     call: IThings::retryCallbackWithGasCall,
 ) -> Result<IThings::retryCallbackWithGasReturn> {
-    let request = parked(frame, call.requestId)?;
+    let request = Request::load(frame, call.requestId)?;
+    // Planning clears the backoff, so a postponed callback has no system transaction in this block yet.
+    if request.callback() != Callback::None && request.backoff(frame)?.count > 0 {
+        let base_fee = frame.call().base_fee;
+        release(frame, &request, U256::ZERO)?;
+        request.raise_max_fee(frame, base_fee)?;
+        request.set_backoff(frame, Backoff::default())?;
+    } else {
+        check_parked(frame, &request)?;
+    }
     if call.callbackGas > frame.rules().limits.callback_gas_max {
         return Err(limit_exceeded(Limit::CallbackGas, frame.rules().limits.callback_gas_max));
     }
@@ -169,12 +181,11 @@ pub(super) fn retry_callback_with_gas(
     Ok(IThings::retryCallbackWithGasReturn {})
 }
 
-fn parked(frame: &mut Frame<'_>, id: U256) -> Result<Request> {
-    let request = Request::load(frame, id)?;
+fn check_parked(frame: &mut Frame<'_>, request: &Request) -> Result<()> {
     match request.status() {
         // Its expiry may already be planned in this block, with too little gas for a callback.
-        Status::Parked if is_retention_over(frame, &request)? => Err(wrong_status(Status::Expired)),
-        Status::Parked => Ok(request),
+        Status::Parked if is_retention_over(frame, request)? => Err(wrong_status(Status::Expired)),
+        Status::Parked => Ok(()),
         status => Err(wrong_status(status)),
     }
 }
@@ -188,8 +199,10 @@ fn repeat_callback(frame: &mut Frame<'_>, mut request: Request) -> Result<()> {
     let wei = request.callback_price(frame)?;
     balances::reserve(frame, request.requester(), wei)?;
     request.set_reserved(frame, wei)?;
-    request.set_callback(frame, Callback::Result)?;
-    transition(frame, &mut request, Status::Settled)?;
+    if request.status() == Status::Parked {
+        request.set_callback(frame, Callback::Result)?;
+        transition(frame, &mut request, Status::Settled)?;
+    }
     queue::push(frame, request.requester(), ScheduledCall::Request(request.id))
 }
 
@@ -252,7 +265,7 @@ pub(super) fn start_call(frame: &mut Frame<'_>, id: U256) -> Result<Option<(Requ
     Ok(Some((request, input.into())))
 }
 
-/// Cancels the callback of a request whose system transaction is planned, because it may not run or cannot pay.
+/// Cancels the callback of a request whose system transaction is planned, because the requester may not run it.
 pub(super) fn withhold_callback(frame: &mut Frame<'_>, id: U256) -> Result<()> {
     Request::load(frame, id)?.set_callback(frame, Callback::None)
 }

@@ -289,6 +289,11 @@ impl Request {
         Ok(MAX_FEE.get(self.field(frame, 4)?))
     }
 
+    pub(super) fn raise_max_fee(&self, frame: &mut Frame<'_>, wei: u64) -> Result<()> {
+        let word = self.field(frame, 4)?;
+        self.set_field(frame, 4, MAX_FEE.set(word, MAX_FEE.get(word).max(U256::from(wei))))
+    }
+
     pub(in crate::things) fn backoff(&self, frame: &mut Frame<'_>) -> Result<Backoff> {
         Ok(Backoff::from_word(self.field(frame, 4)?))
     }

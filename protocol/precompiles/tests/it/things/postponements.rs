@@ -33,47 +33,40 @@ fn follow_timers(harness: &mut Harness, blocks: u64) -> Vec<usize> {
     (0..blocks).map_while(next).collect()
 }
 
-/// Returns a settled request whose callback is postponed for the last time.
-fn at_last_postponement(cap: u64) -> (Harness, U256) {
-    let ((mut harness, id), most) = (underpriced(cap), Rules::LATEST.limits.callback_postponements_max);
+#[test]
+fn callback_is_checked_ever_more_rarely_and_runs_once_the_base_fee_has_fallen() {
+    let (mut harness, id) = underpriced(5);
     report(&mut harness, id, 0, b"7", vec![response(&gateway(0), id, 0, b"7")]).unwrap();
+    let start = harness.block().1;
     assert!(run_scheduled(&mut harness, true).is_empty());
     // One of these blocks is for the request's deadline, which must not count as a postponement.
-    assert_eq!(follow_timers(&mut harness, most), vec![0; most as usize]);
-    assert_eq!(status(&mut harness, id).0, Status::Settled);
-    (harness, id)
-}
-
-fn free_wei(harness: &mut Harness) -> u64 {
-    send(harness, OTHER, &IThings::balanceOfCall { account: CONTRACT }).unwrap().free.to()
-}
-
-#[test]
-fn callback_runs_if_the_base_fee_has_fallen_by_its_last_check() {
-    let (mut harness, id) = at_last_postponement(5);
+    assert_eq!(follow_timers(&mut harness, 26), [0; 26]);
+    assert_eq!(harness.block().1 - start, Rules::LATEST.limits.postponed_seconds * ((1 << 25) - 1));
     harness.evm.ctx.block.basefee = 5;
     assert_eq!(follow_timers(&mut harness, 9), [1]);
     assert_eq!(status(&mut harness, id).0, Status::Fulfilled);
 }
 
 #[test]
-fn result_that_cannot_pay_is_refunded_and_can_be_retried() {
-    let (mut harness, id) = at_last_postponement(5);
-    assert_eq!(follow_timers(&mut harness, 1), [0]);
-    assert_eq!((status(&mut harness, id).0, free_wei(&mut harness)), (Status::Parked, 624_000 * 5));
-    send(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id }).unwrap();
-    assert!(run_scheduled(&mut harness, true).is_empty());
-    harness.evm.ctx.block.basefee = 5;
-    harness.next_block(Rules::LATEST.limits.postponed_seconds);
-    assert_eq!(run_scheduled(&mut harness, true).len(), 1);
-}
-
-#[test]
-fn expired_request_that_cannot_pay_is_refunded_and_leaves_the_chain_idle() {
-    for cap in [0, 5] {
-        let (mut harness, _) = underpriced(cap);
-        let (blocks, start) = (1 + Rules::LATEST.limits.callback_postponements_max as usize, harness.block().1);
-        assert_eq!(follow_timers(&mut harness, 99), vec![0; blocks]);
-        assert_eq!(((harness.block().1 - start) / 86_400, free_wei(&mut harness)), (30, 624_000 * cap));
+fn anyone_can_pay_for_a_postponed_callback_which_then_runs_once() {
+    for (cap, code, selector, end) in
+        [(5, Some(0), 1, Status::Fulfilled), (5, Some(3), 2, Status::Failed), (0, None, 2, Status::Expired)]
+    {
+        let (mut harness, id) = underpriced(cap);
+        if let Some(code) = code {
+            report(&mut harness, id, code, b"", vec![response(&gateway(0), id, code, b"")]).unwrap();
+        }
+        assert_eq!(follow_timers(&mut harness, 20), [0; 20]);
+        let retry = IThings::retryCallbackWithGasCall { requestId: id, callbackGas: 100_000 };
+        let mut retry_with = |wei| pay(&mut harness, OTHER, wei, &retry).map(drop);
+        let needed = U256::from(624_000 * (cap + 1));
+        assert!(retry_with(needed - U256::ONE).unwrap_err().is(&IThings::Underfunded { needed }));
+        retry_with(needed).unwrap();
+        assert!(retry_with(needed).is_err(), "the callback is no longer postponed");
+        let called: Vec<u8> = run_scheduled(&mut harness, true).iter().map(|input| input[0]).collect();
+        assert_eq!((called, status(&mut harness, id).0), (vec![selector], end));
+        assert_eq!(follow_timers(&mut harness, 9), [0]);
+        let balance = send(&mut harness, OTHER, &IThings::balanceOfCall { account: CONTRACT }).unwrap();
+        assert!(balance.reserved.is_zero() && balance.free > U256::from(624_000 * cap));
     }
 }

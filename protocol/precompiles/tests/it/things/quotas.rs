@@ -137,3 +137,18 @@ fn permissioned_chain_requires_quota_permission_of_contract_or_origin() {
     }
     revert_of(&mut harness, OTHER, &create_trigger());
 }
+
+#[test]
+fn raising_a_small_quota_frees_the_backlog_in_the_next_period() {
+    let (mut harness, limits) = (free(PermissionRule::Off), &Rules::LATEST.limits);
+    for _ in 0..100 {
+        harness.call_free(CONTRACT, THINGS_ADDRESS, &create_trigger());
+    }
+    let calls = [limits.quota_gas_min, limits.quota_gas_default].map(|gas| {
+        let parameter = (B256::right_padding_from(b"quotaGas"), U256::from(gas)).abi_encode_params();
+        govern(&mut harness, IGovernance::Action::SetParameter, parameter);
+        harness.start_block(limits.quota_period_seconds);
+        harness.as_protocol(THINGS_ADDRESS, |frame| plan(frame, 1 << 40)).unwrap().len()
+    });
+    assert_eq!(calls, [1, 99]);
+}
