@@ -127,9 +127,9 @@ pub const CANONICAL_WORK_PER_GAS: u64 = 4;
 pub const CANONICAL_WORK_PER_LOG_MIN: u64 = 8_192;
 /// The work charged for storing one observation in the index, which takes about 300 bytes in four records.
 pub const CANONICAL_WORK_PER_OBSERVATION: u64 = 1_600;
-/// The transaction gas required per additional byte of mapping documents read, beyond the size of the largest document.
+/// The transaction gas required per byte of mapping documents read.
 /// It accounts for recompiling a bound mapping.
-pub const CANONICAL_GAS_PER_PROGRAM_BYTE: u64 = 16;
+pub const CANONICAL_GAS_PER_PROGRAM_BYTE: u64 = 8;
 
 // --- Genesis --------------------------------------------------------------------------------------------
 

@@ -88,7 +88,9 @@ pub use pervade_precompiles::{
     semantics::StoredMapping,
 };
 pub use pervade_semantics::MappingCache;
-pub use queries::{binding, database_entries, database_page, governance, mapping, private, things, upgrades, urgency};
+pub use queries::{
+    binding, database_entries, database_page, governance, mapping, mapping_bytes, private, things, upgrades, urgency,
+};
 pub use recover::{KnownSenders, recover_block, recover_senders};
 pub use simulate::{
     BlockAttributes, BlockRequest, BlockTransactions, BuiltBlock, IndexedLog, SIMULATED_BLOCKS_MAX, SimulatedBlock,

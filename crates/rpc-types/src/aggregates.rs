@@ -27,7 +27,7 @@ pub struct AggregatePage {
     pub to_block: U64,
     /// The start of the node's history, or `None` if it has the whole chain.
     pub retained: Option<RetainedHistory>,
-    /// The parts of the range that the node cannot serve. Only the pages of a private stream have this member.
+    /// The parts of the range that the node cannot serve. A public page has this member only if there are some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schemars", schemars(with = "Vec<HistoryGap>"))]
     pub gaps: Option<Vec<HistoryGap>>,

@@ -64,7 +64,7 @@ pub struct RetainedHistory {
     pub from_time_ms: U64,
 }
 
-/// A period in which a private stream can have messages that a response lacks.
+/// A period in which a private stream or a bound contract can have messages that a response lacks.
 ///
 /// `toTimeMs` is not included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ pub enum GapReason {
     Erased,
     /// The search for the latest values has stopped at its limit.
     NotSearched,
-    /// The mapping of a message rejects its payload, or is not defined.
+    /// The mapping of a message rejects its payload, is not defined, or takes more work than the gas allows.
     Undecodable,
     /// The signature of a message is invalid or missing, or its device has no key.
     BadSignature,
@@ -143,7 +143,7 @@ pub struct ObservationPage {
     pub to_block: U64,
     /// The start of the node's history, or `None` if it has the whole chain.
     pub retained: Option<RetainedHistory>,
-    /// The parts of the range that the node cannot serve. Only the pages of a private stream have this member.
+    /// The parts of the range that the node cannot serve. A public page has this member only if there are some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schemars", schemars(with = "Vec<HistoryGap>"))]
     pub gaps: Option<Vec<HistoryGap>>,

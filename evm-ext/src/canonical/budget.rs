@@ -9,27 +9,14 @@
 //!
 //! Reaching a contract and emitting a log cost more gas than their guarantees are worth, so the guarantees exceed the
 //! total only by what a gas refund (EIP-3529) takes from it.
-use alloy_primitives::{B256, Log};
-use pervade_chainspec::{
-    Rules,
-    params::{
-        CANONICAL_GAS_PER_PROGRAM_BYTE, CANONICAL_WORK_PER_GAS, CANONICAL_WORK_PER_LOG_MIN,
-        CANONICAL_WORK_PER_OBSERVATION,
-    },
-};
-use pervade_precompiles::semantics::StoredMapping;
+use alloy_primitives::Log;
+use pervade_chainspec::params::{CANONICAL_WORK_PER_GAS, CANONICAL_WORK_PER_LOG_MIN, CANONICAL_WORK_PER_OBSERVATION};
 use pervade_semantics::{Error, Meter};
-use pervade_storage::StorageError;
 use revm::interpreter::gas::{LOG, LOGDATA, LOGTOPIC};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    vec,
-};
+use std::{collections::BTreeSet, vec};
 
 /// The size of a string or bytes value that is charged as one more observation.
 const VALUE_BYTES_PER_OBSERVATION: usize = 128;
-/// The memory of the compiled mappings of a transaction, after which no further mapping is loaded.
-pub(super) const LOADED_BYTES_MAX: usize = 64 << 20;
 
 /// The decoding budget of one transaction.
 pub(super) struct DecodeBudget {
@@ -43,12 +30,6 @@ pub(super) struct DecodeBudget {
     item_limit: u64,
     /// The work that the current item has spent.
     spent: u64,
-    /// The mappings of this transaction. Keeping them here means that no cache can cause a second compilation.
-    loaded: BTreeMap<B256, StoredMapping>,
-    /// Their memory.
-    loaded_bytes: usize,
-    /// The number of mapping bytes after which no further mapping is loaded.
-    program_bytes: u64,
 }
 
 impl DecodeBudget {
@@ -60,16 +41,12 @@ impl DecodeBudget {
             None => CANONICAL_WORK_PER_LOG_MIN,
         });
         let guarantees: Vec<u64> = guarantees.collect();
-        let largest = Rules::LATEST.mapping.program_bytes_max as u64;
         Self {
             left: gas_used.saturating_mul(CANONICAL_WORK_PER_GAS),
             reserved: guarantees.iter().sum(),
             guarantees: guarantees.into_iter(),
             item_limit: 0,
             spent: 0,
-            loaded: BTreeMap::new(),
-            loaded_bytes: 0,
-            program_bytes: largest.saturating_add(gas_used.checked_div(CANONICAL_GAS_PER_PROGRAM_BYTE).unwrap_or(0)),
         }
     }
 
@@ -80,26 +57,6 @@ impl DecodeBudget {
         self.reserved = self.reserved.saturating_sub(guarantee);
         self.item_limit = self.left.saturating_sub(self.reserved).max(guarantee);
         self.spent = 0;
-    }
-
-    /// Returns a mapping, or the reason why its item cannot be decoded. Each mapping is read and charged once, and none
-    /// is read once the bytes are used up.
-    pub(super) fn load(
-        &mut self,
-        id: B256,
-        context: &mut dyn super::CanonicalContext,
-    ) -> Result<Result<StoredMapping, Error>, StorageError> {
-        if let Some(stored) = self.loaded.get(&id) {
-            return Ok(Ok(stored.clone()));
-        }
-        if self.program_bytes == 0 || self.loaded_bytes >= LOADED_BYTES_MAX {
-            return Ok(Err(Error::OutOfWork));
-        }
-        let Some(stored) = context.mapping(&id)? else { return Ok(Err(Error::NoValue)) };
-        self.program_bytes = self.program_bytes.saturating_sub(stored.program_bytes as u64);
-        self.loaded_bytes = self.loaded_bytes.saturating_add(stored.mapping.memory_bytes());
-        self.loaded.insert(id, stored.clone());
-        Ok(Ok(stored))
     }
 
     /// Charges for storing observations whose string or bytes values have these sizes.
@@ -130,7 +87,7 @@ impl Meter for DecodeBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::{Address, Bytes};
+    use alloy_primitives::{Address, B256, Bytes};
 
     #[test]
     fn expensive_item_leaves_minimum_for_later_items() {

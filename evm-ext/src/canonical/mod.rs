@@ -16,6 +16,7 @@
 //! - The work is limited by [`pervade_chainspec::params::CANONICAL_WORK_PER_GAS`] and related constants. Items that
 //!   exceed the budget or fail to decode are skipped and reported as [`DecodeFailure`]s.
 mod budget;
+mod mappings;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use alloy_consensus::{Transaction as _, TxReceipt};
 use alloy_primitives::{Address, B256, Bytes, I256, Log};
 use alloy_sol_types::{SolCall, SolEvent};
 use budget::DecodeBudget;
+use mappings::BlockMappings;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
@@ -49,6 +51,14 @@ pub trait CanonicalContext {
     /// # Errors
     /// Returns an error if the state cannot be read.
     fn mapping(&mut self, id: &B256) -> Result<Option<StoredMapping>, StorageError>;
+
+    /// Returns the size of a mapping's document in bytes. A context that compiles mappings must answer without doing so.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read.
+    fn mapping_bytes(&mut self, id: &B256) -> Result<usize, StorageError> {
+        Ok(self.mapping(id)?.map_or(0, |stored| stored.program_bytes))
+    }
 }
 
 /// The observations that were extracted from a block.
@@ -67,6 +77,8 @@ pub struct DecodeFailure {
     pub transaction: u32,
     /// The index of the log in the block, or `None` for a call.
     pub log: Option<u32>,
+    /// The source that its observations would have had.
+    pub source: B256,
     /// The ID of the mapping.
     pub mapping_id: B256,
     /// The reason for the failure, or for the first rejected value.
@@ -90,7 +102,13 @@ pub fn interpret_block(
     context: &mut dyn CanonicalContext,
 ) -> Result<CanonicalBlock, StorageError> {
     let time_ms = block.header().timestamp.saturating_mul(1_000);
-    let mut decoder = BlockDecoder { context, time_ms, bound: BTreeMap::new(), out: CanonicalBlock::default() };
+    let mut decoder = BlockDecoder {
+        context,
+        time_ms,
+        bound: BTreeMap::new(),
+        mappings: BlockMappings::new(),
+        out: CanonicalBlock::default(),
+    };
     let (mut first_log, mut gas_before) = (0u32, 0u64);
     let transactions = block.block.body.transactions.iter().zip(&block.senders).zip(receipts).zip(0u32..);
     for (((transaction, sender), receipt), index) in transactions {
@@ -147,6 +165,7 @@ struct BlockDecoder<'a> {
     time_ms: u64,
     /// The current bindings that have been looked up or changed so far. Zero means unbound.
     bound: BTreeMap<(Address, B256), B256>,
+    mappings: BlockMappings,
     out: CanonicalBlock,
 }
 
@@ -192,6 +211,7 @@ impl BlockDecoder<'_> {
             ItemPayload::Log(log) => Some(log),
             ItemPayload::Input(_) => None,
         });
+        self.mappings.start_transaction(position_in_block.gas_used);
         let mut budget = DecodeBudget::new(position_in_block.gas_used, logs);
         let mut observed = observed.into_iter().peekable();
         for (index, item) in items.iter().enumerate() {
@@ -276,23 +296,28 @@ impl BlockDecoder<'_> {
 
     fn item(&mut self, item: &BoundItem<'_>, transaction: u32, budget: &mut DecodeBudget) -> Result<(), StorageError> {
         budget.start_item();
-        let read = budget.load(item.mapping_id, self.context)?.and_then(|stored| self.read(item, &stored, budget));
+        let stored = self.mappings.load(item.mapping_id, self.context)?;
+        let read = stored.ok_or(Error::OutOfWork).and_then(|stored| self.read(item, &stored, budget));
+        let (log, source, mapping_id) = (item.log, item.source, item.mapping_id);
         match read {
             Ok(decoded) => {
-                let (log, source, mapping_id) = (item.log, item.source, item.mapping_id);
                 self.out.records.observations.extend(
                     decoded
                         .observations
                         .into_iter()
                         .map(|found| canonical_record(item.origin, transaction, log, source, mapping_id, found)),
                 );
-                let failure =
-                    |rejected: ValueRejected| DecodeFailure { transaction, log, mapping_id, reason: rejected.reason };
+                let failure = |rejected: ValueRejected| DecodeFailure {
+                    transaction,
+                    log,
+                    source,
+                    mapping_id,
+                    reason: rejected.reason,
+                };
                 self.out.failures.extend(decoded.rejected.into_iter().next().map(failure));
             }
             Err(reason) => {
-                let (log, mapping_id) = (item.log, item.mapping_id);
-                self.out.failures.push(DecodeFailure { transaction, log, mapping_id, reason });
+                self.out.failures.push(DecodeFailure { transaction, log, source, mapping_id, reason });
             }
         }
         Ok(())

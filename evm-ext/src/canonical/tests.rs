@@ -1,15 +1,12 @@
 use super::{
-    CanonicalBlock, CanonicalContext, bindings_of,
-    budget::{DecodeBudget, LOADED_BYTES_MAX},
-    interpret_block, value_json,
+    CanonicalBlock, CanonicalContext, bindings_of, interpret_block,
+    mappings::{BlockMappings, LOADED_BYTES_MAX, RESERVE_BYTES},
+    value_json,
 };
 use alloy_consensus::{Header, Signed, TxLegacy, TxType};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, I256, Log, Signature, TxKind, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, sol};
-use pervade_chainspec::{
-    Rules,
-    params::{CANONICAL_GAS_PER_PROGRAM_BYTE, SEMANTICS_ADDRESS},
-};
+use pervade_chainspec::params::{CANONICAL_GAS_PER_PROGRAM_BYTE, SEMANTICS_ADDRESS};
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
 use pervade_semantics::{Error, Format, Mapping, SemanticModel};
@@ -48,6 +45,10 @@ impl CanonicalContext for TestContext {
     fn binding(&mut self, contract: &Address, key: &B256) -> Result<Option<B256>, StorageError> {
         self.lookups += 1;
         Ok(self.bindings.get(&(*contract, *key)).copied())
+    }
+
+    fn mapping_bytes(&mut self, id: &B256) -> Result<usize, StorageError> {
+        Ok(self.mappings[id].program_bytes)
     }
 
     fn mapping(&mut self, id: &B256) -> Result<Option<StoredMapping>, StorageError> {
@@ -295,16 +296,22 @@ fn budget_depends_only_on_the_gas_of_its_own_transaction() {
 }
 
 #[test]
-fn loads_each_mapping_once_and_none_beyond_the_limit() {
-    let limit = Rules::LATEST.mapping.program_bytes_max + (60_000 / CANONICAL_GAS_PER_PROGRAM_BYTE) as usize;
-    for (program_bytes, loads, skipped) in [(limit - 1, 2, 0), (limit, 1, 1)] {
+fn loads_only_the_mappings_that_gas_or_the_reserve_of_the_block_pays_for() {
+    let (own, reserve) = ((60_000 / CANONICAL_GAS_PER_PROGRAM_BYTE) as usize, RESERVE_BYTES as usize);
+    for (shop_bytes, carrier_bytes, loads, skipped) in [
+        (reserve, own, 1 + 2, vec![]),
+        (reserve, own + 1, 1, vec![CARRIER; 4]),
+        (reserve + 1, own + 1, 1, vec![SHOP; 2]),
+    ] {
         let mut context = context();
         context.bindings.insert((SHOP, Listed::SIGNATURE_HASH), GREEDY);
-        context.mappings.get_mut(&SEALED).unwrap().program_bytes = program_bytes;
-        let logs = vec![sealed(CARRIER, 280), log(SHOP, &Listed { values: vec![1] }), sealed(CARRIER, 290)];
-        let block = read(&mut context, vec![sent(SHOP, [], logs)]);
-        let reported = block.failures.iter().filter(|failure| failure.is_over_budget()).count();
-        assert_eq!((context.loads, reported, summarize(&block).len()), (loads, skipped, 3 - skipped));
+        context.mappings.get_mut(&GREEDY).unwrap().program_bytes = shop_bytes;
+        context.mappings.get_mut(&SEALED).unwrap().program_bytes = carrier_bytes;
+        let logs = vec![log(SHOP, &Listed { values: vec![1] }), sealed(CARRIER, 280), sealed(CARRIER, 290)];
+        let block = read(&mut context, vec![sent(SHOP, [], logs.clone()), sent(SHOP, [], logs)]);
+        let reported = block.failures.iter().filter(|failure| failure.is_over_budget());
+        assert_eq!(reported.map(|failure| Address::from_word(failure.source)).collect::<Vec<_>>(), skipped);
+        assert_eq!((context.loads, summarize(&block).len()), (loads, 6 - skipped.len()));
     }
 }
 
@@ -317,12 +324,13 @@ fn plain_events_pay_for_their_own_decoding() {
 
 #[test]
 fn limits_the_memory_of_the_mappings_of_a_transaction() {
-    let (mut context, mut budget) = (context(), DecodeBudget::new(u64::MAX, []));
-    let stored = context.mappings[&SEALED].clone();
+    let (mut context, mut mappings) = (context(), BlockMappings::new());
+    mappings.start_transaction(u64::MAX);
+    let stored = StoredMapping { program_bytes: RESERVE_BYTES as usize + 1, ..context.mappings[&SEALED].clone() };
     let count = LOADED_BYTES_MAX.div_ceil(stored.mapping.memory_bytes());
     for index in 0..=count {
         let id = B256::from(U256::from(index));
         context.mappings.insert(id, stored.clone());
-        assert_eq!(budget.load(id, &mut context).unwrap().is_ok(), index < count);
+        assert_eq!(mappings.load(id, &mut context).unwrap().is_some(), index < count);
     }
 }

@@ -8,4 +8,4 @@ pub mod upgrades;
 pub mod urgency;
 
 pub use database::{database_entries, database_page};
-pub use semantics::{binding, mapping};
+pub use semantics::{binding, mapping, mapping_bytes};

@@ -25,7 +25,7 @@ use pervade_contracts::IThings;
 use pervade_evm_ext::{
     MappingCache, StoredMapping, binding,
     canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block},
-    mapping, things,
+    mapping, mapping_bytes, things,
 };
 use pervade_rpc::ObservedBlock;
 use pervade_storage::{BlockObservations, Enrollment, LogFilter, ObservationOrigin, Receipt, Storage, StorageError};
@@ -149,6 +149,8 @@ impl Observer {
                 "skipped bound logs or calls that take more work to decode than their gas allows"
             );
             metrics::counter!("pervade_observations_over_budget_total").increment(skipped.len() as u64);
+            let sources = skipped.iter().map(|failure| failure.source).collect();
+            self.storage.put_skipped(number, block.header().timestamp, sources)?;
         }
         self.storage.put_enrollments(&enrollments_of(&receipts))?;
         for record in canonical.records.observations.iter_mut().filter(|at| at.origin == ObservationOrigin::Observed) {
@@ -244,6 +246,10 @@ impl CanonicalContext for ObserverContext<'_> {
             None if self.observer.follows_gap(self.number) => self.observer.earlier_binding(contract, key, self.number),
             found => Ok(found),
         }
+    }
+
+    fn mapping_bytes(&mut self, id: &B256) -> Result<usize, StorageError> {
+        retry_if_pruned(|| mapping_bytes(&self.observer.spec, self.observer.storage.latest_view(), *id))
     }
 
     fn mapping(&mut self, id: &B256) -> Result<Option<StoredMapping>, StorageError> {

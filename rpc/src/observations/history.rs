@@ -2,7 +2,7 @@
 use super::EntryBuilder;
 use crate::{RpcError, api::Api, private::CommittedMessage};
 use alloy_primitives::{Bytes, U64};
-use pervade_rpc_types::{HistoryGap, ObservationEntry, RetainedHistory};
+use pervade_rpc_types::{GapReason, HistoryGap, ObservationEntry, RetainedHistory};
 use pervade_storage::{
     AggregateQuery, Direction, IndexedObservation, OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor,
     ObservationFilter, ObservationOrder, ObservationPage, ObservationQuery, SearchedBlocks, StorageError,
@@ -71,6 +71,22 @@ impl PublicHistory<'_> {
         ObservationQuery { cursor: self.cursor, ..ObservationQuery::new(self.filter.clone(), limit) }
     }
 
+    /// Returns the periods of the searched blocks in which the index skipped logs or calls that may match the filter.
+    /// Their subjects, properties and event times are unknown, and they have no fleet.
+    fn skipped(&self) -> Result<Vec<HistoryGap>, StorageError> {
+        let ObservationFilter { sources, fleets, .. } = &self.filter;
+        let any = (sources.is_empty() && fleets.is_empty()).then_some(None);
+        let mut gaps = Vec::new();
+        for device in sources.iter().copied().map(Some).chain(any) {
+            if let Some(period) = self.api.storage().skipped_period(device, self.searched.first..=self.searched.last)? {
+                let seconds = [*period.start(), period.end().saturating_add(1)];
+                let [from_time_ms, to_time_ms] = seconds.map(|time| U64::from(time.saturating_mul(1_000)));
+                gaps.push(HistoryGap { reason: GapReason::Undecodable, device, from_time_ms, to_time_ms });
+            }
+        }
+        Ok(gaps)
+    }
+
     fn page(&mut self, ObservationPage { found, next, searched }: ObservationPage) -> Page<Found> {
         self.searched = searched;
         let items = found.into_iter().map(|observation| Found { observation, message: None }).collect();
@@ -127,6 +143,7 @@ impl History for PublicHistory<'_> {
         let SearchedBlocks { first, last, retained } = self.searched;
         let retained = retained
             .map(|from| RetainedHistory { from_block: U64::from(from.block), from_time_ms: U64::from(from.time_ms) });
-        Ok(Coverage { from_block: U64::from(first), to_block: U64::from(last), retained, gaps: None })
+        let gaps = Some(self.skipped()?).filter(|gaps| !gaps.is_empty());
+        Ok(Coverage { from_block: U64::from(first), to_block: U64::from(last), retained, gaps })
     }
 }

@@ -134,6 +134,24 @@ async fn lagging_index_reports_its_last_block() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn query_reports_the_skipped_events_that_it_could_have_matched() {
+    let (node, contract) = (observed().await, B256::repeat_byte(0xc0));
+    for block in [2, 4] {
+        node.storage.put_skipped(block, block, [contract].into()).unwrap();
+    }
+    let gap = |device: Option<B256>, to: &str| json!([{"reason": "undecodable", "device": device, "fromTimeMs": "0x7d0", "toTimeMs": to}]);
+    for (filter, gaps) in [
+        (json!({"subject": BOX}), gap(None, "0x1388")),
+        (json!({"source": contract, "fromBlock": "0x2", "toBlock": "0x2"}), gap(Some(contract), "0xbb8")),
+        (json!({"fromBlock": "0x3", "toBlock": "0x3"}), Value::Null),
+        (json!({"source": BOX}), Value::Null),
+        (json!({"fleet": BOX}), Value::Null),
+    ] {
+        assert_eq!(node.call("pervade_getObservations", json!([filter])).await["gaps"], gaps, "{filter}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn stopped_index_fails_only_the_queries_that_it_cannot_complete() {
     let node = observed().await;
     node.storage.set_index_stopped();

@@ -15,6 +15,7 @@
 //! observation_names       0, name 32         and     1, number               the other one
 //!                         2, field           and     3, number               the other one
 //!                         4, instance 32                                     fleet 32
+//!                         5, source 32 (zero for any), be8 block             be8 timestamp
 //! bindings                contract 20, key 32, be8 block, be4 log index      mapping ID 32 (zero removes the binding)
 //!
 //! row of a block   source, zigzag(time - time of the previous row), 2 * body length + is_listed, body
@@ -47,6 +48,8 @@ pub(crate) const BUCKETS_OF_NAME: u64 = 1;
 pub(crate) const BUCKETS_OF_SERIES: u64 = 2;
 /// The first byte of the key under which the fleet of an instance is stored.
 const FLEET_OF: u8 = 4;
+/// The first byte of the keys of the blocks with skipped logs or calls.
+pub(crate) const SKIPPED: u8 = 5;
 
 pub(crate) const fn bucket_of(time_ms: u64) -> u64 {
     time_ms >> BUCKET_BITS

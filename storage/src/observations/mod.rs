@@ -28,6 +28,7 @@ mod query;
 mod retention;
 mod rollups;
 mod search;
+mod skipped;
 mod time_order;
 mod write;
 

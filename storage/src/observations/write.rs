@@ -4,7 +4,7 @@ use super::{
     dictionary::Dictionary,
     entries::{EntryWriter, delete_block},
     retention::put_postdated,
-    rollups,
+    rollups, skipped,
 };
 use crate::{
     Storage, StorageError,
@@ -331,6 +331,7 @@ pub(crate) fn unwind(store: &Store, number: u64) -> Result<(), StorageError> {
         }
         Ok(true)
     })?;
+    skipped::unwind(database, &mut batch, next)?;
     if state.next.get() > next {
         writer.entries = EntryWriter::default();
         delete_blocks(database, &mut batch, next..u64::MAX, usize::MAX)?;

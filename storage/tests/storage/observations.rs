@@ -302,6 +302,9 @@ fn unwind_removes_observations_and_bindings() {
     let mut long = chain(HistoryMode::Archive, 40);
     long.models = vec![Default::default(); 41];
     long.changes = vec![StateChanges::default(); 40];
+    for (storage, block) in [(short.storage(), 17), (long.storage(), 17), (long.storage(), 18)] {
+        storage.put_skipped(block, 1, [B256::repeat_byte(1)].into()).unwrap();
+    }
     long.unwind(17);
     assert_eq!(dump_all(long.dir.path()), dump_all(short.dir.path()));
     assert!(!long.storage().wait_for_block_after(17, Duration::ZERO));

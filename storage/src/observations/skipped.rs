@@ -1,0 +1,65 @@
+//! Records the blocks in which the index skipped logs or calls of a source, so that queries can report the gap.
+use crate::{
+    Storage, StorageError,
+    backend::{Database, DatabaseBatch, ReadPattern},
+    codec::{meta, observation::SKIPPED},
+    columns::Column,
+};
+use alloy_primitives::B256;
+use std::{collections::BTreeSet, ops::RangeInclusive};
+
+/// The length of a key without its block number.
+const PREFIX_BYTES: usize = 33;
+
+/// Returns the key of a source in a block. `None` stands for any source.
+fn skipped_key(source: Option<B256>, block: u64) -> Vec<u8> {
+    [&[SKIPPED][..], source.unwrap_or_default().as_slice(), &block.to_be_bytes()].concat()
+}
+
+impl Storage {
+    /// Records that items of `sources` were skipped in a block with the Unix time `timestamp`, in seconds.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::ReadOnly`], or a fatal error if the write fails.
+    pub fn put_skipped(&self, block: u64, timestamp: u64, sources: BTreeSet<B256>) -> Result<(), StorageError> {
+        let mut batch = self.store().database.batch();
+        for source in sources.into_iter().map(Some).chain([None]) {
+            batch.put(Column::ObservationNames, &skipped_key(source, block), &timestamp.to_be_bytes())?;
+        }
+        self.store().database.write(batch, false)
+    }
+
+    /// Returns the timestamps of the first and the last of `blocks` in which items of a source, or of any, were skipped.
+    ///
+    /// # Errors
+    /// Returns an error if a record cannot be read.
+    pub fn skipped_period(
+        &self,
+        source: Option<B256>,
+        blocks: RangeInclusive<u64>,
+    ) -> Result<Option<RangeInclusive<u64>>, StorageError> {
+        let [from, to] = [*blocks.start(), *blocks.end()].map(|block| skipped_key(source, block));
+        let time_of = |item: Option<(&[u8], &[u8])>| {
+            let within = item.filter(|(key, _)| (from.as_slice()..=to.as_slice()).contains(key));
+            within.map(|(_, record)| meta::decode_u64(record)).transpose()
+        };
+        let database = &self.store().database;
+        let mut records = database.records(Column::ObservationNames, &from[..PREFIX_BYTES], ReadPattern::Lookup)?;
+        records.seek(&from);
+        records.status().map_err(StorageError::database("read observations"))?;
+        let Some(first) = time_of(records.item())? else { return Ok(None) };
+        records.seek_for_prev(&to);
+        records.status().map_err(StorageError::database("read observations"))?;
+        Ok(Some(first..=time_of(records.item())?.unwrap_or(first)))
+    }
+}
+
+/// Adds to `batch` the deletion of the records from block `next` on.
+pub(super) fn unwind(database: &Database, batch: &mut DatabaseBatch<'_>, next: u64) -> Result<(), StorageError> {
+    database.for_each(Column::ObservationNames, &[SKIPPED], |key, _| {
+        if key.first() == Some(&SKIPPED) && meta::decode_u64(key.get(PREFIX_BYTES..).unwrap_or_default())? >= next {
+            batch.delete(Column::ObservationNames, key)?;
+        }
+        Ok(true)
+    })
+}
