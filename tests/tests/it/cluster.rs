@@ -201,7 +201,7 @@ async fn snapshot_sync_survives_repeated_kills() {
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_snapshot_sync_is_faster_than_full_sync() {
     let directory = tempfile::tempdir().unwrap();
-    let report = snapshot(directory.path(), 20_000, 40_000, None).await.unwrap();
+    let report = snapshot(directory.path(), 20_000, 40_000).await.unwrap();
     println!("{report}");
     assert!(report.snap.elapsed < report.full.elapsed, "{report}");
 }

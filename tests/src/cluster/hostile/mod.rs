@@ -6,6 +6,7 @@ mod attacks;
 mod messages;
 // The raw peer is shared with the tests of the `p2p` crate.
 #[path = "../../../../p2p/tests/network/raw_peer.rs"]
+#[expect(dead_code, reason = "only the tests of `p2p` let the peer listen")]
 mod raw_peer;
 
 use super::{Load, LocalCluster, network::height, progress::Progress};
