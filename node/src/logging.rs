@@ -80,6 +80,8 @@ pub fn init(config: &LogConfig, verbosity: u8) -> Result<(), NodeError> {
         None => (BoxMakeWriter::new(io::stderr), io::stderr().is_terminal()),
     };
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).with_ansi(colors);
+    // The subscriber would report a failed write with `eprintln!`, which panics if standard error is closed.
+    let builder = builder.log_internal_errors(false);
     // A second call, as in tests, keeps the first subscriber.
     match config.format {
         LogFormat::Text => {

@@ -129,6 +129,15 @@ fn closed_stdout_exits_silently() {
 }
 
 #[test]
+fn node_stops_gracefully_after_its_log_was_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = dev_node(dir.path());
+    drop(node.stderr.take());
+    signal(&node, "TERM");
+    assert_eq!(node.wait().unwrap().code(), Some(0));
+}
+
+#[test]
 fn port_in_use_error_names_its_flag() {
     let dir = tempfile::tempdir().unwrap();
     assert!(run(dir.path(), &["testnet", "init", "--validators", "1", "--dir", "network"]).status.success());

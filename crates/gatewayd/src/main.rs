@@ -33,7 +33,8 @@ fn main() -> ExitCode {
 async fn run(cli: &Cli) -> Result<(), Box<dyn Error>> {
     let filter = EnvFilter::try_new(&cli.log).map_err(|error| format!("--log: {error}"))?;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(stderr);
-    log.with_ansi(stderr().is_terminal()).with_target(false).init();
+    // The subscriber would report a failed write with `eprintln!`, which panics if standard error is closed.
+    log.log_internal_errors(false).with_ansi(stderr().is_terminal()).with_target(false).init();
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let stop = async {
         tokio::select! {
