@@ -182,6 +182,9 @@ pub enum JournalError {
         .0.display()
     )]
     Outdated(PathBuf),
+    /// The journal's format file names other rules than this program's.
+    #[error("the journal was written by a build with other rules, or {} is damaged; {NEW_CHAIN_ADVICE}", .0.display())]
+    OtherRules(PathBuf),
     /// The journal has a format that this program does not support.
     #[error("the journal has format version {0}; run the version of Pervade that wrote it until it is empty")]
     Version(u64),

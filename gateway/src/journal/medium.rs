@@ -6,6 +6,7 @@ use super::{
     log::{Log, PAGE_BYTES},
     spans::Boot,
 };
+use pervade_chainspec::Rules;
 use redb::Database;
 use rustix::{
     fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs},
@@ -23,7 +24,7 @@ const CACHE_BYTES: usize = 8 << 20;
 /// The disk space that is set aside for removing entries from a full disk.
 const RESERVE_BYTES: u64 = 8 << 20;
 
-/// The file that repeats the database's format version, because opening a database changes it.
+/// The file that repeats the database's format version, because opening a database changes it. See [`stamp`].
 const FORMAT_FILE: &str = "FORMAT";
 const DATABASE_FILE: &str = "journal.redb";
 const LOG_FILE: &str = "journal.log";
@@ -140,15 +141,22 @@ impl super::Journal {
     }
 }
 
-/// Checks that a directory has no journal of another format. It writes nothing.
+/// Returns the contents of the format file. It has the digest of the oldest rules, which a build that only adds a
+/// protocol version shares. The link to the node compares the later versions.
+fn stamp() -> String {
+    format!("{FORMAT_VERSION}\n{}\n", Rules::V3.digest())
+}
+
+/// Checks that a directory has no journal of another format or of other rules. It writes nothing.
 fn check_format(directory: &Path) -> Result<(), JournalError> {
     // The format file is durable before these files are created.
     let has_journal = [DATABASE_FILE, LOG_FILE, KEYS_FILE].iter().any(|name| directory.join(name).exists());
     let path = directory.join(FORMAT_FILE);
     match fs::read(&path) {
-        Ok(bytes) => match String::from_utf8_lossy(&bytes).strip_suffix('\n').map(str::parse::<u64>) {
-            Some(Ok(FORMAT_VERSION)) => Ok(()),
-            Some(Ok(version)) => Err(JournalError::Version(version)),
+        Ok(bytes) if bytes == stamp().as_bytes() => Ok(()),
+        Ok(bytes) => match String::from_utf8_lossy(&bytes).lines().next().map(str::parse::<u64>) {
+            Some(Ok(FORMAT_VERSION)) if bytes.len() == stamp().len() => Err(JournalError::OtherRules(path)),
+            Some(Ok(version)) if version != FORMAT_VERSION => Err(JournalError::Version(version)),
             _ => Err(JournalError::Corrupt("format")),
         },
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -176,7 +184,7 @@ impl Medium for Directory {
         let mut builder = Database::builder();
         builder.set_cache_size(CACHE_BYTES);
         if !path.try_exists()? {
-            pervade_fs::replace(&self.path.join(FORMAT_FILE), format!("{FORMAT_VERSION}\n").as_bytes())?;
+            pervade_fs::replace(&self.path.join(FORMAT_FILE), stamp().as_bytes())?;
             // A crash while the database is initialized must not leave a file that cannot be opened.
             let new = path.with_extension("new");
             File::create(&new)?;

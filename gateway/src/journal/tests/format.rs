@@ -2,7 +2,7 @@
 use super::ACCOUNT;
 use crate::journal::{Journal, JournalError, checkpoint::definition};
 use alloy_primitives::{B256, keccak256};
-use pervade_chainspec::NEW_CHAIN_ADVICE;
+use pervade_chainspec::{NEW_CHAIN_ADVICE, Rules};
 use std::{
     collections::BTreeMap,
     fs,
@@ -43,12 +43,18 @@ fn journal_of_an_earlier_release_is_refused_with_advice() {
 }
 
 #[test]
-fn newer_or_damaged_format_file_is_refused() {
+fn other_rules_and_a_newer_or_damaged_format_file_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("FORMAT");
     drop(Journal::open(directory.path(), 1, ACCOUNT).unwrap());
-    assert_eq!(fs::read_to_string(&file).unwrap(), "3\n");
-    for (contents, expected) in [("4\n", JournalError::Version(4)), ("", JournalError::Corrupt("format"))] {
+    assert_eq!(fs::read_to_string(&file).unwrap(), format!("3\n{}\n", Rules::V3.digest()));
+    let other = format!("3\n{}\n", Rules { fingerprint: "0x00", ..*Rules::V3 }.digest());
+    for (contents, expected) in [
+        (other.as_str(), JournalError::OtherRules(file.clone())),
+        ("3\n0x", JournalError::Corrupt("format")),
+        ("4\n", JournalError::Version(4)),
+        ("", JournalError::Corrupt("format")),
+    ] {
         fs::write(&file, contents).unwrap();
         assert_refused(directory.path(), &expected);
     }
