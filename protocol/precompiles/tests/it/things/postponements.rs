@@ -26,7 +26,7 @@ fn underpriced(cap: u64) -> (Harness, U256) {
 fn follow_timers(harness: &mut Harness, blocks: u64) -> Vec<usize> {
     let next = |_| {
         let time = harness.as_protocol(THINGS_ADDRESS, next_due_time).unwrap()?;
-        harness.next_block(time - harness.block().1);
+        harness.next_block(time.saturating_sub(harness.block().1));
         // The callback for an expiry is planned after it.
         Some(run_scheduled(harness, true).len() + run_scheduled(harness, true).len())
     };
