@@ -95,9 +95,8 @@ fn access_log_has_private_calls_admin_calls_and_refusals_but_no_secrets() {
     assert!(log.matches(&device).count() == 1 && !log.contains("secret-"), "{log}");
 
     // A flood costs the client's refusals their lines, but hides none of its reads.
-    for number in 0..610 {
-        call(port, private, "pervade_getPrivateDefinition", &json!([format!("0x{number:064x}")]));
-    }
+    let read = |id: u32| json!({"jsonrpc": "2.0", "id": id, "method": "pervade_getPrivateDefinition", "params": [format!("0x{id:064x}")]});
+    http(port, &format!("POST /{private}"), &Value::Array((0..610).map(read).collect()).to_string());
     call(port, private, "admin_peers", &json!([]));
     let counts = ["pervade_getPrivateDefinition", "omits further refusals", "admin_peers"];
     assert_eq!(counts.map(|text| node.log().matches(text).count()), [610, 1, 0]);
