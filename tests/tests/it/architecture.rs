@@ -184,9 +184,12 @@ fn tree(arguments: &[&str]) -> BTreeSet<String> {
 
 #[test]
 fn protocol_crates_link_neither_evm_nor_database() {
-    let links = |name: &str, library: &str| {
-        tree(&["--edges", "normal", "--package", name]).iter().any(|line| line.split(' ').next() == Some(library))
-    };
+    let trees: BTreeMap<_, _> = PROTOCOL_CRATES
+        .into_iter()
+        .chain(["pervade-evm-ext"])
+        .map(|name| (name, tree(&["--edges", "normal", "--package", name])))
+        .collect();
+    let links = |name: &str, library: &str| trees[name].iter().any(|line| line.split(' ').next() == Some(library));
     for library in HEAVY_LIBRARIES {
         assert!(links("pervade-evm-ext", library), "the check must detect {library} in pervade-evm-ext");
         for name in PROTOCOL_CRATES {
