@@ -279,7 +279,9 @@ fn no_expression_in_a_signed_record_may_read_the_time_of_the_message() {
 
 #[test]
 fn inheritance_is_bounded_and_stops_at_a_flaw() {
-    let rule = json!({"property": IMPORT, "each": "$", "value": "@.v", "unit": {"path": "@.u"}});
+    // The values of a counter would conflict, because they have the same time.
+    let property = "urn:pervade:meter/SessionEnergy";
+    let rule = json!({"property": property, "each": "$", "value": "@.v", "unit": {"path": "@.u"}});
     let mapping = compile(&json!({"format": "Json", "inherit": "$", "observations": [rule]})).unwrap();
     let decoded = read(&mapping, br#"[{"v":1,"u":"kWh"},{"v":2},{"v":3,"#).unwrap();
     assert_eq!(Vec::from_iter(decoded.observations.iter().map(|found| found.number.as_i64())), [1_000, 2_000]);
