@@ -123,7 +123,9 @@ pub async fn silence(scene: &Scene) -> eyre::Result<()> {
     let time = parse_quantity(&page["observations"][0]["blockTimestamp"])?.to::<u64>() + 1;
     let claim = IPrivateStreams::claimSilenceCall { triggerId: id, time };
     let accepted = wait_until("the time of the claim", async || Ok(retailer.rejection(&claim).await.is_none())).await;
-    accepted.map_err(|error| error.wrap_err(format!("the claim for {time}")))?;
+    if let Err(error) = accepted {
+        return Err(error.wrap_err(format!("the claim for {time}: {:?}", retailer.rejection(&claim).await)));
+    }
     retailer.send(THINGS_ADDRESS, &claim, U256::ZERO).await?;
     let topics =
         json!([IPrivateStreams::SilenceRefuted::SIGNATURE_HASH, B256::from(id), B256::from(U256::from(retailer.id()))]);
