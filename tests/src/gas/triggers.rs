@@ -177,8 +177,9 @@ mod tests {
     /// An hour is stricter than a day, because the first write to each slot is spread over fewer readings.
     #[test]
     fn evaluation_stays_within_its_gas_targets() {
-        for (rules, gas) in RULES.iter().zip(gas_per_reading(60).unwrap()) {
-            assert!((5_000..=rules.gas_max).contains(&gas), "{}: {gas} gas per reading", rules.name);
+        // A quiet threshold only reads one slot per device. The other triggers also write one.
+        for ((rules, gas), least) in RULES.iter().zip(gas_per_reading(60).unwrap()).zip([2_100, 5_000]) {
+            assert!((least..=rules.gas_max).contains(&gas), "{}: {gas} gas per reading", rules.name);
         }
     }
 }
