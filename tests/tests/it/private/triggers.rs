@@ -108,7 +108,7 @@ pub async fn geofence(scene: &Scene) -> eyre::Result<U256> {
     Ok(id)
 }
 
-/// A true silence fires. Then the device reports again, and the retailer claims that it has not.
+/// A true silence fires. Then the device reports again, and a member claims that it has not.
 pub async fn silence(scene: &Scene) -> eyre::Result<()> {
     let (retailer, stream) = (&scene.retailer, scene.north_fleet.stream);
     let silence = Trigger { duration: SILENCE, ..trigger(scene, TriggerKind::Silence, None) };
@@ -121,17 +121,19 @@ pub async fn silence(scene: &Scene) -> eyre::Result<()> {
     let filter = json!({ "private": true, "fleet": stream, "source": scene.tag(retailer, scene.north_fleet, &scene.quiet).await? });
     let page = retailer.rpc.call("pervade_getObservations", json!([filter])).await?;
     let time = parse_quantity(&page["observations"][0]["blockTimestamp"])?.to::<u64>() + 1;
+    // A member has one open claim. The retailer's node uses its own for the true silence if an endorsement is late.
+    let claimant = &scene.north;
     let claim = IPrivateStreams::claimSilenceCall { triggerId: id, time };
-    let accepted = wait_until("the time of the claim", async || Ok(retailer.rejection(&claim).await.is_none())).await;
+    let accepted = wait_until("the time of the claim", async || Ok(claimant.rejection(&claim).await.is_none())).await;
     if let Err(error) = accepted {
-        return Err(error.wrap_err(format!("the claim for {time}: {:?}", retailer.rejection(&claim).await)));
+        return Err(error.wrap_err(format!("the claim for {time}: {:?}", claimant.rejection(&claim).await)));
     }
-    retailer.send(THINGS_ADDRESS, &claim, U256::ZERO).await?;
+    claimant.send(THINGS_ADDRESS, &claim, U256::ZERO).await?;
     let topics =
-        json!([IPrivateStreams::SilenceRefuted::SIGNATURE_HASH, B256::from(id), B256::from(U256::from(retailer.id()))]);
-    wait_until("the refutation", async || Ok(!retailer.logs(THINGS_ADDRESS, topics.clone()).await?.is_empty())).await?;
+        json!([IPrivateStreams::SilenceRefuted::SIGNATURE_HASH, B256::from(id), B256::from(U256::from(claimant.id()))]);
+    wait_until("the refutation", async || Ok(!claimant.logs(THINGS_ADDRESS, topics.clone()).await?.is_empty())).await?;
     let error =
-        retailer.rejection(&IPrivateStreams::concludeSilenceCall { triggerId: id, member: retailer.id() }).await;
+        claimant.rejection(&IPrivateStreams::concludeSilenceCall { triggerId: id, member: claimant.id() }).await;
     ensure!(error.as_ref().is_some_and(|error| error.contains("no such claim")), "{error:?}");
     Ok(())
 }
