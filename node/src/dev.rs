@@ -96,6 +96,20 @@ pub fn mnemonic_accounts(count: u32) -> Result<Vec<PrivateKeySigner>, NodeError>
     (0..count).into_par_iter().map(|index| Ok(key.child(index).map_err(failed)?.signer())).collect()
 }
 
+/// Returns the development account for `--dev.unlock`.
+///
+/// # Errors
+/// Returns an error unless the genesis file gives that account to a member, which only a test network does.
+pub(crate) fn unlock(spec: &ChainSpec, index: u8) -> Result<PrivateKeySigner, NodeError> {
+    let is_member = |account: &PrivateKeySigner| {
+        spec.pervade().is_some_and(|chain| chain.members.id_of(account.address()).is_some())
+    };
+    mnemonic_accounts(u32::from(index) + 1)?.pop().filter(is_member).ok_or_else(|| NodeError::Setting {
+        setting: "dev.unlock",
+        reason: format!("no member in the genesis file has development account {index}; remove this setting"),
+    })
+}
+
 /// Returns whether `validators` is the development validator set. Its key is public, so its signatures prove nothing.
 pub fn is_public(validators: &[ValidatorConfig]) -> bool {
     let public = validator().map(|key| compressed_public_key(&key));
@@ -166,6 +180,13 @@ mod tests {
         let accounts = network(2).accounts;
         assert_eq!(accounts[0].address().to_string(), "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
         assert_eq!(accounts[1].address().to_string(), "0x70997970C51812dc3A010C7d01b50e0d17dc79C8");
+    }
+
+    #[test]
+    fn unlocks_only_an_account_of_a_genesis_member() {
+        let network = network(2);
+        assert_eq!(unlock(&network.spec, 1).unwrap().address(), network.accounts[1].address());
+        assert!(unlock(&network.spec, 2).unwrap_err().to_string().contains("dev.unlock"));
     }
 
     #[test]

@@ -162,6 +162,7 @@ impl Node {
         }
         let OpenedChain { spec, storage, datadir, temporary } = chain;
         datadir.check_restore_finished()?;
+        let unlocked = config.dev.unlock.map(|index| crate::dev::unlock(&spec, index)).transpose()?;
         let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), config.history.sinks)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
@@ -220,7 +221,7 @@ impl Node {
             private: private.as_ref().map(|private| private.service.clone() as Arc<dyn PrivateStreams>),
             accounts: match &role {
                 Role::Producer { accounts, .. } => accounts.clone(),
-                Role::Member { .. } | Role::ReadOnly => Vec::new(),
+                Role::Member { .. } | Role::ReadOnly => Vec::from_iter(unlocked),
             },
             client_version: crate::client_version(),
             health: health.healthy_probe(),

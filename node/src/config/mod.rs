@@ -360,7 +360,7 @@ impl NodeConfig {
             keys: keys.unwrap_or_default(),
             tokens,
             requires_key: self.rpc.auth,
-            is_development: self.dev.enabled,
+            is_development: self.dev.enabled || self.dev.unlock.is_some(),
             access_log: self.rpc.access_log,
             proxies: self.proxies()?,
             tls: tls.transpose()?,

@@ -340,7 +340,11 @@ section! {
         /// Balance of each funded account in ether with --dev [default: 10000]
         balance: u64 ["dev.balance", "PERVADE_DEV_BALANCE", "ETHER"] = 10_000;
     }
-    optional {}
+    optional {
+        /// Index of a test member's development account. The node signs with it and serves private data to any
+        /// client. `pervade devnet` sets this
+        unlock: u8 ["dev.unlock", "PERVADE_DEV_UNLOCK", "INDEX"];
+    }
 }
 
 section! {

@@ -10,9 +10,7 @@ mod display;
 mod gateway;
 
 use super::testnet::{NetworkArgs, unix_time};
-use crate::testnet::{
-    API_KEYS_FILE, DATA_DIR, FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore, validator_dir,
-};
+use crate::testnet::{DATA_DIR, FUNDED_ACCOUNTS, GENESIS_FILE, Testnet, TestnetPlan, member_keystore, validator_dir};
 use alloy_primitives::hex;
 use child::Validator;
 use clap::Args;
@@ -71,8 +69,13 @@ async fn serve(args: &DevnetArgs) -> Result<(), NodeError> {
         return Err(NodeError::Setting { setting: "http.port", reason });
     }
     let (mut validators, mut gateway) = (Vec::new(), args.gateway.node_arguments(&testnet)?);
-    for (port, validator) in (args.http_port..).zip(&testnet.validators) {
-        validators.push(Validator::start(validator.dir.clone(), port, std::mem::take(&mut gateway))?);
+    let accounts = mnemonic_accounts(FUNDED_ACCOUNTS)?;
+    for (index, (port, validator)) in (args.http_port..).zip(&testnet.validators).enumerate() {
+        let mut arguments = std::mem::take(&mut gateway);
+        // The members of a network from `testnet init` have no development accounts.
+        let member = accounts.get(index).and_then(|account| testnet.spec.pervade()?.members.id_of(account.address()));
+        arguments.extend(member.map(|_| format!("--dev.unlock={index}")));
+        validators.push(Validator::start(validator.dir.clone(), port, arguments)?);
     }
     println!("{}", banner(&testnet, args)?);
     let result = watch(&mut validators, &shutdown).await;
@@ -173,7 +176,6 @@ fn banner(testnet: &Testnet, args: &DevnetArgs) -> Result<String, NodeError> {
         let (account, log) = (validator.account, validator.dir.join(child::LOG_FILE));
         let _ = writeln!(text, "  http://127.0.0.1:{port}  {account}  {}", log.display());
     }
-    let keys = args.dir.join("nodeN").join(API_KEYS_FILE);
-    let _ = writeln!(text, "\nTo read a member's private streams, append /KEY from {} to its URL.", keys.display());
+    let _ = writeln!(text, "\nOpen a validator's URL in a browser to act as its member.");
     Ok(text)
 }
