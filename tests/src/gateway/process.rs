@@ -23,7 +23,8 @@ pub struct GatewayProcess {
 }
 
 impl GatewayProcess {
-    /// Starts a gateway with its files in `dir`, and waits until it reports its status.
+    /// Starts a gateway with its files in `dir`, and waits until it is ready. It never sends a command that was
+    /// open before then, because a new journal cannot tell whether an earlier one has sent it.
     ///
     /// # Errors
     /// Returns an error if the gateway exits or does not respond.
@@ -32,13 +33,14 @@ impl GatewayProcess {
         let [metrics] = free_ports()?;
         let process = run(dir, rpc, metrics)?;
         let mut gateway = Self { dir: dir.to_owned(), rpc: rpc.to_owned(), metrics, process };
-        gateway.wait().await?;
+        gateway.wait_for("ready").await?;
         Ok(gateway)
     }
 
-    async fn wait(&mut self) -> eyre::Result<()> {
-        let started = Instant::now();
-        while self.status().await.is_err() {
+    /// Waits until a page of the metrics endpoint reports success.
+    async fn wait_for(&mut self, page: &str) -> eyre::Result<()> {
+        let (started, url) = (Instant::now(), format!("http://127.0.0.1:{}/{page}", self.metrics));
+        while !reqwest::get(&url).await.is_ok_and(|response| response.status().is_success()) {
             self.process.check()?;
             if started.elapsed() > READY_MAX {
                 bail!("the gateway is not responding:\n{}", self.log());
@@ -82,7 +84,7 @@ impl GatewayProcess {
     /// Returns an error if the gateway exits or does not respond.
     pub async fn restart(&mut self) -> eyre::Result<()> {
         self.process = run(&self.dir, &self.rpc, self.metrics)?;
-        self.wait().await
+        self.wait_for("status").await
     }
 
     /// Stops the gateway with SIGTERM.
