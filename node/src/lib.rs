@@ -46,7 +46,7 @@ pub mod metrics;
 pub mod observer;
 pub mod pacing;
 pub mod private;
-pub mod producer;
+mod producer;
 pub mod recovery;
 mod relay;
 pub mod reload;
@@ -56,6 +56,7 @@ pub mod shutdown;
 pub mod signer;
 pub mod sinks;
 pub mod snapshot;
+pub mod time_travel;
 mod tls;
 mod upgrades;
 

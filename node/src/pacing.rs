@@ -2,7 +2,10 @@
 use crate::{NodeError, ledger::Ledger};
 use pervade_chainspec::PervadeConfig;
 use pervade_evm_ext::{governance::chain_settings, things::next_due_time, upgrades};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 use tokio::time::sleep;
 
 /// The longest single sleep while waiting for a wall-clock time. The system clock may be adjusted in the meantime.
@@ -75,9 +78,13 @@ pub fn next_base_fee(ledger: &Ledger, timestamp: u64) -> Option<u64> {
     ledger.spec().next_base_fee(head.header(), child)
 }
 
+/// The seconds by which this process's clock is ahead of the host's. Only a development node changes it.
+pub(crate) static CLOCK_LEAD_S: AtomicU64 = AtomicU64::new(0);
+
 /// Returns the current Unix time in milliseconds, or 0 before 1970.
 pub(crate) fn unix_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+    let now = SystemTime::now() + Duration::from_secs(CLOCK_LEAD_S.load(Ordering::Relaxed));
+    now.duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Returns the current Unix time in seconds.

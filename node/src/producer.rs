@@ -14,12 +14,14 @@ use crate::{
     metrics,
     pacing::{Pacing, next_base_fee, sleep_until_unix, unix_seconds, work_due_s},
     shutdown::Shutdown,
+    time_travel::{BlockRequest, TimeTravel},
 };
 use alloy_primitives::Address;
 use pervade_evm_ext::ProposalAttributes;
 use pervade_storage::ExecutedBlock;
 use pervade_txpool::{PooledTransaction, TxPool};
 use std::{
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -27,7 +29,7 @@ use tokio::{
     runtime::Handle,
     sync::{
         broadcast::{self, error::RecvError},
-        oneshot,
+        mpsc, oneshot,
     },
     time::{sleep, sleep_until},
 };
@@ -53,19 +55,23 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const LOG_PERIOD: Duration = Duration::from_secs(1);
 
 /// The block producer of a development node.
-pub struct Producer {
+pub(crate) struct Producer {
     /// The ledger that blocks are committed to.
-    pub ledger: Ledger,
+    pub(crate) ledger: Ledger,
     /// The source of transactions.
-    pub pool: TxPool,
+    pub(crate) pool: TxPool,
     /// The channel that announces each block after it is durable.
-    pub heads: broadcast::Sender<ExecutedBlock>,
+    pub(crate) heads: broadcast::Sender<ExecutedBlock>,
     /// The account that is recorded as the proposer.
-    pub proposer: Address,
+    pub(crate) proposer: Address,
     /// The block timing, unless governance overrides it.
-    pub pacing: Pacing,
+    pub(crate) pacing: Pacing,
+    /// The timestamp that a client has chosen.
+    pub(crate) travel: Arc<TimeTravel>,
+    /// The blocks that clients have asked for.
+    pub(crate) requests: mpsc::Receiver<BlockRequest>,
     /// Stops the thread after the current block.
-    pub shutdown: Shutdown,
+    pub(crate) shutdown: Shutdown,
 }
 
 /// The reason why the producer woke up.
@@ -94,6 +100,8 @@ struct ProducerState {
     stuck: Option<broadcast::Receiver<PooledTransaction>>,
     /// Whether the transactions that arrived before `stuck` was set have been tried.
     tried: bool,
+    /// The client that waits for the next block.
+    request: Option<BlockRequest>,
     logged: Instant,
     unlogged_blocks: u64,
     unlogged_transactions: usize,
@@ -104,7 +112,7 @@ impl Producer {
     ///
     /// # Errors
     /// Returns an error if the thread cannot be spawned.
-    pub fn start(self, runtime: Handle) -> Result<oneshot::Receiver<Result<(), NodeError>>, NodeError> {
+    pub(crate) fn start(self, runtime: Handle) -> Result<oneshot::Receiver<Result<(), NodeError>>, NodeError> {
         let (sender, result) = oneshot::channel();
         thread::Builder::new()
             .name("producer".into())
@@ -116,7 +124,7 @@ impl Producer {
         Ok(result)
     }
 
-    fn run(self, runtime: &Handle) -> Result<(), NodeError> {
+    fn run(mut self, runtime: &Handle) -> Result<(), NodeError> {
         let now = Instant::now();
         let mut state = ProducerState {
             pacing: self.pacing,
@@ -125,6 +133,7 @@ impl Producer {
             last_transactions: 0,
             stuck: None,
             tried: false,
+            request: None,
             logged: now.checked_sub(LOG_PERIOD).unwrap_or(now),
             unlogged_blocks: 0,
             unlogged_transactions: 0,
@@ -148,10 +157,10 @@ impl Producer {
         }
     }
 
-    async fn wait(&self, state: &mut ProducerState) -> WakeReason {
+    async fn wait(&mut self, state: &mut ProducerState) -> WakeReason {
         let block_at = state.last + state.pacing.block_period;
         let empty_at = state.pacing.empty_block_period.map(|period| state.last + period);
-        let ProducerState { stuck, tried, due_s, .. } = state;
+        let ProducerState { stuck, tried, due_s, request: requested, .. } = state;
         let pending = async {
             if let Some(arrivals) = stuck
                 && *tried
@@ -179,6 +188,10 @@ impl Producer {
         let wake = tokio::select! {
             biased;
             () = self.shutdown.triggered() => return WakeReason::Stop,
+            Some(request) = self.requests.recv() => {
+                *requested = Some(request);
+                WakeReason::Empty
+            }
             () = pending => WakeReason::Pending,
             () = due => WakeReason::Empty,
             () = empty => WakeReason::Empty,
@@ -194,8 +207,9 @@ impl Producer {
     fn produce(&self, wake: WakeReason, state: &mut ProducerState) -> Result<Option<usize>, NodeError> {
         let started = Instant::now();
         let head = self.ledger.head();
+        let (request, chosen) = (state.request.take(), *self.travel.next_timestamp.lock());
         let attributes = ProposalAttributes {
-            timestamp: unix_seconds().max(head.header().timestamp),
+            timestamp: chosen.unwrap_or_else(unix_seconds).max(head.header().timestamp),
             proposer: self.proposer,
             supported_version: self.ledger.spec().supported_version(),
             time_max: EXECUTION_TIME_MAX,
@@ -225,6 +239,9 @@ impl Producer {
             return Ok(None);
         }
         let built = Instant::now();
+        if let Some(timestamp) = chosen {
+            self.travel.reach(timestamp);
+        }
         self.ledger.commit(executed.clone())?;
         let committed = Instant::now();
         self.pool.on_block(&executed);
@@ -232,6 +249,9 @@ impl Producer {
         self.log(state, &executed, committed - started);
         // Sending only fails if there are no subscribers.
         let _ = self.heads.send(executed.without_state());
+        if let Some(request) = request {
+            let _ = request.send(attributes.timestamp);
+        }
         Ok(Some(transactions))
     }
 

@@ -24,6 +24,7 @@ use crate::{
     reserve,
     shutdown::Shutdown,
     sinks::{self, SinkPositions},
+    time_travel::{Controls, TimeTravel},
     upgrades,
 };
 use alloy_primitives::Address;
@@ -33,8 +34,8 @@ use pervade_chainspec::ChainSpec;
 use pervade_gateway::service::StatusBoard;
 use pervade_p2p::{NetworkConfig, NetworkHandle};
 use pervade_rpc::{
-    ClusterView, GatewayRelay, GatewayView, NetworkControl, OperatorControl, PrivateStreams, RpcContext, RpcHandle,
-    SinkRegistry,
+    ClusterView, DevControl, GatewayRelay, GatewayView, NetworkControl, OperatorControl, PrivateStreams, RpcContext,
+    RpcHandle, SinkRegistry,
 };
 use pervade_storage::{Storage, StorageError};
 use pervade_txpool::TxPool;
@@ -48,7 +49,7 @@ use std::{
 use tempfile::TempDir;
 use tokio::{
     runtime::Handle,
-    sync::{broadcast, oneshot},
+    sync::{broadcast, mpsc, oneshot},
     task::JoinHandle,
 };
 
@@ -72,6 +73,8 @@ pub enum Role {
         pacing: Pacing,
         /// The accounts that the node signs transactions for.
         accounts: Vec<PrivateKeySigner>,
+        /// The snapshots and the sockets, which outlive a restart.
+        travel: Arc<TimeTravel>,
     },
     /// A validator or follower in a network that runs consensus.
     Member {
@@ -120,6 +123,7 @@ pub struct Node {
     health: Health,
     shutdown: Shutdown,
     rpc: RpcHandle,
+    rpc_closed: Shutdown,
     metrics_server: Option<JoinHandle<()>>,
     /// Receives the result of block production or consensus when it stops.
     blocks: Option<oneshot::Receiver<Result<(), NodeError>>>,
@@ -206,7 +210,18 @@ impl Node {
         let private = private.map(|setup| setup.attach(&ledger, cluster.as_ref(), &heads));
         let status = StatusBoard::default();
         let reloader = Reloader::default();
+        let (rpc_closed, (blocks, requests)) = (Shutdown::default(), mpsc::channel(1));
+        let dev = match &role {
+            Role::Producer { travel, .. } => {
+                let (travel, storage, shutdown) = (travel.clone(), storage.clone(), shutdown.clone());
+                let controls = Controls { travel, storage, blocks, shutdown, rpc_closed: rpc_closed.clone() };
+                Some(Arc::new(controls) as Arc<dyn DevControl>)
+            }
+            Role::Member { .. } | Role::ReadOnly => None,
+        };
+        let hardhat = dev.clone().filter(|_| config.dev.hardhat);
         let context = RpcContext {
+            dev,
             spec: spec.clone(),
             storage: storage.clone(),
             pool: pool.clone(),
@@ -223,7 +238,8 @@ impl Node {
                 Role::Producer { accounts, .. } => accounts.clone(),
                 Role::Member { .. } | Role::ReadOnly => Vec::from_iter(unlocked),
             },
-            client_version: crate::client_version(),
+            client_version: hardhat.as_ref().map_or("", |_| "hardhat-compatible ").to_owned()
+                + &crate::client_version(),
             health: health.healthy_probe(),
             ready: health.ready_probe(),
         };
@@ -249,13 +265,15 @@ impl Node {
             .zip(journal)
             .map(|(role, journal)| gateway::start(role, journal, rpc.local.clone(), status, shutdown.clone()));
         let (blocks, network, private_requests) = match (role, cluster) {
-            (Role::Producer { account, pacing, .. }, _) => {
+            (Role::Producer { account, pacing, travel, .. }, _) => {
                 let producer = Producer {
                     ledger: ledger.clone(),
                     pool: pool.clone(),
                     heads,
                     proposer: account,
                     pacing,
+                    travel,
+                    requests,
                     shutdown: shutdown.clone(),
                 };
                 (Some(producer.start(Handle::current())?), None, None)
@@ -284,6 +302,11 @@ impl Node {
             tokio::spawn(upgrades::monitor(ledger.clone(), shutdown.clone())),
         ];
         let sinks = sinks::start(sinks.unwrap_or_default(), rpc.local.clone(), shutdown.clone());
+        // Hardhat's tests take the time from the latest block, and the genesis block has a fixed one.
+        if let Some(dev) = hardhat.filter(|_| ledger.head().number() == 0) {
+            // The producer reports its own failures.
+            let _ = dev.mine().await;
+        }
         health.set_serving();
         let (http, ws) = (rpc.http, rpc.ws);
         Ok(Self {
@@ -296,6 +319,7 @@ impl Node {
             health,
             shutdown,
             rpc,
+            rpc_closed,
             metrics_server,
             blocks,
             network,
@@ -366,7 +390,7 @@ impl Node {
             if let Some(private) = self.private {
                 private.join().await;
             }
-            self.rpc.stop().await;
+            tokio::join!(self.rpc.stop(), async { self.rpc_closed.trigger() });
             if let Some(network) = self.network {
                 network.shutdown().await;
             }

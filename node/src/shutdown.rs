@@ -28,6 +28,19 @@ impl Shutdown {
         self.triggered.send_replace(true);
     }
 
+    /// Returns a signal that follows this one, but can also be triggered alone. It needs a Tokio runtime.
+    pub fn child(&self) -> Self {
+        let child = Self { triggered: watch::Sender::new(self.is_triggered()), hung_up: self.hung_up.clone() };
+        let (parent, follower) = (self.clone(), child.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                () = parent.triggered() => follower.trigger(),
+                () = follower.triggered() => {}
+            }
+        });
+        child
+    }
+
     /// Returns whether the shutdown has been triggered.
     pub fn is_triggered(&self) -> bool {
         *self.triggered.borrow()

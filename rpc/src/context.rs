@@ -1,5 +1,5 @@
 //! The dependencies that the node passes to the servers, and the traits that it implements for them.
-use crate::{PrivateStreams, cluster::Cluster, http::Probe};
+use crate::{AgreementHost, DevControl, PrivateStreams, cluster::Cluster, http::Probe};
 use alloy_primitives::{Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::ChainSpec;
@@ -31,6 +31,8 @@ pub struct RpcContext {
     pub control: Option<Arc<dyn NetworkControl>>,
     /// The operator's interface to the node's settings.
     pub operator: Option<Arc<dyn OperatorControl>>,
+    /// The controls of a development node.
+    pub dev: Option<Arc<dyn DevControl>>,
     /// The relay through which gateways exchange messages.
     pub relay: Option<Arc<dyn GatewayRelay>>,
     /// The embedded gateway.
@@ -39,6 +41,8 @@ pub struct RpcContext {
     pub sinks: Option<Arc<dyn SinkRegistry>>,
     /// The private store and the service that fills it.
     pub private: Option<Arc<dyn PrivateStreams>>,
+    /// The agent and the stored records of agreements.
+    pub agreements: Option<Arc<dyn AgreementHost>>,
     /// The accounts for which the node signs. Only a development network has any.
     pub accounts: Vec<PrivateKeySigner>,
     /// The result of `web3_clientVersion`.

@@ -30,6 +30,7 @@
 mod access;
 mod access_log;
 mod admin;
+mod agreement_host;
 mod api;
 mod block_id;
 mod browse;
@@ -82,6 +83,7 @@ mod subscription;
 mod testing;
 mod things;
 mod threads;
+mod time_travel;
 mod tokens;
 mod trace;
 mod txpool;
@@ -90,6 +92,7 @@ mod web3;
 
 pub use access::AccessLists;
 pub use access_log::ACCESS_LOG_TARGET;
+pub use agreement_host::{AgreementHost, AgreementRecord};
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{
@@ -107,4 +110,5 @@ pub use private_admin::{PrivateProgress, PrivateStreams};
 pub use protocol::protocol_status;
 pub use roles::{ApiKey, Role, Roles};
 pub use server::{NAMESPACES, RpcHandle, serve};
+pub use time_travel::DevControl;
 pub use tokens::{KeySetError, TokenIssuer};

@@ -2,7 +2,7 @@
 use crate::{
     admin, api::Module, browse, catalog, customer, database, debug, eth, events, explain, gateway, meters, modules,
     net, observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things,
-    trace, txpool, web3,
+    time_travel, trace, txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 
@@ -16,6 +16,7 @@ pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     trace::register(&mut module)?;
     otterscan::register(&mut module)?;
     testing::register(&mut module)?;
+    time_travel::register(&mut module)?;
     net::register(&mut module)?;
     web3::register(&mut module)?;
     txpool::register(&mut module)?;

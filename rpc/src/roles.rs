@@ -22,9 +22,11 @@ impl Role {
     /// Returns the role that a method requires.
     pub(crate) fn of_method(method: &str) -> Self {
         match method.split_once('_') {
-            Some(("debug" | "trace" | "ots" | "erigon" | "testing", _) | ("pervade", "submitSinkStatus")) => {
-                Self::Debug
-            }
+            Some(
+                ("debug" | "trace" | "ots" | "erigon" | "testing" | "evm", _)
+                | ("hardhat", "mine")
+                | ("pervade", "submitSinkStatus"),
+            ) => Self::Debug,
             Some(("pervade", name)) if name.starts_with("private") || name.contains("Private") => Self::Private,
             Some(("pervade", "signingDomain")) => Self::Read,
             Some((_, name)) if ["send", "sign", "submit"].iter().any(|verb| name.starts_with(verb)) => Self::Send,

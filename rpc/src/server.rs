@@ -200,7 +200,11 @@ impl Listener<'_> {
         let bind_error = |error: io::Error| {
             io::Error::new(error.kind(), format!("cannot listen on {address} (--http.port, --ws.port): {error}"))
         };
-        let listener = TcpListener::bind(address).await.map_err(bind_error)?;
+        let listener = match &self.api.context.dev {
+            Some(dev) => dev.listener(address).and_then(TcpListener::from_std),
+            None => TcpListener::bind(address).await,
+        };
+        let listener = listener.map_err(bind_error)?;
         let bound = listener.local_addr()?;
         let (stop, server) = stop_channel();
         // Build one service per connection, because subscriptions are keyed by the connection's ID.
@@ -247,10 +251,10 @@ impl Listener<'_> {
     }
 }
 
-/// Returns whether a method's namespace is enabled. The discovery methods are always enabled.
+/// Returns whether a method's namespace is enabled. The discovery and development methods are always enabled.
 fn is_enabled(method: &str, namespaces: &[String]) -> bool {
     match method.split_once('_').map(|(namespace, _)| namespace) {
-        Some("rpc" | "hardhat") => true,
+        Some("rpc" | "hardhat" | "evm") => true,
         // `personal_sign` is the name under which wallets know `eth_sign`.
         Some("personal") => namespaces.iter().any(|name| name == "eth"),
         // Otterscan also calls a method of Erigon, for which it was written.

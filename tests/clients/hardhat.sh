@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tests Hardhat and Ignition with default settings against a development node: hardhat.sh HTTP_URL. `--install` only
-# installs them.
+# Tests Hardhat and Ignition with default settings against a development node: hardhat.sh HTTP_URL [PERVADE_BINARY].
+# `--install` only installs them.
 cd "$(dirname "$0")/hardhat" && . ../report.sh
 export NODE_URL=$1 HARDHAT_DISABLE_TELEMETRY_PROMPT=true HARDHAT_IGNITION_CONFIRM_DEPLOYMENT=false
 # Hardhat requires a newer Node.js than Debian provides, so it is installed as an npm package.
@@ -24,6 +24,15 @@ step 'deploys two transactions with Ignition in seconds' deploys
 
 tests() { hardhat test; }
 step 'runs tests against the node' tests
+
+# Other clients must not see a clock that is ahead, so this starts its own node.
+travels() (
+  . ../driver.sh
+  PERVADE_DEV_HARDHAT=true start "$binary"
+  NODE_URL=$http hardhat test nodejs helpers/time_travel.js
+)
+binary=${2:-}
+[ -z "$binary" ] || step 'moves the time and restores snapshots with the network helpers' travels
 
 mocks() {
   local library=../../../contracts

@@ -82,7 +82,7 @@ client curl ./curl.sh "$http" "$venv/bin/python"
 CLIENT_S_MAX=900 client forge ./forge.sh "$http"
 CLIENT_S_MAX=900 client terms ./terms.sh
 wait "$hardhat"
-client hardhat ./hardhat.sh "$http"
+client hardhat ./hardhat.sh "$http" "${1#--url}"
 wait "$c"
 client c ../../sdk/c/check.sh "$http"
 wait "$wot"

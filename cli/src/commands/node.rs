@@ -98,7 +98,8 @@ async fn serve(
     let datadir = chain.datadir.root().to_owned();
     // With a remote signer, this process is a validator although it has no key.
     let role_name = if config.validator.signer.is_some() { "validator" } else { role.name() };
-    let node = match Node::start(config, chain, role, gateway, shutdown).await {
+    let (spec, _temporary) = (chain.spec.clone(), chain.temporary.take());
+    let node = match Node::start(config, chain, role.clone(), gateway, shutdown.child()).await {
         // A requested shutdown is not an error.
         Err(NodeError::Interrupted { waiting_for }) => {
             tracing::info!(waiting_for, "node stopped during startup");
@@ -106,7 +107,7 @@ async fn serve(
         }
         started => started?,
     };
-    node.reloader.set_source(source);
+    node.reloader.set_source(source.clone());
     if let Some(banner) = banner.filter(|_| !config.log.quiet && config.verbosity.verbosity > 1) {
         let mut text = banner;
         for (kind, scheme, addr) in [("HTTP:", "http", node.http), ("WebSocket:", "ws", node.ws)] {
@@ -130,6 +131,18 @@ async fn serve(
         "node started"
     );
     node.run().await?;
+    // A development node also stops to take or restore a snapshot.
+    while let Role::Producer { travel, .. } = &role
+        && travel.finish_pending(&DataDir::new(&datadir))?
+        && !shutdown.is_triggered()
+    {
+        let datadir = DataDir::new(&datadir);
+        let (_, storage) = datadir.open_chain(None, config.storage_options()?)?;
+        let chain = OpenedChain { spec: spec.clone(), storage, datadir, temporary: None };
+        let node = Node::start(config, chain, role.clone(), gateway_role(config, &spec)?, shutdown.child()).await?;
+        node.reloader.set_source(source.clone());
+        node.run().await?;
+    }
     tracing::info!("node stopped");
     Ok(())
 }
@@ -157,7 +170,7 @@ pub fn open(config: &NodeConfig) -> Result<(OpenedChain, Role, Option<String>), 
         let banner = network.banner();
         let account = network.validator.address();
         let accounts = network.accounts.iter().chain([&network.validator]).cloned().collect();
-        let role = Role::Producer { account, pacing: network.pacing, accounts };
+        let role = Role::Producer { account, pacing: network.pacing, accounts, travel: Arc::default() };
         return Ok((open_dev(config, network)?, role, Some(banner)));
     }
     NodeSetup::read(config)?.open(config)

@@ -329,6 +329,9 @@ section! {
         /// Run a single-validator development network with funded accounts and chain ID 1337. Blocks are produced as
         /// transactions arrive
         enabled ["dev", "PERVADE_DEV"] = false;
+        /// Support Hardhat's network helpers with --dev: start the client version with "hardhat", as they require, and
+        /// begin with a block at the current time
+        hardhat ["dev.hardhat", "PERVADE_DEV_HARDHAT"] = false;
     }
     values {
         /// Block interval with --dev, including empty blocks; 0 produces blocks on demand [default: 0]
