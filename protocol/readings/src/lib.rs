@@ -6,6 +6,8 @@
 //!
 //! The chain, the nodes and the verifier of bundles all call [`read`], so they agree on each reading's time and trust
 //! level. The crate has no state. A caller that counts messages drops the replays, which have the same [`SignedId`].
+//!
+//! [`series`] turns the verified messages of any device, public or private, into the input of payment terms.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
     clippy::unwrap_used,
@@ -16,6 +18,7 @@
 )]
 
 mod key;
+pub mod series;
 
 pub use key::DeviceKey;
 
