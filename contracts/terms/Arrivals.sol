@@ -31,13 +31,11 @@ library Arrivals {
     /// @notice Turns positions into the meters that remain to a fence, from 0 inside it up to 100 km. As a Signal, they give the time in the fence.
     function distances(Reading[] memory positions, Geofence memory fence) internal pure returns (Reading[] memory result) {
         result = new Reading[](positions.length);
-        int256 cosine = _cos(fence.latitude * PI / HALF_TURN);
+        int256 scale = cosine(fence.latitude);
         for (uint256 i = 0; i < positions.length; i++) {
             Reading reading = positions[i];
-            int256 north = (reading.value() >> 64) - fence.latitude;
-            int256 east = ((3 * HALF_TURN + int64(reading.value()) - fence.longitude) % (2 * HALF_TURN) - HALF_TURN) * cosine / 1e18;
-            int256 meters = int256(Math.sqrt(uint256(north * north + east * east))) * HALF_TURN_METERS / HALF_TURN;
-            result[i] = reading.withValue(Math.clamp(meters - fence.radiusMeters, 0, DISTANCE_METERS_MAX));
+            (int256 x, int256 y) = (east(int64(reading.value()), fence.longitude, scale), (reading.value() >> 64) - fence.latitude);
+            result[i] = reading.withValue(metersBeyond(x * x + y * y, fence.radiusMeters));
         }
     }
 
@@ -76,9 +74,20 @@ library Arrivals {
         return Range(Math.min(earliest, previous), end + 1, end + 1);
     }
 
-    /// @dev Sums the Taylor series, with 18 decimals. Solady has no trigonometry.
-    function _cos(int256 radians) private pure returns (int256 sum) {
-        int256 term = 1e18;
+    /// @notice Returns how far a longitude is east of another on the flat map, whose unit is 1e-7 degrees of latitude.
+    function east(int256 longitude, int256 origin, int256 cosineOfLatitude) internal pure returns (int256) {
+        return ((3 * HALF_TURN + longitude - origin) % (2 * HALF_TURN) - HALF_TURN) * cosineOfLatitude / 1e18;
+    }
+
+    /// @notice Turns a squared distance on the flat map into the meters beyond a radius, from 0 up to 100 km.
+    function metersBeyond(int256 squared, int256 radiusMeters) internal pure returns (int256) {
+        return Math.clamp(int256(Math.sqrt(uint256(squared))) * HALF_TURN_METERS / HALF_TURN - radiusMeters, 0, DISTANCE_METERS_MAX);
+    }
+
+    /// @notice Returns the cosine of a latitude, with 18 decimals.
+    /// @dev It sums the Taylor series, because Solady has no trigonometry.
+    function cosine(int256 latitude) internal pure returns (int256 sum) {
+        (int256 radians, int256 term) = (latitude * PI / HALF_TURN, 1e18);
         for (int256 n = 1; term != 0; n += 2) {
             sum += term;
             term = -Math.sMulWad(term, Math.sMulWad(radians, radians)) / (n * (n + 1));

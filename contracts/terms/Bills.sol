@@ -17,13 +17,13 @@ struct Line {
 /// @param amount The total. Its estimate is the sum of the lines.
 /// @param carry What the next period needs to know, such as the last billed reading.
 /// @param deferredSeconds The time before the period's end that is left to the next bill, whose series start that much earlier.
-/// @param isComplete Whether the agreement is over, as after an arrival, so that it can settle before the period ends.
+/// @param completedAt The time in the period at which the agreement was fulfilled, as by an arrival, or zero. It can then settle early.
 struct Bill {
     Line[] lines;
     Range amount;
     bytes carry;
     int256 deferredSeconds;
-    bool isComplete;
+    int256 completedAt;
 }
 
 using Bills for Bill global;

@@ -23,6 +23,8 @@ using Counters for Counter global;
 library Counters {
     /// @notice A flag that `accepted` sets: the increase since the previous reading is unknown.
     uint256 internal constant AFTER_JUMP = 128;
+    /// @notice A flag that `accepted` sets: the counter may have fallen back since the previous reading, so it may have counted more.
+    uint256 internal constant AFTER_FALL = 64;
     /// @dev The maximum number of consecutive dips and spikes that one span passes over.
     uint256 private constant OUTLIERS_MAX = 3;
 
@@ -106,7 +108,7 @@ library Counters {
                 if (scores[i] > best) (best, last) = (scores[i], int256(i + 1));
             }
         }
-        return _trace(series, links, uint256(last));
+        return _trace(counter, series, links, uint256(last));
     }
 
     /// @dev Passing over a value that lies on the way would spread a jump over enough time to make it plausible.
@@ -118,13 +120,23 @@ library Counters {
         return _follows(counter, series[from], series[to]);
     }
 
-    function _trace(Reading[] memory series, int256[] memory links, uint256 last) private pure returns (Reading[] memory path) {
+    /// @dev Returns whether the readings that a span passes over keep counting after a single break. A meter does that if a power cut
+    /// returns it to a saved value, but so does a gateway that repeats old values.
+    function _mayHaveFallen(Counter memory counter, Reading[] memory series, uint256 from, uint256 to) private pure returns (bool) {
+        uint256 breaks;
+        for (uint256 i = from; i < to; i++) if (!_follows(counter, series[i], series[i + 1])) breaks++;
+        return breaks == 1 && series[from + 1].value() != series[to - 1].value();
+    }
+
+    function _trace(Counter memory counter, Reading[] memory series, int256[] memory links, uint256 last) private pure returns (Reading[] memory path) {
         path = new Reading[](last);
         uint256 count;
         unchecked {
             while (last-- > 0) {
                 int256 link = links[last];
-                path[count++] = series[last].with(link < 0 ? AFTER_JUMP : uint256(link) < last ? Readings.AFTER_GAP : 0);
+                uint256 flags = link < 0 ? AFTER_JUMP : uint256(link) < last ? Readings.AFTER_GAP : 0;
+                if (link > 0 && flags != 0 && _mayHaveFallen(counter, series, uint256(link) - 1, last)) flags |= AFTER_FALL;
+                path[count++] = series[last].with(flags);
                 last = uint256(link < 0 ? -link : link);
             }
             for (uint256 i = 0; i < count / 2; i++) (path[i], path[count - 1 - i]) = (path[count - 1 - i], path[i]);

@@ -25,6 +25,29 @@ library Ranges {
         return Range(a.least + b.least, a.estimate + b.estimate, a.most + b.most);
     }
 
+    /// @notice Subtracts `b` from `a`.
+    function minus(Range memory a, Range memory b) internal pure returns (Range memory) {
+        return Range(a.least - b.most, a.estimate - b.estimate, a.most - b.least);
+    }
+
+    /// @notice Multiplies two ranges.
+    function times(Range memory a, Range memory b) internal pure returns (Range memory) {
+        return _around(times(a, b.least), a.estimate * b.estimate, times(a, b.most));
+    }
+
+    /// @notice Divides by a range, and rounds half away from zero. If silence can make the divisor zero, pass `b.max(exactly(1))`.
+    function over(Range memory a, Range memory b) internal pure returns (Range memory) {
+        require(b.least > 0 || b.most < 0, "the divisor can be zero");
+        return _around(over(a, b.least), divide(a.estimate, b.estimate), over(a, b.most));
+    }
+
+    /// @notice Returns the number of units that a number has started, as for "each hour or part of it". Less than zero counts as none.
+    function started(Range memory a, int256 unit) internal pure returns (Range memory) {
+        require(unit > 0, "the unit must be positive");
+        Range memory up = beyond(a, 1 - unit);
+        return Range(up.least / unit, up.estimate / unit, up.most / unit);
+    }
+
     /// @notice Multiplies by a factor of either sign.
     function times(Range memory a, int256 factor) internal pure returns (Range memory) {
         (int256 first, int256 second) = (a.least * factor, a.most * factor);
@@ -75,5 +98,9 @@ library Ranges {
     /// @notice Divides two integers, and rounds half away from zero.
     function divide(int256 dividend, int256 divisor) internal pure returns (int256) {
         return dividend / divisor + 2 * (dividend % divisor) / divisor;
+    }
+
+    function _around(Range memory a, int256 estimate, Range memory b) private pure returns (Range memory) {
+        return Range(Math.min(a.least, b.least), estimate, Math.max(a.most, b.most));
     }
 }

@@ -14,7 +14,7 @@ library Readings {
     uint256 internal constant GATEWAY_TIME = 2;
     /// @notice The source has another value for the same instant, which is also in the series.
     uint256 internal constant CONFLICT = 4;
-    /// @notice This is the first reading of a device that has replaced the previous one.
+    /// @notice This is the declared first value of a meter that has replaced the previous one.
     uint256 internal constant NEW_DEVICE = 8;
 
     /// @notice Packs a reading. It reverts if a field does not fit.

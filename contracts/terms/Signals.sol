@@ -2,7 +2,7 @@
 pragma solidity ^0.8.24;
 
 import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
-import {Range, Ranges} from "./Ranges.sol";
+import {Range, Ranges, exactly} from "./Ranges.sol";
 import {Reading, Readings} from "./Readings.sol";
 
 /// @notice The physical assumptions that bound a sampled value while its readings are missing.
@@ -27,6 +27,15 @@ struct Signal {
     Range end;
 }
 
+/// @notice The unbroken times in which a value was in a band or a state.
+/// @param count The number of spells that were longer than allowed.
+/// @param excessSeconds The sum of the times by which they were longer.
+struct Spells {
+    Range count;
+    Range longestSeconds;
+    Range excessSeconds;
+}
+
 using Signals for Signal global;
 
 /// @title Time-weighted values
@@ -36,6 +45,14 @@ library Signals {
         uint256 next;
         Range duration;
         Range value;
+    }
+
+    /// @dev The current spell. `isCounted` serves the least count, and the other two fields the most.
+    struct Spell {
+        Range length;
+        bool isCounted;
+        bool isSpent;
+        int256 sinceCount;
     }
 
     /// @dev 0 °C in hundredths of a kelvin.
@@ -85,6 +102,67 @@ library Signals {
     function meanKineticTemperature(Signal memory signal) internal pure returns (Range memory) {
         Range memory rate = _mean(signal, _reactionRate);
         return Range(_temperature(rate.least), _temperature(rate.estimate), _temperature(rate.most));
+    }
+
+    /// @notice Returns the lowest and the highest value. Unlike the other results, they include a reading that held for less than a second.
+    function extremes(Signal memory signal) internal pure returns (Range memory lowest, Range memory highest) {
+        require(signal.end.least > signal.start, "extremes need an end after their start");
+        (lowest, highest) = (exactly(type(int128).max), exactly(type(int128).min));
+        Piece memory piece;
+        while (_advance(signal, piece)) _include(lowest, highest, piece);
+        for (uint256 i = 0; i < signal.series.length; i++) {
+            Reading reading = signal.series[i];
+            int256 before = reading.time() - 1;
+            if (before < signal.start || before >= signal.end.most) continue;
+            piece.value.least = piece.value.estimate = piece.value.most = reading.value();
+            piece.duration.least = reading.has(Readings.CONFLICT) ? int256(0) : signal.end.least - before;
+            piece.duration.estimate = signal.end.estimate - before;
+            _include(lowest, highest, piece);
+        }
+    }
+
+    /// @notice Returns the spells, which are the unbroken times with a value from `low` to `high`. The start and the end cut a spell.
+    /// @param allowedSeconds The length up to which a spell is ignored, such as the agreed time to repair a fault.
+    function spells(Signal memory signal, int256 low, int256 high, int256 allowedSeconds) internal pure returns (Spells memory result) {
+        Piece memory piece;
+        Spell memory spell;
+        (Range memory value, Range memory length) = (piece.value, spell.length);
+        while (_advance(signal, piece)) {
+            length.least = value.least >= low && value.most <= high ? length.least + piece.duration.least : int256(0);
+            length.estimate = value.estimate >= low && value.estimate <= high ? length.estimate + piece.duration.estimate : int256(0);
+            length.most = value.most >= low && value.least <= high ? length.most + piece.duration.most : int256(0);
+            if (length.most > 0) _extend(result, spell, piece.duration, allowedSeconds);
+            else (spell.isCounted, spell.sinceCount, spell.isSpent) = (false, 0, false);
+        }
+    }
+
+    function _extend(Spells memory result, Spell memory spell, Range memory step, int256 allowed) private pure {
+        (Range memory length, Range memory longest, Range memory excess) = (spell.length, result.longestSeconds, result.excessSeconds);
+        longest.least = Math.max(longest.least, length.least);
+        longest.estimate = Math.max(longest.estimate, length.estimate);
+        longest.most = Math.max(longest.most, length.most);
+        excess.least += Math.clamp(length.least - allowed, 0, step.least);
+        excess.estimate += Math.clamp(length.estimate - allowed, 0, step.estimate);
+        excess.most += Math.clamp(length.most - allowed, 0, step.most);
+
+        if (length.estimate > allowed && length.estimate - step.estimate <= allowed) result.count.estimate++;
+        // A gap can join two spells, so they are certain to count only once.
+        if (length.least > allowed && !spell.isCounted) (spell.isCounted, result.count.least) = (true, result.count.least + 1);
+        // A gap can also end each spell as soon as it counts, and start another.
+        if (length.least == 0) spell.isSpent = false;
+        if (spell.isSpent) return;
+        int256 count = (spell.sinceCount += step.most) / (allowed + 1);
+        spell.sinceCount %= allowed + 1;
+        if (count > 0 && length.least > 0) (count, spell.sinceCount, spell.isSpent) = (1, 0, true);
+        result.count.most += count;
+    }
+
+    function _include(Range memory lowest, Range memory highest, Piece memory piece) private pure {
+        Range memory value = piece.value;
+        (lowest.least, highest.most) = (Math.min(lowest.least, value.least), Math.max(highest.most, value.most));
+        if (piece.duration.estimate <= 0) return;
+        (lowest.estimate, highest.estimate) = (Math.min(lowest.estimate, value.estimate), Math.max(highest.estimate, value.estimate));
+        if (piece.duration.least > 0) (lowest.most, highest.least) = (Math.min(lowest.most, value.most), Math.max(highest.least, value.least));
     }
 
     function _seconds(Signal memory signal, int256 low, int256 high, bool within) private pure returns (Range memory sum) {

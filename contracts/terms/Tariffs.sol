@@ -90,6 +90,15 @@ library Tariffs {
         _truncate(tariff, count);
     }
 
+    /// @notice Returns the lowest and the highest price from the window at an index up to a time.
+    function extremes(Window[] memory tariff, uint256 index, int256 to) internal pure returns (int256 low, int256 high) {
+        for ((low, high) = (type(int256).max, type(int256).min);; index++) {
+            Window memory window = tariff[index];
+            (low, high) = (Math.min(low, window.low), Math.max(high, window.high));
+            if (window.end >= to) break;
+        }
+    }
+
     /// @dev Returns the value at a time, and the time of the next change or else `last`.
     function _lookUp(Change[] memory changes, int256 time, int256 last) private pure returns (int256, int256) {
         uint256 i = 1;

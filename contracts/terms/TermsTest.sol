@@ -10,6 +10,18 @@ import {Reading, Readings} from "./Readings.sol";
 abstract contract TermsTest {
     address private constant CONSOLE = 0x000000000000000000636F6e736F6c652e6c6f67;
 
+    /// @notice Returns the only period of an agreement with one source. `parameters` is the ABI encoding of the terms' struct.
+    function _onePeriod(bytes memory parameters, int256 start, int256 end, Reading[] memory series) internal pure returns (Input memory input) {
+        input = Input(parameters, 0, start, end, true, "", new Reading[][](1));
+        input.series[0] = series;
+    }
+
+    /// @notice Returns readings at regular times from `start` to `end` inclusive, whose value changes by `change` in each step.
+    function _regular(int256 start, int256 end, int256 stepSeconds, int256 value, int256 change) internal pure returns (Reading[] memory series) {
+        series = new Reading[](uint256((end - start) / stepSeconds + 1));
+        for (uint256 i = 0; i < series.length; i++) series[i] = Readings.pack(start + int256(i) * stepSeconds, value + int256(i) * change, 0);
+    }
+
     /// @notice Evaluates terms, and requires a consistent bill.
     function _evaluate(ITerms terms, Input memory input) internal pure returns (Bill memory bill) {
         bill = terms.evaluate(input);
@@ -18,7 +30,8 @@ abstract contract TermsTest {
         require(sum == bill.amount.estimate, "the lines do not add up to the estimate");
         require(bill.amount.least <= sum && sum <= bill.amount.most, "the estimate is outside the range");
         require(bill.deferredSeconds >= 0, "deferredSeconds is negative");
-        require(bill.deferredSeconds == 0 || !(input.isLast || bill.isComplete), "the last bill defers something");
+        require(bill.deferredSeconds == 0 || !(input.isLast || bill.completedAt != 0), "the last bill defers something");
+        require(bill.completedAt == 0 || (bill.completedAt > input.start && bill.completedAt <= input.end), "completedAt is outside the period");
     }
 
     /// @notice Drops readings in many ways, and returns the most that either party is then certain to get beyond its due.

@@ -84,6 +84,62 @@ library Usages {
         return (tally.cost.plus(Range(tally.exact, tally.exact, tally.exact)), tally.quantity);
     }
 
+    /// @notice Returns the increase in each interval of a length, counted from the start of a usage that `between` has returned.
+    /// The last interval can be shorter.
+    function intervals(Usage memory usage, int256 length) internal pure returns (Range[] memory increases) {
+        increases = new Range[](uint256((usage.to - usage.from + length - 1) / length));
+        uint256 next = 1;
+        for (uint256 i = 0; i < increases.length; i++) {
+            int256 from = usage.from + int256(i) * length;
+            next = _measure(usage, next, from, Math.min(from + length, usage.to), increases[i]);
+        }
+    }
+
+    /// @notice Returns the greatest of the `intervals`, as for a demand charge.
+    function peak(Usage memory usage, int256 length) internal pure returns (Range memory highest) {
+        Range memory increase;
+        uint256 next = 1;
+        for (int256 from = usage.from; from < usage.to; from += length) {
+            next = _measure(usage, next, from, Math.min(from + length, usage.to), increase);
+            highest.least = Math.max(highest.least, increase.least);
+            highest.estimate = Math.max(highest.estimate, increase.estimate);
+            highest.most = Math.max(highest.most, increase.most);
+        }
+    }
+
+    /// @dev Sets `sum` to the increase in an interval. It starts with the span that ends at the reading `next`, and returns where to continue.
+    function _measure(Usage memory usage, uint256 next, int256 from, int256 to, Range memory sum) private pure returns (uint256) {
+        sum.least = sum.estimate = sum.most = 0;
+        int256 unknown = to - from;
+        for (; next < usage.readings.length; next++) {
+            Reading second = usage.readings[next];
+            if (second.time() > from && !second.has(Counters.AFTER_JUMP)) {
+                Reading first = usage.readings[next - 1];
+                unknown -= _addShare(usage.counter, first, second, from, to, sum);
+            }
+            if (second.time() > to) break;
+        }
+        if (unknown > 0) sum.most += usage.counter.limit(unknown);
+        return next;
+    }
+
+    /// @dev Adds an interval's share of a span, and returns the seconds that this explains.
+    function _addShare(Counter memory counter, Reading first, Reading second, int256 from, int256 to, Range memory sum) private pure returns (int256) {
+        // An increase has 128 bits, and a time 40.
+        unchecked {
+            int256 length = second.time() - first.time();
+            (from, to) = (Math.max(from - first.time(), 0), Math.min(to - first.time(), length));
+            if (to < from || (to == from && length > 0)) return 0;
+            int256 increase = counter.distance(first, second);
+            int256 share = length == 0 ? increase : increase * to / length - increase * from / length;
+            sum.estimate += share;
+            if (to - from < length && (first.hasGapUntil(second, counter.maxStepSeconds) || first.has(Readings.CONFLICT))) share = increase;
+            else sum.least += share;
+            sum.most += share;
+            return second.has(Counters.AFTER_FALL) ? int256(0) : to - from;
+        }
+    }
+
     function _addSpan(Usage memory usage, Tally memory tally, Reading first, Reading second) private pure {
         (int256 from, int256 to) = (first.time(), second.time());
         // An increase within one second belongs to the window that owns that second.
@@ -91,6 +147,7 @@ library Usages {
         if (from >= usage.to || usage.from >= usage.to) return;
         int256 increase = usage.counter.distance(first, second);
         Window memory window = tally.tariff[_seek(tally, Math.max(from, usage.from))];
+        if (second.has(Counters.AFTER_FALL)) _addExtremes(tally, Math.min(to, usage.to), usage.counter.limit(to - from) - increase, true);
         bool isCut = from < usage.from || to > usage.to;
         if (!isCut && to <= window.end && window.low == window.high) {
             tally.quantity += increase;
@@ -133,12 +190,8 @@ library Usages {
 
     /// @dev Widens the cost by an increase at the lowest and the highest price from the current window up to a time.
     function _addExtremes(Tally memory tally, int256 to, int256 increase, bool mayNotCount) private pure {
-        (int256 low, int256 high) = mayNotCount ? (int256(0), int256(0)) : (type(int256).max, type(int256).min);
-        for (uint256 i = tally.window;; i++) {
-            Window memory window = tally.tariff[i];
-            (low, high) = (Math.min(low, window.low), Math.max(high, window.high));
-            if (window.end >= to) break;
-        }
+        (int256 low, int256 high) = Tariffs.extremes(tally.tariff, tally.window, to);
+        if (mayNotCount) (low, high) = (Math.min(low, 0), Math.max(high, 0));
         tally.cost.least += increase * low;
         tally.cost.most += increase * high;
     }

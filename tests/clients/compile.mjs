@@ -11,7 +11,11 @@ const hex = (code) => code.slice(2) + '\n';
 // `deployed` is runtime code for genesis accounts, and `bytecode` is creation code for transactions.
 const { abi, bytecode } = compile(target, 'Token.sol');
 const alarm = compile(library, 'examples/Alarm.sol');
+// 5574: the contract is installed in the genesis state, so the limit on code size does not apply.
+const agreements = compile(library, 'Agreements.sol', { viaIR: true, allowed: ['5574'] });
 const outputs = {
+  // `pervade-chainspec` embeds this file.
+  '../../contracts/agreements/Agreements.bin': Buffer.from(agreements.deployed.slice(2), 'hex'),
   // `pervade thing alarm` embeds this file.
   '../../contracts/examples/Alarm.json': JSON.stringify({ abi: alarm.abi, bytecode: alarm.bytecode }) + '\n',
   'Token.json': JSON.stringify({ abi, bytecode }, null, 1) + '\n',
@@ -37,16 +41,21 @@ const outputs = {
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
-  'ColdChain.hex': hex(compile(library, 'examples/ColdChain.sol').bytecode),
-  'Metered.hex': hex(compile(library, 'examples/Metered.sol').bytecode),
-  'Households.hex': hex(compile(library, 'examples/Households.sol').bytecode),
+  'DeliveryBonus.hex': hex(compile(library, 'examples/DeliveryBonus.sol').bytecode),
+  'OddToken.hex': hex(compile(target, 'OddToken.sol').deployed),
   'PrivateWatcher.hex': hex(compile(target, 'PrivateWatcher.sol').bytecode),
   'Encounter.hex': hex(compile(library, 'examples/Encounter.sol').bytecode),
   // Warning 5159 is about `selfdestruct`, which this contract uses on purpose.
   'Hostile.hex': hex(compile(target, 'Hostile.sol', { allowed: ['5159'] }).bytecode),
 };
+// The node embeds the templates, and recognizes them by the hash of their code.
+for (const name of ['ColdChainTerms', 'MeteredTerms', 'AvailabilityTerms', 'IndexInsuranceTerms']) {
+  const terms = compile(library, `terms/templates/${name}.sol`);
+  outputs[`../../contracts/terms/compiled/${name}.abi.json`] = JSON.stringify(terms.abi) + '\n';
+  outputs[`../../contracts/terms/compiled/${name}.hex`] = hex(terms.bytecode);
+}
 for (const [name, text] of Object.entries(outputs)) {
   const file = new URL(name, target);
   if (!process.argv.includes('--check')) writeFileSync(file, text);
-  else if (readFileSync(file, 'utf8') !== text) throw new Error(`${name} is out of date; run compile.mjs`);
+  else if (!readFileSync(file).equals(Buffer.from(text))) throw new Error(`${name} is out of date; run compile.mjs`);
 }

@@ -8,14 +8,14 @@ const root = new URL('../../', import.meta.url);
 /// Returns the contents of a file and its transitive imports, keyed by path from the repository root.
 function sources(name, found = {}) {
   if (name in found) return found;
-  found[name] = readFileSync(new URL(name, root), 'utf8');
-  for (const [, file] of found[name].matchAll(/^import [^;]*"(.+)";/gm)) sources(path.join(path.dirname(name), file), found);
+  found[name] = readFileSync(new URL(name.replace(/^solady\//, 'tests/clients/node_modules/solady/src/'), root), 'utf8');
+  for (const [, file] of found[name].matchAll(/^import [^;]*"(.+)";/gm)) sources(file.startsWith('.') ? path.join(path.dirname(name), file) : file, found);
   return found;
 }
 
 /// Compiles the contract that has the same name as `file`. `directory` is a URL. Compiler warnings are errors unless
 /// their codes are in `allowed`.
-export function compile(directory, file, { evmVersion = 'cancun', allowed = [] } = {}) {
+export function compile(directory, file, { evmVersion = 'cancun', viaIR, allowed = [] } = {}) {
   const name = path.relative(root.pathname, new URL(file, directory).pathname);
   const contract = path.basename(file, '.sol');
   const contents = sources(name);
@@ -25,13 +25,15 @@ export function compile(directory, file, { evmVersion = 'cancun', allowed = [] }
     settings: {
       optimizer: { enabled: true, runs: 200 },
       evmVersion,
+      viaIR,
       metadata: { bytecodeHash: 'none', appendCBOR: false },
       outputSelection: { [name]: { [contract]: ['abi', 'evm.bytecode.object', 'evm.deployedBytecode.object'] } },
     },
   });
   const read = (imported) => ({ contents: contents[imported] });
   const output = JSON.parse(cached(input + JSON.stringify(contents), (solc) => solc.compile(input, { import: read })));
-  const errors = (output.errors ?? []).filter((error) => !allowed.includes(error.errorCode));
+  const isForeign = (error) => error.severity === 'warning' && error.sourceLocation?.file.startsWith('solady/');
+  const errors = (output.errors ?? []).filter((error) => !allowed.includes(error.errorCode) && !isForeign(error));
   if (errors.length > 0) throw new Error(errors.map((error) => error.formattedMessage).join('\n'));
   const { abi, evm } = output.contracts[name][contract];
   return { abi, bytecode: '0x' + evm.bytecode.object, deployed: '0x' + evm.deployedBytecode.object };

@@ -73,6 +73,6 @@ contract ColdChainTerms is ITerms {
         bill.add("Freezing", frozen.estimate * 1e18 / 1 minutes, "min", frozen.exceeds(p.frozenSeconds).times(-p.price));
         bill.add("Late delivery", delivery.exceeds(input.end).times(-p.latePenalty));
         bill.clamp("Penalties beyond the freight", 0, p.price);
-        bill.isComplete = delivery.most <= input.end;
+        if (delivery.most <= input.end) bill.completedAt = delivery.most;
     }
 }

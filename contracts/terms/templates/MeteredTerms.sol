@@ -2,13 +2,15 @@
 pragma solidity ^0.8.24;
 
 import {Counter} from "../Counters.sol";
+import {EventLog, Events} from "../Events.sol";
 import {Bill, ITerms, Input} from "../ITerms.sol";
 import {Range, exactly} from "../Ranges.sol";
+import {Reading} from "../Readings.sol";
 import {Change, Tariffs, Window} from "../Tariffs.sol";
-import {Baseline, Usage, Usages} from "../Usages.sol";
+import {Baseline, Usages} from "../Usages.sol";
 
 /// @title The bill of one meter, at fixed, time-of-use or spot prices
-/// @notice Each register is a source. Published prices, if a register uses them, are the last source. A charging station is billed by
+/// @notice Each register is a source. Published prices, if a register uses them, are the last source. A charging station is best billed by
 /// the lifetime register in its records, so each session counts once, even if its record is lost.
 contract MeteredTerms is ITerms {
     /// @dev Prices are in millionths of the currency's smallest unit.
@@ -17,12 +19,14 @@ contract MeteredTerms is ITerms {
     /// @param prices The prices per `unit` by the second of the cycle. A fixed price has one entry.
     /// @param spotFactor What one step of the published price adds to the price, or zero. It is 1,000 for cents per MWh and a bill in kWh.
     /// @param isCredit Whether the supplier pays for this register, as for exported energy.
+    /// @param isSessions Whether each reading is the quantity of one session, which has the price at its end, instead of a running total.
     struct Register {
         string label;
         Counter counter;
         Change[] prices;
         int256 spotFactor;
         bool isCredit;
+        bool isSessions;
     }
 
     /// @param standingCharge The fixed amount per period.
@@ -70,18 +74,26 @@ contract MeteredTerms is ITerms {
         bill.add("Standing charge", exactly(p.standingCharge * PRICE_SCALE * p.countsPerUnit));
         for (uint256 i = 0; i < count; i++) {
             if (input.carry.length == 0) baselines[i].time = input.start;
-            Usage memory usage = Usages.take(p.registers[i].counter, input.series[i], baselines[i], input.end, input.isLast);
-            _charge(bill, p, p.registers[i], usage, spot);
-            if (input.end - usage.to > bill.deferredSeconds) bill.deferredSeconds = input.end - usage.to;
+            Register memory register = p.registers[i];
+            Window[] memory tariff = Tariffs.timeOfUse(register.prices, p.cycleSeconds, p.utcOffsets, baselines[i].time, input.end);
+            if (register.spotFactor > 0) tariff = Tariffs.plus(tariff, spot, register.spotFactor);
+            (Range memory cost, int256 counts) = _take(input, register, input.series[i], baselines[i], tariff);
+            if (register.isCredit) cost = cost.times(-1);
+            counts = counts * 1e18 / p.countsPerUnit;
+            bill.add(register.label, counts, p.unit, cost);
+            if (input.end - baselines[i].time > bill.deferredSeconds) bill.deferredSeconds = input.end - baselines[i].time;
         }
         bill.round(PRICE_SCALE * p.countsPerUnit);
         bill.carry = abi.encode(baselines);
     }
 
-    function _charge(Bill memory bill, Parameters memory p, Register memory register, Usage memory usage, Window[] memory spot) private pure {
-        Window[] memory tariff = Tariffs.timeOfUse(register.prices, p.cycleSeconds, p.utcOffsets, usage.from, usage.to);
-        if (register.spotFactor > 0) tariff = Tariffs.plus(tariff, spot, register.spotFactor);
-        (Range memory cost, int256 counts) = usage.cost(tariff);
-        bill.add(register.label, counts * 1e18 / p.countsPerUnit, p.unit, register.isCredit ? cost.times(-1) : cost);
+    /// @dev Returns the cost and the quantity since a baseline, and moves the baseline.
+    function _take(Input memory input, Register memory register, Reading[] memory series, Baseline memory baseline, Window[] memory tariff)
+        private pure returns (Range memory, int256)
+    {
+        if (!register.isSessions) return Usages.take(register.counter, series, baseline, input.end, input.isLast).cost(tariff);
+        EventLog memory sessions = Events.take(register.counter, series, baseline.time, input.end, input.isLast);
+        baseline.time = sessions.to;
+        return sessions.cost(tariff);
     }
 }

@@ -1,46 +1,33 @@
 //! [`Curve`]: the readings of a counter that are accepted, and the increases between them.
-use super::{Counter, Quality, Reading, Register, Series, Tariff};
-use std::{collections::BTreeSet, ops::Range};
+use super::{Counter, Quality, Reading, Series};
+use std::ops::Range;
 
 /// The maximum number of consecutive dips and spikes that one span passes over.
 const OUTLIERS_MAX: usize = 3;
 
 /// A plausible increase between two readings.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Span {
+struct Span {
     from: u64,
     to: u64,
-    /// The value at the start, unless an increase was cut at an end of a period.
-    value: Option<u64>,
     increase: u64,
+    /// Whether the readings in between keep counting after a single break, so that the increase may be greater. A meter
+    /// does that if a power cut returns it to a saved value, but so does a gateway that repeats old values.
+    may_have_fallen: bool,
 }
 
 impl Span {
-    pub(super) const fn seconds(&self) -> u64 {
+    const fn seconds(&self) -> u64 {
         self.to.saturating_sub(self.from)
-    }
-
-    /// Returns whether the span has only the least share of an increase across an end of a period.
-    pub(super) const fn is_least_share(&self) -> bool {
-        self.value.is_none()
-    }
-
-    /// Returns the part of a period that the span covers.
-    pub(super) fn clip(&self, period: &Range<u64>) -> Range<u64> {
-        self.from.max(period.start)..self.to.min(period.end)
     }
 
     /// Returns whether this is a gap across the start or the end of a period.
     const fn hides_edge(&self, period: &Range<u64>, max_gap: u64) -> bool {
-        self.seconds() > max_gap && self.increase != 0 && self.exceeds(period)
-    }
-
-    const fn exceeds(&self, period: &Range<u64>) -> bool {
-        self.from < period.start || self.to > period.end
+        self.seconds() > max_gap && self.increase != 0 && (self.from < period.start || self.to > period.end)
     }
 
     /// Returns a period's share of the increase. The shares of consecutive periods add up exactly.
-    pub(super) fn share(&self, period: &Range<u64>) -> u128 {
+    fn share(&self, period: &Range<u64>) -> u128 {
         let until = |time: u64| {
             if time >= self.to {
                 return u128::from(self.increase);
@@ -71,15 +58,15 @@ pub struct Curve {
 
 impl Curve {
     /// Returns the consumption in a period. It is an estimate if the readings around either end are more than `max_gap`
-    /// seconds apart, or if it includes a pinned meter's share of an increase across an end of a billed period.
+    /// seconds apart.
     pub fn consumption(&self, period: Range<u64>, max_gap: u64) -> Consumption {
         let (mut sum, mut known_until) = (Consumption::default(), period.start);
         for span in self.spans_in(&period) {
             sum.quantity = sum.quantity.saturating_add(span.share(&period));
-            if span.hides_edge(&period, max_gap) || span.is_least_share() {
+            if span.hides_edge(&period, max_gap) {
                 sum.quality = Quality::Estimated;
             }
-            if span.from <= known_until {
+            if span.from <= known_until && !span.may_have_fallen {
                 known_until = span.to;
             }
         }
@@ -94,56 +81,10 @@ impl Curve {
         &self.rejected
     }
 
-    pub(super) fn spans_in(&self, period: &Range<u64>) -> &[Span] {
+    fn spans_in(&self, period: &Range<u64>) -> &[Span] {
         let first = self.spans.partition_point(|span| span.to <= period.start);
         let end = self.spans.partition_point(|span| span.from < period.end || span.to <= period.end);
         self.spans.get(first..end).unwrap_or_default()
-    }
-}
-
-impl Tariff {
-    /// Returns the spans that a total counts in a summarized series.
-    pub(super) fn billed(&self, register: &Register, series: &Series) -> Curve {
-        let (mut curve, period) = (register.counter.curve(series), self.period());
-        // Dividing a gap between two periods would let the owner choose the tariff that applies.
-        curve.spans.retain(|span| !span.hides_edge(&period, self.max_gap));
-        // The owner can show each period other readings, so shares in proportion to time could add up to too much.
-        for span in curve.spans.iter_mut().filter(|span| span.exceeds(&period) && series.is_pinned_at(span.from)) {
-            let Range { start: from, end: to } = span.clip(&period);
-            if from < to {
-                let increase = self.least_share(register, &(span.from..span.to), span.increase);
-                *span = Span { from, to, value: span.value.filter(|_| span.increase == 0), increase };
-            }
-        }
-        curve
-    }
-
-    /// Returns the curve by which a total bills `series`, in more detail. The other `readings` only divide the increases
-    /// inside of a window, so the consumption of each window and of the period is exactly what the total counts.
-    pub fn curve(&self, register: &Register, series: &Series, readings: &[Reading]) -> Curve {
-        let (kept, counter) = (self.summarize(series), &register.counter);
-        let all = Series { readings: readings.to_vec(), exchanges: series.exchanges.clone(), ..*series };
-        let (billed, outliers) = (self.billed(register, &kept), BTreeSet::from_iter(counter.curve(&all).rejected));
-        let (mut spans, mut unused) = (Vec::new(), BTreeSet::from_iter(all.readings));
-        for mut span in billed.spans {
-            let next = self.boundaries.get(self.boundaries.partition_point(|boundary| *boundary <= span.from));
-            let end = if next.is_some_and(|boundary| *boundary >= span.to) { span.to } else { span.from };
-            let later = unused.range(Reading { time: span.from.saturating_add(1), value: 0 }..).copied();
-            for reading in Vec::from_iter(later.take_while(|it| it.time < end).filter(|it| !outliers.contains(it))) {
-                if let Some(value) = span.value
-                    && let Some(increase) = counter.increase(Reading { time: span.from, value }, reading)
-                    && let Some(rest) = span.increase.checked_sub(increase)
-                {
-                    spans.push(Span { to: reading.time, increase, ..span });
-                    span = Span { from: reading.time, to: span.to, value: Some(reading.value), increase: rest };
-                    unused.remove(&reading);
-                }
-            }
-            spans.push(span);
-        }
-        let (mut accepted, rejected) = (BTreeSet::from_iter(kept.readings), BTreeSet::from_iter(billed.rejected));
-        accepted.retain(|reading| !rejected.contains(reading));
-        Curve { spans, rejected: unused.difference(&accepted).copied().collect() }
     }
 }
 
@@ -161,7 +102,7 @@ struct Choice {
 impl Counter {
     /// Validates a series. Each meter between two exchanges is judged separately.
     pub fn curve(&self, series: &Series) -> Curve {
-        let Series { mut readings, mut exchanges, .. } = series.clone();
+        let Series { mut readings, mut exchanges } = series.clone();
         readings.sort_unstable();
         readings.dedup();
         exchanges.sort_by_key(|exchange| exchange.time);
@@ -214,11 +155,13 @@ impl Counter {
         let [first, skipped @ .., last] = readings else { return None };
         let increase = self.increase(*first, *last)?;
         let is_outlier = |reading: &Reading| self.distance(first.value, reading.value).is_none_or(|it| it > increase);
-        skipped.iter().all(is_outlier).then_some(Span {
+        let breaks = readings.windows(2).filter(|pair| self.increase(pair[0], pair[1]).is_none());
+        let keeps_counting = matches!(skipped, [early, .., late] if early.value != late.value);
+        skipped.iter().all(is_outlier).then(|| Span {
             from: first.time,
             to: last.time,
-            value: Some(first.value),
             increase,
+            may_have_fallen: keeps_counting && breaks.count() == 1,
         })
     }
 

@@ -1,20 +1,13 @@
-//! The rules that turn the readings of a counter into consumption, for contracts and queries alike.
-//! `docs/specification/totals.md` specifies them.
-//!
-//! ```text
-//! Series ── Counter::curve ──► Curve ──┬─ consumption ───► the quantity in a period
-//!                                      └─ Tariff::total ─► the least weighted sum that the readings prove
-//! ```
+//! The rules that turn the readings of a counter into consumption, for queries. Bills apply the same rules with
+//! `contracts/terms/Counters.sol`, and `docs/specification/counters.md` specifies them.
 //!
 //! Results depend neither on the order of the readings nor on duplicates. Times are in Unix seconds, and quantities are
 //! at the scale of the property. A period owns a reading at its end, and starts from the one at its start.
 mod curve;
-mod tariff;
 #[cfg(test)]
 mod tests;
 
 pub use curve::{Consumption, Curve};
-pub use tariff::{Register, Tariff, Total};
 
 use crate::{Observation, TimeSource, ValueKind};
 
@@ -46,8 +39,6 @@ pub struct Exchange {
     pub last: u64,
     /// The first value of the new meter.
     pub first: u64,
-    /// Whether the new meter's key is pinned.
-    pub is_pinned: bool,
 }
 
 /// The history of one counter at a metering point.
@@ -57,16 +48,6 @@ pub struct Series {
     pub readings: Vec<Reading>,
     /// The exchanges, in any order.
     pub exchanges: Vec<Exchange>,
-    /// Whether the terms pin the first meter's key, so that its owner can withhold readings but not invent them.
-    pub is_pinned: bool,
-}
-
-impl Series {
-    /// Returns whether the key of the meter that serves from a time on is pinned.
-    fn is_pinned_at(&self, time: u64) -> bool {
-        let earlier = self.exchanges.iter().filter(|exchange| exchange.time <= time);
-        earlier.max_by_key(|exchange| exchange.time).map_or(self.is_pinned, |exchange| exchange.is_pinned)
-    }
 }
 
 /// The reliability of a result. That of a sum is the greatest among its parts.
@@ -75,8 +56,7 @@ pub enum Quality {
     /// There are accepted readings at or near each boundary.
     #[default]
     Measured,
-    /// The increase is known, but not on which side of a boundary it happened. Either a gap hides that, or a pinned
-    /// meter has no reading at an end of a billed period.
+    /// The increase is known, but a gap hides on which side of a boundary it happened.
     Estimated,
     /// The increase is unknown for a part of the period.
     Doubtful,

@@ -74,7 +74,7 @@ contract ColdChainTest is Fixture {
         _expect(_pay(_set(_trip(0), 240, 289, 2_500)), PRICE);
         Bill memory bill = _evaluate(terms, _lose(_trip(0), 20 hours + 1, 1 days));
         _expect(bill.amount, PRICE);
-        require(bill.isComplete && !_evaluate(terms, _lose(_trip(0), 20 hours, 1 days)).isComplete, "complete");
+        require(bill.completedAt == START + 20 hours && _evaluate(terms, _lose(_trip(0), 20 hours, 1 days)).completedAt == 0, "complete");
         Input memory late = _trip(0);
         late.end = START + 20 hours - 1;
         _expect(_pay(late), PRICE - 20_000);

@@ -3,22 +3,21 @@ pragma solidity ^0.8.24;
 
 import {Counter} from "pervade/terms/Counters.sol";
 import {Change, Tariffs, Window} from "pervade/terms/Tariffs.sol";
-import {Baseline, Usages} from "pervade/terms/Usages.sol";
+import {Baseline, Usage, Usages} from "pervade/terms/Usages.sol";
 import "./Fixture.sol";
 
 contract CountersTest is Fixture {
-    bool private constant KNOWN = true;
-    bool private constant OPEN = false;
+    /// @dev The fields are in alphabetical order, as parseJson needs.
+    struct Case {
+        int256[] hourly;
+        bool isKnown;
+        int128[] limits;
+        string name;
+        int256 quantity;
+    }
 
     function _meter(int128 modulus) private pure returns (Counter memory) {
         return Counter(1 hours, 100, 0, modulus);
-    }
-
-    function _case(string memory name, Counter memory counter, string memory json, int256 quantity, bool isKnown) private pure {
-        Reading[] memory series = _hourly(json);
-        Range memory range = Usages.between(counter, series, START, series[series.length - 1].time()).quantity();
-        vm.assertEq(range.least, quantity, name);
-        require(range.estimate == quantity && (range.most == quantity) == isKnown, name);
     }
 
     function _cost(string memory readings, string memory prices) private pure returns (Range memory cost) {
@@ -26,36 +25,19 @@ contract CountersTest is Fixture {
         (cost,) = Usages.between(_meter(0), _hourly(readings), START, end).cost(Tariffs.spot(_hourly(prices), 1 hours, -10, 50, end));
     }
 
-    /// @dev These are the cases of protocol/semantics/src/counter/tests.rs.
-    function test_BillsAndQueriesApplyTheSameRules() external pure {
-        Counter memory unlimited = Counter(1 hours, type(int128).max, type(int128).max, 0);
-        _case("spurious zero", _meter(0), "[100, 101, 0, 102]", 2, KNOWN);
-        _case("zero, no limit", unlimited, "[100, 101, 0, 102]", 2, KNOWN);
-        _case("many zeros", _meter(0), "[100, 101, 0, 0, 0, 0, 0, 0, 102]", 2, KNOWN);
-        _case("zero first", _meter(0), "[0, 250, 251, 252, 253]", 3, OPEN);
-        _case("zero last", _meter(0), "[100, 101, 0]", 1, OPEN);
-        _case("dip", _meter(0), "[1000, 999, 1010]", 10, KNOWN);
-        _case("three dips", _meter(0), "[1000, 7, 8, 9, 1010]", 10, KNOWN);
-        _case("four dips", _meter(0), "[1000, 6, 7, 8, 9, 1010]", 3, OPEN);
-        _case("spike", _meter(0), "[1234, 40001234, 1236]", 2, KNOWN);
-        _case("spike, no limit", unlimited, "[1234, 40001234, 1236]", 2, KNOWN);
-        _case("plausible spike", _meter(0), "[10, 90, 12, 13]", 3, KNOWN);
-        _case("spikes at rest", _meter(0), "[0, 4096, 0, 4096, 0, 4096, 0, 4096, 0]", 0, KNOWN);
-        _case("spike last", _meter(0), "[10, 11, 40000]", 1, OPEN);
-        _case("at the limit", _meter(0), "[1, 102]", 101, KNOWN);
-        _case("past the limit", _meter(0), "[1, 103]", 0, OPEN);
-        _case("coarse steps", Counter(1 hours, 100, 1_000, 0), "[1000, 1000, 2000]", 1_000, KNOWN);
-        _case("rollover", _meter(10_000), "[9980, 9990, 5, 15]", 35, KNOWN);
-        _case("rollover to zero", _meter(10_000), "[9990, 0, 15]", 25, KNOWN);
-        _case("zero before a rollover", _meter(10_000), "[9990, 0, 9995]", 5, KNOWN);
-        _case("many zeros before a rollover", _meter(10_000), "[9990, 0, 0, 0, 0, 9995]", 5, KNOWN);
-        _case("undeclared rollover", _meter(0), "[9980, 9990, 5, 15]", 20, OPEN);
-        _case("dip is no rollover", _meter(10_000), "[5000, 4999, 5001]", 1, KNOWN);
-        _case("possible full turn", _meter(200), "[10, -1, 20]", 0, OPEN);
-        _case("reset", _meter(10_000), "[500, 510, 0, 10, 20]", 30, OPEN);
-        _case("jump", _meter(0), "[10, 11, 12, 200, 201, 202]", 4, OPEN);
-        _case("jump, then rest", _meter(0), "[10, 200, 200]", 0, OPEN);
-        _case("gap", _meter(0), "[10, -1, -1, 250]", 240, KNOWN);
+    function test_BillsAndQueriesApplyTheSameRules() external view {
+        Case[] memory cases = abi.decode(vm.parseJson(vm.readFile("../../../protocol/semantics/src/counter/cases.json")), (Case[]));
+        require(cases.length > 0, "no cases");
+        for (uint256 i = 0; i < cases.length; i++) {
+            Case memory it = cases[i];
+            int256 length = int256(it.hourly.length - 1) * 1 hours;
+            Usage memory usage = Usages.between(Counter(1 hours, it.limits[0], it.limits[1], it.limits[2]), _hourly(it.hourly), START, START + length);
+            for (uint256 j = 0; j < 2; j++) {
+                Range memory range = j == 0 ? usage.quantity() : usage.peak(length);
+                vm.assertEq(range.least, it.quantity, it.name);
+                require(range.estimate == it.quantity && (range.most == it.quantity) == it.isKnown, it.name);
+            }
+        }
     }
 
     function test_AnExchangeJoinsTwoMetersWhereverAPeriodEnds() external pure {

@@ -12,6 +12,8 @@ interface Vm {
     function assertApproxEqAbs(int256, int256, uint256, string calldata) external pure;
     function deployCode(string calldata) external returns (ITerms);
     function expectRevert(bytes calldata) external;
+    function readFile(string calldata) external view returns (string memory);
+    function parseJson(string calldata) external pure returns (bytes memory);
     function parseJsonIntArray(string calldata, string calldata) external pure returns (int256[] memory);
 }
 
@@ -26,8 +28,11 @@ abstract contract Fixture is TermsTest {
     }
 
     /// @dev Returns hourly readings from a JSON array, in which -1 stands for a lost one.
-    function _hourly(string memory json) internal pure returns (Reading[] memory series) {
-        int256[] memory values = vm.parseJsonIntArray(json, "$");
+    function _hourly(string memory json) internal pure returns (Reading[] memory) {
+        return _hourly(vm.parseJsonIntArray(json, "$"));
+    }
+
+    function _hourly(int256[] memory values) internal pure returns (Reading[] memory series) {
         bool[] memory isLost = new bool[](values.length);
         series = new Reading[](values.length);
         for (uint256 i = 0; i < values.length; i++) (series[i], isLost[i]) = (Readings.pack(START + int256(i) * 1 hours, values[i], 0), values[i] == -1);
