@@ -17,7 +17,7 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 31] = [
+const LAYERS: [&str; 33] = [
     "pervade-allocator",
     "pervade-testkit",
     "pervade-fs",
@@ -34,6 +34,7 @@ const LAYERS: [&str; 31] = [
     "pervade-semantics",
     "pervade-attestation",
     "pervade-readings",
+    "pervade-billing",
     "pervade-precompiles",
     "pervade-evm-ext",
     "pervade-txpool",
@@ -43,6 +44,7 @@ const LAYERS: [&str; 31] = [
     "pervade-gateway",
     "pervade-gatewayd",
     "pervade-sinks",
+    "pervade-invoices",
     "pervade-rpc",
     "pervade-node",
     "pervade-cli",
@@ -52,13 +54,14 @@ const LAYERS: [&str; 31] = [
 ];
 
 /// The crates that are pure or must work without a node, each with its only allowed workspace dependencies.
-const STANDALONE: [(&str, &[&str]); 16] = [
+const STANDALONE: [(&str, &[&str]); 17] = [
     ("pervade-testkit", &[]),
     ("pervade-fs", &[]),
     ("pervade-tls", &[]),
     ("pervade-rules", &[]),
     ("pervade-contracts", &["pervade-rules"]),
     ("pervade-light", &[]),
+    ("pervade-invoices", &["pervade-rpc-types"]),
     ("pervade-private-streams", &["pervade-contracts", "pervade-attestation", "pervade-semantics", "pervade-readings"]),
     ("pervade-rpc-types", &["pervade-light"]),
     ("pervade-client", &["pervade-contracts", "pervade-light", "pervade-rpc-types"]),

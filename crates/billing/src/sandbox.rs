@@ -1,0 +1,170 @@
+//! An EVM interpreter without a chain.
+use alloy_primitives::{B256, Bytes, hex, keccak256};
+use alloy_sol_types::{Panic, Revert, SolError};
+use pervade_rules::TermsLimits;
+use revm::{
+    bytecode::{Bytecode, OpCode, opcode as op},
+    context_interface::host::DummyHost,
+    interpreter::{
+        CallInput, GasTable, InputsImpl, Instruction, InstructionResult, InstructionTable, Interpreter,
+        InterpreterAction, SharedMemory, instruction_table,
+        instructions::gas_table_spec,
+        interpreter::{EthInterpreter, ExtBytecode},
+        interpreter_types::Jumps,
+    },
+    primitives::hardfork::SpecId,
+};
+
+/// The limits of one call.
+pub const LIMITS: &TermsLimits = &pervade_rules::Rules::LATEST.terms;
+/// The most characters of a revert reason that a [`Failure`] keeps.
+const REASON_CHARS_MAX: usize = 300;
+const SPEC: SpecId = SpecId::CANCUN;
+
+static GAS: GasTable = gas_table_spec(SPEC);
+static INSTRUCTIONS: InstructionTable<EthInterpreter, DummyHost> = {
+    let (mut table, mut opcode) = (instruction_table::<EthInterpreter, DummyHost>(), 0);
+    while opcode < table.len() {
+        if !is_pure(opcode as u8) {
+            table[opcode] = Instruction::unknown();
+        }
+        opcode += 1;
+    }
+    table
+};
+
+/// Returns whether the result of an instruction depends only on the code and the calldata. `CALLVALUE`, which Solidity
+/// checks in every function, is zero.
+const fn is_pure(opcode: u8) -> bool {
+    matches!(
+        opcode,
+        op::STOP..=op::SAR
+            | op::KECCAK256
+            | op::CALLVALUE..=op::CODECOPY
+            | op::RETURNDATASIZE
+            | op::RETURNDATACOPY
+            | op::POP..=op::MSTORE8
+            | op::JUMP..=op::MSIZE
+            | op::JUMPDEST
+            | op::MCOPY..=op::SWAP16
+            | op::RETURN
+            | op::REVERT
+            | op::INVALID
+    )
+}
+
+/// The reason why terms yield no bill.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// The code has reverted. The reason is short, and has no control characters.
+    #[error("the terms revert: {0}")]
+    Reverted(String),
+    /// The code has used up this much gas.
+    #[error("the terms need more than {0} gas; look for an endless loop, or for memory that a loop allocates")]
+    OutOfGas(u64),
+    /// The code has reached an instruction with this name.
+    #[error(
+        "the terms use the instruction {0}; they must be pure, compiled for Cancun, and call no contract, precompile \
+         or console.log"
+    )]
+    Forbidden(&'static str),
+    /// The code is not a valid program.
+    #[error("the terms stop with the EVM error {0}")]
+    Halted(String),
+    /// The input or the result exceeds a limit.
+    #[error("the call has {found} {what}, but the limit is {limit}")]
+    TooLarge {
+        /// What is counted.
+        what: &'static str,
+        /// The actual number.
+        found: usize,
+        /// The greatest allowed number.
+        limit: usize,
+    },
+    /// The result is not a consistent bill.
+    #[error("the terms return an invalid bill: {0}")]
+    InvalidBill(&'static str),
+}
+
+pub(crate) const fn within(what: &'static str, found: usize, limit: usize) -> Result<(), Failure> {
+    if found > limit { Err(Failure::TooLarge { what, found, limit }) } else { Ok(()) }
+}
+
+/// The runtime code of terms, ready to run. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Terms {
+    code: Bytecode,
+    hash: B256,
+}
+
+impl Terms {
+    /// Analyzes runtime code.
+    pub fn new(code: Bytes) -> Self {
+        Self { hash: keccak256(&code), code: Bytecode::new_legacy(code) }
+    }
+
+    /// Runs a pure constructor, and returns the terms that it would deploy.
+    ///
+    /// # Errors
+    /// Returns the reason why the constructor does not return.
+    pub fn from_creation_code(code: Bytes) -> Result<Self, Failure> {
+        Self::new(code).call(Bytes::new()).map(Self::new)
+    }
+
+    /// Returns the runtime code.
+    pub fn code(&self) -> Bytes {
+        self.code.original_bytes()
+    }
+
+    /// Returns the Keccak-256 hash of the runtime code, which an offer names.
+    pub const fn code_hash(&self) -> B256 {
+        self.hash
+    }
+
+    /// Calls a function that takes no readings, such as `check`, and returns its result.
+    ///
+    /// # Errors
+    /// Returns the reason why the code does not return.
+    pub fn call(&self, calldata: Bytes) -> Result<Bytes, Failure> {
+        self.run(calldata, LIMITS.gas_base)
+    }
+
+    pub(crate) fn run(&self, calldata: Bytes, gas: u64) -> Result<Bytes, Failure> {
+        let input = InputsImpl { input: CallInput::Bytes(calldata), ..Default::default() };
+        let code = ExtBytecode::new_with_hash(self.code.clone(), self.hash);
+        let mut interpreter = Interpreter::<EthInterpreter>::new(SharedMemory::new(), code, input, true, SPEC, gas);
+        let action = interpreter.run_plain(&INSTRUCTIONS, &GAS, &mut DummyHost::new(SPEC));
+        let InterpreterAction::Return(end) = action else { return Err(Failure::Forbidden("CALL")) };
+        match end.result {
+            InstructionResult::Return | InstructionResult::Stop => {
+                within("bytes in its result", end.output.len(), LIMITS.result_bytes_max).map(|()| end.output)
+            }
+            InstructionResult::Revert => Err(Failure::Reverted(reason(&end.output))),
+            InstructionResult::OutOfGas
+            | InstructionResult::MemoryOOG
+            | InstructionResult::MemoryLimitOOG
+            | InstructionResult::InvalidOperandOOG => Err(Failure::OutOfGas(gas)),
+            InstructionResult::OpcodeNotFound => {
+                let opcode = self.code().get(interpreter.bytecode.pc().saturating_sub(1)).copied();
+                Err(Failure::Forbidden(opcode.and_then(OpCode::new).map_or("INVALID", OpCode::as_str)))
+            }
+            other => Err(Failure::Halted(format!("{other:?}"))),
+        }
+    }
+}
+
+/// Shortens another member's text, and removes what could control a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars().take(REASON_CHARS_MAX).map(|it| if it.is_control() { ' ' } else { it }).collect()
+}
+
+fn reason(output: &[u8]) -> String {
+    if let Ok(Revert { reason }) = Revert::abi_decode(output) {
+        return printable(&reason);
+    }
+    match (Panic::abi_decode(output).ok().and_then(|panic| panic.kind()), output.get(..4)) {
+        (Some(kind), _) => kind.as_str().to_owned(),
+        (None, Some(selector)) => format!("custom error 0x{}", hex::encode(selector)),
+        (None, None) => "no reason is given; check that they implement ITerms, and take these parameters".to_owned(),
+    }
+}

@@ -1,0 +1,133 @@
+//! The bills of all items in a period, and their statement.
+use crate::{Bill, Carry, ItemBill, Limits, Remainder, sandbox::printable};
+use alloy_primitives::B256;
+use pervade_contracts::agreements::{Amount, Annex, Offer, Statement, merkle_proof, merkle_root};
+use serde::{Deserialize, Serialize};
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    thread,
+};
+
+/// The reason why bills make no statement. An annex that passes its own check causes neither.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum StatementError {
+    /// The item with this index names no payee of the offer.
+    #[error("item {0} names a payee that the offer does not have")]
+    UnknownPayee(usize),
+    /// The sum of the payee with this index is too large.
+    #[error("the bills of payee {0} add up to more than 128 bits")]
+    Overflow(usize),
+}
+
+/// The bills of one period.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeriodBills {
+    /// The end of the period in Unix seconds.
+    pub end: u64,
+    /// The bills in the order of the items.
+    pub items: Vec<ItemBill>,
+}
+
+/// The encoding of [`PeriodBills`], which leaves out what follows from the annex.
+#[derive(Serialize, Deserialize)]
+enum Encoded {
+    V1 { end: u64, items: Vec<(B256, Bill, Vec<Remainder>, Option<String>)> },
+}
+
+impl PeriodBills {
+    /// Encodes the bills for a store or a peer.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let items = self.items.iter().cloned().map(|it| (it.call, it.bill, it.next.remainders, it.failure)).collect();
+        // Writing these types to memory cannot fail.
+        serde_json::to_vec(&Encoded::V1 { end: self.end, items }).unwrap_or_default()
+    }
+
+    /// Decodes untrusted bytes, or returns `None` unless they have one bill per item. It recomputes the leaves, so a
+    /// matching [`Self::statement`] proves everything except the reasons for failures.
+    pub fn from_bytes(bytes: &[u8], annex: &Annex) -> Option<Self> {
+        let Encoded::V1 { end, items: encoded } = serde_json::from_slice(bytes).ok()?;
+        if encoded.len() != annex.items.len() {
+            return None;
+        }
+        let mut items = Vec::with_capacity(encoded.len());
+        for (((call, bill, remainders, failure), item), hash) in
+            encoded.into_iter().zip(&annex.items).zip(annex.leaves())
+        {
+            let next = Carry { data: bill.carry.clone(), deferred_seconds: bill.deferred_seconds, remainders };
+            let (split, failure) = (bill.amount.split(Limits::from(item).tolerance), failure.as_deref().map(printable));
+            let bill = ItemBill { leaf: B256::ZERO, call, payee: item.payee.into(), bill, split, failure, next };
+            items.push(ItemBill { leaf: bill.leaf_for(hash), ..bill });
+        }
+        Some(Self { end, items })
+    }
+
+    /// Returns the Merkle root of the leaves.
+    pub fn root(&self) -> B256 {
+        merkle_root(&self.leaves())
+    }
+
+    /// Returns the sum of each payee's bills.
+    ///
+    /// # Errors
+    /// Returns the item or the payee that does not fit.
+    pub fn amounts(&self, payees: usize) -> Result<Vec<Amount>, StatementError> {
+        let mut amounts = vec![Amount { due: 0, held: 0 }; payees];
+        for (index, ItemBill { payee, split, .. }) in self.items.iter().enumerate() {
+            let sum = amounts.get_mut(*payee).ok_or(StatementError::UnknownPayee(index))?;
+            let added = sum.due.checked_add(split.due).zip(sum.held.checked_add(split.held));
+            (sum.due, sum.held) = added.ok_or(StatementError::Overflow(*payee))?;
+        }
+        Ok(amounts)
+    }
+
+    /// Returns what an agent states. It has no amounts if the offer is confidential.
+    ///
+    /// # Errors
+    /// Returns the item or the payee that does not fit.
+    pub fn statement(&self, offer: &Offer) -> Result<Statement, StatementError> {
+        let deferred = self.items.iter().map(|it| it.bill.deferred_seconds).max().unwrap_or_default();
+        Ok(Statement {
+            bills: self.root(),
+            billedUntil: self.end.saturating_sub(deferred),
+            isHeld: self.items.iter().any(|it| it.split.held > 0),
+            isComplete: self.items.iter().all(|it| it.bill.completed_at.is_some()),
+            amounts: if offer.isConfidential { Vec::new() } else { self.amounts(offer.payees.len())? },
+        })
+    }
+
+    /// Returns the Merkle proof of an item's leaf, for [`pervade_contracts::agreements::root_from_proof`].
+    pub fn proof(&self, item: usize) -> Vec<B256> {
+        merkle_proof(&self.leaves(), item)
+    }
+
+    fn leaves(&self) -> Vec<B256> {
+        self.items.iter().map(|it| it.leaf).collect()
+    }
+}
+
+/// Calls `work` for each index below `count` on all cores, and returns the results in order.
+///
+/// Each call has its own threads. In a shared pool, terms that loop would delay other agreements and the state root.
+///
+/// # Errors
+/// Returns the error with the lowest index. No further work starts after an error.
+pub fn in_parallel<T: Send, E: Send>(count: usize, work: impl Fn(usize) -> Result<T, E> + Sync) -> Result<Vec<T>, E> {
+    let next = AtomicUsize::new(0);
+    let run = || {
+        let indexes = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|it| *it < count);
+        Vec::from_iter(indexes.map(|index| (index, work(index).inspect_err(|_| next.store(count, Ordering::Relaxed)))))
+    };
+    let threads = if count > 1 { thread::available_parallelism().map_or(1, usize::from).min(count) } else { 1 };
+    let mut results = thread::scope(|scope| {
+        // If a thread cannot start, the others do its share.
+        let spawn = |_| thread::Builder::new().name("billing".to_owned()).spawn_scoped(scope, run).ok();
+        let workers = Vec::from_iter((1..threads).filter_map(spawn));
+        let mut results = run();
+        for worker in workers {
+            results.extend(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+        results
+    });
+    results.sort_unstable_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
+}
