@@ -2,9 +2,12 @@ import {
   keccak256, numberToHex, parseEventLogs, stringToHex, type Account, type Address, type Chain, type Client, type Hex, type TransactionReceipt,
   type Transport,
 } from 'viem';
-import { estimateContractGas, getBlockNumber, readContract, waitForTransactionReceipt, writeContract } from 'viem/actions';
+import { estimateContractGas, estimateGas, getBlockNumber, readContract, sendTransaction, waitForTransactionReceipt, writeContract } from 'viem/actions';
 import { mergeAggregates, type Aggregate, type AggregateEntry } from './aggregates.js';
+import type { PreparedTransaction } from './agreement-types.js';
+import { agreementActions } from './agreements.js';
 import { Device, THINGS_ADDRESS, type Message, type SigningDomain } from './device.js';
+import { withMargin } from './gas.js';
 import { semanticsAbi, thingsAbi } from './interfaces.js';
 import { keyTypes } from './keys.js';
 import { resolveSubject, resolveThing, type Thing } from './names.js';
@@ -15,12 +18,6 @@ import { formats, propertyOf, type Model } from './vocabulary.js';
 /** The highest protocol version that this SDK knows. */
 export const PROTOCOL_VERSION = 3;
 
-/** The transaction gas limit that every chain allows (EIP-7825). */
-export const TRANSACTION_GAS_MAX = 1n << 24n;
-/**
- * Extra gas for scheduling calls and settling fees, which estimates can omit because they run at a gas price of zero.
- */
-const GAS_MARGIN = 300_000n;
 const UINT64_MAX = 2n ** 64n - 1n;
 const operationBits = { read: 1, write: 2, invoke: 4, watch: 8 } as const;
 const statuses = ['none', 'pending', 'queued', 'settled', 'fulfilled', 'failed', 'expired', 'canceled', 'parked'] as const;
@@ -63,12 +60,6 @@ export type SeriesEntry = { timeMs: bigint; value: Hex };
 
 type AnyClient = Client<Transport, Chain | undefined, Account | undefined>;
 
-/** Returns a gas limit for an estimate, with a margin for state changes before the transaction is executed. */
-export function withMargin(estimate: bigint): bigint {
-  const gas = estimate + estimate / 4n + GAS_MARGIN;
-  return gas < TRANSACTION_GAS_MAX ? gas : TRANSACTION_GAS_MAX;
-}
-
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /**
@@ -81,8 +72,18 @@ export function pervadeActions(client: AnyClient) {
   async function send(call: { address: Address; abi: readonly unknown[]; functionName: string; args: readonly unknown[] }): Promise<TransactionReceipt> {
     const gas = withMargin(await estimateContractGas(client, { ...call, account: client.account?.address } as never));
     const hash = await writeContract(client, { ...call, gas, account: client.account, chain: client.chain ?? null } as never);
+    return succeeded(hash, call.functionName);
+  }
+
+  async function sendPrepared({ description, to, data, value }: PreparedTransaction): Promise<TransactionReceipt> {
+    const call = { to: to ?? undefined, data, value: BigInt(value) };
+    const gas = withMargin(await estimateGas(client, { ...call, account: client.account?.address } as never));
+    return succeeded(await sendTransaction(client, { ...call, gas, account: client.account, chain: client.chain ?? null } as never), `"${description}"`);
+  }
+
+  async function succeeded(hash: Hex, name: string): Promise<TransactionReceipt> {
     const receipt = await waitForTransactionReceipt(client, { hash });
-    if (receipt.status !== 'success') throw new Error(`${call.functionName} reverted in transaction ${hash}`);
+    if (receipt.status !== 'success') throw new Error(`${name} reverted in transaction ${hash}`);
     return receipt;
   }
 
@@ -122,6 +123,8 @@ export function pervadeActions(client: AnyClient) {
   }
 
   return {
+    ...agreementActions({ account: client.account?.address, request: rpc, send: sendPrepared }),
+
     /** Returns the chain ID and genesis hash that a `Device` needs. */
     async getSigningDomain(): Promise<SigningDomain> {
       const { chainId, salt } = await rpc<{ chainId: number; salt: Hex }>('pervade_signingDomain', []);

@@ -5,7 +5,7 @@ import {
 import {
   estimateGas, estimateMaxPriorityFeePerGas, getBlock, getChainId, getTransactionCount, getTransactionReceipt, sendRawTransaction,
 } from 'viem/actions';
-import { TRANSACTION_GAS_MAX, withMargin } from './actions.js';
+import { TRANSACTION_GAS_MAX, withMargin } from './gas.js';
 import { messageFromJson, THINGS_ADDRESS, type Message } from './device.js';
 import { bytes, callEntry, EMPTY_GAS, validationError, messageEntry, type Call, type OutboxCall, type OutboxEntry } from './entries.js';
 import { thingsAbi } from './interfaces.js';
