@@ -10,7 +10,6 @@ import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import solc from "solc";
-import { keccak256 } from "viem/utils";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const published = resolve(here, "bundle");
@@ -53,17 +52,6 @@ const models = {
   },
 };
 
-/** An esbuild plugin that resolves `import code from ".../ColdChain.hex"` to the length and the hash of that code. */
-const code = {
-  name: "code",
-  setup({ onLoad }) {
-    onLoad({ filter: /\.hex$/ }, async ({ path }) => {
-      const hex = `0x${(await readFile(path, "utf8")).trim()}`;
-      return { contents: JSON.stringify({ length: hex.length, hash: keccak256(hex) }), loader: "json" };
-    });
-  },
-};
-
 async function buildInto(directory) {
   await mkdir(directory, { recursive: true });
   const { metafile } = await build({
@@ -79,7 +67,7 @@ async function buildInto(directory) {
     // The license texts are collected in packages.json.
     legalComments: "none",
     metafile: true,
-    plugins: [solidity, models, code],
+    plugins: [solidity, models],
     logLevel: "warning",
   });
   await writeFile(join(directory, "index.html"), await readFile(join(here, "src/index.html")));

@@ -8,14 +8,14 @@ import {
   toEventSelector,
   toFunctionSelector,
 } from "viem/utils";
+import agreements from "../../../contracts/IAgreements.sol";
 import database from "../../../contracts/IContractDatabase.sol";
 import governance from "../../../contracts/IGovernance.sol";
 import fleetCommands from "../../../contracts/IFleetCommands.sol";
-import measurements from "../../../contracts/IMeasurements.sol";
-import totals from "../../../contracts/ITotals.sol";
 import privateStreams from "../../../contracts/IPrivateStreams.sol";
 import semantics from "../../../contracts/ISemantics.sol";
 import things from "../../../contracts/IThings.sol";
+import { AGREEMENTS_ADDRESS } from "../../../sdk/javascript/src/agreements";
 import { call } from "./rpc";
 import { erc721Abi, tokens } from "./tokens";
 import type { Hex, Log } from "./types";
@@ -26,12 +26,13 @@ export const SEMANTICS: Hex = "0x0000000000000000000000000000000000007103";
 export const GOVERNANCE: Hex = "0x0000000000000000000000000000000000007104";
 export const SYSTEM: Hex = "0xc0abf8222b10f1940c7e020a0499a3463cda0713";
 
-/** The precompiles, keyed by lowercase address. */
+/** The precompiles and the Agreements contract, keyed by lowercase address. */
 export const PRECOMPILES: Record<string, { name: string; abi: Abi }> = {
-  [THINGS]: { name: "Things", abi: [...things, ...privateStreams, ...measurements, ...totals, ...fleetCommands] },
+  [THINGS]: { name: "Things", abi: [...things, ...privateStreams, ...fleetCommands] },
   [DATABASE]: { name: "Contract Database", abi: database },
   [SEMANTICS]: { name: "Semantics", abi: semantics },
   [GOVERNANCE]: { name: "Governance", abi: governance },
+  [AGREEMENTS_ADDRESS]: { name: "Agreements", abi: agreements },
 };
 
 export const isSystem = (address: Hex | null): boolean => address?.toLowerCase() === SYSTEM;

@@ -2,10 +2,6 @@ declare module "*.sol" {
   const abi: import("viem").Abi;
   export default abi;
 }
-declare module "*.hex" {
-  const code: { length: number; hash: `0x${string}` };
-  export default code;
-}
 declare module "*.css";
 declare module "bundled-models" {
   const models: { iri: string; properties: { iri: string; kind?: string; unit?: string; exponent?: number; minimum?: number; maximum?: number }[] }[];

@@ -45,6 +45,11 @@ const recent = <T>(key: string, load: () => Promise<T>): Promise<T> => cached(`$
 const databaseOf = (account: Hex): Hex => keccak256(concat([pad(account), ABI_TABLE]));
 const memberOf = (address: Hex) => readPrecompile<[number, boolean]>(GOVERNANCE, "memberOf", [address]);
 
+export async function members(): Promise<Member[]> {
+  const length = await readPrecompile<number>(GOVERNANCE, "memberCount");
+  return Promise.all(Array.from({ length }, (_, index) => readPrecompile<Member>(GOVERNANCE, "member", [index + 1])));
+}
+
 /** Returns `undefined` if a call reverts, as it does for a missing row or an inactive precompile. */
 export function unlessReverted<T>(result: Promise<T>): Promise<T | undefined> {
   return result.catch((error) => {

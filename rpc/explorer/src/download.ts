@@ -27,7 +27,7 @@ export const timeFilter = (from?: number, to?: number): ReadingFilter => ({
   ...(to !== undefined && { toTimeMs: hex(Math.max(0, Math.ceil(Math.max(to, from ?? 0)))) }),
 });
 
-function save(name: string, extension: string, parts: string[], type: string): void {
+export function save(name: string, extension: string, parts: string[], type: string): void {
   const anchor = document.createElement("a");
   anchor.href = URL.createObjectURL(new Blob(parts, { type }));
   anchor.download = `${name.toLowerCase().replace(/[^\p{L}\p{N}]+/gu, "-").replace(/^-|-$/g, "") || "pervade"}.${extension}`;
@@ -69,14 +69,6 @@ export async function saveReadings(name: string, filter: ReadingFilter): Promise
 /** Saves a proof bundle, which `pervade verify` checks offline. */
 export async function saveProof(name: string, filter: ReadingFilter): Promise<void> {
   save(name, "proof.jsonl", await bundleLines(filter), "application/jsonl");
-}
-
-/** Saves a bill with its terms and the readings of its meter. */
-export async function saveBill(source: Hex, measurement: Hex): Promise<void> {
-  const bill = await call<{ readings: ReadingFilter[] }>("pervade_getBillProof", [{ source, measurement }]);
-  const lines = [`${JSON.stringify({ bill })}\n`];
-  for (const request of bill.readings) lines.push(...(await bundleLines(request)));
-  save(`bill ${Number(measurement)}`, "proof.jsonl", lines, "application/jsonl");
 }
 
 async function bundleLines(filter: ReadingFilter): Promise<string[]> {

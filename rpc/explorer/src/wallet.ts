@@ -1,33 +1,100 @@
-/** Sends transactions through the browser's wallet (EIP-1193), if one is installed. */
+/**
+ * Sends transactions through a browser wallet (EIP-1193, discovered by EIP-6963), or through a test network's node, which
+ * signs for its test accounts. The explorer never sees a private key.
+ */
+import { useEffect, useReducer } from "preact/hooks";
 import { encodeFunctionData, toHex } from "viem/utils";
+import { withMargin } from "../../../sdk/javascript/src/gas";
 import { PRECOMPILES } from "./chain";
-import { call } from "./rpc";
+import { cached, useQuery } from "./live";
+import { call, UnreachableError } from "./rpc";
 import type { Hex, Receipt } from "./types";
 
 interface Provider {
   request(call: { method: string; params?: unknown[] }): Promise<unknown>;
+  on?(event: "accountsChanged", listener: (accounts: Hex[]) => void): void;
 }
 
-export const wallet = (): Provider | undefined => (window as { ethereum?: Provider }).ethereum;
+/** The lowercase account that the user acts as. Without the name of a wallet, it is a test account of the node. */
+export interface User {
+  account: Hex;
+  wallet?: string;
+}
 
 /** The error code with which a wallet reports an unknown chain. */
 const UNKNOWN_CHAIN = 4902;
 const RECEIPT_POLL_MS = 250;
 const RECEIPT_MS_MAX = 120_000;
+const USER_KEY = "pervade.user";
 
-/** The wallet's selected account on this chain. */
-export interface Signer {
-  account: Hex;
-  /** Calls a precompile in a transaction, and waits until it has succeeded. */
-  send(to: Hex, functionName: string, args: unknown[]): Promise<void>;
+const announced = new Map<string, Provider>();
+const watched = new WeakSet<Provider>();
+const listeners = new Set<() => void>();
+let chosen = stored();
+
+function stored(): User | undefined {
+  try {
+    return JSON.parse(localStorage.getItem(USER_KEY) ?? "null") ?? undefined;
+  } catch {
+    return undefined;
+  }
 }
 
-/** Asks the wallet for an account, and switches it to this chain. */
-export async function connect(): Promise<Signer> {
-  const provider = wallet();
-  if (!provider) throw new Error("This browser has no wallet. Install one, such as MetaMask, or use the pervade command.");
-  const [account] = (await provider.request({ method: "eth_requestAccounts" })) as Hex[];
-  if (!account) throw new Error("The wallet has no account. Unlock it and try again.");
+export function choose(user: User | undefined): void {
+  chosen = user;
+  try {
+    localStorage.setItem(USER_KEY, JSON.stringify(user ?? null));
+  } catch {
+    // The browser blocks storage, so the choice lasts until the page is reloaded.
+  }
+  for (const listener of listeners) listener();
+}
+
+addEventListener("eip6963:announceProvider", (event) => {
+  const { info, provider } = (event as CustomEvent<{ info: { name: string }; provider: Provider }>).detail;
+  announced.set(String(info.name), provider);
+  for (const listener of listeners) listener();
+});
+dispatchEvent(new Event("eip6963:requestProvider"));
+
+const lower = (account: Hex) => account.toLowerCase() as Hex;
+
+/** Returns the installed wallets by name, and follows their changes of account. */
+function wallets(): Map<string, Provider> {
+  const injected = (window as { ethereum?: Provider }).ethereum;
+  const found = announced.size === 0 && injected ? new Map([["browser wallet", injected]]) : announced;
+  for (const [wallet, provider] of found) {
+    if (!watched.has(provider)) provider.on?.("accountsChanged", ([account]) => chosen?.wallet === wallet && choose(account && { account: lower(account), wallet }));
+    watched.add(provider);
+  }
+  return found;
+}
+
+const testAccounts = () => cached("test accounts", async () => (await call<Hex[]>("eth_accounts")).map(lower));
+
+/** Returns the user's choice while it is available, or else the first test account. */
+function current(accounts: Hex[]): User | undefined {
+  if (chosen && (chosen.wallet ? wallets().has(chosen.wallet) : accounts.includes(chosen.account))) return chosen;
+  return accounts[0] && { account: accounts[0] };
+}
+
+/** Returns the user and the other choices, and renders the component again when they change. */
+export function useUser(): { user?: User; wallets: string[]; accounts: Hex[] } {
+  const [, rerender] = useReducer((count: number) => count + 1, 0);
+  useEffect(() => {
+    const listener = () => rerender(0);
+    listeners.add(listener);
+    return () => void listeners.delete(listener);
+  }, []);
+  const { value: accounts = [] } = useQuery("test accounts", testAccounts);
+  return { user: current(accounts), wallets: [...wallets().keys()], accounts };
+}
+
+/** Asks a wallet for its account, switches it to this chain, and makes that account the user's. */
+export async function connectWallet(wallet: string): Promise<User & { provider: Provider; chainId: Hex }> {
+  const provider = wallets().get(wallet);
+  const [account] = ((await provider?.request({ method: "eth_requestAccounts" })) ?? []) as Hex[];
+  if (!provider || !account) throw new Error("The wallet has no account. Unlock it and try again.");
   const chainId = await call<Hex>("eth_chainId");
   try {
     await provider.request({ method: "wallet_switchEthereumChain", params: [{ chainId }] });
@@ -36,19 +103,45 @@ export async function connect(): Promise<Signer> {
     const chain = { chainId, chainName: `Pervade ${Number(chainId)}`, rpcUrls: [new URL(".", location.href).href], nativeCurrency: { name: "Ether", symbol: "ETH", decimals: 18 } };
     await provider.request({ method: "wallet_addEthereumChain", params: [chain] });
   }
-  const send = async (to: Hex, functionName: string, args: unknown[]) => {
-    const transaction = { from: account, to, data: encodeFunctionData({ abi: PRECOMPILES[to]?.abi ?? [], functionName, args }), value: toHex(0) };
-    // The node explains why a call would fail, whereas a wallet only warns that it will.
-    await call("eth_call", [transaction, "latest"]);
-    await succeeded((await provider.request({ method: "eth_sendTransaction", params: [{ ...transaction, chainId }] })) as Hex);
-  };
-  return { account, send };
+  const user = { account: lower(account), wallet };
+  choose(user);
+  return { ...user, provider, chainId };
 }
 
-async function succeeded(hash: Hex): Promise<void> {
+/** Sends a transaction from the user's account, and waits until it has succeeded. */
+export async function send({ account, wallet }: User, { to, data, value }: { to: Hex | null; data: Hex; value: Hex }): Promise<Receipt> {
+  const unsigned = { from: account, ...(to && { to }), data, value };
+  // The node explains why a call would fail, whereas a wallet only warns that it will.
+  const transaction = { ...unsigned, gas: toHex(withMargin(BigInt(await call<Hex>("eth_estimateGas", [unsigned])))) };
+  if (!wallet) return succeeded(await call<Hex>("eth_sendTransaction", [transaction]));
+  const { provider, chainId, account: selected } = await connectWallet(wallet);
+  if (selected !== account) throw new Error("The wallet has changed its account. Check the page and try again.");
+  return succeeded((await provider.request({ method: "eth_sendTransaction", params: [{ ...transaction, chainId }] })) as Hex);
+}
+
+export interface Signer {
+  account: Hex;
+  /** Calls a precompile in a transaction, and waits until it has succeeded. */
+  send(to: Hex, functionName: string, args: unknown[]): Promise<void>;
+}
+
+/** Returns the signer that the user has chosen, or else the first wallet or test account. */
+export async function connect(): Promise<Signer> {
+  const known = current(await testAccounts());
+  const wallet = known && known === chosen ? known.wallet : [...wallets().keys()][0];
+  const user = wallet ? await connectWallet(wallet) : known;
+  if (!user) throw new Error("This browser has no wallet. Install one, such as MetaMask, or use the pervade command.");
+  return {
+    account: user.account,
+    send: async (to, functionName, args) => void (await send(user, { to, data: encodeFunctionData({ abi: PRECOMPILES[to]?.abi ?? [], functionName, args }), value: "0x0" })),
+  };
+}
+
+async function succeeded(hash: Hex): Promise<Receipt> {
   for (const end = Date.now() + RECEIPT_MS_MAX; Date.now() < end; ) {
-    const receipt = await call<Receipt | null>("eth_getTransactionReceipt", [hash]);
-    if (receipt?.status === "0x1") return;
+    // Reporting a lost connection as a failure would invite the user to sign twice.
+    const receipt = await call<Receipt | null>("eth_getTransactionReceipt", [hash]).catch((error) => (error instanceof UnreachableError ? null : Promise.reject(error)));
+    if (receipt?.status === "0x1") return receipt;
     if (receipt) throw new Error(`Transaction ${hash} failed. Search for its hash to see why.`);
     await new Promise((resolve) => setTimeout(resolve, RECEIPT_POLL_MS));
   }

@@ -4,16 +4,22 @@ import uPlot from "uplot";
 import { dateTime, formatNumber, toDisplayUnit, unitSymbol } from "../format";
 import type { Limit, Series } from "../series";
 
+type LimitLine = Omit<Limit, "comparison"> & { label?: string };
+
 interface ChartProps {
-  series: Series;
-  limits?: Limit[];
+  series: Pick<Series, "points" | "gapMs">;
+  limits?: LimitLine[];
+  /** The periods in which readings are known to be missing, in Unix milliseconds. */
+  gaps?: [number, number][];
+  /** The range of the time axis in Unix milliseconds. The default is that of the readings. */
+  range?: [number, number];
   /** The periods in which a limit is exceeded, in Unix milliseconds. */
   shaded: [number, number][];
   unit: string;
   /** The description of the chart for screen readers. */
   label: string;
   /** Called with the range that the user selected, in Unix milliseconds. */
-  onRange: (from: number, to: number) => void;
+  onRange?: (from: number, to: number) => void;
 }
 
 const HEIGHT = 260;
@@ -24,11 +30,11 @@ const SINGLE_SECONDS = 300;
 const color = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
 /** Returns the times, values, maxima and minima. A null breaks the line where readings are missing. */
-function columns({ series: { points, gapMs }, unit }: ChartProps): uPlot.AlignedData {
+function columns({ series: { points, gapMs }, gaps, unit }: ChartProps): uPlot.AlignedData {
   const rows = points.flatMap(({ timeMs, value, max, min }, index) => {
     const row = [timeMs / 1000, ...[value, max, min].map((number) => toDisplayUnit(number, unit))];
     const before = points[index - 1]?.timeMs ?? timeMs;
-    return timeMs - before > gapMs ? [[(before + timeMs) / 2000, null, null, null], row] : [row];
+    return timeMs - before > gapMs || gaps?.some(([from, to]) => from < timeMs && to > before) ? [[(before + timeMs) / 2000, null, null, null], row] : [row];
   });
   return [0, 1, 2, 3].map((column) => rows.map((row) => row[column])) as uPlot.AlignedData;
 }
@@ -65,7 +71,7 @@ export function Chart(props: ChartProps) {
   return <div class="chart" ref={container} role="img" aria-label={`${props.label}${limits.length > 0 ? `. Limit: ${[...new Set(limits)].join(", ")}` : ""}`} />;
 }
 
-function visibleLimits({ limits = [], series: { points } }: ChartProps): Limit[] {
+function visibleLimits({ limits = [], series: { points } }: ChartProps): LimitLine[] {
   return limits.filter(({ fromMs, toMs }) => fromMs <= (points.at(-1)?.timeMs ?? 0) && toMs > (points[0]?.timeMs ?? 0));
 }
 
@@ -88,24 +94,30 @@ function timeLabels(ticks: number[], step: number): string[] {
   });
 }
 
-/** Shades the excursions, and draws each limit as a dashed line over its period. */
+/** Shades the gaps and excursions, and draws each limit as a dashed line over its period. */
 function drawLimits(chart: uPlot, props: ChartProps): void {
   const { ctx, bbox: { left, top, width, height } } = chart;
   const x = (ms: number) => Math.min(left + width, Math.max(left, chart.valToPos(ms / 1000, "x", true)));
-  const [bad, pixel, labeled] = [color("--bad"), uPlot.pxRatio, new Set<number>()];
+  const [bad, pixel, labeled] = [color("--bad"), uPlot.pxRatio, new Map<number, { y: number; right: number }>()];
   ctx.save();
+  [ctx.fillStyle, ctx.globalAlpha] = [color("--wait"), 0.2];
+  for (const [from, to] of props.gaps ?? []) ctx.fillRect(x(from), top, Math.max(pixel, x(to) - x(from)), height);
   [ctx.fillStyle, ctx.strokeStyle, ctx.globalAlpha] = [bad, bad, 0.13];
   for (const [from, to] of props.shaded) ctx.fillRect(x(from) - pixel, top, x(to) - x(from) + 2 * pixel, height);
   [ctx.globalAlpha, ctx.lineWidth, ctx.font, ctx.textAlign, ctx.textBaseline] = [1, 1.25 * pixel, `${12 * pixel}px system-ui, sans-serif`, "left", "bottom"];
   ctx.setLineDash([6 * pixel, 4 * pixel]);
-  for (const { value, fromMs, toMs } of visibleLimits(props)) {
+  for (const { value, fromMs, toMs, label = "Limit" } of visibleLimits(props)) {
     const y = chart.valToPos(toDisplayUnit(value, props.unit), "y", true);
     ctx.beginPath();
     ctx.moveTo(x(fromMs), y);
     ctx.lineTo(x(toMs), y);
     ctx.stroke();
-    if (!labeled.has(value)) ctx.fillText(`Limit ${formatNumber(value, props.unit)}`, left + 6 * pixel, y - 4 * pixel);
-    labeled.add(value);
+    if (labeled.has(value)) continue;
+    const text = `${label} ${formatNumber(value, props.unit)}`;
+    // The labels of close limits stand side by side.
+    const start = Math.max(left, ...[...labeled.values()].filter((other) => Math.abs(other.y - y) < 13 * pixel).map(({ right }) => right)) + 6 * pixel;
+    ctx.fillText(text, start, y - 4 * pixel);
+    labeled.set(value, { y, right: start + ctx.measureText(text).width });
   }
   ctx.restore();
 }
@@ -126,7 +138,11 @@ function options(width: number, props: () => ChartProps): uPlot.Options {
   const format = (value: number | null) => (value === null ? "–" : `${DIGITS.format(value)} ${symbol}`);
   const select = (chart: uPlot) => {
     const { left, width: selected } = chart.select;
-    if (selected >= 4) props().onRange(chart.posToVal(left, "x") * 1000, chart.posToVal(left + selected, "x") * 1000);
+    if (selected >= 4) props().onRange?.(chart.posToVal(left, "x") * 1000, chart.posToVal(left + selected, "x") * 1000);
+  };
+  const timeRange = (_: uPlot, first: number, last: number): [number, number] => {
+    const [min = first, max = last] = props().range?.map((ms) => ms / 1000) ?? [];
+    return max > min ? [min, max] : [min - SINGLE_SECONDS, max + SINGLE_SECONDS];
   };
   const valueRange = (_: uPlot, min: number, max: number) => {
     const limits = visibleLimits(props()).map(({ value }) => toDisplayUnit(value, props().unit));
@@ -139,9 +155,9 @@ function options(width: number, props: () => ChartProps): uPlot.Options {
     width,
     height: HEIGHT,
     legend: { markers: { show: false } },
-    cursor: { y: false, points: { size: 7 }, drag: { setScale: false } },
+    cursor: { y: false, points: { size: 7 }, drag: { x: !!props().onRange, setScale: false } },
     hooks: { setSelect: [select], drawAxes: [(chart) => drawLimits(chart, props())] },
-    scales: { x: { range: (_, min, max) => (max > min ? [min, max] : [min - SINGLE_SECONDS, max + SINGLE_SECONDS]) }, y: { range: valueRange } },
+    scales: { x: { range: timeRange }, y: { range: valueRange } },
     axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step) }, { ...axis, size: axisWidth, values: (_, ticks) => ticks.map(format) }],
     bands: [{ series: [2, 3], fill: `color-mix(in srgb, ${accent} 22%, transparent)` }],
     series: [

@@ -21,9 +21,9 @@ export function Panel({ title, more, children }: { title: ComponentChildren; mor
 export function DetailList({ items }: { items: [string, ComponentChildren][] }) {
   return (
     <dl class="facts">
-      {items.map(([name, value]) =>
+      {items.map(([name, value], index) =>
         value === undefined || value === null || value === false || value === "" ? null : (
-          <div key={name}>
+          <div key={index}>
             <dt>{name}</dt>
             <dd>{value}</dd>
           </div>

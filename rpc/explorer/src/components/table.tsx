@@ -37,7 +37,7 @@ export function Pages({ label, page, size, total, onPage }: { label: string; pag
   if (last === 0) return null;
   return (
     <nav class="pages" aria-label={label}>
-      <span class="note">{count(page * size + 1)}–{count(Math.min(total, (page + 1) * size))} of {count(total)}</span>
+      <span class="note">{size > 1 ? `${count(page * size + 1)}–` : `${label}: `}{count(Math.min(total, (page + 1) * size))} of {count(total)}</span>
       <button type="button" disabled={page === 0} onClick={() => onPage(page - 1)}>Previous</button>
       <button type="button" disabled={page >= last} onClick={() => onPage(page + 1)}>Next</button>
     </nav>

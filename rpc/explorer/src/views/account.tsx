@@ -8,7 +8,7 @@ import { count, ether, plural } from "../format";
 import { newestLogs } from "../queries";
 import { useQuery } from "../live";
 import { call } from "../rpc";
-import { AgreementPanel } from "../components/agreement";
+import { AgreementList } from "../agreements/list";
 import { Empty, DetailList, Panel, QueryView, Time } from "../components/layout";
 import { Account, TransactionHash } from "../components/names";
 import { Requests } from "../components/requests";
@@ -21,6 +21,7 @@ const ROLES: Record<string, string> = {
   Things: "Registers things, stores their messages and handles requests and triggers.",
   "Contract Database": "Stores data independently of the contracts that write it.",
   Semantics: "Decodes payloads of different formats into observations.",
+  Agreements: "Holds the agreements and their escrows.",
   Governance: "Handles the proposals and votes of validators.",
 };
 
@@ -50,7 +51,7 @@ export function AccountView({ address }: { address: Hex }) {
       <h1>{precompile ?? (isSystem(address) ? "System account" : bytes > 0 ? (contract ? `${contract.name} contract` : "Contract") : member ? `Account of ${member.name}` : "Account")}</h1>
       {precompile && <p class="lead">{ROLES[precompile]}</p>}
       {isSystem(address) && <p class="lead">This account sends the system transactions that run callbacks, trigger actions and approved proposals. Its key is public, and a block that contains any other transaction from it is invalid.</p>}
-      {bytes > 0 && !precompile && <AgreementPanel address={address} />}
+      {!precompile && <AgreementList filter={{ account: address }} />}
       <QueryView query={query}>
         {({ balance, nonce, free, reserved }) => (
           <>

@@ -1,7 +1,7 @@
 /** The only view of a customer, whose credential is limited to some devices. */
 import { useQuery } from "../live";
 import { apiKey, call, setApiKey } from "../rpc";
-import { Bills } from "../components/bills";
+import { DeviceBills } from "../agreements/bill";
 import { Consumption } from "../components/consumption";
 import { QueryView } from "../components/layout";
 import { Readings } from "../components/readings";
@@ -23,7 +23,7 @@ function Device({ source, name }: { source: Hex; name: string }) {
     <>
       <h1>{name}</h1>
       <Consumption meters={{ source }} />
-      <Bills meters={{ source }} isLinked={false} />
+      <DeviceBills device={source} />
       <QueryView query={query}>{({ observations }) => <Readings source={source} name={name} latest={observations} triggers={[]} />}</QueryView>
     </>
   );

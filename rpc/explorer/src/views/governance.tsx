@@ -1,7 +1,7 @@
 /** The governance view: proposals, members, the protocol version, validators, gateways and parameters. */
 import { stringToHex } from "viem/utils";
 import { GOVERNANCE, readPrecompile } from "../chain";
-import type { Member } from "../directory";
+import { members } from "../directory";
 import { count, dateTime, shorten, span } from "../format";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
@@ -123,11 +123,6 @@ function Protocol() {
       )}
     </Panel>
   );
-}
-
-async function members(): Promise<Member[]> {
-  const length = await readPrecompile<number>(GOVERNANCE, "memberCount");
-  return Promise.all(Array.from({ length }, (_, index) => readPrecompile<Member>(GOVERNANCE, "member", [index + 1])));
 }
 
 function Members() {

@@ -7,7 +7,7 @@ import { newestLogs, newestObservations } from "../queries";
 import { type QueryResult, useQuery } from "../live";
 import { call } from "../rpc";
 import { AlarmPanel } from "../components/alarms";
-import { Bills } from "../components/bills";
+import { AgreementList } from "../agreements/list";
 import { Consumption } from "../components/consumption";
 import { Grants } from "../components/grants";
 import { Badge, Empty, ErrorMessage, DetailList, Panel, QueryView } from "../components/layout";
@@ -63,7 +63,7 @@ function FleetDetails({ fleet }: { fleet: ThingRecord }) {
       </header>
       <Waiting fleet={fleet.thing} />
       <Consumption meters={{ fleet: fleet.thing }} />
-      <Bills meters={{ fleet: fleet.thing }} />
+      <AgreementList filter={{ device: fleet.thing }} />
       {needsKey(error) ? <KeyForm /> : <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />}
       {fleet.private ? <p class="note">Alarms are not counted for private devices. Open a trigger to see its firings.</p> : <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />}
       <div class="columns">
@@ -96,7 +96,7 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
       {latest.length === 0 && <Gaps gaps={query.value?.gaps} />}
       {needsKey(query.error) ? <KeyForm /> : query.error && latest.length === 0 ? <ErrorMessage error={query.error} /> : query.value ? <LatestValues entries={latest} thing={thing} /> : <div class="loading" />}
       <Consumption meters={{ source: thing.thing }} />
-      <Bills meters={{ source: thing.thing }} />
+      <AgreementList filter={{ device: thing.thing }} />
       <Readings source={thing.thing} name={titleOf(thing)} latest={latest} triggers={triggers.value?.map(({ trigger }) => trigger) ?? []} />
       {!thing.private && <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />}
       <Track latest={latest} source={thing.thing} />

@@ -1,0 +1,88 @@
+/** The page of an agreement: what happens next, the money, and the terms. */
+import { useState } from "preact/hooks";
+import { Badge, Panel, QueryView } from "../components/layout";
+import { Account, Thing } from "../components/names";
+import { useQuery } from "../live";
+import type { Hex } from "../types";
+import { type User, useUser } from "../wallet";
+import { Bill, Stage } from "./bill";
+import { type AgreementDetails, between, isNonzero, money, sdk } from "./client";
+import { Status } from "./list";
+import { Review, Sections } from "./review";
+import { Invoice, Steps } from "./steps";
+import { UserChoice } from "./user";
+
+/** A period can end, and unpublished terms can arrive, without a block. */
+const REFRESH_MS = 2_000;
+
+/** `device` selects the bill of that device among those of a fleet. */
+export function AgreementView({ id, device }: { id: number; device?: Hex }) {
+  const { user } = useUser();
+  const query = useQuery(`agreement ${id} ${user?.account}`, () => sdk(user).getAgreement({ agreement: id }), false, REFRESH_MS);
+  return <QueryView query={query}>{(details) => <Agreement key={user?.account} details={details} user={user} device={device} />}</QueryView>;
+}
+
+function Agreement({ details, user, device }: { details: AgreementDetails; user?: User; device?: Hex }) {
+  const { summary, nextStep, actions, sections, devices } = details;
+  const { id, status, due, held, currency } = summary;
+  return (
+    <>
+      <header class="title">
+        <h1>{summary.title}</h1>
+        <p class="status"><Status status={status} />{summary.isConfidential && <Badge tone="plain">Confidential</Badge>}</p>
+        <UserChoice />
+      </header>
+      <p class="muted">
+        Agreement {id}: <Account address={summary.customer.address} /> pays <Account address={summary.supplier.address} />{" "}
+        {summary.isOnAccount ? "by invoice. The amount is guaranteed, but its payment is not." : "from an escrow."}
+      </p>
+      {due !== null && (isNonzero(due) || isNonzero(held) || status === "ended") && (
+        <dl class="figures amounts">
+          <div><dt>{status === "ended" ? "Final amount" : "Decided so far"}{due.startsWith("-") && ", which the supplier pays"}</dt><dd>{money(due, currency)}</dd></div>
+          {isNonzero(held) && <div><dt>Held</dt><dd>{money(held, currency)}</dd></div>}
+        </dl>
+      )}
+      <Panel title="What happens next">
+        <p>{nextStep}</p>
+        {user && <Steps details={details} user={user} />}
+      </Panel>
+      {user && actions.some(({ kind }) => kind === "accept") ? (
+        // The sections change when unpublished terms reach this node, which needs a new review.
+        <Review key={sections.length} label="Sign and accept" load={(overrides) => sdk(user).reviewAgreement({ agreement: id, overrides })} sign={(review, report) => sdk(user, report).acceptAgreement(review)} />
+      ) : (
+        <>
+          {(status === "active" || status === "ended") && <Periods details={details} device={device} />}
+          <h2 class="section">{status === "offered" ? "The offer" : "The terms"}</h2>
+          <Sections sections={sections} />
+        </>
+      )}
+      {devices.length > 0 && <p class="muted">Devices: {devices.map((thing, index) => <span key={thing}>{index > 0 && ", "}<Thing id={thing} /></span>)}</p>}
+    </>
+  );
+}
+
+function Periods({ details, device }: { details: AgreementDetails; device?: Hex }) {
+  const { summary: { id, currency }, items } = details;
+  const [chosen, choose] = useState<number>();
+  const started = details.periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled");
+  const period = started.find(({ index }) => index === chosen) ?? started.find(({ stage }) => stage === "held") ?? started.at(-1);
+  if (!period) return null;
+  return (
+    <>
+      {(details.periods.length > 1 || period.stage === "settled") && (
+        <Panel title="Periods">
+          <ul class="rows agreements">
+            {started.map(({ index, start, end, stage, due, held, isPaid }) => (
+              <li key={index}>
+                <span><button type="button" class="small" aria-pressed={index === period.index} onClick={() => choose(index)}>{between(start, end)}</button> <Stage stage={stage} /></span>
+                <span class="aside">{money(due, currency)}<small class="line">{stage === "settled" ? (isPaid ? "Paid" : "No payment recorded") : isNonzero(held) && `${money(held, currency)} held`}</small></span>
+              </li>
+            ))}
+          </ul>
+        </Panel>
+      )}
+      {period.stage === "settled" && period.due !== null && <Invoice details={details} period={period.index} />}
+      <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} items={items} />
+    </>
+  );
+}

@@ -1,0 +1,117 @@
+/** A bill, and the readings that explain it. Nothing here knows a particular template. */
+import { useMemo, useState } from "preact/hooks";
+import { useAction } from "../components/action";
+import { Chart } from "../components/chart";
+import { Badge, Empty, Panel, QueryView } from "../components/layout";
+import { KeyForm, needsKey } from "../components/private";
+import { Pages } from "../components/table";
+import { save } from "../download";
+import { count, localized, plural, shortDateTime, span } from "../format";
+import { useQuery } from "../live";
+import type { Hex } from "../types";
+import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, between, isNonzero, money, sdk } from "./client";
+import { useAgreements } from "./list";
+
+/** The interval at which the node evaluates an undecided bill again. */
+const REFRESH_MS = 15_000;
+/** The number of gaps, and of values without a chart, that are listed. */
+const LISTED_MAX = 5;
+const QUANTITY = new Intl.NumberFormat(undefined, { maximumFractionDigits: 3 });
+
+export const Stage = ({ stage }: { stage: PeriodStage }) => <Badge tone={STAGES[stage][1]}>{STAGES[stage][0]}</Badge>;
+
+export function Lines({ lines, amounts, currency, total = "Total" }: { lines: BillLine[]; amounts: BillAmounts; currency: string; total?: string }) {
+  return (
+    <table class="lines">
+      <tbody>
+        {lines.map(({ label, quantity, unit, amount }, index) => (
+          <tr key={index}>
+            <td><bdi>{label}</bdi> {unit && <small title={localized(quantity)}>{QUANTITY.format(Number(quantity))} <bdi>{unit}</bdi></small>}</td>
+            <td class="number">{money(amount, currency)}</td>
+          </tr>
+        ))}
+      </tbody>
+      <tfoot>
+        <tr><td>{total}{isNonzero(amounts.held) && " (estimated)"}</td><td class="number">{money(amounts.estimate, currency)}</td></tr>
+      </tfoot>
+    </table>
+  );
+}
+
+/** `stage` is the period's stage if the caller knows it, so that a change reloads the bill at once. */
+export function Bill({ request, stage, items = 1, title = "Bill" }: { request: BillQuery; stage?: PeriodStage; items?: number; title?: string }) {
+  const [item, setItem] = useState<number>();
+  const selected = item === undefined ? request : { ...request, item, device: undefined };
+  const query = useQuery(`bill ${JSON.stringify(selected)} ${stage}`, () => sdk().getAgreementBill(selected), false, isDecided(stage) ? 0 : REFRESH_MS);
+  const { isRunning, run, outcome } = useAction();
+  const saveProof = async ({ period, item }: AgreementBill) => {
+    save(`agreement ${request.agreement} period ${period + 1} item ${item + 1}`, "proof.jsonl", [await sdk().getAgreementProof({ ...selected, period })], "application/jsonl");
+    return "Anyone can recompute the bill from this file with pervade verify. It contains the prices and the readings.";
+  };
+  if (needsKey(query.error)) return <KeyForm />;
+  const { value } = query;
+  return (
+    <>
+      <Panel title={value ? `${title} for ${between(value.start, value.end)}` : title} more={value && <Stage stage={value.stage} />}>
+        <QueryView query={query}>
+          {(bill) => (
+            <div class="stack">
+              {bill.failure ? <p class="problem">The terms failed to compute this bill: {bill.failure}</p> : <Lines {...bill} total={bill.asOf === null ? "Total" : `Amount so far, at ${shortDateTime(bill.asOf * 1000)}`} />}
+              {isNonzero(bill.amounts.held) && <p class={bill.stage === "settled" ? "note" : "notice"}>{explainHeld(bill)}</p>}
+              {bill.notes.map((note) => <p key={note} class="note">{note}</p>)}
+              {isDecided(bill.stage) && <div class="actions"><button type="button" disabled={isRunning} onClick={() => run(() => saveProof(bill))}>Download proof</button>{outcome}</div>}
+            </div>
+          )}
+        </QueryView>
+        <Pages label="Separately billed items" page={item ?? value?.item ?? 0} size={1} total={items} onPage={setItem} />
+      </Panel>
+      {value && [...value.series].sort((left, right) => Number(hasChart(right)) - Number(hasChart(left))).map((series, index) => <Source key={index} series={series} bill={value} />)}
+    </>
+  );
+}
+
+const isDecided = (stage?: PeriodStage) => stage === "held" || stage === "settled";
+const hasChart = ({ kind }: BillSeries) => kind !== "text" && kind !== "position";
+
+function explainHeld({ amounts: { least, most, held }, currency, stage }: AgreementBill): string {
+  const fate = stage === "settled" ? "was held, and has been divided" : stage === "running" || stage === "open" ? "will be held unless more readings arrive" : "is held until it is divided";
+  return `The readings prove only that the amount is between ${money(least, currency)} and ${money(most, currency)}. The difference of ${money(held, currency)} ${fate}.`;
+}
+
+function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
+  const { label, unit, points, gaps, leftOut } = series;
+  const chart = useMemo(() => ({
+    series: { points: points.map(({ time, value }) => ({ timeMs: time * 1000, value: +value, min: +value, max: +value })), gapMs: Infinity },
+    limits: series.limits.map(({ label, value }) => ({ label, value: +value, fromMs: 0, toMs: Infinity })),
+    gaps: gaps.map(({ from, to }): [number, number] => [from * 1000, to * 1000]),
+  }), [series]);
+  const changes = points.filter(({ value }, index) => value !== points[index - 1]?.value);
+  return (
+    <Panel title={label} more={<small>{plural(series.count, "reading")}</small>}>
+      {points.length === 0 ? <Empty>No readings count for this period.</Empty> : hasChart(series) ? (
+        <Chart {...chart} shaded={[]} unit={unit} label={label} range={[bill.start * 1000, (bill.asOf ?? bill.end) * 1000]} />
+      ) : (
+        <ul class="rows">
+          {changes.length > LISTED_MAX && <li class="note">The last {LISTED_MAX} changes:</li>}
+          {changes.slice(-LISTED_MAX).map(({ time, value }, index) => <li key={index}><span>{value}</span><span class="timestamp">{shortDateTime(time * 1000)}</span></li>)}
+        </ul>
+      )}
+      {gaps.slice(0, LISTED_MAX).map(({ from, to }) => <p key={from} class="note gap">No readings for {span(to - from)}: {between(from, to)}</p>)}
+      {gaps.length > LISTED_MAX && <p class="note">Further gaps: {count(gaps.length - LISTED_MAX)}</p>}
+      {leftOut.map(({ reason, count }) => <p key={reason} class="notice">{plural(count, "reading")} did not count. {reason}</p>)}
+    </Panel>
+  );
+}
+
+/** The bills of one device, for a customer whose credential cannot open the agreements. */
+export function DeviceBills({ device }: { device: Hex }) {
+  const { query, pages } = useAgreements({ device }, 1);
+  const agreement = query.value?.agreements[0];
+  return <>{agreement && <Periods key={agreement.id} request={{ agreement: agreement.id, device }} />}{pages}</>;
+}
+
+function Periods({ request }: { request: BillQuery }) {
+  const [period, setPeriod] = useState<number>();
+  const latest = useQuery(`latest bill ${JSON.stringify(request)}`, () => sdk().getAgreementBill(request)).value?.period ?? 0;
+  return <><Pages label="Periods" page={period ?? latest} size={1} total={latest + 1} onPage={setPeriod} /><Bill request={{ ...request, period }} /></>;
+}

@@ -1,0 +1,118 @@
+/** Inputs that edit a part of a JSON document, and the form that is generated from the parameters of terms. */
+import type { ComponentChildren } from "preact";
+import { useId } from "preact/hooks";
+import type { FormField } from "./client";
+
+/** A place in a document that is being edited. */
+export interface Place {
+  value: unknown;
+  set(value: unknown): void;
+}
+
+export const listOf = ({ value }: Place): unknown[] => (Array.isArray(value) ? value : []);
+
+/** Returns a member of an object or a list. An object loses its empty members, so that their defaults apply. */
+export function at(place: Place, key: string | number): Place {
+  if (typeof key === "number") return { value: listOf(place)[key], set: (value) => place.set(Object.assign([...listOf(place)], { [key]: value })) };
+  const members = new Map(Object.entries(place.value ?? {}));
+  return {
+    value: members.get(key),
+    set(value) {
+      const kept = [...members.set(key, value)].filter(([, member]) => member !== undefined && member !== "");
+      place.set(kept.length > 0 ? Object.fromEntries(kept) : undefined);
+    },
+  };
+}
+
+/** A label and a help text around the control that `children` makes from its attributes. */
+export function Labeled({ label, help, children }: { label: string; help?: string; children: (attributes: { id: string }) => ComponentChildren }) {
+  const id = useId();
+  return (
+    <div>
+      <label for={id}>{label}</label>
+      {children({ id, ...(help && { "aria-describedby": `${id}-help` }) })}
+      {help && <small class="line" id={`${id}-help`}>{help}</small>}
+    </div>
+  );
+}
+
+interface InputProps {
+  place: Place;
+  label: string;
+  help?: string;
+  placeholder?: string;
+  required?: boolean;
+  type?: "number" | "datetime-local";
+  suggestions?: [value: string, label?: string][];
+}
+
+export function Input({ place, label, help, suggestions, type, ...rest }: InputProps) {
+  const set = (text: string) => place.set(type === "number" && text ? Number(text) : text);
+  return (
+    <Labeled label={label} help={help}>
+      {(attributes) => (
+        <>
+          <input {...attributes} {...rest} {...({ type, list: suggestions && `${attributes.id}-list` } as object)} autocomplete="off" value={String(place.value ?? "")} onInput={(event) => set(event.currentTarget.value)} />
+          {suggestions && <datalist id={`${attributes.id}-list`}>{suggestions.map(([value, text]) => <option key={value} value={value}>{text}</option>)}</datalist>}
+        </>
+      )}
+    </Labeled>
+  );
+}
+
+export const Check = ({ place, label }: { place: Place; label: string }) => (
+  <label class="check"><input type="checkbox" checked={place.value === true} onChange={(event) => place.set(event.currentTarget.checked)} />{label}</label>
+);
+
+/** Returns the value of a field that the user has not touched. */
+export function blank({ kind, fields }: Pick<FormField, "kind" | "fields">): unknown {
+  if (kind === "group") return Object.fromEntries(fields.filter(({ isOptional }) => !isOptional).map((field) => [field.name, blank(field)]));
+  return kind === "list" ? [] : kind === "bool" ? false : "";
+}
+
+export function Parameter({ field, place, currency, isNeeded = true }: { field: FormField; place: Place; currency: string; isNeeded?: boolean }) {
+  const { kind, label, fields } = field;
+  const help = `${field.help}${field.isAssumption ? " The guarantee depends on this assumption." : ""}`.trim();
+  const required = isNeeded && !field.isOptional;
+  if (kind === "bool") return <Check place={place} label={label} />;
+  if (kind !== "group" && kind !== "list") {
+    const unit = [kind === "money" && currency, field.unit].filter(Boolean).join(" ");
+    return <Input place={place} label={unit ? `${label} (${unit})` : label} help={help} required={required} placeholder={field.default ?? (kind === "duration" ? "such as 30m or 2h" : undefined)} />;
+  }
+  const [element, values] = [fields[0], listOf(place)];
+  return (
+    <fieldset class="grid">
+      <legend>{label}</legend>
+      {help && <small class="whole">{help}</small>}
+      {kind === "group" ? fields.map((member) => <Parameter key={member.name} field={member} place={at(place, member.name)} currency={currency} isNeeded={required} />) : element && (
+        <>
+          {values.map((_, index) => (
+            <div key={index} class="whole entry">
+              <Parameter field={{ ...element, label: `${element.label || label} ${index + 1}` }} place={at(place, index)} currency={currency} />
+              <button type="button" class="small" onClick={() => place.set(values.filter((_, other) => other !== index))}>Remove</button>
+            </div>
+          ))}
+          <p class="whole"><button type="button" class="small" onClick={() => place.set([...values, blank(element)])}>Add to {label.toLowerCase()}</button></p>
+        </>
+      )}
+    </fieldset>
+  );
+}
+
+const PARTY = [["name", "Legal name"], ["street", "Street"], ["postalCode", "Postal code"], ["city", "City"], ["country", "Country code"], ["vatId", "VAT ID"], ["iban", "IBAN"]] as const;
+
+/** The VAT rate, the seller and the buyer of an invoice. */
+export const InvoiceFields = ({ place }: { place: Place }) => (
+  <>
+    <Input place={at(place, "vatPercent")} label="VAT rate (%)" />
+    {["Seller", "Buyer"].map((role) => {
+      const party = at(place, role.toLowerCase());
+      return (
+        <fieldset key={role} class="grid">
+          <legend>{role}</legend>
+          {PARTY.map(([key, label]) => <Input key={key} place={at(party, key)} label={label} required={!!party.value && (key === "name" || key === "country")} />)}
+        </fieldset>
+      );
+    })}
+  </>
+);

@@ -1,0 +1,212 @@
+/** A new offer: the choice of terms, the form that fills an offer file, and its review. */
+import { useState } from "preact/hooks";
+import { pageOf, queryCatalog } from "../catalog";
+import { useAction } from "../components/action";
+import { Panel, QueryView } from "../components/layout";
+import { useRemembered } from "../components/table";
+import { save } from "../download";
+import { propertyName, timeZone } from "../format";
+import { useQuery } from "../live";
+import { go, link } from "../router";
+import { useUser } from "../wallet";
+import { type OfferFile, type TermsForm, sdk } from "./client";
+import { Check, Input, InvoiceFields, Labeled, Parameter, type Place, at, blank, listOf } from "./fields";
+import { Review } from "./review";
+import { UserChoice, useKnownAccounts } from "./user";
+
+const SUGGESTIONS = 10;
+/** The longest text for which the catalog searches. */
+const SEARCH_MAX = 64;
+
+interface Draft {
+  form: TermsForm;
+  offer: OfferFile;
+}
+
+export function NewOffer() {
+  const { user } = useUser();
+  const [draft, setDraft] = useRemembered<Draft | undefined>("offer", undefined);
+  const [isReviewing, setReviewing] = useState(false);
+  const show = (review: boolean) => {
+    setReviewing(review);
+    scrollTo(0, 0);
+  };
+  return (
+    <>
+      <header class="title">
+        <h1>{isReviewing ? "Review your offer" : draft ? `New offer: ${draft.form.title}` : "New offer"}</h1>
+        {draft && <button type="button" onClick={() => (isReviewing ? show(false) : setDraft(undefined))}>{isReviewing ? "Back to the form" : "Start over"}</button>}
+        <UserChoice />
+      </header>
+      {!draft ? <TermsChoice supplier={user?.account} onChoice={setDraft} /> : isReviewing && user ? (
+        <Review
+          key={user.account}
+          label="Sign and send the offer"
+          load={(overrides) => sdk(user).draftAgreement({ offer: draft.offer, overrides })}
+          sign={async (review, report) => {
+            go(link("agreement", await sdk(user, report).offerAgreement(review)));
+            setDraft(undefined);
+          }}
+        />
+      ) : (
+        <form class="fields" onSubmit={(event) => { event.preventDefault(); show(true); }}>
+          <OfferFields {...draft} onChange={(offer) => setDraft({ ...draft, offer })} />
+          <div class="actions">
+            <button type="submit" class="primary" disabled={!user}>Review the offer</button>
+            <button type="button" onClick={() => save(draft.offer.title ?? "offer", "json", [JSON.stringify(draft.offer, null, 2)], "application/json")}>Save as a file</button>
+            <small>{user ? "You sign nothing yet." : "Choose a wallet at the top first."}</small>
+          </div>
+        </form>
+      )}
+    </>
+  );
+}
+
+function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (draft: Draft) => void }) {
+  const query = useQuery("forms", () => sdk().getTermsForms());
+  const { run, outcome } = useAction();
+  const start = (form: TermsForm, terms: OfferFile["terms"]) => {
+    const { currency = "EUR", period = "1 month", periods, parameters = blank({ ...form, kind: "group" }) as OfferFile["parameters"], sources = [{}] } = form.example ?? {};
+    onChoice({ form, offer: { terms, supplier, currency, timeZone, period, periods, parameters, sources: sources.map(() => ({})) } });
+  };
+  const open = async (file: File) => {
+    const json = JSON.parse(await file.text());
+    // Foundry puts the code into an object, and Hardhat does not.
+    const terms = json.terms ?? { abi: json.abi, bytecode: json.bytecode?.object ?? json.bytecode, units: json.units };
+    const form = typeof terms === "string" ? (await sdk().getTermsForms()).find(({ name }) => name === terms) : terms.abi && (await sdk().getTermsForms(terms))[0];
+    if (!form) throw new Error("The file must be a compiled contract, or an offer whose terms are a template or have an abi.");
+    if (json.terms) onChoice({ form, offer: json });
+    else start(form, terms);
+  };
+  return (
+    <>
+      <p class="lead">What is the payment for?</p>
+      <QueryView query={query}>
+        {(forms) => <div class="templates">{forms.map((form) => <button key={form.name} type="button" onClick={() => start(form, form.name)}><strong>{form.title}</strong><span class="muted">{form.description}</span></button>)}</div>}
+      </QueryView>
+      <Panel title="A saved offer, or your own terms">
+        <div class="fields">
+          <Labeled label="Open a file" help="An offer file, or terms that were compiled with Foundry or Hardhat.">
+            {(attributes) => <input {...attributes} type="file" accept=".json" onChange={({ currentTarget: { files } }) => files?.[0] && run(() => open(files[0] as File))} />}
+          </Labeled>
+        </div>
+        {outcome}
+      </Panel>
+    </>
+  );
+}
+
+function OfferFields({ form, offer, onChange }: Draft & { onChange: (offer: OfferFile) => void }) {
+  const field = (name: keyof OfferFile) => at({ value: offer, set: onChange }, name);
+  const currency = offer.currency?.startsWith("0x") ? "tokens" : offer.currency;
+  const isMain = ({ name, isOptional }: TermsForm["fields"][number]) => !isOptional || name in (form.example?.parameters ?? {});
+  const parameters = (main: boolean) => form.fields.filter((one) => isMain(one) === main).map((one) => <Parameter key={one.name} field={one} place={at(field("parameters"), one.name)} currency={currency} />);
+  return (
+    <>
+      <Panel title="Parties">
+        <div class="grid">
+          <AccountField place={field("supplier")} label="Supplier" help="Is paid." />
+          <AccountField place={field("customer")} label="Customer" help="Pays." />
+          <AccountField place={field("referee")} label="Referee" none="No one" help="A person who divides an amount that the readings leave open." />
+          <AccountField place={field("arbiter")} label="Arbiter" none="The validators" help="Recomputes a disputed bill. Private devices and confidential prices need a member." />
+        </div>
+      </Panel>
+      <Panel title="Order">
+        <div class="grid">
+          <Input place={field("title")} label="Title" placeholder={form.title} />
+          <Input place={field("orderReference")} label="Order number" />
+          <Input place={field("start")} label="Start" type={/^(\d{4}-..-..T..:..(:..)?)?$/.test(offer.start ?? "") ? "datetime-local" : undefined} help={`Time in ${offer.timeZone ?? "UTC"}. Leave it empty to start now.`} />
+          <Input place={field("period")} label="Length of a period" required help="Such as 24h or 1 month. Each period has its own bill." />
+          <Input place={field("periods")} label="Number of periods" type="number" placeholder="1" />
+          <Input place={field("currency")} label="Currency" required help="A code such as EUR is paid by invoice. With ether or a token’s address, the customer pays into an escrow first." />
+          <Check place={field("confidential")} label="Hide the prices from other members" />
+        </div>
+      </Panel>
+      <Sources form={form} place={field("sources")} items={offer.items?.length ?? 0} />
+      <Panel title="Terms">
+        {form.example && <p class="note">Replace the example values with your own.</p>}
+        <div class="grid">{parameters(true)}</div>
+        {!form.fields.every(isMain) && <details><summary>More terms and assumptions</summary><div class="grid">{parameters(false)}</div></details>}
+        <details>
+          <summary>Deadlines and limits</summary>
+          <div class="grid">
+            <Input place={field("waitingTime")} label="Wait for late readings" placeholder="4d" />
+            <Input place={field("responseTime")} label="Time to confirm a bill" placeholder="1h" />
+            <Input place={field("rulingTime")} label="Time to divide a held amount" placeholder="30d" />
+            <Input place={field("defaultShare")} label="Supplier’s share after that time" placeholder="50%" />
+            <Input place={field("tolerance")} label="Tolerance" placeholder="0.5%" help="The largest uncertainty at which the estimate is paid." />
+            <Input place={field("lowest")} label={`Lowest amount per period (${currency})`} />
+            <Input place={field("highest")} label={`Highest amount per period (${currency})`} />
+            <Input place={field("timeZone")} label="Time zone" placeholder="UTC" />
+          </div>
+        </details>
+        <details>
+          <summary>Invoice details</summary>
+          <div class="grid">
+            <Check place={at(field("invoice"), "includesVat")} label="The prices include VAT" />
+            <Input place={at(field("invoice"), "paymentDays")} label="Days to pay" type="number" placeholder="30" />
+            <InvoiceFields place={field("invoice")} />
+          </div>
+        </details>
+      </Panel>
+    </>
+  );
+}
+
+/** A choice among the members' accounts, or any address. `none` is the text for no account, if that is allowed. */
+function AccountField({ place, label, help, none }: { place: Place; label: string; help: string; none?: string }) {
+  const known = useKnownAccounts();
+  const value = String(place.value ?? "").toLowerCase();
+  const isOther = value !== "" && !known.some(([account]) => account === value);
+  return (
+    <div>
+      <Labeled label={label} help={help}>
+        {(attributes) => (
+          <select {...attributes} required={!none} value={isOther ? "0x" : value} onChange={(event) => place.set(event.currentTarget.value)}>
+            <option value="">{none ?? "Choose"}</option>
+            {known.map(([account, name]) => <option key={account} value={account}>{name}</option>)}
+            <option value="0x">Another account</option>
+          </select>
+        )}
+      </Labeled>
+      {isOther && <Input place={place} label={`${label}’s address`} />}
+    </div>
+  );
+}
+
+function Sources({ form, place, items }: { form: TermsForm; place: Place; items: number }) {
+  const sources = listOf(place);
+  const repeated = form.sources.findIndex(({ isRepeated }) => isRepeated);
+  // After a repeated source, a row can be either another one of those or one of the following kinds.
+  const kindsOf = (index: number) => (repeated >= 0 && index > repeated ? form.sources.slice(repeated) : form.sources.slice(index, index + 1));
+  return (
+    <Panel title="Devices">
+      {items > 0 && <p class="note">The file lists separately billed items, which can name their own devices and prices. The review shows them.</p>}
+      <div class="grid">
+        {sources.map((_, index) => (
+          <fieldset key={index} class="grid">
+            <legend>{index + 1}. {kindsOf(index).map(({ label }) => label).join(" or ") || "Source"}</legend>
+            <small class="whole">{kindsOf(index).map(({ help }) => help).join(" ")}</small>
+            <SourceFields place={at(place, index)} required={items === 0} />
+          </fieldset>
+        ))}
+      </div>
+      <div class="actions">
+        {(form.sources.length === 0 || kindsOf(sources.length).length > 0) && <button type="button" class="small" onClick={() => place.set([...sources, {}])}>Add a device</button>}
+        {sources.length > Math.max(1, form.sources.filter(({ isOptional }) => !isOptional).length) && <button type="button" class="small" onClick={() => place.set(sources.slice(0, -1))}>Remove the last device</button>}
+      </div>
+    </Panel>
+  );
+}
+
+function SourceFields({ place, required }: { place: Place; required: boolean }) {
+  const text = String(at(place, "device").value ?? "");
+  const things = useQuery(`devices ${text}`, () => queryCatalog("pervade_getCatalog", { text: text.slice(0, SEARCH_MAX), ...pageOf(0, SUGGESTIONS) })).value?.things ?? [];
+  const values = things.find(({ id }) => id === text)?.values ?? [];
+  return (
+    <>
+      <Input place={at(place, "device")} label="Device" required={required} placeholder="Search by name or ID" suggestions={things.map(({ id, title }) => [id, title ?? undefined])} />
+      <Input place={at(place, "property")} label="Reading" placeholder="The only one that fits" suggestions={values.map(({ iri, property }) => [iri ?? property, propertyName(iri, property)])} />
+    </>
+  );
+}

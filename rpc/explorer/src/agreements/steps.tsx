@@ -1,0 +1,121 @@
+/** The steps that the user can take on an agreement, and the download of an invoice. */
+import { useState } from "preact/hooks";
+import { formatUnits, parseUnits } from "viem/utils";
+import { useAction } from "../components/action";
+import { Panel } from "../components/layout";
+import { save } from "../download";
+import type { User } from "../wallet";
+import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, type InvoiceRequest, between, money, sdk } from "./client";
+import { Input, InvoiceFields, Labeled, at } from "./fields";
+import { nameOf } from "./list";
+
+interface StepProps {
+  details: AgreementDetails;
+  action: AgreementAction;
+  user: User;
+  take(step: ActionRequest | AgreementAction): void;
+}
+
+export function Steps({ details, user }: { details: AgreementDetails; user: User }) {
+  const { isRunning, run, outcome } = useAction();
+  const take: StepProps["take"] = (step) => run((report) => sdk(user, report).actOnAgreement(step).then(() => "Done."));
+  return (
+    <>
+      <fieldset class="stack" disabled={isRunning}>{details.actions.map((action) => <Step key={action.label + action.period} {...{ details, action, user, take }} />)}</fieldset>
+      {outcome}
+    </>
+  );
+}
+
+function Step(props: StepProps) {
+  const { action, take } = props;
+  if (action.kind === "share") return <Share {...props} />;
+  if (action.kind === "recordPayment") return <Payment {...props} />;
+  if (action.kind === "accept" || action.transactions.length === 0) return null;
+  if (action.kind === "decline") return <details><summary>{action.label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Yes, decline</button></p></details>;
+  return <p><button type="button" class={action.isAwaited ? "primary" : undefined} onClick={() => take(action)}>{action.label}</button></p>;
+}
+
+/** Returns a percentage of an amount. For a currency on account, it is rounded down to a whole minor unit, as on chain. */
+function shareOf(amount: Amount, percent: string, isOnAccount: boolean): Amount {
+  const places = amount.split(".")[1]?.length ?? 0;
+  const scale = isOnAccount ? places : places + 4;
+  const [whole, fraction = ""] = formatUnits((parseUnits(amount, scale) * parseUnits(percent, 2)) / 10_000n, scale).split(".");
+  return [whole, fraction.padEnd(places, "0")].filter(Boolean).join(".");
+}
+
+function Share({ details: { summary, periods, referee, payees }, action, user, take }: StepProps) {
+  const [percent, setPercent] = useState("");
+  const period = periods.find(({ index }) => index === action.period);
+  if (!period) return null;
+  const isReferee = referee?.address.toLowerCase() === user.account;
+  const payee = payees.length === 1 && payees[0] ? nameOf(payees[0]) : "the payees";
+  const isValid = (text: string) => /^\d+(\.\d\d?)?$/.test(text) && Number(text) <= 100;
+  const worth = (text: string) => period.held && isValid(text) && `, which is ${money(shareOf(period.held, text, summary.isOnAccount), summary.currency)}`;
+  const share = (shares: string[]) => take({ kind: "share", agreement: summary.id, period: period.index, shares });
+  return (
+    <form class="fields" onSubmit={(event) => { event.preventDefault(); share([`${percent}%`]); }}>
+      <strong>Divide {period.held ? money(period.held, summary.currency) : "the amount"} held for {between(period.start, period.end)}</strong>
+      {period.proposedShares.map(({ account, shares }) => (
+        <p key={account.address} class="actions">
+          {nameOf(account)} proposes {shares.join(", ")} for {payee}{worth(shares.join().replace("%", ""))}.
+          {!isReferee && account.address.toLowerCase() !== user.account && <button type="button" class="primary" onClick={() => share(shares)}>Agree and settle</button>}
+        </p>
+      ))}
+      <div class="grid">
+        <Labeled label={`Share for ${payee} (%)`} help={isReferee ? "Your ruling is final." : "It is final once the other party agrees."}>
+          {(attributes) => <input {...attributes} type="number" min={0} max={100} step={0.01} required onInput={(event) => setPercent(event.currentTarget.value)} />}
+        </Labeled>
+      </div>
+      <button type="submit" class="primary">{isReferee ? "Award" : "Propose"} {isValid(percent) ? `${percent}%` : "a share"}{worth(percent)}</button>
+    </form>
+  );
+}
+
+function Payment({ details, action, take }: StepProps) {
+  const [reference, set] = useState<string>();
+  return (
+    <details>
+      <summary>{action.label}</summary>
+      <form class="fields" onSubmit={(event) => { event.preventDefault(); take({ kind: "recordPayment", agreement: details.summary.id, period: action.period ?? undefined, reference }); }}>
+        <div class="grid"><Input place={{ value: reference, set }} label="Bank reference" help="Every member can read it." /></div>
+        <button type="submit" class="primary">The money has arrived</button>
+      </form>
+    </details>
+  );
+}
+
+const FORMATS = [["html", "Printable invoice", "html", "text/html"], ["ubl", "E-invoice (UBL)", "xml", "application/xml"], ["csv", "Lines (CSV)", "csv", "text/csv"]] as const;
+
+export function Invoice({ details: { summary, payees }, period }: { details: AgreementDetails; period: number }) {
+  const [value, set] = useState<Partial<InvoiceRequest>>();
+  const [isOpen, setOpen] = useState(false);
+  const { isRunning, run, outcome } = useAction();
+  const download = async ([format, , extension, type]: (typeof FORMATS)[number]) => {
+    const invoice = await sdk().getInvoice({ ...value, agreement: summary.id, period }).catch((error) => {
+      setOpen(true);
+      throw error;
+    });
+    const { number, isCreditNote, net, vat, gross, currency } = invoice;
+    save(number, extension, [invoice[format]], type);
+    return `${isCreditNote ? "Credit note" : "Invoice"} ${number}: ${money(net, currency)} plus ${money(vat, currency)} VAT makes ${money(gross, currency)}.`;
+  };
+  return (
+    <Panel title="Invoice">
+      <div class="actions">
+        {payees.length > 1 && <select aria-label="Seller" onChange={(event) => set({ ...value, payee: event.currentTarget.selectedIndex })}>{payees.map((payee, index) => <option key={index}>{nameOf(payee)}</option>)}</select>}
+        {FORMATS.map((format) => <button key={format[0]} type="button" disabled={isRunning} onClick={() => run(() => download(format))}>{format[1]}</button>)}
+        {outcome}
+      </div>
+      <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>Add details that the offer lacks</summary>
+        <div class="fields">
+          <div class="grid">
+            {!summary.isOnAccount && <Input place={at({ value, set }, "currency")} label="Currency of the invoice" help={`A code such as EUR, of which 1 ${summary.currency} is worth one unit.`} />}
+            <InvoiceFields place={{ value, set }} />
+          </div>
+        </div>
+      </details>
+    </Panel>
+  );
+}

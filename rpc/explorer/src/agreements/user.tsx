@@ -1,0 +1,57 @@
+/** The choice of the user's account, and of the other accounts in an offer. */
+import { useAction } from "../components/action";
+import { type Member, members } from "../directory";
+import { shorten } from "../format";
+import { useLive, useQuery } from "../live";
+import type { Hex } from "../types";
+import { choose, connectWallet, useUser } from "../wallet";
+
+const isOf = (member: Member, account?: Hex) => member.accounts.some((other) => other.toLowerCase() === account);
+
+/** Returns the members. On a devnet, where each node signs for one of them, `host` is that of this node. */
+function useMembers(): { all: Member[]; host?: Member } {
+  const { value: all = [] } = useQuery("members", members);
+  const { accounts } = useUser();
+  return { all, host: useLive().status?.cluster ? all.find((member) => isOf(member, accounts[0])) : undefined };
+}
+
+/** Returns the accounts that an offer can name, with their labels. A test member acts with its first ordinary account. */
+export function useKnownAccounts(): [account: string, label: string][] {
+  const { all, host } = useMembers();
+  return all.filter(({ expelled }) => !expelled).flatMap(({ name, admin, accounts }): [string, string][] => {
+    const ordinary = accounts.filter((account) => account !== admin);
+    if (host) return [[(ordinary[0] ?? admin).toLowerCase(), name]];
+    return [admin, ...ordinary].map((account) => [account.toLowerCase(), `${name} (${account === admin ? "admin, " : ""}${shorten(account.toLowerCase())})`]);
+  });
+}
+
+export function UserChoice() {
+  const { user, wallets, accounts } = useUser();
+  const { all, host } = useMembers();
+  const { run, outcome } = useAction();
+  const nameOf = (account: Hex) => `${all.find((member) => isOf(member, account))?.name ?? "Account"} …${account.slice(-4)}`;
+  // Only a member's own node has its agent and its private data. A devnet's nodes have consecutive ports.
+  const visit = (offset: number) => location.assign(Object.assign(new URL(location.href), { port: Number(location.port) + offset }));
+  const tests = host
+    ? all.map(({ id, name }) => ({ label: `${name} (test member)`, isCurrent: id === host.id && !user?.wallet, pick: () => (id === host.id ? choose(undefined) : visit(id - host.id)) }))
+    : accounts.map((account) => ({ label: `${nameOf(account)} (test account)`, isCurrent: !user?.wallet && user?.account === account, pick: () => choose({ account }) }));
+  const choices = [
+    ...tests,
+    ...wallets.map((wallet) => ({
+      label: user?.wallet === wallet ? `${nameOf(user.account)} (${wallet})` : `Connect ${wallet}`,
+      isCurrent: user?.wallet === wallet,
+      pick: () => run(async () => void (await connectWallet(wallet))),
+    })),
+  ];
+  if (choices.length === 0) return <p class="note">To sign, install a wallet such as MetaMask.</p>;
+  return (
+    <div class="user">
+      <label for="user">Acting as</label>
+      <select id="user" value={choices.findIndex(({ isCurrent }) => isCurrent)} onChange={(event) => choices[Number(event.currentTarget.value)]?.pick()}>
+        {!user && <option value={-1}>Choose a wallet</option>}
+        {choices.map(({ label }, index) => <option key={label} value={index}>{label}</option>)}
+      </select>
+      {outcome}
+    </div>
+  );
+}
