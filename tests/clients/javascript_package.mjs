@@ -10,7 +10,7 @@ import {
 } from 'viem';
 import { generatePrivateKey, mnemonicToAccount, privateKeyToAccount } from 'viem/accounts';
 import {
-  Device, PROTOCOL_VERSION, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, thingsAbi,
+  Device, PROTOCOL_VERSION, ResendBuffer, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, thingsAbi,
 } from 'pervade-client';
 import { LightClient } from 'pervade-client/light';
 import { Outbox } from 'pervade-client/outbox';
@@ -65,6 +65,25 @@ await step('the SDK knows the newest protocol version, and reads it from a heade
   assert.deepEqual([PROTOCOL_VERSION, await client.getProtocolVersion()], [protocol.supported, protocol.version]);
   const upgraded = createPublicClient({ transport: custom({ request: async () => ({ nonce: '0x0003000000010005' }) }) }).extend(pervadeActions);
   assert.equal(await upgraded.getProtocolVersion(), 4);
+});
+
+await step('numbers messages consecutively and resends them', async () => {
+  const options = { owner: account.address, id: 'urn:example:numbered', key: ed25519Key(), domain };
+  const [device, buffer] = [new Device({ ...options, boot: 7 }), new ResendBuffer(3)];
+  await assert.rejects(device.sign('1', { mapping: '0x12' }));
+  const messages = await Promise.all([...'1234'].map((payload) => device.sign(payload)));
+  assert.deepEqual(messages.map(({ sequence }) => sequence - 0x7_0000_0000n), [0n, 1n, 2n, 3n]);
+  assert.deepEqual(messages.map((message) => buffer.push(message)), [undefined, undefined, undefined, messages[0]]);
+  for (const acknowledged of [0, 2, 2]) buffer.acknowledge(messages[acknowledged]);
+  assert.deepEqual(buffer.pending(), [messages[1], messages[3]]);
+
+  const byClock = new Device(options);
+  const first = (await byClock.sign('1')).sequence;
+  await new Promise((resolve) => globalThis.setTimeout(resolve, 5));
+  assert.equal((await byClock.sign('2')).sequence, first + 1n);
+  const restarted = (await new Device(options).sign('3')).sequence;
+  assert.ok(first + 1n < restarted && restarted < 2n ** 53n);
+  assert.throws(() => new Device({ ...options, boot: 2 ** 32 }), RangeError);
 });
 
 await step('signs the shared test vectors', async () => {

@@ -25,7 +25,7 @@ from requests.exceptions import ConnectionError as ConnectionFailure
 from web3 import HTTPProvider
 from web3.exceptions import Web3RPCError
 
-from pervade_client import PROTOCOL_VERSION, Device, Ed25519Key, LightClient, Message, Outbox, P256Key, RevertError, Secp256k1Key, connect, observations_of_log
+from pervade_client import PROTOCOL_VERSION, Device, Ed25519Key, LightClient, Message, Outbox, P256Key, ResendBuffer, RevertError, Secp256k1Key, connect, observations_of_log
 from pervade_client.device import DeviceRequest, SigningDomain, digest
 from pervade_client.keys import KEYS
 
@@ -73,6 +73,23 @@ def expect_revert(name, body):
 def knows_the_newest_protocol_version():
     protocol = w3.manager.request_blocking("pervade_nodeStatus", [])["protocol"]
     assert (PROTOCOL_VERSION, w3.pervade.protocol_version()) == (protocol["supported"], protocol["version"])
+
+
+@step
+def numbers_messages_consecutively_and_resends_them():
+    key = Ed25519Key()
+    sensor, buffer = Device(owner.address, "urn:example:numbered", key, domain, boot=7), ResendBuffer(3)
+    messages = [sensor.sign("1") for _ in range(4)]
+    assert [message.sequence for message in messages] == [0x7_0000_0000 + counter for counter in range(4)]
+    assert [buffer.push(message) for message in messages] == [None, None, None, messages[0]]
+    for acknowledged in 0, 2, 2:
+        buffer.acknowledge(messages[acknowledged])
+    assert buffer.pending() == [messages[1], messages[3]]
+
+    sensor = Device(owner.address, sensor.id, key, domain)
+    first = sensor.sign("1").sequence
+    time.sleep(0.005)
+    assert first + 1 == sensor.sign("2").sequence < Device(owner.address, sensor.id, key, domain).sign("3").sequence < 2**53
 
 
 @step

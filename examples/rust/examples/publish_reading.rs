@@ -7,8 +7,8 @@
 //! ```
 use alloy_primitives::{B256, b256};
 use pervade_client::{
-    Account, Call, Device, Ed25519Key, HttpRpcClient, MessageNumber, PricingPolicy, RpcClient, Secp256k1Key,
-    SigningDomain, TransactionSender,
+    Account, Call, Device, Ed25519Key, HttpRpcClient, Numbering, PricingPolicy, RpcClient, Secp256k1Key, SigningDomain,
+    TransactionSender,
     contracts::{IThings, addresses::THINGS_ADDRESS},
     rpc_types::TypedDataDomain,
 };
@@ -48,7 +48,8 @@ async fn main() -> eyre::Result<()> {
     println!("registered {} as {}", device.id(), device.thing());
 
     // Any account can submit a signed message. Without a mapping, the chain logs the payload but does not decode it.
-    let message = device.message(MessageNumber { generation: 1, sequence: 1 }, now_ms, B256::ZERO, b"21.5")?;
+    let mut numbering = Numbering::from_clock(now_ms);
+    let message = device.message(numbering.advance(), now_ms, B256::ZERO, b"21.5")?;
     let publish = IThings::publishBatchCall { messages: vec![message] };
     let hash = execute(&client, &owner, Call::function(THINGS_ADDRESS, &publish, 0)).await?;
     println!("published the reading in transaction {hash}");

@@ -4,6 +4,7 @@
  */
 #include "chain.h"
 #include "memory.h"
+#include <pervade_resend.h>
 #include <stdlib.h>
 
 /* The maximum sum of heap and stack for one operation. */
@@ -25,6 +26,24 @@ static pervade_secret secret_of(uint8_t type) {
   pervade_secret secret = {type, {0}, {0}};
   memset(secret.secret, 7, sizeof secret.secret);
   return secret;
+}
+
+static void numbers_and_resends(void) {
+  pervade_resend_slot slots[3];
+  pervade_resend ring = pervade_resend_new(slots, 3, pervade_sequence_from_boot(7));
+  uint8_t payload[PERVADE_RESEND_PAYLOAD_BYTES + 1] = {0};
+  pervade_message message = {.payload = {payload, sizeof payload}};
+  check(pervade_resend_push(&ring, &message) == PERVADE_BUFFER_TOO_SMALL, "refuses a payload that exceeds a slot");
+  for (message.payload.length--; payload[0] < 4; payload[0]++) pervade_resend_push(&ring, &message);
+  pervade_resend_acknowledge(&ring, 0x700000000);
+  pervade_resend_acknowledge(&ring, 0x700000002);
+  size_t cursor = 0;
+  for (uint64_t counter = 1; counter < 4; counter += 2) {
+    const pervade_message *next = pervade_resend_pending(&ring, &cursor);
+    check(next && next->sequence == 0x700000000 + counter && next->payload.data[0] == counter, "resends an unacknowledged message");
+  }
+  check(!pervade_resend_pending(&ring, &cursor) && ring.dropped == 1, "counts the message that a full ring overwrote");
+  check(pervade_sequence_from_clock(1800000000000) == 1843200000000000, "starts by the clock");
 }
 
 /* --- Signing --- */
@@ -204,6 +223,7 @@ int main(int count, char **arguments) {
   read_chain();
   signs_shared_vectors(arguments[2]);
   reports_signing_errors();
+  numbers_and_resends();
   follows_validator_changes();
   check_memory(sign_transaction, "a transaction");
   check(transaction_status == PERVADE_OK, "signs a transaction");

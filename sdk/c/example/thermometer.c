@@ -3,13 +3,14 @@
  *
  *     thermometer NONCE register | curl -H 'content-type: application/json' -d @- http://localhost:8545
  *     thermometer NONCE 21.5     | curl -H 'content-type: application/json' -d @- http://localhost:8545
- *     thermometer broker 21.5    | mosquitto_pub -s -t thermometer
+ *     sensor | thermometer broker - | mosquitto_pub -l -t thermometer
  *
  * NONCE is the number of transactions that the account has sent. A device behind a gateway needs no account, because it
  * publishes its messages to a broker. Set GENESIS_HASH to the `salt` that the RPC method pervade_signingDomain returns. A
  * product stores it as a constant.
  */
 #include <pervade.h>
+#include <pervade_resend.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,11 +69,38 @@ static void print_transaction(const pervade_key *account, uint64_t nonce, const 
   printf("\"]}\n");
 }
 
+static uint64_t now_ms(void) {
+  struct timespec now;
+  timespec_get(&now, TIME_UTC);
+  return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static pervade_message reading(const char *value) {
+  return (pervade_message){.generation = 1, .observed_at_ms = now_ms(), .payload = {(const uint8_t *)value, strcspn(value, "\n")}};
+}
+
+/* Signs each line of the input. Firmware would start with pervade_sequence_from_boot, and acknowledge on MQTT's PUBACK. */
+static void publish_lines(const pervade_key *device, const pervade_device *identity) {
+  static pervade_resend_slot slots[128];
+  pervade_resend ring = pervade_resend_new(slots, sizeof slots / sizeof *slots, pervade_sequence_from_clock(now_ms()));
+  for (char line[256]; fgets(line, sizeof line, stdin);) {
+    pervade_message message = reading(line);
+    check(pervade_resend_push(&ring, &message), "reading");
+    const pervade_message *next;
+    for (size_t cursor = 0; (next = pervade_resend_pending(&ring, &cursor));) {
+      pervade_buffer json = {output, sizeof output, 0};
+      check(pervade_message_json(device, identity, next, &json), "message");
+      if (printf("%.*s\n", (int)json.length, (const char *)json.data) < 0 || fflush(stdout) != 0) break;
+      pervade_resend_acknowledge(&ring, next->sequence);
+    }
+  }
+}
+
 int main(int count, char **arguments) {
   pervade_key device, account;
   pervade_buffer buffer = {calldata, sizeof calldata, 0};
   if (count != 3) {
-    fprintf(stderr, "usage: thermometer NONCE register | thermometer NONCE VALUE | thermometer broker VALUE\n");
+    fprintf(stderr, "usage: thermometer NONCE register | thermometer NONCE VALUE | thermometer broker -\n");
     return 2;
   }
   check(pervade_secret_key(&device_secret, &device), "the device's key");
@@ -88,15 +116,13 @@ int main(int count, char **arguments) {
     return 0;
   }
 
-  /* The time in seconds works as `sequence` for up to one message per second. A counter in flash is more robust. */
-  uint64_t now = (uint64_t)time(NULL);
-  pervade_message message = {.generation = 1, .sequence = now, .observed_at_ms = now * 1000};
-  message.payload = (pervade_bytes){(const uint8_t *)arguments[2], strlen(arguments[2])};
   if (strcmp(arguments[1], "broker") == 0) {
-    check(pervade_message_json(&device, &identity, &message, &buffer), "message");
-    printf("%.*s\n", (int)buffer.length, (const char *)buffer.data);
+    publish_lines(&device, &identity);
     return 0;
   }
+  /* Each message has its own transaction, so the account's nonce numbers them consecutively. */
+  pervade_message message = reading(arguments[2]);
+  message.sequence = strtoull(arguments[1], NULL, 10);
   check(pervade_message_calldata(&device, &identity, &message, &buffer), "message");
   print_transaction(&account, strtoull(arguments[1], NULL, 10), &buffer);
   return 0;

@@ -100,7 +100,7 @@ enum { PERVADE_RAW = 0, PERVADE_COSE_SIGN1 = 1 };
 
 typedef struct {
   uint64_t generation;     /* Starts at 1 and increases when the thing is transferred or registered again. */
-  uint64_t sequence;       /* Must be unique per message. Use a counter that survives restarts. */
+  uint64_t sequence;       /* Must be unique, and consecutive within a boot. See pervade_resend.h. */
   uint64_t observed_at_ms; /* Unix time in milliseconds. */
   uint8_t mapping_id[32];  /* The mapping that decodes the payload, or zero for none. */
   pervade_bytes payload;

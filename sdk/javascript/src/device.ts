@@ -49,6 +49,11 @@ export type DeviceOptions = {
   thing?: Hex | undefined;
   generation?: number;
   cose?: boolean;
+  /**
+   * A stored number that grows with each start, for a device without a reliable clock. Messages then count from
+   * `boot << 32`. By default, the first number follows from the clock.
+   */
+  boot?: number | undefined;
 };
 
 /** Encodes a message as the JSON that gateways accept from a broker. */
@@ -90,18 +95,20 @@ export class Device {
   readonly generation: number;
   /** Whether signatures use COSE_Sign1. */
   readonly cose: boolean;
-  #lastSequence = 0n;
+  #nextSequence: bigint;
 
-  constructor({ owner, id, key, domain, thing, generation = 1, cose = false }: DeviceOptions) {
+  constructor({ owner, id, key, domain, thing, generation = 1, cose = false, boot }: DeviceOptions) {
+    if (boot !== undefined && boot >>> 0 !== boot) throw new RangeError(`boot must be from 0 to 2**32 - 1, but is ${boot}`);
+    this.#nextSequence = boot === undefined ? BigInt(Date.now()) << 10n : BigInt(boot) << 32n;
     [this.owner, this.id, this.key, this.domain, this.generation, this.cose] = [owner, id, key, domain, generation, cose];
     this.thing = thing ?? keccak256(encodeAbiParameters([{ type: 'address' }, { type: 'string' }], [owner, id]));
   }
 
   /** Loads a device from the contents of a file that `pervade device new` created. */
-  static fromJson(text: string, generation = 1, { cose = false } = {}): Device {
+  static fromJson(text: string, generation = 1, options: Pick<DeviceOptions, 'cose' | 'boot'> = {}): Device {
     const { owner, id, thing, keyType, key, chainId, genesisHash } =
       JSON.parse(text) as SigningDomain & { owner: Address; id: string; thing?: Hex; keyType: KeyType; key: Hex };
-    return new Device({ owner, id, thing, key: keyOf(keyType, key), domain: { chainId, genesisHash }, generation, cose });
+    return new Device({ owner, id, thing, key: keyOf(keyType, key), domain: { chainId, genesisHash }, generation, ...options });
   }
 
   /** Signs the proof of possession with which the device accepts its owner. `registerThing` calls this method. */
@@ -113,19 +120,23 @@ export class Device {
    * Signs a message. `payload` is bytes, a string, or an object to encode as JSON. `mapping` is the ID of the mapping
    * that decodes it.
    *
-   * The chain accepts each `sequence` once. It defaults to the time in milliseconds, so a device without a reliable
-   * clock must pass a persistent counter.
+   * The chain accepts each `sequence` once. It defaults to the next number, so keep one `Device` while the program runs.
    */
   async sign(
     payload: Uint8Array | string | object,
     { mapping = zeroHash, observedAtMs = Date.now(), sequence }: { mapping?: Hex; observedAtMs?: number | bigint; sequence?: number | bigint } = {},
   ): Promise<Message> {
     const bytes = payload instanceof Uint8Array ? toHex(payload) : stringToHex(typeof payload === 'string' ? payload : JSON.stringify(payload));
-    const now = BigInt(Date.now());
-    this.#lastSequence = sequence === undefined ? (now > this.#lastSequence ? now : this.#lastSequence + 1n) : BigInt(sequence);
-    const fields = { thing: this.thing, sequence: this.#lastSequence, observedAtMs: BigInt(observedAtMs), mappingId: mapping };
+    const time = BigInt(observedAtMs);
+    const fields = { thing: this.thing, sequence: BigInt(sequence ?? this.#nextSequence++), observedAtMs: time, mappingId: mapping };
     const signed = { ...fields, generation: BigInt(this.generation), payloadHash: keccak256(bytes) };
-    return { ...fields, payload: bytes, signature: await this.#sign('DeviceMessage', signed) };
+    try {
+      return { ...fields, payload: bytes, signature: await this.#sign('DeviceMessage', signed) };
+    } catch (error) {
+      // Take the number back unless a later one is in use, because a bill would see a lost message.
+      if (sequence === undefined && this.#nextSequence === fields.sequence + 1n) this.#nextSequence = fields.sequence;
+      throw error;
+    }
   }
 
   /**

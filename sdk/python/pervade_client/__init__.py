@@ -17,6 +17,7 @@ from .observed import OBSERVED_TOPIC, SEMANTICS_ADDRESS, observations_of_log
 from .outbox import Delivery, Outbox, OutboxFull
 from .pervade import Pervade, RequestResult
 from .proofs import ProvedAccount, ProvedLog, ProvedReceipt
+from .resend import ResendBuffer
 
 PROTOCOL_VERSION = 3
 """The highest protocol version that this SDK knows."""
@@ -24,6 +25,6 @@ PROTOCOL_VERSION = 3
 __all__ = [
     "Aggregate", "Delivery", "Device", "DeviceRequest", "Ed25519Key", "Header", "Key", "KeyType", "LightClient", "Message", "Observation", "Outbox",
     "OutboxFull", "P256Key", "Pervade", "PervadeWeb3", "Position", "ProofError", "ProvedAccount", "ProvedLog",
-    "ProvedReceipt", "RequestResult", "RevertError", "Secp256k1Key", "SigningDomain", "connect", "explain_revert",
+    "ProvedReceipt", "RequestResult", "ResendBuffer", "RevertError", "Secp256k1Key", "SigningDomain", "connect", "explain_revert",
     "OBSERVED_TOPIC", "PROTOCOL_VERSION", "SEMANTICS_ADDRESS", "observations_of_log",
 ]

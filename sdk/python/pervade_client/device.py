@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 import time
 from dataclasses import dataclass
 from hashlib import sha256
@@ -118,24 +119,30 @@ class Device:
     `owner` is the account that registers the device. `thing` is the on-chain identifier, which must be given for a
     transferred thing and for an instance of a fleet. `generation` starts at 1 and increases when the thing is
     transferred or registered again. If `cose` is true, signatures use COSE_Sign1.
+
+    Messages are numbered consecutively, so keep one `Device` while the program runs. The first number follows from the
+    clock. If the clock is unreliable, pass a stored `boot` number that grows with each start, to count from `boot << 32`.
     """
 
     def __init__(
         self, owner: str, id: str, key: Key, domain: SigningDomain, generation: int = 1, *, thing: str | bytes | None = None,
-        cose: bool = False,
+        cose: bool = False, boot: int | None = None,
     ) -> None:
         self.owner, self.id, self.key, self.domain = to_checksum_address(owner), id, key, domain
         self.generation, self.cose = generation, cose
         self.thing = bytes32(thing) if thing else keccak(encode(["address", "string"], [self.owner, id]))
-        self._last_sequence = 0
+        if boot is not None and not 0 <= boot < 1 << 32:
+            raise ValueError(f"boot must be from 0 to 2**32 - 1, but is {boot}")
+        self._next_sequence = time.time_ns() // 1_000_000 << 10 if boot is None else boot << 32
+        self._numbering = threading.Lock()
 
     @classmethod
-    def read(cls, file: str | Path, generation: int = 1, *, cose: bool = False) -> Device:
+    def read(cls, file: str | Path, generation: int = 1, *, cose: bool = False, boot: int | None = None) -> Device:
         """Loads a device from a file that `pervade device new` created."""
         document = json.loads(Path(file).read_text())
         key = KEYS[document["keyType"]](bytes.fromhex(document["key"][2:]))
         domain = SigningDomain(document["chainId"], document["genesisHash"])
-        return cls(document["owner"], document["id"], key, domain, generation, thing=document.get("thing"), cose=cose)
+        return cls(document["owner"], document["id"], key, domain, generation, thing=document.get("thing"), cose=cose, boot=boot)
 
     def possession(self) -> bytes:
         """Signs the proof of possession with which the device accepts its owner. `w3.pervade.register` calls this."""
@@ -148,8 +155,7 @@ class Device:
 
         `payload` is bytes, a string, or a value to encode as JSON. `mapping` is the ID of the mapping that decodes it.
 
-        The chain accepts each `sequence` once. It defaults to the time in milliseconds, so a device without a reliable
-        clock must pass a persistent counter.
+        The chain accepts each `sequence` once. It defaults to the next number.
         """
         if isinstance(payload, str):
             payload = payload.encode()
@@ -159,11 +165,13 @@ class Device:
         mapping = bytes.fromhex(mapping.removeprefix("0x")) if isinstance(mapping, str) else bytes(mapping)
         if observed_at_ms is None:
             observed_at_ms = time.time_ns() // 1_000_000
-        if sequence is None:
-            sequence = max(self._last_sequence + 1, time.time_ns() // 1_000_000)
-        self._last_sequence = sequence
-        fields = self.thing, self.generation, sequence, observed_at_ms, mapping, keccak(payload)
-        return Message(self.thing, sequence, observed_at_ms, mapping, payload, self._sign("DeviceMessage", *fields))
+        with self._numbering:
+            number = self._next_sequence if sequence is None else sequence
+            signature = self._sign("DeviceMessage", self.thing, self.generation, number, observed_at_ms, mapping, keccak(payload))
+            # A failure to sign must not skip a number, because a bill would see a lost message.
+            if sequence is None:
+                self._next_sequence += 1
+        return Message(self.thing, number, observed_at_ms, mapping, payload, signature)
 
     def sign_response(self, request: DeviceRequest, result: bytes = b"", *, code: int = 0, observed_at_ms: int | None = None) -> str:
         """Signs the response to a request with `Device` aggregation, and returns it as JSON.

@@ -87,19 +87,9 @@ class Pervade(Module):
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IPrivateStreams"])
 
     @cached_property
-    def measurements(self) -> Contract:
-        """The functions of the Things precompile for measurements."""
-        return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IMeasurements"])
-
-    @cached_property
     def fleet_commands(self) -> Contract:
         """The functions of the Things precompile for fleet commands."""
         return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["IFleetCommands"])
-
-    @cached_property
-    def totals(self) -> Contract:
-        """The functions of the Things precompile for the totals of meters."""
-        return self.w3.eth.contract(THINGS_ADDRESS, abi=INTERFACES["ITotals"])
 
     @cached_property
     def database(self) -> Contract:

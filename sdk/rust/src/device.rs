@@ -23,7 +23,8 @@ pub enum SignatureFormat {
     Cose,
 }
 
-/// The position of a message in a device's history. The chain accepts each position only once.
+/// The position of a message in a device's history. The chain accepts each position only once. Take it from a
+/// [`Numbering`](crate::Numbering).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageNumber {
     /// The thing's generation, which is 1 until the thing is transferred, or retired and registered again.
@@ -54,13 +55,13 @@ pub struct DeviceRequest<'a> {
 /// # Examples
 /// ```
 /// use alloy_primitives::{Address, B256};
-/// use pervade_client::{Device, Ed25519Key, MessageNumber, SigningDomain, message_json};
+/// use pervade_client::{Device, Ed25519Key, Numbering, SigningDomain, message_json};
 ///
 /// let domain = SigningDomain { chain_id: 1337, genesis_hash: B256::repeat_byte(0x11) };
 /// let (owner, key) = (Address::repeat_byte(1), Ed25519Key::new(&B256::repeat_byte(7)));
 /// let device = Device::new(owner, "urn:example:thermometer", key, domain);
-/// let number = MessageNumber { generation: 1, sequence: 1 };
-/// let message = device.message(number, 1_700_000_000_000, B256::ZERO, b"21.5")?;
+/// let mut numbering = Numbering::from_boot(0);
+/// let message = device.message(numbering.advance(), 1_700_000_000_000, B256::ZERO, b"21.5")?;
 /// assert_eq!(message.thing, device.thing());
 ///
 /// // Publish this JSON to a broker that one of the thing's gateways subscribes to.

@@ -72,6 +72,7 @@ pub mod outbox;
 mod pricing;
 mod proof;
 mod receipt;
+mod resend;
 mod row;
 #[cfg(feature = "http")]
 pub mod rpc;
@@ -91,6 +92,7 @@ pub use memory_keys::{Ed25519Key, P256Key, Secp256k1Key};
 pub use pricing::PricingPolicy;
 pub use proof::{AccountProof, ProvedAccount, SlotProof};
 pub use receipt::{Log, ProvedReceipt, verify_receipt};
+pub use resend::{Numbering, ResendBuffer};
 pub use row::{row_slots, verify_row};
 #[cfg(feature = "http")]
 pub use rpc::{ClientError, HttpRpcClient, RpcClient};

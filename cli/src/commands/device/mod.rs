@@ -1,8 +1,10 @@
 //! `pervade device`: acts as a device with its own key, as firmware built on the SDK would.
 mod abi;
+mod broker;
 mod contract;
 mod file;
 mod publish;
+mod readings;
 mod register;
 mod show;
 mod simulate;
@@ -25,7 +27,7 @@ pub enum DeviceCommand {
     New(file::NewArgs),
     /// Register the device with its Thing Description
     Register(register::RegisterArgs),
-    /// Sign a payload, add it to the outbox, and deliver all queued messages
+    /// Sign a payload or the rows of a CSV file, add them to the outbox, and deliver all queued messages
     Publish(publish::PublishArgs),
     /// Send a transaction and wait for its verified receipt
     Send(contract::SendArgs),

@@ -1,19 +1,27 @@
 //! `pervade device publish`: sends messages through an outbox, so that none is lost while the device is offline.
-use super::{DeviceArgs, PayerArgs};
+use super::{
+    DeviceArgs, DeviceFile, PayerArgs,
+    broker::{Broker, IN_FLIGHT},
+    readings::{self, TimedPayload},
+};
+use crate::commands::{block_on, mapping};
 use alloy_primitives::B256;
 use clap::Args;
 use pervade_client::{
     MessageNumber, SignatureFormat,
     blocking::open_outbox,
-    outbox::{Delivery, DeliveryOutcome, Progress},
+    contracts::{IThings::Message, sequence},
+    message_json,
+    outbox::{Delivery, DeliveryOutcome, Outbox, Progress},
 };
 use pervade_node::NodeError;
 use std::{
+    io::Write,
     path::{Path, PathBuf},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
-/// The maximum time to wait for delivery. Undelivered messages stay in the outbox.
+/// The maximum time to wait for one transaction. Undelivered messages stay in the outbox.
 const DELIVERY_TIME_MAX: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(250);
 /// The maximum time to wait for another process to release the outbox. It may hold the outbox for as long as a request
@@ -22,25 +30,45 @@ const FILE_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// Arguments of `pervade device publish`.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("destination").args(["account", "mqtt", "print"]).required(true))]
 pub struct PublishArgs {
     /// The device file and the node.
     #[command(flatten)]
     pub device: DeviceArgs,
-    /// Payload as text. If omitted, only the messages already in the outbox are delivered
+    /// Payload as text, or - for one payload per line of the standard input. If omitted, only the messages already in
+    /// the outbox are delivered
     #[arg(value_name = "PAYLOAD", allow_negative_numbers = true)]
     pub payload: Option<String>,
-    /// ID of the mapping that decodes the payload
-    #[arg(long, value_name = "ID", default_value_t = B256::ZERO)]
-    pub mapping: B256,
+    /// CSV file with one message per row. The column `time` is signed as the time, and the others become a JSON object
+    #[arg(long, value_name = "FILE", conflicts_with = "payload")]
+    pub csv: Option<PathBuf>,
+    /// Time of the reading, such as 2026-03-01T08:00:00Z or -90m. Relative times in a CSV file count from it
+    #[arg(long, value_name = "TIME", default_value = "now", allow_hyphen_values = true)]
+    pub at: String,
+    /// ID or file of the mapping that decodes the payload. It must be defined on chain
+    #[arg(long, value_name = "MAPPING")]
+    pub mapping: Option<String>,
+    /// Tag of a private device, as `pervade private tag` prints it [default: the on-chain ID in the device file]
+    #[arg(long, value_name = "HASH")]
+    pub thing: Option<B256>,
     /// Generation of the thing, which grows each time that it is registered or transferred
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub generation: u64,
     /// Sign with COSE_Sign1 (RFC 9052) instead of a raw signature
     #[arg(long)]
     pub cose: bool,
-    /// The account that pays for the transactions.
-    #[command(flatten)]
-    pub payer: PayerArgs,
+    /// Send the messages in transactions, for which the account in this keystore pays
+    #[arg(long, value_name = "KEYSTORE")]
+    pub account: Option<PathBuf>,
+    /// File whose first line is the keystore password. If unset, prompt for it
+    #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
+    pub password: Option<PathBuf>,
+    /// Send the messages to an MQTT topic that a gateway subscribes to, such as mqtt://localhost/trucks/7
+    #[arg(long, value_name = "URL")]
+    pub mqtt: Option<String>,
+    /// Print each message as a line of JSON, for another program to send
+    #[arg(long)]
+    pub print: bool,
 }
 
 fn outbox_file(device: &Path) -> PathBuf {
@@ -60,42 +88,109 @@ fn report(delivery: &Delivery) -> bool {
     delivery.outcome == DeliveryOutcome::Succeeded
 }
 
-/// Returns an unused sequence number. The time keeps it unique even if the outbox is new, and the entry count keeps it
-/// unique within a millisecond.
-fn sequence(now_ms: u64, entries: u64) -> u64 {
-    now_ms << 8 | entries & 0xff
+impl PublishArgs {
+    fn payloads(&self, now_ms: u64) -> Result<Vec<TimedPayload>, NodeError> {
+        let time_ms =
+            readings::time_ms(&self.at, now_ms).map_err(|reason| NodeError::Argument { name: "--at", reason })?;
+        match (&self.csv, self.payload.as_deref()) {
+            (Some(file), _) => {
+                let input = std::fs::File::open(file).map_err(NodeError::file("read", file))?;
+                readings::rows(input, time_ms).map_err(|reason| NodeError::Argument { name: "--csv", reason })
+            }
+            (None, Some("-")) => readings::lines(std::io::stdin().lock(), time_ms)
+                .map_err(|error| NodeError::Argument { name: "PAYLOAD", reason: error.to_string() }),
+            (None, payload) => Ok(Vec::from_iter(payload.map(|text| TimedPayload { time_ms, payload: text.into() }))),
+        }
+    }
+
+    fn mapping_id(&self) -> Result<B256, NodeError> {
+        let Some(text) = &self.mapping else { return Ok(B256::ZERO) };
+        match text.parse() {
+            Ok(id) => Ok(id),
+            Err(_) => mapping::definitions::id_of_file(Path::new(text)),
+        }
+    }
 }
 
 pub(super) fn run(args: &PublishArgs) -> Result<(), NodeError> {
-    let file = super::DeviceFile::read(&args.device.device)?;
-    let path = outbox_file(&args.device.device);
-    if let Some(payload) = &args.payload {
-        let outbox = open_outbox(&path, FILE_TIME_MAX)?;
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis());
-        let now_ms = u64::try_from(now_ms).unwrap_or(u64::MAX);
-        let sequence = sequence(now_ms, outbox.count()?);
-        let format = if args.cose { SignatureFormat::Cose } else { SignatureFormat::Raw };
-        let device = file.device()?.with_format(format);
-        outbox.put_message(&device.message(
-            MessageNumber { generation: args.generation, sequence },
-            now_ms,
-            args.mapping,
-            payload.as_bytes(),
-        )?)?;
-        println!("queued    message {sequence}");
+    let (file, path) = (DeviceFile::read(&args.device.device)?, outbox_file(&args.device.device));
+    let broker = args.mqtt.as_deref().map(Broker::parse).transpose()?;
+    queue(args, &file, &path)?;
+    match args.account.clone() {
+        Some(account) => deliver(args, &file, &path, &PayerArgs { account, password: args.password.clone() }),
+        None => block_on(forward(&path, broker.as_ref()))?,
     }
-    let payer = args.payer.open(file.chain().chain_id)?;
+}
+
+/// Signs and stores the new messages. The outbox numbers them consecutively across runs. A new outbox is a new boot,
+/// which starts by the clock, so deleting the file never reuses a number.
+fn queue(args: &PublishArgs, file: &DeviceFile, path: &Path) -> Result<(), NodeError> {
+    let now_ms = readings::now_ms();
+    let (payloads, mapping) = (args.payloads(now_ms)?, args.mapping_id()?);
+    if payloads.is_empty() {
+        return Ok(());
+    }
+    let device = file.device()?.with_format(if args.cose { SignatureFormat::Cose } else { SignatureFormat::Raw });
+    let thing = args.thing.unwrap_or(device.thing());
+    let device = device.with_thing(thing);
+    let sign = |sequence, reading: &TimedPayload| {
+        let number = MessageNumber { generation: args.generation, sequence };
+        device.message(number, reading.time_ms, mapping, reading.payload.as_bytes())
+    };
+    let numbers = open_outbox(path, FILE_TIME_MAX)?.put_numbered(sequence::first_at(now_ms), &payloads, sign)?;
+    match payloads.len() {
+        _ if args.print => {}
+        1 => println!("queued    message {}", numbers.start),
+        count => println!("queued    {count} messages from number {}", numbers.start),
+    }
+    Ok(())
+}
+
+/// Hands the queued messages to a broker, or else to the standard output.
+async fn forward(path: &Path, broker: Option<&Broker>) -> Result<(), NodeError> {
+    let mut link = match broker {
+        Some(broker) => Some((broker, broker.connect(&format!("pervade-{:08x}", rand::random::<u32>())).await?)),
+        None => None,
+    };
+    let mut sent = 0;
+    let waiting = loop {
+        let send = async |messages: Vec<Message>| match &mut link {
+            Some((broker, connection)) => broker.send(connection, &messages).await,
+            None => messages
+                .iter()
+                .try_for_each(|message| writeln!(std::io::stdout(), "{}", message_json(message)))
+                .map_err(|error| NodeError::Argument { name: "--print", reason: error.to_string() }),
+        };
+        let mut outbox = Outbox::open_within(path, FILE_TIME_MAX).await?;
+        match outbox.forward(IN_FLIGHT.into(), send).await? {
+            0 => break outbox.len()?,
+            count => sent += count,
+        }
+    };
+    if broker.is_some() {
+        println!("sent      {sent} to the broker");
+    }
+    if waiting > 0 {
+        eprintln!("{waiting} messages that the chain has rejected remain in the outbox; retry them with --account");
+    }
+    Ok(())
+}
+
+/// Sends the queued messages in transactions.
+fn deliver(args: &PublishArgs, file: &DeviceFile, path: &Path, payer: &PayerArgs) -> Result<(), NodeError> {
+    let payer = payer.open(file.chain().chain_id)?;
     let (_, mut chain) = args.device.open()?;
     let failed = |reason: String| Err(NodeError::Remote { url: args.device.rpc.clone(), reason });
-    let (started, mut lost) = (Instant::now(), 0_usize);
+    let (mut started, mut lost) = (Instant::now(), 0_usize);
     loop {
         // Open the outbox for one step at a time, so that other processes can queue messages.
-        let mut outbox = open_outbox(&path, FILE_TIME_MAX)?;
+        let mut outbox = open_outbox(path, FILE_TIME_MAX)?;
         let progress = chain.deliver(&mut outbox, &payer)?;
         let waiting = outbox.len()?;
         drop(outbox);
         match progress {
             Progress::Delivered(all) => {
+                started = Instant::now();
                 lost = lost.saturating_add(all.iter().filter(|delivery| !report(delivery)).count());
             }
             Progress::Empty if lost > 0 => return failed(format!("{lost} messages were not published")),

@@ -11,22 +11,37 @@ pub struct RegisterArgs {
     /// The device file and the node.
     #[command(flatten)]
     pub device: DeviceArgs,
-    /// Thing Description (JSON). Its `id` must be the device's ID
+    /// Thing Description (JSON). Its `id` must be the device's ID [default: one with only that ID]
     #[arg(long, value_name = "FILE")]
-    pub description: PathBuf,
+    pub description: Option<PathBuf>,
     /// The owner, who pays for the transaction.
     #[command(flatten)]
     pub owner: PayerArgs,
 }
 
+/// Returns a Thing Description without properties, which is enough for a device that signs its messages.
+pub(super) fn minimal_description(id: &str, title: &str) -> Vec<u8> {
+    let description = serde_json::json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1",
+        "id": id,
+        "title": title,
+        "securityDefinitions": { "none": { "scheme": "nosec" } },
+        "security": "none",
+    });
+    description.to_string().into_bytes()
+}
+
 pub(super) fn run(args: &RegisterArgs) -> Result<(), NodeError> {
-    let description = std::fs::read(&args.description).map_err(NodeError::file("read", &args.description))?;
     let (file, mut chain) = args.device.open()?;
     let (device, owner) = (file.device()?, args.owner.open(file.chain().chain_id)?);
     if owner.address() != device.owner() {
         let reason = format!("the device belongs to {}, not to {}; use that account", device.owner(), owner.address());
         return Err(NodeError::Argument { name: "DEVICE", reason });
     }
+    let description = match &args.description {
+        Some(file) => std::fs::read(file).map_err(NodeError::file("read", file))?,
+        None => minimal_description(device.id(), device.id()),
+    };
     let registration = device.registration(&description)?;
     let transaction = transact(&mut chain, &owner, Call::function(THINGS_ADDRESS, &registration, 0))?.0;
     println!("thing       {}", device.thing());

@@ -2,6 +2,7 @@
 use super::files::load;
 use crate::{account::Account, commands::print_field, remote::Remote};
 use alloy_primitives::{B256, U256, keccak256};
+use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{ISemantics, ProtocolVersion, Rules};
 use pervade_gateway::service::compile_mapping;
@@ -45,6 +46,23 @@ pub(in crate::commands) async fn define_compiled(
     mapping: &Mapping,
     program: Vec<u8>,
 ) -> Result<B256, NodeError> {
+    let define = model_definition(mapping);
+    // Both IDs are content hashes, so `eth_call` returns the right ID whether or not the definition exists.
+    let model = account.view(SEMANTICS_ADDRESS, &define).await?;
+    if account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await.is_err() {
+        account.send(SEMANTICS_ADDRESS, &define).await?;
+    }
+    print_field("model", &format!("{model}  {}", define.iri));
+    let define = ISemantics::defineMappingCall { model, format: format(mapping.format()), program: program.into() };
+    let id = account.view(SEMANTICS_ADDRESS, &define).await?;
+    if account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await.is_err() {
+        account.send(SEMANTICS_ADDRESS, &define).await?;
+    }
+    print_field("mapping", &format!("{id}  {name}"));
+    Ok(id)
+}
+
+fn model_definition(mapping: &Mapping) -> ISemantics::defineModelCall {
     let properties = mapping.model().properties().iter().map(|property| ISemantics::Property {
         property: property.id,
         iri: property.iri.clone(),
@@ -54,21 +72,15 @@ pub(in crate::commands) async fn define_compiled(
         minimum: property.minimum,
         maximum: property.maximum,
     });
-    let iri = mapping.model().iri().to_owned();
-    let define = ISemantics::defineModelCall { iri: iri.clone(), properties: properties.collect() };
-    // Both IDs are content hashes, so `eth_call` returns the right ID whether or not the definition exists.
-    let model = account.view(SEMANTICS_ADDRESS, &define).await?;
-    if account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await.is_err() {
-        account.send(SEMANTICS_ADDRESS, &define).await?;
-    }
-    print_field("model", &format!("{model}  {iri}"));
+    ISemantics::defineModelCall { iri: mapping.model().iri().to_owned(), properties: properties.collect() }
+}
+
+/// Returns the ID that [`define`] gives the mapping in `file`, without asking a node.
+pub(in crate::commands) fn id_of_file(file: &Path) -> Result<B256, NodeError> {
+    let (mapping, program) = load(file, None)?;
+    let model = keccak256(&model_definition(&mapping).abi_encode()[4..]);
     let define = ISemantics::defineMappingCall { model, format: format(mapping.format()), program: program.into() };
-    let id = account.view(SEMANTICS_ADDRESS, &define).await?;
-    if account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await.is_err() {
-        account.send(SEMANTICS_ADDRESS, &define).await?;
-    }
-    print_field("mapping", &format!("{id}  {name}"));
-    Ok(id)
+    Ok(keccak256(&define.abi_encode()[4..]))
 }
 
 /// Reads a mapping and its model from the chain and compiles them as the version that defined them.

@@ -24,6 +24,7 @@ mod backend;
 mod delivery;
 mod entry;
 mod in_flight;
+mod messages;
 mod store;
 
 pub use backend::{ChainHead, OutboxBackend};
@@ -32,7 +33,7 @@ pub use store::OutboxError;
 
 use crate::{
     Account, Call, ClientError, Key, ProofError, ProvedReceipt,
-    contracts::{IThings, Rules, addresses::THINGS_ADDRESS, limits::TRANSACTION_GAS_MAX},
+    contracts::{IThings, addresses::THINGS_ADDRESS, limits::TRANSACTION_GAS_MAX},
 };
 use alloc::vec::Vec;
 use alloy_primitives::{B256, Bytes, U256};
@@ -155,12 +156,7 @@ impl Outbox {
     /// # Errors
     /// Returns an error if the outbox is full or cannot be written, or if the payload or signature is too long.
     pub fn put_message(&self, message: &IThings::Message) -> Result<u64, OutboxError> {
-        if message.payload.len() > Rules::LATEST.limits.payload_bytes_max
-            || message.signature.len() > Rules::LATEST.limits.signature_bytes_max
-        {
-            return Err(OutboxError::TooLong);
-        }
-        self.store.put(&OutboxEntry::Message { message: message.clone(), rejections: 0 })
+        self.store.put(&messages::entry(message.clone())?)
     }
 
     /// Returns the number of entries that were ever queued. After a crash, it shows whether an interrupted `put_*` call

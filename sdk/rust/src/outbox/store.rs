@@ -6,6 +6,7 @@
 //!                                         deferred entries, which return to the queue at that time
 //! flight    0 => in_flight.rs             the in-flight transaction, if any
 //! numbers   0 => u64                      the next ID; IDs are never reused
+//!           1 => u64                      the next sequence number, if the outbox has numbered a message
 //! ```
 use super::{ENTRIES_MAX, entry::OutboxEntry, in_flight::InFlight};
 use crate::ClientError;
@@ -129,21 +130,37 @@ impl OutboxStore {
     }
 
     pub(super) fn put(&self, entry: &OutboxEntry) -> Result<u64, OutboxError> {
-        let transaction = self.0.begin_write().map_err(database_error)?;
-        let number = {
+        self.put_all(core::slice::from_ref(entry), None)
+    }
+
+    /// Queues all entries or none, together with the next sequence number. Returns the ID of the first.
+    pub(super) fn put_all(&self, new: &[OutboxEntry], next_sequence: Option<u64>) -> Result<u64, OutboxError> {
+        let (transaction, count) = (self.0.begin_write().map_err(database_error)?, new.len() as u64);
+        let first = {
             let mut entries = transaction.open_table(ENTRIES).map_err(database_error)?;
             let mut numbers = transaction.open_table(NUMBERS).map_err(database_error)?;
             let deferred = transaction.open_table(DEFERRED).map_err(database_error)?.len().map_err(database_error)?;
-            if entries.len().map_err(database_error)?.saturating_add(deferred) >= ENTRIES_MAX {
+            if entries.len().map_err(database_error)?.saturating_add(deferred).saturating_add(count) > ENTRIES_MAX {
                 return Err(OutboxError::Full);
             }
-            let number = numbers.get(0).map_err(database_error)?.map_or(0, |number| number.value());
-            numbers.insert(0, number.saturating_add(1)).map_err(database_error)?;
-            entries.insert(number, &entry.encode()[..]).map_err(database_error)?;
-            number
+            let first = numbers.get(0).map_err(database_error)?.map_or(0, |number| number.value());
+            numbers.insert(0, first.saturating_add(count)).map_err(database_error)?;
+            if let Some(sequence) = next_sequence {
+                numbers.insert(1, sequence).map_err(database_error)?;
+            }
+            for (number, entry) in (first..).zip(new) {
+                entries.insert(number, &entry.encode()[..]).map_err(database_error)?;
+            }
+            first
         };
         transaction.commit().map_err(database_error)?;
-        Ok(number)
+        Ok(first)
+    }
+
+    pub(super) fn next_sequence(&self) -> Result<Option<u64>, OutboxError> {
+        let read = self.0.begin_read().map_err(database_error)?;
+        let numbers = read.open_table(NUMBERS).map_err(database_error)?;
+        Ok(numbers.get(1).map_err(database_error)?.map(|number| number.value()))
     }
 
     /// Returns the number of entries that were ever queued.

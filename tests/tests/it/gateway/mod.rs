@@ -11,6 +11,7 @@ mod offline;
 mod parity;
 mod permissions;
 mod private;
+mod resending;
 mod setup;
 mod signed_responses;
 mod streams;

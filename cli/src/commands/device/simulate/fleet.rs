@@ -1,14 +1,16 @@
 //! The simulated devices and their registration.
-use super::{SimulateArgs, truck::Truck};
+use super::{SimulateArgs, now_ms, truck::Truck};
 use crate::{
     account::Account,
-    commands::{mapping::definitions::define_text, print_field, thing::register_station},
+    commands::{
+        device::register::minimal_description, mapping::definitions::define_text, print_field, thing::register_station,
+    },
     remote::describe_error,
 };
 use alloy_primitives::{Address, B256, U64, keccak256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_client::{
-    Call, ClientError, Device, Ed25519Key, MessageNumber, PricingPolicy, SigningDomain, TransactionSender,
+    Call, ClientError, Device, Ed25519Key, Numbering, PricingPolicy, SigningDomain, TransactionSender,
     contracts::{IThings, thing_name},
     rpc_types::TypedDataDomain,
 };
@@ -38,6 +40,7 @@ struct BlockGasLimit {
 /// A truck with its device key.
 pub(super) struct SimulatedDevice {
     pub(super) device: Device<Ed25519Key>,
+    pub(super) numbering: Numbering,
     pub(super) truck: Truck,
     pub(super) mappings: Mappings,
 }
@@ -96,6 +99,7 @@ impl Fleet {
     pub(super) fn trucks(&self) -> Vec<SimulatedDevice> {
         let member = |number| SimulatedDevice {
             device: self.device(number),
+            numbering: Numbering::from_clock(now_ms()),
             truck: Truck::new(number.into()),
             mappings: self.mappings,
         };
@@ -104,7 +108,7 @@ impl Fleet {
 
     /// Returns a message without observations, for testing connectivity.
     pub(super) fn probe(&self, now_ms: u64) -> Result<IThings::Message, NodeError> {
-        Ok(self.device(0).message(MessageNumber { generation: 1, sequence: now_ms }, now_ms, B256::ZERO, b"probe")?)
+        Ok(self.device(0).message(Numbering::from_clock(now_ms).advance(), now_ms, B256::ZERO, b"probe")?)
     }
 
     fn id(&self, number: u32) -> String {
@@ -132,14 +136,8 @@ impl Fleet {
 
     fn registration(&self, number: u32) -> Result<IThings::registerCall, NodeError> {
         let device = self.device(number);
-        let description = json!({
-            "@context": "https://www.w3.org/2022/wot/td/v1.1",
-            "id": device.id(),
-            "title": format!("Truck {number}"),
-            "securityDefinitions": { "none": { "scheme": "nosec" } },
-            "security": "none",
-        });
-        Ok(device.registration(description.to_string().as_bytes())?)
+        let description = minimal_description(device.id(), &format!("Truck {number}"));
+        Ok(device.registration(&description)?)
     }
 
     /// Registers the devices from index `first` on, in batches.

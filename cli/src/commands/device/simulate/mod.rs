@@ -10,26 +10,26 @@ mod fleet;
 mod link;
 mod truck;
 
+use super::{
+    broker::{Broker, Connection},
+    readings::now_ms,
+};
 use crate::account::{Account, AccountArgs};
 use alloy_primitives::Address;
 use arrivals::Arrivals;
 use clap::Args;
 use fleet::Fleet;
-use link::{Broker, Connection, Counts, Uplink};
-use pervade_client::{
-    contracts::{IThings, addresses::THINGS_ADDRESS},
-    message_json,
-};
+use link::{Counts, Uplink};
+use pervade_client::contracts::{IThings, addresses::THINGS_ADDRESS};
 use pervade_node::{NodeError, config::Period, shutdown::Shutdown};
 use std::{
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 /// The number of trucks that share one broker connection, as they would behind a base station.
 const LINK_TRUCKS: usize = 100;
-/// The minimum interval between a device's messages. Their sequence numbers are timestamps in milliseconds and must be
-/// unique.
+/// The minimum interval between a device's messages.
 const PERIOD_MIN: Duration = Duration::from_millis(100);
 /// The interval between rows of the progress table.
 const LINE_PERIOD: Duration = Duration::from_secs(10);
@@ -143,9 +143,9 @@ async fn wait_for_gateway(
 ) -> Result<(), NodeError> {
     let probe = fleet.probe(now_ms())?;
     let is_published = IThings::isPublishedCall { thing: probe.thing, sequence: probe.sequence };
-    let (probe, started) = (message_json(&probe), Instant::now());
+    let started = Instant::now();
     while started.elapsed() < SUBSCRIBE_TIME_MAX {
-        broker.send(&mut connection, std::iter::once(&probe)).await?;
+        broker.send(&mut connection, std::slice::from_ref(&probe)).await?;
         tokio::time::sleep(POLL).await;
         if account.view(THINGS_ADDRESS, &is_published).await? {
             return Ok(());
@@ -153,9 +153,4 @@ async fn wait_for_gateway(
     }
     let reason = "no gateway forwards messages from this topic: run `pervade gateway try` to diagnose it";
     Err(NodeError::Setting { setting: "mqtt", reason: reason.into() })
-}
-
-fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }

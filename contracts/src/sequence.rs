@@ -1,0 +1,34 @@
+//! The sequence numbers of signed messages: `boot << 32 | counter`.
+//!
+//! A device stores a new boot number once per start, and counts its messages in memory. The chain accepts any number
+//! once. A bill relies on consecutive numbers to show that no message is missing, and treats a reboot as a possible gap.
+//!
+//! ```
+//! use pervade_contracts::sequence::{boot, counter, number};
+//!
+//! assert_eq!(number(2, 7), 0x2_0000_0007);
+//! assert_eq!((boot(0x2_0000_0007), counter(0x2_0000_0007)), (2, 7));
+//! ```
+
+/// Returns the sequence number of a message.
+pub const fn number(boot: u32, counter: u32) -> u64 {
+    (boot as u64) << 32 | counter as u64
+}
+
+/// Returns the boot number in a sequence number.
+pub const fn boot(sequence: u64) -> u32 {
+    (sequence >> 32) as u32
+}
+
+/// Returns the counter in a sequence number.
+pub const fn counter(sequence: u64) -> u32 {
+    (sequence & 0xffff_ffff) as u32
+}
+
+/// Returns the first number of a device that starts at `now_ms`, in Unix milliseconds, and stores no boot number.
+///
+/// It exceeds the numbers of earlier starts if the clock is right and they signed less than a million messages per
+/// second. It stays below 2^53 until the year 2248, so it survives JSON libraries that read numbers as doubles.
+pub const fn first_at(now_ms: u64) -> u64 {
+    now_ms.saturating_mul(1_024)
+}
