@@ -95,9 +95,9 @@ interface IPrecompile {
         PrivateMessages,
         /// The number of readers of the private stream.
         Readers,
-        /// The number of open triggers and measurements on the private stream.
+        /// The number of open triggers on the private stream.
         PrivateTriggers,
-        /// The value of responseSeconds or graceSeconds.
+        /// The value of responseSeconds.
         ResponseSeconds,
         /// The number of leaves or trie nodes in the proof.
         ProofItems,
@@ -105,20 +105,10 @@ interface IPrecompile {
         Challenges,
         /// The number of pending erasures of the private stream.
         PendingErasures,
-        /// The number of running measurements of the public thing.
-        Measurements,
-        /// The number of slots in the period of the measurement.
-        MeasuredSlots,
         /// The number of devices or updates of the fleet command.
         CommandDevices,
-        /// The number of registers in the tariff.
-        Registers,
-        /// The number of windows times the number of registers in the tariff.
-        Weights,
-        /// The number of meters in the list.
-        Meters,
-        /// The number of meter exchanges in the total.
-        Exchanges
+        /// The number of accounts that the hold lets read.
+        HoldReaders
     }
 
     /// @notice The calldata has no function selector.

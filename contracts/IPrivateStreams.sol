@@ -60,7 +60,7 @@ interface IPrivateStreams is IPrecompile {
     /// @param maxLeadSeconds The most by which a batch ends later than 30 seconds after its commitment.
     /// @param retentionDays Zero if readings are kept until they are erased.
     /// @param tombstones The number of completed erasures.
-    /// @param revision A number that grows with each change to the definition, retention, readers, open triggers, measurements, challenges or erasures.
+    /// @param revision A number that grows with each change to the definition, retention, readers, open triggers, holds, challenges or erasures.
     struct PrivateStream {
         address owner;
         uint32 member;
@@ -188,7 +188,7 @@ interface IPrivateStreams is IPrecompile {
     error InvalidDays();
     /// @notice Erasure {erasure} is not pending.
     error UnknownErasure(uint64 erasure);
-    /// @notice No batch is both older than the retention period and free of open triggers.
+    /// @notice No batch is both older than the retention period and free of open triggers and agreements.
     error NothingExpired();
 
     /// @notice Registers a private stream that the caller owns. The caller must belong to a member. IThings.assignGateways, retire and the
@@ -247,18 +247,18 @@ interface IPrivateStreams is IPrecompile {
     function challenge(bytes32 stream, uint64 batch, bytes32 device) external;
     function withdrawChallenge(bytes32 stream, uint64 batch) external;
     /// @notice Turns a challenge into a dispute after its deadline. Any account can call this. The member's feeds then report the batch
-    /// as a gap instead of waiting for it. No trigger or measurement is affected.
+    /// as a gap instead of waiting for it. No trigger or agreement is affected.
     function declareDispute(bytes32 stream, uint32 member, uint64 batch) external;
 
     /// @notice Orders the erasure of a device's messages from firstDay through lastDay. It takes effect at once unless an open trigger
-    /// or measurement covers any of them. It also applies to a retired stream.
+    /// or agreement covers any of them. It also applies to a retired stream.
     /// @param device Zero for all devices.
     /// @return erasure The number of the erasure within the stream, from 1.
     /// @return isComplete False if the erasure is pending.
     function erase(bytes32 stream, bytes32 device, uint32 firstDay, uint32 lastDay) external returns (uint64 erasure, bool isComplete);
-    /// @notice Completes a pending erasure that no open trigger covers any longer. Any account can call this.
+    /// @notice Completes a pending erasure that no open trigger or agreement covers any longer. Any account can call this.
     function completeErasure(bytes32 stream, uint64 erasure) external;
-    /// @notice Erases the days that are older than the retention period and than every open trigger. Any account can call this.
+    /// @notice Erases the days that are older than the retention period and than every open trigger and agreement. Any account can call this.
     function expire(bytes32 stream) external;
     function tombstoneOf(bytes32 stream, uint64 index) external view returns (Tombstone memory);
 }

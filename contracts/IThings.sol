@@ -244,7 +244,8 @@ interface IThings is IPrecompile {
     event Granted(bytes32 indexed thing, address indexed consumer, uint8 operations, uint64 expiry);
     event Requested(uint256 indexed requestId, bytes32 indexed thing, address indexed requester);
     event StatusChanged(uint256 indexed requestId, Status indexed status, uint16 code, bytes32 resultHash);
-    event Published(bytes32 indexed thing, uint64 indexed sequence, bytes32 payloadHash);
+    /// @param keyHash keccak256(abi.encodePacked(keyType, key)) of the registered key that signed the message.
+    event Published(bytes32 indexed thing, uint64 indexed sequence, bytes32 payloadHash, bytes32 keyHash);
     /// @param sequence The sequence number of the message, or zero in ingest.
     /// @param index The index of the message in its batch.
     /// @param code One of the codes of publishBatch.
@@ -385,6 +386,9 @@ interface IThings is IPrecompile {
     /// @param options A bit mask. 1: messages are urgent. 2: a public fleet stores no latest values, which cannot be taken back.
     function setOptions(bytes32 thing, uint8 options) external;
     function optionsOf(bytes32 thing) external view returns (uint8 options);
+    /// @notice Counts the readings of the caller's public thing or fleet from the next block on, so that proof bundles can show that
+    /// none is missing. It adds gas to each message, and cannot be undone.
+    function countReadings(bytes32 thing) external;
     /// @notice Allows `consumer` to use the thing until `expiry`.
     /// @param operations A bit mask with 1 << uint8(Operation) for each operation, and 1 << 3 to watch the thing with triggers.
     function grant(bytes32 thing, address consumer, uint8 operations, uint64 expiry) external;

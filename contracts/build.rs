@@ -8,12 +8,12 @@ const INTERFACES: [&str; 9] = [
     "IPrecompile",
     "IThings",
     "IPrivateStreams",
-    "IMeasurements",
-    "ITotals",
+    "ISettlement",
     "IFleetCommands",
     "IContractDatabase",
     "ISemantics",
     "IGovernance",
+    "IAgreements",
 ];
 
 fn main() -> io::Result<()> {

@@ -45,6 +45,8 @@ pub struct NetworkParams {
     pub protocol_version: ProtocolVersion,
     /// Whether the chain exists to test upgrades; see [`PervadeConfig::test_version`].
     pub test_version: bool,
+    /// Whether deadlines keep running during a halt; see [`PervadeConfig::ignores_halts`].
+    pub ignores_halts: bool,
 }
 
 impl NetworkParams {
@@ -69,6 +71,7 @@ impl NetworkParams {
             create2_deployer: false,
             protocol_version: defaults.protocol_version,
             test_version: false,
+            ignores_halts: false,
         }
     }
 }
@@ -95,6 +98,7 @@ impl ChainSpec {
             beneficiary: network.beneficiary,
             protocol_version: network.protocol_version,
             test_version: network.test_version,
+            ignores_halts: network.ignores_halts,
         };
         let mut config = config_with_all_forks(network.chain_id);
         config.extra_fields.insert(PERVADE_FIELD.to_owned(), pervade.to_json());
@@ -167,5 +171,8 @@ fn alloc(funded: &[(Address, U256)], create2_deployer: bool) -> BTreeMap<Address
         account.nonce = Some(params::PRECOMPILE_NONCE);
         account.code = Some(params::PRECOMPILE_CODE.clone());
     }
+    let agreements = alloc.entry(params::AGREEMENTS_ADDRESS).or_default();
+    agreements.nonce = Some(1);
+    agreements.code = Some(params::AGREEMENTS_CODE.clone());
     alloc
 }

@@ -40,6 +40,9 @@ pub struct PervadeConfig {
     /// chain needs no notice period for upgrades and may start without Osaka.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub test_version: bool,
+    /// Whether deadlines keep running during a halt, so that a test on a development chain can skip time.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_halts: bool,
 }
 
 fn version_number<S: Serializer>(version: &ProtocolVersion, serializer: S) -> Result<S::Ok, S::Error> {
@@ -145,6 +148,7 @@ impl PervadeConfig {
             beneficiary: BeneficiaryRule::default(),
             protocol_version: ProtocolVersion::LATEST,
             test_version: false,
+            ignores_halts: false,
         }
     }
 

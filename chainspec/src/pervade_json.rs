@@ -24,6 +24,7 @@ const FIELDS: &[&str] = &[
     "beneficiary",
     "protocolVersion",
     "testVersion",
+    "ignoresHalts",
 ];
 
 /// Parses the section. `gas_limit` is the gas limit of the genesis header.
@@ -43,6 +44,7 @@ pub(crate) fn read(section: &JsonValue<'_>, gas_limit: u64) -> Result<PervadeCon
     read_into(&mut config.beneficiary, &mut object, "beneficiary", beneficiary)?;
     let version = object.read("protocolVersion", JsonValue::u64)?;
     read_into(&mut config.test_version, &mut object, "testVersion", JsonValue::bool)?;
+    read_into(&mut config.ignores_halts, &mut object, "ignoresHalts", JsonValue::bool)?;
     object.reject_unknown_fields(FIELDS)?;
     let version = version.ok_or_else(missing_version)?;
     // Validation rejects the numbers that do not fit.

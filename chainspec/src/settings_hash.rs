@@ -23,6 +23,7 @@ pub(crate) fn settings_hash(chain_id: u64, config: &PervadeConfig) -> B256 {
         beneficiary,
         protocol_version,
         test_version,
+        ignores_halts,
     } = config;
     let mut words = Words(Keccak256::new());
     words.numbers([chain_id, *block_period_ms, *empty_block_period_ms, *gas_limit, *transaction_gas_limit]);
@@ -55,6 +56,9 @@ pub(crate) fn settings_hash(chain_id: u64, config: &PervadeConfig) -> B256 {
         words.numbers([1]);
     }
     words.numbers([2, protocol_version.get().into()]);
+    if *ignores_halts {
+        words.numbers([3]);
+    }
     words.0.finalize()
 }
 

@@ -76,8 +76,8 @@ pub fn explain_revert(data: &[u8]) -> Option<String> {
 mod tests {
     use super::*;
     use crate::{
-        IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics,
-        IThings, ITotals,
+        IAgreements, IContractDatabase, IFleetCommands, IGovernance, IPrecompile, IPrivateStreams, ISemantics,
+        ISettlement, IThings,
     };
     use alloc::{collections::BTreeSet, vec};
     use alloy_sol_types::Revert;
@@ -88,12 +88,12 @@ mod tests {
             IPrecompile::IPrecompileErrors::SIGNATURES,
             IThings::IThingsErrors::SIGNATURES,
             IPrivateStreams::IPrivateStreamsErrors::SIGNATURES,
-            IMeasurements::IMeasurementsErrors::SIGNATURES,
+            ISettlement::ISettlementErrors::SIGNATURES,
             IFleetCommands::IFleetCommandsErrors::SIGNATURES,
-            ITotals::ITotalsErrors::SIGNATURES,
             IContractDatabase::IContractDatabaseErrors::SIGNATURES,
             ISemantics::ISemanticsErrors::SIGNATURES,
             IGovernance::IGovernanceErrors::SIGNATURES,
+            IAgreements::IAgreementsErrors::SIGNATURES,
         ]
         .concat();
         assert_eq!(signatures.len(), DECLARED_ERRORS.len(), "build.rs missed an error");

@@ -4,13 +4,14 @@
 //!  I….sol ──► abi         calls, events and errors
 //!             errors      English messages for revert data
 //!             addresses   the addresses of the precompiles
-//!             agreement   the functions of an escrow that settles on a measurement
+//!             agreements  the hashes, the annex and the deposits of agreements
 //!             batch       the encoding of the batches of unsigned messages
 //!             columns     the row format of the Contract Database
 //!             counts      the slots that count the readings of a public device
 //!             fleet       Thing Descriptions derived from a Thing Model
 //!             limits      the limits that no protocol version changes
 //!             private     the hashes and proofs of private streams
+//!             sequence    the numbers of signed messages
 //!             signed      the EIP-712 structs that devices and gateways sign
 //!             requests    request status, decoded from logs
 //!             observed    observations, decoded from logs
@@ -25,28 +26,26 @@
 extern crate alloc;
 
 pub mod addresses;
-mod agreement;
+pub mod agreements;
 pub mod batch;
 mod columns;
 pub mod counts;
 mod errors;
 pub mod fleet;
 pub mod limits;
-mod metered;
 mod observed;
 pub mod private;
 mod requests;
+pub mod sequence;
 mod signed;
 mod triggers;
 
 pub use abi::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
-    ITotals,
+    IAgreements, IContractDatabase, IFleetCommands, IGovernance, IPrecompile, IPrivateStreams, ISemantics, ISettlement,
+    IThings,
 };
-pub use agreement::{Agreement, ColdChain};
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
-pub use metered::{Households, Metered};
 pub use pervade_rules::{GasPrices, ProtocolVersion, Rules};
 pub use requests::{RequestEvent, request_event};
 pub use signed::{
@@ -68,6 +67,11 @@ pub const OPTION_NO_LATEST: u8 = 2;
 /// `IThings.resolve` finds the identifier of any thing from its current owner and its ID.
 pub fn thing_name(owner: alloy_primitives::Address, id: &str) -> alloy_primitives::B256 {
     alloy_primitives::keccak256(alloy_sol_types::SolValue::abi_encode_params(&(owner, id)))
+}
+
+/// Returns the `keyHash` of `IThings.Published` for an `IThings.KeyType` and a public key, exactly as it is registered.
+pub fn key_hash(key_type: u8, key: &[u8]) -> alloy_primitives::B256 {
+    alloy_primitives::keccak256([&[key_type], key].concat())
 }
 
 #[allow(missing_docs, clippy::too_many_arguments)]

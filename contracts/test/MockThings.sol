@@ -4,14 +4,14 @@ pragma solidity ^0.8.24;
 import {IFleetCommands} from "../IFleetCommands.sol";
 import {IPrecompile} from "../IPrecompile.sol";
 import {IThings} from "../IThings.sol";
-import {MockTotals} from "./MockTotals.sol";
+import {MockPrivateStreams} from "./MockPrivateStreams.sol";
 
 /// @title A mock of the Things precompile in which the test responds on behalf of things
 /// @notice PervadeTest installs it at the precompile's address. It stores requests without validating them or charging for
 /// them. `respond`, `fail`, `endDevice` and `expireRequest` call the contract back as the chain would, and
 /// reject outcomes that break the guarantees of commands. MockTriggers adds the triggers, and
-/// MockMeasurements the private ones. Functions that it does not implement revert with NotMocked.
-contract MockThings is MockTotals {
+/// MockPrivateStreams the private ones. Functions that it does not implement revert with NotMocked.
+contract MockThings is MockPrivateStreams {
     uint256 public requestCount;
 
     struct RequestRecord { address requester; uint64 created; IThings.Status status; uint16 code; bytes result; }

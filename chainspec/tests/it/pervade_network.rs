@@ -271,6 +271,7 @@ fn the_genesis_hash_covers_every_setting() {
     }
     let changes: &[fn(&mut NetworkParams)] = &[
         |network| network.test_version = true,
+        |network| network.ignores_halts = true,
         |_| {},
         |network| network.chain_id += 1,
         |network| network.block_period_ms += 1,

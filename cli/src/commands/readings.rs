@@ -13,7 +13,7 @@ use alloy_primitives::{Address, B256, U64, keccak256};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IMeasurements::countReadingsCall;
+use pervade_contracts::IThings::countReadingsCall;
 use pervade_node::{NodeError, checkpoint::Checkpoint};
 use pervade_rpc_types::{
     BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, HistoryGap,
@@ -289,7 +289,7 @@ async fn prove(args: &ProveArgs, file: &File) -> Result<String, NodeError> {
 }
 
 /// Appends all pages of a request to a file, with the ID of its asset. Returns what they cover.
-pub(super) async fn write_bundles(
+async fn write_bundles(
     remote: &Remote,
     mut request: BundleRequest,
     asset: Option<String>,
@@ -346,7 +346,7 @@ async fn bundle_page(remote: &Remote, request: &BundleRequest) -> Result<BundleP
 }
 
 /// Checks that a verifier will be able to link the blocks of a bundle to what it trusts.
-pub(super) fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<(), NodeError> {
+fn check_anchor(bundle: &ProofBundle, checkpoint: Option<Checkpoint>) -> Result<(), NodeError> {
     let headers = bundle.checkpoint.as_ref().map(|link| &link.headers[..]).unwrap_or_default();
     let is_linked = |block: &CertifiedHeader| block.certificate.is_some() || headers.contains(&block.header);
     let reason = if headers.first().map(keccak256) != checkpoint.map(|checkpoint| checkpoint.hash) {

@@ -1,7 +1,7 @@
 //! Checks that the Solidity interfaces and the protocol's rules list the same functions.
 use pervade_contracts::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, ITotals,
-    Rules, addresses::PRECOMPILE_ADDRESSES,
+    IContractDatabase, IFleetCommands, IGovernance, IPrivateStreams, ISemantics, ISettlement, IThings, Rules,
+    addresses::PRECOMPILE_ADDRESSES,
 };
 use std::collections::BTreeSet;
 
@@ -10,9 +10,8 @@ fn the_interfaces_declare_the_functions_of_the_latest_rules() {
     let things = [
         IThings::IThingsCalls::SIGNATURES,
         IPrivateStreams::IPrivateStreamsCalls::SIGNATURES,
-        IMeasurements::IMeasurementsCalls::SIGNATURES,
+        ISettlement::ISettlementCalls::SIGNATURES,
         IFleetCommands::IFleetCommandsCalls::SIGNATURES,
-        ITotals::ITotalsCalls::SIGNATURES,
     ]
     .concat();
     let interfaces = [

@@ -5,18 +5,14 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
-use pervade_contracts::{
-    IMeasurements::Progress,
-    private::{BatchHeader, Mark, PrivateStream, Tombstone},
-};
+use pervade_contracts::private::{BatchHeader, Mark, PrivateStream, Tombstone};
 use pervade_precompiles::{
     Frame, PrecompileError,
-    things::{measurements, private},
+    things::{self, private},
 };
 use pervade_storage::{StateReader, StorageError};
 
 // Types that the queries take and return.
-pub use pervade_precompiles::things::measurements::{Assessor, Risk, Roster};
 pub use pervade_precompiles::things::private::{
     Challenge, Claim, Decoder, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source, Unproven, scope,
 };
@@ -122,24 +118,9 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::unproven(frame, judge, complete_before))
     }
 
-    /// Returns the measurement that was listed after `skip` others.
-    pub fn listed_measurement(&mut self, roster: Roster, skip: u64) -> Result<Option<u64>, StorageError> {
-        self.read(|frame| roster.get(frame, skip))
-    }
-
-    /// Returns the stage of a measurement and the statements so far.
-    pub fn progress(&mut self, measurement: u64) -> Result<Option<Progress>, StorageError> {
-        self.find(|frame| measurements::progress(frame, measurement))
-    }
-
-    /// Returns a new assessor for a measurement whose grace period has ended.
-    pub fn assessor(&mut self, measurement: u64) -> Result<Option<Assessor>, StorageError> {
-        self.find(|frame| Assessor::load(frame, measurement))
-    }
-
-    /// Returns what a member risks in a measurement.
-    pub fn risk(&mut self, measurement: u64, member: u32) -> Result<Option<Risk>, StorageError> {
-        self.find(|frame| measurements::risk(frame, measurement, member))
+    /// Returns the earliest Unix time at which a deadline of `ISettlement` can pass, or `None` if it has passed.
+    pub fn deadline_time(&mut self, deadline: u64) -> Result<Option<u64>, StorageError> {
+        self.read(|frame| things::deadline_time(frame, deadline))
     }
 
     /// Returns the open claims of silence of a trigger.

@@ -4,8 +4,7 @@ use alloy_json_abi::{Error, Event, Function, JsonAbi, Param};
 use alloy_primitives::{Address, Log, hex};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
-    ITotals,
+    IContractDatabase, IFleetCommands, IGovernance, IPrecompile, IPrivateStreams, ISemantics, ISettlement, IThings,
 };
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
@@ -21,8 +20,7 @@ static INTERFACES: LazyLock<[PrecompileAbi; 4]> = LazyLock::new(|| {
     let things = [
         IThings::abi::contract(),
         IPrivateStreams::abi::contract(),
-        IMeasurements::abi::contract(),
-        ITotals::abi::contract(),
+        ISettlement::abi::contract(),
         IFleetCommands::abi::contract(),
     ];
     let things = things.into_iter().flat_map(|abi| abi.into_items()).collect();

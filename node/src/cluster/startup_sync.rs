@@ -16,7 +16,7 @@ use std::{
 pub const RESTORING_FILE: &str = "restoring";
 const RESTORING_ADVICE: &str = "on a chain without empty blocks, send any transaction. If the chain is halted, check \
                                 that this node has its last block, and delete the file";
-/// The age up to which a head counts as the latest. While a deadline runs, an older one means that the chain is halted.
+/// The age up to which a head counts as the latest. Near a deadline, an older one means that the chain is halted.
 pub(crate) const HEAD_AGE_SECONDS_MAX: u64 = 15;
 /// The time between two checks.
 const CHECK_PERIOD: Duration = Duration::from_millis(50);

@@ -40,7 +40,7 @@ mod prices;
 mod test_version;
 mod v3;
 
-pub use limits::{AttestationLimits, Limits, MappingLimits};
+pub use limits::{AttestationLimits, Limits, MappingLimits, TermsLimits};
 pub use prices::{GasPrices, WorkPrices};
 
 use alloc::{string::ToString, vec::Vec};
@@ -109,6 +109,8 @@ pub struct Rules {
     pub mapping: MappingLimits,
     /// The limits on attestation tokens, policies and content proofs.
     pub attestation: AttestationLimits,
+    /// The limits of one call of an agreement's terms.
+    pub terms: TermsLimits,
 }
 
 /// The functions that a version adds to a precompile and removes from it.
@@ -157,15 +159,26 @@ impl Rules {
     }
 
     /// Returns all prices and limits, grouped by the name of the field that holds them.
-    pub fn parameters(&self) -> [(&'static str, Vec<Parameter>); 5] {
-        let Self { version: _, fingerprint: _, functions: _, formats: _, limits, gas, work, mapping, attestation } =
-            self;
+    pub fn parameters(&self) -> [(&'static str, Vec<Parameter>); 6] {
+        let Self {
+            version: _,
+            fingerprint: _,
+            functions: _,
+            formats: _,
+            limits,
+            gas,
+            work,
+            mapping,
+            attestation,
+            terms,
+        } = self;
         [
             ("limits", limits.parameters()),
             ("gas", gas.parameters()),
             ("work", work.parameters()),
             ("mapping", mapping.parameters()),
             ("attestation", attestation.parameters()),
+            ("terms", terms.parameters()),
         ]
     }
 

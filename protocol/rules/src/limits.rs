@@ -201,8 +201,7 @@ parameters! {
         private_gateways_max: u64,
         /// The maximum number of readers of a private stream. Each pair of a member and a device counts once.
         private_readers_max: usize,
-        /// The maximum number of open triggers and measurements on a private stream. One transaction must be able to
-        /// check all of them.
+        /// The maximum number of open triggers on a private stream. One transaction must be able to check all of them.
         private_triggers_max: usize,
         /// The maximum number of marks or disclosures in one call.
         private_items_max: usize,
@@ -212,25 +211,17 @@ parameters! {
         private_erasures_max: usize,
         /// The response time of a challenge, in seconds.
         challenge_seconds: u32,
-        /// The maximum response time of a private trigger or measurement, and the maximum grace period,
-        /// in seconds (30 days).
+        /// The maximum response time of a private trigger, in seconds (30 days).
         response_seconds_max: u32,
-        /// The maximum number of running measurements of a public thing. The sender of a message pays for all of them.
-        thing_measurements_max: usize,
-        /// The maximum number of slots of a measurement. One transaction must be able to read all of them.
-        measured_slots_max: u64,
-        /// The maximum number of signed messages in a measurement. A slot with more than its equal share is a gap.
-        measured_messages_max: u64,
-        /// The maximum number of registers in a tariff.
-        tariff_registers_max: usize,
-        /// The maximum number of windows times registers. One transaction must be able to compute a meter's total.
-        tariff_weights_max: usize,
-        /// The maximum number of meters in a total.
-        total_meters_max: usize,
-        /// The maximum number of meter exchanges in a total.
-        total_exchanges_max: usize,
-        /// The time after which the next block is due while a deadline is running, in seconds.
+        /// The maximum number of accounts that one hold of an agreement lets read.
+        hold_readers_max: usize,
+        /// The maximum number of agreements' holds that an erasure or a challenge checks one by one. If more apply, all
+        /// days from the stream's first held day count as held.
+        holds_checked_max: usize,
+        /// The time after which the next block is due while a deadline is near, in seconds.
         heartbeat_seconds: u64,
+        /// While the next deadline is far, a block is due after its remaining time divided by this number.
+        heartbeat_divisor: u64,
         /// The delay of a block from which the chain counts as having halted, in seconds.
         halt_seconds_min: u64,
         /// The maximum time for which deadlines stay paused after a halt, in seconds.
@@ -286,5 +277,28 @@ parameters! {
         blocks_max: usize,
         /// The maximum depth of a file's tree. With the usual 174 links per node, four levels hold a terabyte.
         file_depth_max: usize,
+    }
+}
+
+parameters! {
+    /// The limits of one call of an agreement's terms. Nodes must share them to state equal bills.
+    TermsLimits {
+        /// The maximum number of sources.
+        sources_max: usize,
+        /// The maximum number of readings in all sources. Three sources can report every minute for 30 days.
+        readings_max: usize,
+        /// The maximum number of a source's readings on each side of the billed time. A counter needs this many to pass
+        /// over three outliers.
+        neighbors_max: usize,
+        /// The gas of a call without readings. Gas also bounds the call's memory.
+        gas_base: u64,
+        /// The additional gas for each reading.
+        gas_per_reading: u64,
+        /// The maximum size of the parameters, in bytes.
+        parameters_bytes_max: usize,
+        /// The maximum size of the carry, in bytes.
+        carry_bytes_max: usize,
+        /// The maximum size of the encoded bill, in bytes.
+        result_bytes_max: usize,
     }
 }

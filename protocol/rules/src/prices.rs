@@ -135,16 +135,8 @@ parameters! {
         member_name_word: u64,
         /// The gas per word of the calldata of `enroll`. Each word can become a string or a list in memory.
         enroll_word: u64,
-        /// Checking and encoding one word of a tariff or a list of meters, even if it is already stored.
-        definition_word: u64,
         /// Decoding one node of the trie proof of a private batch, in addition to hashing it.
         trie_node: u64,
-        /// The timers and changes of stage of a measurement, which its approval pays for in advance.
-        measurement_timers: u64,
-        /// The gas that the customer of a private measurement deposits for the arbiter's statement.
-        ruling: u64,
-        /// The addition to that for each meter of a total.
-        ruling_meter: u64,
     }
 }
 

@@ -17,7 +17,7 @@ use pervade_chainspec::{
     BeneficiaryRule, PrecompileActivations, ValidatorConfig,
     params::{THINGS_ADDRESS, TRANSACTION_GAS_MAX},
 };
-use pervade_contracts::{IMeasurements::confirmMeasurementCall, IThings};
+use pervade_contracts::IThings;
 use pervade_storage::{AccountChange, AccountState, StateChanges, StateReader, StorageOptions, Transaction};
 use std::path::Path;
 
@@ -166,25 +166,24 @@ impl GasBench {
 
     /// Funds the calling contract's balance in the Things precompile, from which the deposits of triggers are taken.
     pub(super) fn fund_caller(&mut self) -> eyre::Result<()> {
-        self.fund(self.caller)
-    }
-
-    /// Funds the voter's balance, and lets it confirm private measurements as their customer.
-    pub(super) fn confirm(&mut self, measurements: std::ops::Range<u64>) -> eyre::Result<()> {
-        self.fund(self.voter)?;
-        let calls: Vec<Bytes> =
-            measurements.map(|measurement| confirmMeasurementCall { measurement }.abi_encode().into()).collect();
-        self.call_by(self.voter, THINGS_ADDRESS, &calls, 8, Repeat::Once).map(drop)
-    }
-
-    fn fund(&mut self, account: Address) -> eyre::Result<()> {
-        let input = Bytes::from(IThings::fundCall { account }.abi_encode());
+        let input = Bytes::from(IThings::fundCall { account: self.caller }.abi_encode());
         let funding = |_| {
             let transaction = self.signer.sign(TxKind::Call(THINGS_ADDRESS), u64::MAX, 100_000, input.clone())?;
             Ok((transaction, self.signer.address))
         };
         let fundings = (0..4).map(funding).collect::<eyre::Result<_>>()?;
         self.chain.storage.commit(self.chain.propose(fundings)?)?;
+        Ok(())
+    }
+
+    /// Replaces the code of an account with that of the calling contract.
+    pub(super) fn impersonate(&self, account: Address) -> eyre::Result<()> {
+        let view = self.chain.storage.latest_view();
+        let code_hash = view.account(&self.caller)?.ok_or_eyre("the calling contract is missing")?.code_hash;
+        let after = Some(AccountState { nonce: 1, balance: U256::ZERO, code_hash });
+        let mut changes = StateChanges::default();
+        changes.accounts.insert(account, AccountChange { after, wiped: false, storage: Default::default() });
+        self.chain.storage.commit_unsynced(self.chain.block_with_state(view.update(&changes)?), None)?;
         Ok(())
     }
 

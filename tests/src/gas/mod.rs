@@ -16,16 +16,15 @@ mod fleets;
 mod freight;
 mod governance;
 mod ingest;
-mod measurements;
 mod private;
 mod protobuf;
 mod readings;
 mod search;
 mod semantics;
+mod settlement;
 mod size;
 mod solidity;
 mod things;
-mod totals;
 mod triggers;
 
 use crate::{journey::worst_case, load::table};
@@ -82,6 +81,8 @@ struct GasCase {
     per_transaction: usize,
     /// Whether the voter contract makes the calls instead of the caller contract.
     by_voter: bool,
+    /// The contract that makes the calls, if it is neither the caller nor the voter.
+    sender: Option<Address>,
     /// Whether the calls revert. A revert can skip the storage costs that would otherwise hide underpriced work.
     reverts: bool,
     /// Whether each call is a transaction of its own, which is measured as a whole.
@@ -99,6 +100,7 @@ impl GasCase {
             calls: Vec::new(),
             per_transaction: 1,
             by_voter: false,
+            sender: None,
             reverts: false,
             is_direct: false,
         }
@@ -201,7 +203,7 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
         commands::cases,
         ingest::cases,
         private::cases,
-        totals::cases,
+        settlement::cases,
         private::overdue_cases,
         governance::cases,
     ] {
@@ -266,16 +268,11 @@ fn run(
     if !before.is_empty() {
         bench.call(case.to, &before, case.per_transaction)?;
     }
+    let sender = case.sender.unwrap_or(if case.by_voter { bench.voter } else { bench.caller });
     if let Some(input) = case.calls.first().filter(|_| !case.is_direct) {
-        search.explore(bench, if case.by_voter { bench.voter } else { bench.caller }, case.to, input)?;
+        search.explore(bench, sender, case.to, input)?;
     }
-    let caller = if case.reverts {
-        bench.deploy_tolerant_caller()?
-    } else if case.by_voter {
-        bench.voter
-    } else {
-        bench.caller
-    };
+    let caller = if case.reverts { bench.deploy_tolerant_caller()? } else { sender };
     let measured = match case.is_direct {
         true => bench.transactions(case.to, case.calls.clone()),
         false => bench.measure_by(caller, case.to, &case.calls, case.per_transaction),

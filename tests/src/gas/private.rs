@@ -127,7 +127,6 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         case("private.batchOf", "", StorageLoop::Load)
             .calls(64, (1..=256).map(|n| encoded(&abi::batchOfCall { stream, batch: n % 2 + 1 }))),
     ]);
-    cases.extend(super::measurements::cases(bench, &threshold)?);
     cases.extend(holds(bench, &threshold)?);
     cases.extend(super::readings::cases(bench, &threshold, PROPERTY)?);
     Ok(cases)

@@ -21,7 +21,7 @@ const PROGRAM: &str = r#"{"signature":{"signed":{"to":"|"}},"sequence":"$[0]",
 
 /// Returns the cases for the model and the mapping of `threshold`, whose property has the IRI `property`.
 pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger, property: &str) -> eyre::Result<Vec<GasCase>> {
-    super::measurements::register(bench, METER)?;
+    register(bench, METER)?;
     let program = PROGRAM.replace("urn:t", property).into_bytes().into();
     let definition =
         encoded(&ISemantics::defineMappingCall { model: threshold.model, format: ISemantics::Format::Json, program });
@@ -39,6 +39,9 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger, property: &str) -
         cases.push(case(input, vec![message; count]));
     }
 
+    let counting = GasCase::new("things.countReadings", "", StorageLoop::Load, THINGS_ADDRESS);
+    cases.push(counting.calls(32, vec![encoded(&IThings::countReadingsCall { thing }); 128]));
+
     let registration = fleets::registration(1_000);
     let fleet = thing_name(bench.caller, &registration.id);
     let instance = instance_name(fleet, &registration.id.replace("{{N}}", "a"));
@@ -55,6 +58,27 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger, property: &str) -
     setup.push(encoded(&IThings::publishCall { message: message.clone() }));
     cases.push(case("64 messages, 16 shared watermarks", vec![message; 64]));
     bench.call(THINGS_ADDRESS, &setup, 1).map(|_| cases)
+}
+
+/// Registers a public thing whose messages the caller attests.
+fn register(bench: &mut GasBench, id: &str) -> eyre::Result<()> {
+    let description = format!(
+        r#"{{"@context": "https://www.w3.org/2022/wot/td/v1.1", "id": "{id}", "title": "T",
+        "securityDefinitions": {{"n": {{"scheme": "nosec"}}}}, "security": "n"}}"#
+    );
+    let (thing, description) = (thing_name(bench.caller, id), description.into_bytes().into());
+    let calls = [
+        encoded(&IThings::registerCall {
+            id: id.into(),
+            keyType: IThings::KeyType::None,
+            key: Bytes::new(),
+            description,
+            possession: Bytes::new(),
+        }),
+        encoded(&IThings::assignGatewaysCall { thing, gateways: vec![bench.caller] }),
+        encoded(&IThings::setMinTrustLevelCall { thing, minimum: IThings::TrustLevel::Gateway }),
+    ];
+    bench.call(THINGS_ADDRESS, &calls, 1).map(drop)
 }
 
 fn message(thing: B256, mapping: B256, time: u64, payload: String) -> Message {

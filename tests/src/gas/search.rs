@@ -12,7 +12,7 @@ use pervade_chainspec::params::{
     CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS, TRANSACTION_GAS_MAX,
 };
 use pervade_contracts::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrivateStreams, ISemantics, IThings, ITotals,
+    IContractDatabase, IFleetCommands, IGovernance, IPrivateStreams, ISemantics, ISettlement, IThings,
 };
 use pervade_evm_ext::{AccountOverride, BlockOverrides, CallEnvironment, CallOutcome, CallRequest, call};
 use rand::{
@@ -69,9 +69,8 @@ impl ArgumentSearch {
         let interfaces = [
             (THINGS_ADDRESS, IThings::IThingsCalls::SIGNATURES),
             (THINGS_ADDRESS, IPrivateStreams::IPrivateStreamsCalls::SIGNATURES),
-            (THINGS_ADDRESS, IMeasurements::IMeasurementsCalls::SIGNATURES),
+            (THINGS_ADDRESS, ISettlement::ISettlementCalls::SIGNATURES),
             (THINGS_ADDRESS, IFleetCommands::IFleetCommandsCalls::SIGNATURES),
-            (THINGS_ADDRESS, ITotals::ITotalsCalls::SIGNATURES),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::IContractDatabaseCalls::SIGNATURES),
             (SEMANTICS_ADDRESS, ISemantics::ISemanticsCalls::SIGNATURES),
             (GOVERNANCE_ADDRESS, IGovernance::IGovernanceCalls::SIGNATURES),

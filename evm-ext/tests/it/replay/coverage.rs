@@ -11,7 +11,8 @@ const ENUMS: [&str; 8] =
     ["TriggerKind", "FiringKind", "SuspensionReason", "Format", "Action", "Aggregation", "Status", "Limit"];
 
 /// What the chains do not contain, with the reason.
-const ABSENT: [(&str, &str); 9] = [
+const ABSENT: [(&str, &str); 10] = [
+    ("Limit.HoldReaders", "the Agreements contract never names too many readers"),
     ("InternalError", "it needs inconsistent state"),
     ("TransferFailed", "a precompile always holds the funds that it owes"),
     ("Limit.TableRows", "it needs 2^32 rows"),
@@ -42,8 +43,10 @@ fn every_function_succeeds_and_is_swept() {
     let has = |function: &str, outcome: &str| outcomes.contains(&vec![function, outcome]);
     // The sweep sends value to every function, and calls it statically.
     let is_covered = |name: &&str| has(name, "ok") && (has(name, "NotPayable") || has(name, "WriteInStaticCall"));
+    // Only the Agreements contract can call these, so no transaction with their calldata succeeds.
+    let is_refused = |name: &&str| ["setHold", "startDeadline"].contains(name) && has(name, "NotAuthorized");
     let functions = INTERFACES.functions.values().map(|function| function.name.as_str());
-    let missing: Vec<_> = functions.filter(|name| !is_covered(name)).collect();
+    let missing: Vec<_> = functions.filter(|name| !is_covered(name) && !is_refused(name)).collect();
     assert!(missing.is_empty(), "no chain calls {missing:?}; add a segment in tests/it/replay/script");
 }
 

@@ -1,20 +1,18 @@
 //! The names of the precompiles' functions, events, errors and enum members.
 use alloy_primitives::{Address, B256, Selector};
 use pervade_contracts::{
-    IContractDatabase, IFleetCommands, IGovernance, IMeasurements, IPrecompile, IPrivateStreams, ISemantics, IThings,
-    ITotals,
+    IContractDatabase, IFleetCommands, IGovernance, IPrecompile, IPrivateStreams, ISemantics, ISettlement, IThings,
     addresses::{CONTRACT_DATABASE_ADDRESS, GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use std::{collections::BTreeMap, sync::LazyLock};
 
 /// The ABI does not name enums, so they are read from the sources.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 8] = [
     include_str!("../../../../contracts/IPrecompile.sol"),
     include_str!("../../../../contracts/IThings.sol"),
     include_str!("../../../../contracts/IPrivateStreams.sol"),
-    include_str!("../../../../contracts/IMeasurements.sol"),
+    include_str!("../../../../contracts/ISettlement.sol"),
     include_str!("../../../../contracts/IFleetCommands.sol"),
-    include_str!("../../../../contracts/ITotals.sol"),
     include_str!("../../../../contracts/IContractDatabase.sol"),
     include_str!("../../../../contracts/ISemantics.sol"),
     include_str!("../../../../contracts/IGovernance.sol"),
@@ -54,9 +52,8 @@ impl Interfaces {
             (Address::ZERO, IPrecompile::abi::contract()),
             (THINGS_ADDRESS, IThings::abi::contract()),
             (THINGS_ADDRESS, IPrivateStreams::abi::contract()),
-            (THINGS_ADDRESS, IMeasurements::abi::contract()),
+            (THINGS_ADDRESS, ISettlement::abi::contract()),
             (THINGS_ADDRESS, IFleetCommands::abi::contract()),
-            (THINGS_ADDRESS, ITotals::abi::contract()),
             (CONTRACT_DATABASE_ADDRESS, IContractDatabase::abi::contract()),
             (SEMANTICS_ADDRESS, ISemantics::abi::contract()),
             (GOVERNANCE_ADDRESS, IGovernance::abi::contract()),

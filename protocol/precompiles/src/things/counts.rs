@@ -7,7 +7,7 @@ use crate::Frame;
 use alloy_primitives::B256;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IMeasurements::{countReadingsCall, countReadingsReturn},
+    IThings::{countReadingsCall, countReadingsReturn},
     counts::{BUCKET_MS, Counting, bucket_slot, with_added},
 };
 use pervade_semantics::Observation;
@@ -21,7 +21,7 @@ pub(super) fn count_readings(frame: &mut Frame<'_>, call: countReadingsCall) -> 
 }
 
 /// Counts the readings of a thing or fleet from the next block on, unless they are counted already.
-pub(super) fn start(frame: &mut Frame<'_>, name: B256) -> Result<()> {
+fn start(frame: &mut Frame<'_>, name: B256) -> Result<()> {
     let mut thing = Thing::at(frame, name)?;
     let (after_block, after_time) = (frame.call().block_number, frame.call().block_timestamp);
     let counting = load(frame, name, &thing)?.unwrap_or(Counting { after_block, after_time, ..Counting::default() });

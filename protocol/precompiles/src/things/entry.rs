@@ -6,7 +6,7 @@
 //! Thing at keccak256(name . 0):
 //!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
 //!       233-238 options, 239 is counted, 240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
-//!       252 is an instance with grants of its own, 253 has been offline, 254 is a private stream, 255 is measured
+//!       252 is an instance with grants of its own, 253 has been offline, 254 is a private stream
 //!   +1  bytes key
 //!   +2  string id
 //!   +3  the blob hash of the description
@@ -19,7 +19,6 @@
 //!   +10 the time of the newest message, once the thing has been offline (presence.rs)
 //!   +14 the locks of binding grants (grants.rs)
 //!   +20 the offer of a transfer (transfers.rs)
-//!   +21 the table of running measurements, +23 that of a fleet's instances (measurements/record.rs)
 //! A fleet also has:
 //!   +11 its fleet number, which changes each time it is registered
 //!   +12 enrollment quota, +13 string prefix of the IDs that gateways may enroll
@@ -60,7 +59,6 @@ const HAS_TRIGGERS: Field = Field::new(251, 1);
 const HAS_OWN_GRANTS: Field = Field::new(252, 1);
 const HAS_BEEN_OFFLINE: Field = Field::new(253, 1);
 const IS_PRIVATE: Field = Field::new(254, 1);
-const IS_MEASURED: Field = Field::new(255, 1);
 const DESCRIPTION_LENGTH: Field = Field::new(0, 32);
 const DESCRIPTION_REVISION: Field = Field::new(32, 64);
 pub(super) const KEY: u64 = 1;
@@ -79,7 +77,6 @@ pub(super) const ENROLLMENT_QUOTA: u64 = 12;
 pub(super) const PREFIX: u64 = 13;
 pub(super) const LOCKS: u64 = 14;
 pub(super) const OFFER: u64 = 20;
-pub(super) const MEASURED_BY: u64 = 21;
 
 /// The kind of a registry entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -287,6 +284,12 @@ impl Thing {
         parse_key(frame, kind, &bytes)
     }
 
+    /// Returns [`pervade_contracts::key_hash`] of the registered key.
+    pub(super) fn key_hash(&self, frame: &mut Frame<'_>) -> Result<B256> {
+        let key = frame.load_bytes(THINGS_ADDRESS, offset(self.slot, KEY))?;
+        frame.keccak(&[&[self.key_type() as u8][..], &key[..]].concat())
+    }
+
     /// Returns the ID of a single thing or a fleet.
     pub(super) fn id(&self, frame: &mut Frame<'_>) -> Result<String> {
         Ok(String::from_utf8(frame.load_bytes(THINGS_ADDRESS, offset(self.slot, ID))?).unwrap_or_default())
@@ -446,15 +449,6 @@ impl Thing {
 
     pub(super) fn set_has_triggers(&mut self, frame: &mut Frame<'_>, has_triggers: bool) -> Result<()> {
         self.set_head(frame, HAS_TRIGGERS.set_u64(self.head, has_triggers.into()))
-    }
-
-    /// Returns whether a measurement counts the messages of this public thing.
-    pub(super) fn is_measured(&self) -> bool {
-        IS_MEASURED.is_set(self.head)
-    }
-
-    pub(super) fn set_measured(&mut self, frame: &mut Frame<'_>, is_measured: bool) -> Result<()> {
-        self.set_head(frame, IS_MEASURED.set_u64(self.head, is_measured.into()))
     }
 
     /// Returns whether this very entry has the flag of `counts.rs`, which outlasts its generations.

@@ -133,9 +133,8 @@ impl Thing {
         Ok(if is_current { word } else { LOCKS_GENERATION.set_u64(U256::ZERO, self.generation()) })
     }
 
-    /// Reverts if a binding grant or a measurement forbids changing the settings of this thing or fleet.
+    /// Reverts if a binding grant forbids changing the settings of this thing or fleet.
     pub(super) fn check_unlocked(&self, frame: &mut Frame<'_>) -> Result<()> {
-        self.check_unmeasured(frame)?;
         let own = self.locks(frame)?;
         let fleet = if self.fleet().is_some() { self.settings().locks(frame)? } else { U256::ZERO };
         let locks = [OWN_LOCK.get(own), INSTANCES_LOCK.get(own), OWN_LOCK.get(fleet)];

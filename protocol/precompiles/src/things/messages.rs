@@ -96,11 +96,12 @@ pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) ->
 struct Messages<'a> {
     recorder: Recorder<'a>,
     keys: BTreeMap<B256, Option<PublicKey>>,
+    key_hashes: BTreeMap<B256, B256>,
 }
 
 impl<'a> Messages<'a> {
     fn new(inbox: &'a mut Inbox) -> Self {
-        Self { recorder: Recorder::new(inbox), keys: BTreeMap::new() }
+        Self { recorder: Recorder::new(inbox), keys: BTreeMap::new(), key_hashes: BTreeMap::new() }
     }
 
     /// Publishes one message and returns the owner of its thing. A rejected message writes nothing.
@@ -144,7 +145,13 @@ impl<'a> Messages<'a> {
         }
         let decoded = self.recorder.read(frame, content)?;
         frame.store(THINGS_ADDRESS, slot, seen | bit)?;
-        let event = IThings::Published { thing: message.thing, sequence: message.sequence, payloadHash: payload_hash };
+        let key_hash = *cached(&mut self.key_hashes, message.thing, || thing.key_hash(frame))?;
+        let event = IThings::Published {
+            thing: message.thing,
+            sequence: message.sequence,
+            payloadHash: payload_hash,
+            keyHash: key_hash,
+        };
         frame.emit(THINGS_ADDRESS, &event)?;
         let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
         Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(message.sequence))?)

@@ -45,12 +45,16 @@ pub(super) fn accept(
         return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence }));
     }
     frame.store(THINGS_ADDRESS, slot, seen | bit)?;
-    let event = IThings::Published { thing: content.name, sequence, payloadHash: frame.keccak(content.payload)? };
+    let event = IThings::Published {
+        thing: content.name,
+        sequence,
+        payloadHash: frame.keccak(content.payload)?,
+        keyHash: thing.key_hash(frame)?,
+    };
     frame.emit(THINGS_ADDRESS, &event)?;
     let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
-    // The sender chooses the time of the message, with which it could keep the record out of a measurement.
+    // The sender chooses the time of the message, with which it could keep the record out of a trigger's period.
     let times = decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(|reading| reading.time_ms);
-    // A record without readings has no slot to choose, so its number counts even if the block dates it.
     let time_ms = times.max().unwrap_or_else(|| message_time(frame, content.time_ms).ms);
     let content = Content { time_ms: time_ms.min(latest_ms(frame)), ..content };
     Ok(recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(sequence))?)

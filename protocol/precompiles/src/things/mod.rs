@@ -34,10 +34,7 @@
 //! 32    mapping(address => bytes32[] fleets)                    names.rs
 //! 33    mapping(bytes32 => private Stream)                      private/
 //! 34    bytes32[] private streams                               private/stream.rs
-//! 35-37 the clock of deadlines                                  uptime.rs
-//! 38    uint64 number of measurements; IDs start at 1
-//! 39    mapping(uint64 => Measurement)                          measurements/
-//! 44-46 tariffs, lists of meters, and the terms of totals       measurements/totals/
+//! 35-38 the clock of deadlines                                  uptime.rs
 //! 48    mapping(bytes32 => Counts)                              counts.rs
 //! ```
 mod accounts;
@@ -50,10 +47,10 @@ mod fleets;
 mod geodesy;
 mod grants;
 mod ingest;
-pub mod measurements;
 mod messages;
 mod meter_records;
 mod names;
+mod number_set;
 mod observations;
 mod options;
 mod presence;
@@ -67,6 +64,7 @@ mod refunds;
 mod registry;
 mod requests;
 mod scheduler;
+mod settlement;
 mod shares;
 pub(crate) mod signatures;
 #[cfg(test)]
@@ -87,7 +85,7 @@ pub use requests::{ContentRange, keep_parent_hash};
 pub(crate) use requests::{RequestSource, fetch};
 pub use scheduler::{Callback, emit_failure, finish_call, is_due, plan, promote, start_call};
 pub use triggers::evaluation_gas;
-pub use uptime::advance_uptime;
+pub use uptime::{advance_uptime, deadline_time};
 
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{Bytes, U256};
@@ -130,11 +128,6 @@ const RECEIVED_NAMES: U256 = slot(31);
 const OWNER_FLEETS: U256 = slot(32);
 const PRIVATE_STREAM_LIST: U256 = slot(34);
 const UPTIME: U256 = slot(35);
-const MEASUREMENT_COUNT: U256 = slot(38);
-const MEASUREMENTS: U256 = slot(39);
-const TARIFFS: U256 = slot(44);
-const METER_LISTS: U256 = slot(45);
-const TOTALS: U256 = slot(46);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///
@@ -225,7 +218,8 @@ impl Precompile for Things {
                 Ok(abi::balanceOfReturn { free, reserved })
             }),
             abi::withdrawCall::SELECTOR => frame.dispatch(Write, balances::withdraw),
-            selector => measurements::call(frame, selector),
+            abi::countReadingsCall::SELECTOR => frame.dispatch(Write, counts::count_readings),
+            selector => settlement::call(frame, selector),
         }
     }
 }

@@ -63,14 +63,11 @@ pub(super) enum QueueEntry {
     Timer(U256),
     /// The next step in ending the triggers on the instances of a retired or transferred fleet (`changes.rs`).
     Sweep(U256),
-    /// The timer of a measurement.
-    Deadline(u64),
 }
 
 const SECOND_KIND: u64 = 3;
 const TIMER_KIND: u64 = 4;
 const SWEEP_KIND: u64 = 5;
-const DEADLINE_KIND: u64 = 6;
 
 impl From<ScheduledCall> for QueueEntry {
     fn from(call: ScheduledCall) -> Self {
@@ -85,7 +82,6 @@ impl QueueEntry {
             Self::Second(time) => KIND.set_u64(U256::from(time), SECOND_KIND),
             Self::Timer(timer) => KIND.set_u64(timer, TIMER_KIND),
             Self::Sweep(key) => KIND.set_u64(key, SWEEP_KIND),
-            Self::Deadline(id) => KIND.set_u64(U256::from(id), DEADLINE_KIND),
         }
     }
 
@@ -93,7 +89,6 @@ impl QueueEntry {
         match KIND.get_u64(word) {
             SECOND_KIND => Some(Self::Second(ID.get(word).saturating_to())),
             TIMER_KIND => Some(Self::Timer(ID.get(word))),
-            DEADLINE_KIND => Some(Self::Deadline(ID.get(word).saturating_to())),
             SWEEP_KIND => Some(Self::Sweep(ID.get(word))),
             _ => ScheduledCall::from_word(word).map(Self::Call),
         }

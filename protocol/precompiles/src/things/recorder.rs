@@ -2,7 +2,6 @@
 use super::{
     IThings, Result,
     entry::{FleetCache, Thing},
-    measurements::{Measurement, Report},
     observations::{ThingObservations, latest_ms, message_time},
     presence::{self, Presence},
     triggers::{AcceptedMessage, Inbox},
@@ -125,7 +124,6 @@ impl Content<'_> {
 pub(super) struct Recorder<'a> {
     inbox: &'a mut Inbox,
     fleets: FleetCache,
-    measurements: BTreeMap<B256, Vec<Measurement>>,
     decoders: BTreeMap<B256, std::result::Result<PayloadDecoder, PrecompileRevert>>,
     /// The streams, keyed by the slot of the thing or of its fleet.
     streams: BTreeMap<U256, Option<Stream>>,
@@ -133,13 +131,7 @@ pub(super) struct Recorder<'a> {
 
 impl<'a> Recorder<'a> {
     pub(super) fn new(inbox: &'a mut Inbox) -> Self {
-        Self {
-            inbox,
-            fleets: FleetCache::default(),
-            measurements: BTreeMap::new(),
-            decoders: BTreeMap::new(),
-            streams: BTreeMap::new(),
-        }
+        Self { inbox, fleets: FleetCache::default(), decoders: BTreeMap::new(), streams: BTreeMap::new() }
     }
 
     /// Loads a registered single thing or instance that is public.
@@ -205,8 +197,8 @@ impl<'a> Recorder<'a> {
         )?)
     }
 
-    /// Updates the thing's presence, stores the message's observations and passes the message on to
-    /// measurements and triggers. Only a signed message has a `sequence`.
+    /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
+    /// Only a signed message has a `sequence`.
     pub(super) fn record(
         &mut self,
         frame: &mut Frame<'_>,
@@ -216,18 +208,10 @@ impl<'a> Recorder<'a> {
         provenance: Provenance,
         sequence: Option<u64>,
     ) -> Result<()> {
-        let time = message_time(frame, time_ms);
-        let time_ms = time.ms;
+        let time_ms = message_time(frame, time_ms).ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
         if let Some(decoded) = decoded {
             decoded.record(frame, name, &thing, provenance)?;
-        }
-        let observations = decoded.map_or(&[][..], |decoded| &decoded.payload.observations);
-        let entries = std::iter::once((name, thing)).chain(thing.fleet().map(|fleet| (fleet, thing.settings())));
-        for (entry_name, entry) in entries.filter(|(_, entry)| entry.is_measured()) {
-            for measurement in cached(&mut self.measurements, entry_name, || Measurement::all_of(frame, &entry))? {
-                measurement.add(frame, name, &thing, Report { sequence, time, mapping, observations })?;
-            }
         }
         let (trust_level, is_in_gateway_order) = (provenance.trust_level, sequence.is_none());
         self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms, is_in_gateway_order }, decoded);

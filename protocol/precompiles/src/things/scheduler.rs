@@ -6,7 +6,7 @@
 use super::{
     IThings, Result, ScheduledCall,
     backoff::Backoff,
-    balances, measurements, price,
+    balances, price,
     queue::{self, QueueEntry},
     quotas,
     requests::{self, Request},
@@ -86,11 +86,6 @@ pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>
                 plan.checks = plan.checks.saturating_add(1);
                 front.take(frame)?;
                 changes::sweep(frame, payer, fleet_number)?;
-            }
-            Some(QueueEntry::Deadline(id)) => {
-                plan.checks = plan.checks.saturating_add(1);
-                front.take(frame)?;
-                measurements::check_deadline(frame, id)?;
             }
             Some(QueueEntry::Second(_)) | None => plan.take_stale(frame, front)?,
         }

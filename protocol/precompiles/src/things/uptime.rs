@@ -8,11 +8,15 @@
 //! A deadline passes once validators with more than a third of the power have proposed a block at or after it. One of
 //! them is honest, so a proposer cannot make a party miss a deadline by leaving out its transaction.
 //!
+//! A halt shows only when a block is due. On a chain without empty blocks, one is due after a fixed share of the next
+//! deadline's remaining time, so a halt that goes unnoticed takes at most that share.
+//!
 //! ```text
 //! +0 Clock, +1 number and weight of the current round
 //! +2 mapping(validator => 1 + the last round in which it proposed), and the array of pauses: halts with their recoveries
+//! +3 the set of deadlines that have not passed
 //! ```
-use super::{Result, UPTIME, wheel};
+use super::{Result, UPTIME, number_set::NumberSet, wheel};
 use crate::{
     Frame,
     governance::{self, Parameter},
@@ -25,6 +29,7 @@ use pervade_contracts::private::layout::{narrow, pack, unpack};
 const ROUND: u64 = 1;
 const PROPOSERS: u64 = 2;
 const PAUSES: u64 = 2;
+const DEADLINES: u64 = 3;
 const PAUSE_BITS: [usize; 2] = [40, 40];
 const CLOCK_BITS: [usize; 7] = [40, 40, 40, 40, 40, 40, 16];
 const ROUND_BITS: [usize; 2] = [64, 64];
@@ -42,8 +47,8 @@ pub(super) struct Clock {
     round_start: u64,
     /// The start of the last complete round.
     confirmed: u64,
-    /// The latest deadline that has been set.
-    horizon: u64,
+    /// The earliest deadline that has not passed, or zero.
+    next_deadline: u64,
     /// The number of recoveries in the current minute of uptime.
     recoveries: u64,
 }
@@ -51,8 +56,9 @@ pub(super) struct Clock {
 impl Clock {
     pub(super) fn load(frame: &mut Frame<'_>) -> Result<Self> {
         let word = frame.load(THINGS_ADDRESS, UPTIME)?;
-        let [block_time, recovered_at, uptime, round_start, confirmed, horizon, recoveries] = unpack(CLOCK_BITS, word);
-        Ok(Self { block_time, recovered_at, uptime, round_start, confirmed, horizon, recoveries })
+        let [block_time, recovered_at, uptime, round_start, confirmed, next_deadline, recoveries] =
+            unpack(CLOCK_BITS, word);
+        Ok(Self { block_time, recovered_at, uptime, round_start, confirmed, next_deadline, recoveries })
     }
 
     fn save(self, frame: &mut Frame<'_>) -> Result<()> {
@@ -62,7 +68,7 @@ impl Clock {
             self.uptime,
             self.round_start,
             self.confirmed,
-            self.horizon,
+            self.next_deadline,
             self.recoveries,
         ];
         frame.store(THINGS_ADDRESS, UPTIME, pack(CLOCK_BITS, fields))
@@ -70,8 +76,9 @@ impl Clock {
 
     /// Returns the deadline that is `seconds` of uptime from now, and keeps blocks coming until it has passed.
     pub(super) fn set_deadline(mut self, frame: &mut Frame<'_>, seconds: u32) -> Result<u64> {
-        let deadline = self.uptime.saturating_add(seconds.into());
-        self.horizon = self.horizon.max(deadline);
+        let deadline = self.uptime.saturating_add(seconds.max(1).into()).min(NumberSet::MAX);
+        deadlines().insert(frame, deadline)?;
+        self.next_deadline = if self.is_waiting() { self.next_deadline.min(deadline) } else { deadline };
         self.save(frame).map(|()| deadline)
     }
 
@@ -79,8 +86,12 @@ impl Clock {
         self.confirmed >= deadline
     }
 
+    const fn is_waiting(self) -> bool {
+        self.next_deadline != 0
+    }
+
     /// Returns the earliest future time in Unix seconds at which a deadline can pass.
-    pub(super) fn earliest_time(self, deadline: u64) -> u64 {
+    fn earliest_time(self, deadline: u64) -> u64 {
         self.block_time.max(self.recovered_at).saturating_add(deadline.saturating_sub(self.uptime).max(1))
     }
 
@@ -105,8 +116,10 @@ impl Clock {
 
     /// Returns the time at which a timer or a running deadline needs the next block.
     pub(super) fn next_due(self, frame: &mut Frame<'_>) -> Result<Option<u64>> {
-        let beat = self.block_time.saturating_add(frame.rules().limits.heartbeat_seconds);
-        Ok((!self.has_passed(self.horizon)).then_some(beat).into_iter().chain(wheel::first(frame)?).min())
+        let (limits, remaining) = (&frame.rules().limits, self.next_deadline.saturating_sub(self.uptime));
+        let wait = remaining.checked_div(limits.heartbeat_divisor).unwrap_or_default().max(limits.heartbeat_seconds);
+        let beat = self.block_time.saturating_add(wait).min(self.earliest_time(self.next_deadline));
+        Ok(self.is_waiting().then_some(beat).into_iter().chain(wheel::first(frame)?).min())
     }
 
     /// Returns the number of seconds by which this block is late.
@@ -146,6 +159,10 @@ impl Clock {
     }
 }
 
+fn deadlines() -> NumberSet {
+    NumberSet::at(offset(UPTIME, DEADLINES))
+}
+
 /// Returns the number of pauses, and the slot of the first.
 fn pauses(frame: &mut Frame<'_>) -> Result<(u64, U256)> {
     let slot = offset(UPTIME, PAUSES);
@@ -176,7 +193,7 @@ pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
     if clock.block_time == 0 {
         clock.block_time = now;
     }
-    let delay = clock.delay(frame)?;
+    let delay = if frame.call().chain.ignores_halts { 0 } else { clock.delay(frame)? };
     let mut counted = now.saturating_sub(clock.block_time.max(clock.recovered_at));
     let doublings = clock.recoveries.checked_div(limits.recoveries_per_minute_max).unwrap_or_default();
     if delay.unbounded_shr(narrow(doublings)) >= limits.halt_seconds_min {
@@ -192,8 +209,22 @@ pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
     }
     (clock.block_time, clock.uptime) = (now, uptime);
     // A proposer may lack the backlog during a recovery. The block that completes a round also starts the next one.
-    if now >= clock.recovered_at && !clock.has_passed(clock.horizon) && clock.count_proposer(frame)? {
+    if now >= clock.recovered_at && clock.is_waiting() && clock.count_proposer(frame)? {
         clock.count_proposer(frame)?;
     }
+    // Each second of the last round has at most one entry, for which a caller has paid.
+    while clock.is_waiting() && clock.has_passed(clock.next_deadline) {
+        deadlines().remove(frame, clock.next_deadline)?;
+        clock.next_deadline = deadlines().first(frame)?.unwrap_or_default();
+    }
     clock.save(frame)
+}
+
+/// Returns the earliest time in Unix seconds at which a deadline can pass, or `None` if it has passed.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn deadline_time(frame: &mut Frame<'_>, deadline: u64) -> Result<Option<u64>> {
+    let clock = Clock::load(frame)?;
+    Ok((!clock.has_passed(deadline)).then(|| clock.earliest_time(deadline)))
 }

@@ -6,7 +6,6 @@ mod governance;
 mod members;
 mod readings;
 mod semantics;
-mod settlement_model;
 mod terms_model;
 mod things;
 mod trigger_model;

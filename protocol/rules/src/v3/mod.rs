@@ -1,5 +1,5 @@
 //! Protocol version 3.
-use crate::{AttestationLimits, GasPrices, Limits, MappingLimits, ProtocolVersion, Rules, WorkPrices};
+use crate::{AttestationLimits, GasPrices, Limits, MappingLimits, ProtocolVersion, Rules, TermsLimits, WorkPrices};
 
 mod functions;
 
@@ -117,14 +117,10 @@ pub(crate) const RULES: Rules = Rules {
         private_erasures_max: 256,
         challenge_seconds: 600,
         response_seconds_max: 2_592_000,
-        thing_measurements_max: 8,
-        measured_slots_max: 2_048,
-        measured_messages_max: 524_288,
-        tariff_registers_max: 4,
-        tariff_weights_max: 1_536,
-        total_meters_max: 250,
-        total_exchanges_max: 32,
+        hold_readers_max: 8,
+        holds_checked_max: 256,
         heartbeat_seconds: 5,
+        heartbeat_divisor: 16,
         halt_seconds_min: 10,
         recovery_seconds_max: 600,
         recoveries_per_minute_max: 8,
@@ -191,11 +187,7 @@ pub(crate) const RULES: Rules = Rules {
         model_word: 40,
         member_name_word: 24,
         enroll_word: 24,
-        definition_word: 200,
         trie_node: 3_000,
-        measurement_timers: 400_000,
-        ruling: 1_000_000,
-        ruling_meter: 20_000,
     },
     work: WorkPrices {
         parse_byte: 12,
@@ -230,5 +222,15 @@ pub(crate) const RULES: Rules = Rules {
         block_bytes_max: 32_768,
         blocks_max: 1_024,
         file_depth_max: 8,
+    },
+    terms: TermsLimits {
+        sources_max: 64,
+        readings_max: 131_072,
+        neighbors_max: 4,
+        gas_base: 10_000_000,
+        gas_per_reading: 30_000,
+        parameters_bytes_max: 24_576,
+        carry_bytes_max: 4_096,
+        result_bytes_max: 65_536,
     },
 };

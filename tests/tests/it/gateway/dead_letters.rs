@@ -1,10 +1,6 @@
 //! Corrects a mapping and replays the messages that it could not decode, using `pervade` commands.
 use super::explain::{explained, fails, mapping, start};
-use alloy_primitives::{Address, B256, I256, keccak256};
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IMeasurements::{
-    MeasurementTerms, approveMeasurementCall, createMeasurementCall, outcomeOfCall,
-};
+use alloy_primitives::{Address, B256};
 use pervade_tests::gateway::{CliTestbed, GatewayProcess, allow, gateway_key, now_ms, printed_id, wait_until};
 use serde_json::{Value, json};
 
@@ -25,7 +21,7 @@ async fn readings(testbed: &CliTestbed, field: &str, id: B256, count: usize, tim
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_by_a_quorum_survives_a_kill_is_marked_and_changes_no_outcome() -> eyre::Result<()> {
+async fn a_replay_by_a_quorum_survives_a_kill_and_is_marked() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = &start(dir.path()).await?;
     let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port());
@@ -47,29 +43,15 @@ async fn a_replay_by_a_quorum_survives_a_kill_is_marked_and_changes_no_outcome()
     let received_ms = now_ms();
     remote.kill()?;
 
-    // A measurement locks the description, so the order precedes it. It takes effect once the quorum is back.
+    // The order takes effect once the quorum is back.
     let added = add("v")?;
     assert!(testbed.run("thing replay urn:x:a")?.contains("2 replayed since its start, 1 still kept"));
-    let (thing, mut owner) = (printed_id(&added, "thing")?, testbed.client().await?);
-    let terms = MeasurementTerms {
-        supplier: owner.address(),
-        customer: Address::repeat_byte(1),
-        thing,
-        mappingId: printed_id(&added, "mapping")?,
-        startTime: start_time,
-        endTime: start_time + 3_600,
-        interval: 60,
-        graceSeconds: 60,
-        ..MeasurementTerms::at_most(keccak256("urn:level"), I256::ONE)
-    };
-    owner.things(&createMeasurementCall { terms }).await?;
-    owner.things(&approveMeasurementCall { measurement: 1 }).await?;
+    let thing = printed_id(&added, "thing")?;
     remote.restart().await?;
     readings(testbed, "source", thing, 2, 0).await?;
     testbed.publish("a", dated(52, 1)).await?;
     let expected = json!([[50, true, true], [51, true, true], [52, false, true]]);
     assert_eq!(readings(testbed, "source", thing, 3, received_ms).await?, expected);
-    assert_eq!(owner.view(THINGS_ADDRESS, &outcomeOfCall { measurement: 1 }).await?.exposedSeconds, 60);
     Ok(())
 }
 

@@ -1,11 +1,9 @@
-//! Checks that alarms and payments do not depend on how readings travel from Mosquitto to four validators.
+//! Checks that alarms do not depend on how readings travel from Mosquitto to four validators.
 use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
 use alloy_sol_types::{SolEvent, SolValue};
 use eyre::ContextCompat;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
-    Agreement,
-    IMeasurements::{MeasurementTerms, approveMeasurementCall},
     IThings::{self, TrustLevel},
     fleet::instance_name,
 };
@@ -38,8 +36,6 @@ const LIMIT: i64 = 8;
 /// Four excursions, which start at 12, 15, 20 and 30.
 const CELLAR: [i64; 9] = [4, 12, 3, 15, 2, 20, 21, 5, 30];
 const SLOT_SECONDS: u32 = 60;
-/// The time that a backlog has to reach the chain after the live value.
-const GRACE_SECONDS: u32 = 20;
 
 /// The ways in which readings reach the chain.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -64,9 +60,7 @@ struct Network {
     broker: Mosquitto,
     gateway: GatewayProcess,
     carrier: AccountClient,
-    shipper: AccountClient,
     model: B256,
-    mapping: B256,
     fleet: B256,
     /// The time of the first timestamped reading.
     start: u64,
@@ -81,9 +75,7 @@ impl Network {
         let broker = Mosquitto::start(dir)?;
         let config = allow("mqtt", "127.0.0.1", "127.0.0.1", broker.port);
         let gateway = GatewayProcess::start(&dir.join("gateway"), 0, cluster.node(0).rpc.url(), &config).await?;
-        // Both accounts use one node, so that each sees the other's transactions at once.
         let mut carrier = AccountClient::new(cluster.node(1).rpc.url(), dev_account(0)).await?;
-        let shipper = AccountClient::new(cluster.node(1).rpc.url(), dev_account(1)).await?;
         let (model, mapping) = carrier.define(MODEL, MAPPING).await?;
 
         let id = "urn:example:{{NAME}}".to_owned();
@@ -102,7 +94,7 @@ impl Network {
         carrier.things(&IThings::assignGatewaysCall { thing: fleet, gateways: vec![gateway_key(0).address()] }).await?;
 
         let start = now_ms() / 1_000 - 61 * u64::from(SLOT_SECONDS);
-        let network = Self { broker, gateway, carrier, shipper, model, mapping, fleet, start, _cluster: cluster };
+        let network = Self { broker, gateway, carrier, model, fleet, start, _cluster: cluster };
         let probe = network.device("probe", vec![json!({ "plain": 0 })]);
         wait_until("the gateway's subscription", async || {
             network.publish(&probe, &probe.messages).await?;
@@ -143,33 +135,6 @@ impl Network {
         let arm = Alarm::armCall { thing: self.fleet, model, property: TEMPERATURE.into(), limit };
         self.carrier.call(alarm, &arm, parse_ether("1")?).await?;
         Ok(alarm)
-    }
-
-    /// Deploys and funds an escrow of 10 ether, with a penalty of 0.15 ether per slot.
-    async fn escrow(&mut self, tracker: B256, grace_period: u32) -> eyre::Result<Address> {
-        let price = parse_ether("10")?;
-        let terms = MeasurementTerms {
-            supplier: self.carrier.address(),
-            customer: self.shipper.address(),
-            thing: tracker,
-            mappingId: self.mapping,
-            destination: vec![I256::from_raw((U256::from(600_000_000) << 128) | U256::from(100_000_000))],
-            radiusMeters: 100,
-            startTime: self.start,
-            endTime: self.start + 120 * u64::from(SLOT_SECONDS),
-            interval: SLOT_SECONDS,
-            graceSeconds: grace_period,
-            ..MeasurementTerms::at_most(keccak256(TEMPERATURE), I256::try_from(LIMIT)?)
-        };
-        let code = include_str!("../../../contracts/ColdChain.hex");
-        let payment = Agreement::Payment { price: price.to(), ..Default::default() };
-        let penalty = parse_ether("0.15")? / U256::from(SLOT_SECONDS);
-        let escrow = self.carrier.deploy(code, (terms, payment, 0u32, penalty).abi_encode_params(), U256::ZERO).await?;
-        let measurement = self.carrier.view(escrow, &Agreement::measurementCall {}).await?;
-        self.carrier.things(&approveMeasurementCall { measurement }).await?;
-        self.carrier.call(escrow, &Agreement::acceptCall {}, U256::ZERO).await?;
-        self.shipper.call(escrow, &Agreement::fundCall {}, price).await?;
-        Ok(escrow)
     }
 
     /// Sends all messages of the devices, and waits until they are on chain.
@@ -236,8 +201,7 @@ impl Network {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn alarms_and_payment_are_the_same_when_paced_in_a_burst_after_an_outage_and_with_a_late_backlog()
--> eyre::Result<()> {
+async fn alarms_are_the_same_when_paced_in_a_burst_after_an_outage_and_with_a_late_backlog() -> eyre::Result<()> {
     let links = [Link::LiveFirst, Link::GatewayOutage, Link::Burst, Link::Paced];
     let names: Vec<_> = links.iter().flat_map(|link| [format!("cellar{link:?}"), format!("reefer{link:?}")]).collect();
     let dir = tempfile::tempdir()?;
@@ -246,17 +210,12 @@ async fn alarms_and_payment_are_the_same_when_paced_in_a_burst_after_an_outage_a
     let mut runs = Vec::new();
     for link in links {
         let devices = [network.cellar(link), network.reefer(link)];
-        let escrow = network.escrow(devices[1].thing, if link == Link::LiveFirst { GRACE_SECONDS } else { 1 }).await?;
         network.send(link, &devices).await?;
-        runs.push((link, devices, escrow));
+        runs.push((link, devices));
     }
-    for (link, [cellar, reefer], escrow) in runs {
-        let phase = async || network.carrier.view(escrow, &Agreement::phaseCall {}).await;
-        wait_until("the settlement", async || Ok(phase().await? == Agreement::Phase::Settled)).await?;
-        for (party, share) in [(&network.carrier, "7"), (&network.shipper, "3")] {
-            let credit = party.view(escrow, &Agreement::creditCall { account: party.address() }).await?;
-            assert_eq!(credit, parse_ether(share)?, "{link:?}");
-        }
+    for (link, [cellar, reefer]) in runs {
+        let count = async |device: &Device| network.alarms(alarm, device).await.map(|alarms| alarms.len());
+        wait_until("the alarms", async || Ok(count(&cellar).await? + count(&reefer).await? >= 8)).await?;
         let expected = if link == Link::LiveFirst { [30, 12, 15, 20] } else { [12, 15, 20, 30] };
         assert_eq!(network.alarms(alarm, &cellar).await?, expected, "{link:?}");
         assert_eq!(network.alarms(alarm, &reefer).await?, [12; 4], "{link:?}");

@@ -57,7 +57,7 @@ pub(crate) static PERMISSIONED: Network = Network {
     segments: &[Segment { name: "01-permissions", script: permissions::record }],
 };
 
-/// A network of members with private streams, measurements and large fleets.
+/// A network of members with private streams, agreements and large fleets.
 pub(crate) static PRIVATE: Network = Network {
     name: "private",
     genesis: private::genesis,
@@ -65,13 +65,12 @@ pub(crate) static PRIVATE: Network = Network {
         Segment { name: "01-public-things", script: private::record_public },
         Segment { name: "02-private-streams", script: private::record_streams },
         Segment { name: "03-private-triggers", script: private::record_facts },
-        Segment { name: "04-measurements", script: private::record_measurements },
+        Segment { name: "04-agreements", script: private::record_agreements },
         Segment { name: "05-fleet-commands", script: private::record_commands },
-        Segment { name: "06-totals", script: private::record_totals },
+        Segment { name: "06-counts", script: private::record_counts },
         Segment { name: "07-large-fleets", script: private::record_fleets },
         Segment { name: "08-signatures", script: private::record_signatures },
-        Segment { name: "09-fleet-totals", script: private::record_fleet_totals },
-        Segment { name: "10-chosen-times", script: private::record_chosen_times },
+        Segment { name: "09-chosen-times", script: private::record_chosen_times },
     ],
 };
 

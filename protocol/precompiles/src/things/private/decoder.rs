@@ -22,7 +22,7 @@ impl fmt::Debug for Decoder {
 }
 
 /// A meter that charges nothing. The limits of the mapping still bound the work.
-pub(in crate::things) struct Unmetered(pub(in crate::things) &'static Rules);
+struct Unmetered(&'static Rules);
 
 impl pervade_attestation::Meter for Unmetered {
     fn spend(&mut self, _work: Work) -> std::result::Result<(), Exhausted> {

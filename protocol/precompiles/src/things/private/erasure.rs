@@ -4,7 +4,7 @@ use super::{
     table::{load_pair, store_pair},
 };
 use crate::{
-    Frame,
+    Frame, PrecompileError,
     error::{check_limit, no_value},
     things::{Result, custom},
 };
@@ -33,7 +33,7 @@ pub struct PendingErasure {
     pub first_day: u32,
     /// The last UTC day.
     pub last_day: u32,
-    /// Whether an open trigger still covers it. Otherwise, `completeErasure` succeeds.
+    /// Whether an open trigger or agreement still covers it. Otherwise, `completeErasure` succeeds.
     pub is_held: bool,
 }
 
@@ -60,16 +60,18 @@ impl Row for Erasure {
     }
 }
 
-impl Erasure {
-    /// A message is erased as a whole, so holds on the days that it can reach into count too.
-    fn held_by<'a>(&self, holds: &'a [Hold], Counters { max_span_days, .. }: Counters) -> Option<&'a Hold> {
-        let (first_day, last_day) =
-            (self.first_day.saturating_sub(max_span_days), self.last_day.saturating_add(max_span_days));
-        holds.iter().find(|hold| hold.is_on(self.device) && hold.covers_days(first_day, last_day))
-    }
-}
-
 impl StreamRecord {
+    /// Returns the revert for an erasure that one of the triggers' `holds` or an agreement forbids.
+    fn objection(&self, frame: &mut Frame<'_>, holds: &[Hold], erasure: &Erasure) -> Result<Option<PrecompileError>> {
+        // A message is erased as a whole, so holds on the days that it can reach into count too.
+        let reach = self.counters(frame)?.max_span_days;
+        let (first_day, last_day) = (erasure.first_day.saturating_sub(reach), erasure.last_day.saturating_add(reach));
+        match holds.iter().find(|hold| hold.is_on(erasure.device) && hold.covers_days(first_day, last_day)) {
+            Some(hold) => Ok(Some(hold.error())),
+            None => Ok(self.is_held(frame, erasure.device, first_day, last_day)?.then(|| self.under_agreement())),
+        }
+    }
+
     fn erasure_table(&self) -> Table<Erasure> {
         Table::at(self.slot(PENDING_ERASURES))
     }
@@ -94,7 +96,7 @@ impl StreamRecord {
         load_pair(frame, first, index).map(Tombstone::from_words)
     }
 
-    /// Returns the days that may have batches, and that are older than the retention period and every open trigger.
+    /// Returns the days that may have batches, and that are older than the retention period and every hold.
     fn expired_days(&self, frame: &mut Frame<'_>) -> Result<Range<u32>> {
         let (counters, retention_days) = (self.counters(frame)?, self.settings(frame)?.retention_days);
         let kept_from = day_of(frame.call().block_timestamp).saturating_sub(retention_days);
@@ -102,8 +104,9 @@ impl StreamRecord {
         if retention_days == 0 || days.is_empty() {
             return Ok(0..0);
         }
-        let held_from = |hold: &Hold| day_of(hold.start_time).saturating_sub(counters.max_span_days);
-        Ok(days.start..self.holds(frame)?.iter().map(held_from).fold(days.end, u32::min))
+        let (holds, agreed) = (self.holds(frame)?, self.first_held_day(frame)?);
+        let held = holds.iter().map(|hold| day_of(hold.start_time)).chain(agreed);
+        Ok(days.start..held.map(|day| day.saturating_sub(counters.max_span_days)).fold(days.end, u32::min))
     }
 }
 
@@ -129,7 +132,8 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
     let erasure = Erasure { id: settings.erasures, device, first_day: firstDay, last_day: lastDay };
     let event = abi::ErasureRequested { stream: stream.name, erasure: erasure.id, device, firstDay, lastDay };
     frame.emit(THINGS_ADDRESS, &event)?;
-    let is_complete = erasure.held_by(&stream.holds(frame)?, stream.counters(frame)?).is_none();
+    let holds = stream.holds(frame)?;
+    let is_complete = stream.objection(frame, &holds, &erasure)?.is_none();
     if is_complete {
         stream.add_tombstone(frame, &erasure)?;
     } else {
@@ -144,8 +148,9 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
     let stream = StreamRecord::load(frame, call.stream)?;
     let (table, key) = (stream.erasure_table(), (U256::from(call.erasure), B256::ZERO));
     let erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
-    if let Some(hold) = erasure.held_by(&stream.holds(frame)?, stream.counters(frame)?) {
-        return Err(hold.error());
+    let holds = stream.holds(frame)?;
+    if let Some(error) = stream.objection(frame, &holds, &erasure)? {
+        return Err(error);
     }
     table.remove(frame, key)?;
     stream.revise(frame)?;
@@ -189,12 +194,12 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
     let stream = StreamRecord::load(frame, stream)?;
     let erasures = stream.erasure_table().rows(frame)?;
     let holds = if erasures.is_empty() { Vec::new() } else { stream.holds(frame)? };
-    let counters = stream.counters(frame)?;
-    let pending = |erasure: &Erasure| {
+    let pending = |erasure: &Erasure| -> Result<PendingErasure> {
         let Erasure { id, device, first_day, last_day } = *erasure;
-        PendingErasure { id, device, first_day, last_day, is_held: erasure.held_by(&holds, counters).is_some() }
+        let is_held = stream.objection(frame, &holds, erasure)?.is_some();
+        Ok(PendingErasure { id, device, first_day, last_day, is_held })
     };
-    Ok(erasures.iter().map(pending).collect())
+    erasures.iter().map(pending).collect()
 }
 
 /// Returns whether `expire` would erase anything.

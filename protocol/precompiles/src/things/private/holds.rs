@@ -1,6 +1,6 @@
-//! [`Hold`]: what an open trigger or measurement demands of its stream.
+//! [`Hold`]: what an open trigger demands of its stream.
 //!
-//! A hold repeats the terms of its holder in two words, so that one transaction can check all holds of a stream.
+//! A hold repeats the terms of its trigger in two words, so that one transaction can check all holds of a stream.
 use super::{Key, Row, StreamRecord, Table, abi};
 use crate::{
     Frame, PrecompileError,
@@ -9,7 +9,6 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_contracts::{
-    IMeasurements::UnderMeasurement,
     IPrecompile::Limit,
     private::{
         day_of,
@@ -18,31 +17,12 @@ use pervade_contracts::{
 };
 
 const HOLDS: u64 = 9;
-const HOLD_BITS: [usize; 6] = [64, 32, 40, 40, 32, 1];
-
-/// The reason for a [`Hold`].
-#[derive(Debug, Clone, Copy)]
-pub(in crate::things) enum Holder {
-    /// A trigger, whose hold ends at its expiry.
-    Trigger(U256),
-    /// A measurement, whose hold lasts until it is released. It makes the counterparty a reader, and the arbiter too
-    /// during an arbitration.
-    Measurement { id: u64, arbiter: u32, is_in_arbitration: bool },
-}
-
-impl Holder {
-    fn key(self) -> Key {
-        match self {
-            Self::Trigger(id) => (id, B256::ZERO),
-            Self::Measurement { id, .. } => (U256::from(id), B256::with_last_byte(1)),
-        }
-    }
-}
+const HOLD_BITS: [usize; 4] = [64, 32, 40, 40];
 
 /// A claim on a device's batches from `start_time` up to `expiry`.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::things) struct Hold {
-    pub(in crate::things) holder: Holder,
+    pub(in crate::things) trigger: U256,
     pub(in crate::things) device: B256,
     pub(in crate::things) counterparty: u32,
     pub(in crate::things) start_time: u64,
@@ -51,54 +31,34 @@ pub(in crate::things) struct Hold {
 
 impl Row for Hold {
     fn key(&self) -> Key {
-        self.holder.key()
+        (self.trigger, B256::ZERO)
     }
 
     fn words(&self) -> [U256; 2] {
-        let (id, arbiter, is_in_arbitration) = match self.holder {
-            Holder::Trigger(id) => (id.saturating_to(), 0, false),
-            Holder::Measurement { id, arbiter, is_in_arbitration } => (id, arbiter, is_in_arbitration),
-        };
-        let fields =
-            [id, self.counterparty.into(), self.start_time, self.expiry, arbiter.into(), is_in_arbitration.into()];
+        let fields = [self.trigger.saturating_to(), self.counterparty.into(), self.start_time, self.expiry];
         [pack(HOLD_BITS, fields), self.device.into()]
     }
 
     fn from_words([fields, device]: [U256; 2]) -> Self {
-        let [id, member, start_time, expiry, arbiter, is_in_arbitration] = unpack(HOLD_BITS, fields);
-        let holder = match narrow(arbiter) {
-            0 => Holder::Trigger(U256::from(id)),
-            arbiter => Holder::Measurement { id, arbiter, is_in_arbitration: is_in_arbitration != 0 },
-        };
-        Self { holder, device: device.into(), counterparty: narrow(member), start_time, expiry }
+        let [id, member, start_time, expiry] = unpack(HOLD_BITS, fields);
+        Self { trigger: U256::from(id), device: device.into(), counterparty: narrow(member), start_time, expiry }
     }
 }
 
 impl Hold {
-    /// Returns the holder, if it is a trigger.
-    pub(in crate::things) const fn trigger(&self) -> Option<U256> {
-        match self.holder {
-            Holder::Trigger(id) => Some(id),
-            Holder::Measurement { .. } => None,
-        }
-    }
-
     /// Returns whether the held device is `device`, or either stands for the whole stream.
     pub(super) fn is_on(&self, device: B256) -> bool {
         device.is_zero() || self.device.is_zero() || device == self.device
     }
 
-    /// Returns whether the holder can count a batch from one of these days.
+    /// Returns whether the trigger can count a batch from one of these days.
     pub(super) fn covers_days(&self, first_day: u32, last_day: u32) -> bool {
         day_of(self.start_time) <= last_day && first_day <= day_of(self.expiry.saturating_sub(1))
     }
 
     /// Returns the revert for a change that this hold forbids.
     pub(super) fn error(&self) -> PrecompileError {
-        match self.holder {
-            Holder::Trigger(id) => custom(&abi::Held { triggerId: id, expiry: self.expiry }),
-            Holder::Measurement { id, .. } => custom(&UnderMeasurement { measurement: id }),
-        }
+        custom(&abi::Held { triggerId: self.trigger, expiry: self.expiry })
     }
 }
 
@@ -110,7 +70,7 @@ impl StreamRecord {
     /// Returns the holds in force. That of an expired trigger stays in the table until the trigger's timer is checked.
     pub(in crate::things) fn holds(&self, frame: &mut Frame<'_>) -> Result<Vec<Hold>> {
         let (mut holds, now) = (self.hold_table().rows(frame)?, frame.call().block_timestamp);
-        holds.retain(|hold| now < hold.expiry || hold.trigger().is_none());
+        holds.retain(|hold| now < hold.expiry);
         Ok(holds)
     }
 
@@ -122,12 +82,15 @@ impl StreamRecord {
     }
 
     /// Removes a hold, if it exists.
-    pub(in crate::things) fn release_hold(&self, frame: &mut Frame<'_>, holder: Holder) -> Result<()> {
-        if self.hold_table().remove(frame, holder.key())? { self.revise(frame) } else { Ok(()) }
+    pub(in crate::things) fn release_hold(&self, frame: &mut Frame<'_>, trigger: U256) -> Result<()> {
+        if self.hold_table().remove(frame, (trigger, B256::ZERO))? { self.revise(frame) } else { Ok(()) }
     }
 
     /// Reverts if a hold forbids retiring the stream.
     pub(in crate::things) fn check_not_held(&self, frame: &mut Frame<'_>) -> Result<()> {
+        if self.first_held_day(frame)?.is_some() {
+            return Err(self.under_agreement());
+        }
         self.holds(frame)?.first().map_or(Ok(()), |hold| Err(hold.error()))
     }
 }

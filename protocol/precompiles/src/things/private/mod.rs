@@ -7,11 +7,13 @@
 //!   +1      settings, +2 hash of the definition                          stream.rs
 //!   +6      mapping(gateway => its sequence number and index)            batches.rs
 //!   +7      table of readers                                             readers.rs
-//!   +9      table of holds                                               holds.rs
+//!   +9      table of triggers' holds                                     holds.rs
 //!   +11     table of challenges, +13 mapping(member => open challenges),
 //!           +14 mapping(member and batch => is disputed)                 challenges.rs
 //!   +15     table of pending erasures                                    erasure.rs
+//!   +17-21  the holds of agreements                                      agreement_holds.rs
 //! ```
+mod agreement_holds;
 mod batches;
 mod challenges;
 mod decoder;
@@ -24,12 +26,12 @@ mod table;
 pub use super::triggers::private::{
     Claim, Judge, PrivateTrigger, Source, Unproven, claims, open_triggers, to_endorse, trigger, unproven,
 };
+pub(super) use agreement_holds::set_hold;
 pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
-pub(super) use decoder::Unmetered;
 pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
-pub(super) use holds::{Hold, Holder};
+pub(super) use holds::Hold;
 pub use readers::{Reader, Scope, readers, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};

@@ -1,5 +1,5 @@
 //! The members that may read a private stream.
-use super::{Holder, Key, Row, StreamRecord, Table, abi};
+use super::{Key, Row, StreamRecord, Table, abi};
 use crate::{
     Frame,
     error::check_limit,
@@ -115,11 +115,6 @@ impl StreamRecord {
         if is_reader { Ok(()) } else { Err(custom(&abi::NotReader { member })) }
     }
 
-    /// Returns whether the owner has let a member read all devices for all of these Unix seconds.
-    pub(in crate::things) fn shares_all(&self, frame: &mut Frame<'_>, member: u32, times: &Range<u64>) -> Result<bool> {
-        self.has_reader(frame, member, B256::ZERO, |reader| reader.covers(times))
-    }
-
     /// Returns whether a member may read a device's part of a batch, or all of it if `device` is zero.
     pub(super) fn may_read(
         &self,
@@ -129,29 +124,14 @@ impl StreamRecord {
         batch: &BatchHeader,
     ) -> Result<bool> {
         let overlaps = |reader: &Reader| batch.overlaps(reader.from_time, reader.to_time);
-        let applies = |reader: &Reader| (reader.member, reader.device) == (member, device) && overlaps(reader);
-        Ok(self.has_reader(frame, member, device, overlaps)? || self.measuring_readers(frame)?.iter().any(applies))
-    }
-
-    /// Returns the readers that measurements add. An arbiter has an empty span until the parties disagree.
-    fn measuring_readers(&self, frame: &mut Frame<'_>) -> Result<Vec<Reader>> {
-        let mut readers = Vec::new();
-        for hold in self.holds(frame)? {
-            let Holder::Measurement { arbiter, is_in_arbitration, .. } = hold.holder else { continue };
-            let device = if hold.device == self.name { B256::ZERO } else { hold.device };
-            let until = |member, to_time| Reader { member, device, from_time: hold.start_time, to_time };
-            readers.push(until(hold.counterparty, hold.expiry));
-            readers.push(until(arbiter, if is_in_arbitration { hold.expiry } else { hold.start_time }));
-        }
-        Ok(readers)
+        Ok(self.has_reader(frame, member, device, overlaps)? || self.is_held_for(frame, member, device, batch)?)
     }
 
     /// Reverts if an open trigger relies on the span that `reader` has just lost.
     fn check_still_readable(&self, frame: &mut Frame<'_>, reader: &Reader) -> Result<()> {
         for hold in self.holds(frame)? {
             let times = hold.start_time..hold.expiry;
-            if hold.trigger().is_some()
-                && hold.counterparty == reader.member
+            if hold.counterparty == reader.member
                 && hold.is_on(reader.device)
                 && !self.has_reader(frame, reader.member, hold.device, |other| other.covers(&times))?
             {
@@ -190,12 +170,12 @@ pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Resul
     Ok(abi::readerOfReturn { fromTime: from, toTime: to })
 }
 
-/// Returns the readers of a stream, including those that measurements add. The owner's member may read everything
+/// Returns the readers of a stream, including those that agreements add. The owner's member may read everything
 /// without being listed.
 ///
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
     let stream = StreamRecord::load(frame, stream)?;
-    Ok([stream.reader_table().rows(frame)?, stream.measuring_readers(frame)?].concat())
+    Ok([stream.reader_table().rows(frame)?, stream.agreement_readers(frame)?].concat())
 }

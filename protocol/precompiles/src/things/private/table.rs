@@ -59,11 +59,6 @@ impl<R: Row> Table<R> {
         (0..count).map(|position| load_pair(frame, first, position).map(R::from_words)).collect()
     }
 
-    pub(in crate::things) fn first(&self, frame: &mut Frame<'_>) -> Result<Option<R>> {
-        let (count, first) = (self.count(frame)?, frame.elements(self.slot)?);
-        (count != 0).then(|| load_pair(frame, first, 0).map(R::from_words)).transpose()
-    }
-
     pub(in crate::things) fn get(&self, frame: &mut Frame<'_>, key: Key) -> Result<Option<R>> {
         let (_, Some(position)) = self.position(frame, key)? else { return Ok(None) };
         let first = frame.elements(self.slot)?;

@@ -2,17 +2,14 @@
 use super::host;
 use crate::{
     memory_host::NOW,
-    slots::word,
     things::{
-        MEASUREMENTS, ScheduledCall, plan, promote,
+        ScheduledCall, plan, promote,
         queue::{self, QueueEntry},
         wheel,
     },
 };
-use alloy_primitives::{Address, B256, I256, U256};
-use alloy_sol_types::SolValue;
+use alloy_primitives::{Address, U256};
 use pervade_chainspec::{Rules, params::THINGS_ADDRESS};
-use pervade_contracts::IMeasurements::MeasurementTerms;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -77,22 +74,16 @@ fn a_block_checks_a_bounded_number_of_timers() {
 }
 
 #[test]
-fn sweeps_and_deadlines_count_as_timer_checks() {
-    for entry in [QueueEntry::Sweep(U256::ONE), QueueEntry::Deadline(1)] {
-        let left = host().run(THINGS_ADDRESS, |frame| {
-            // This measurement has no timer, so checking it changes nothing.
-            let terms = (payer(1), MeasurementTerms::at_most(B256::ZERO, I256::ZERO)).abi_encode_params();
-            let (slot, hash) = (frame.mapping_of(MEASUREMENTS, U256::ONE)?, frame.keep_content(terms)?);
-            frame.store(THINGS_ADDRESS, slot, word(hash))?;
-            for _ in 0..frame.rules().limits.timer_checks_max {
-                queue::push(frame, payer(1), entry)?;
-            }
-            queue::push(frame, payer(1), QueueEntry::Timer(U256::ONE))?;
-            plan(frame, 1 << 40)?;
-            queue::front(frame)
-        });
-        assert_eq!(left.unwrap(), Some((payer(1), QueueEntry::Timer(U256::ONE))), "{entry:?}");
-    }
+fn sweeps_count_as_timer_checks() {
+    let left = host().run(THINGS_ADDRESS, |frame| {
+        for _ in 0..frame.rules().limits.timer_checks_max {
+            queue::push(frame, payer(1), QueueEntry::Sweep(U256::ONE))?;
+        }
+        queue::push(frame, payer(1), QueueEntry::Timer(U256::ONE))?;
+        plan(frame, 1 << 40)?;
+        queue::front(frame)
+    });
+    assert_eq!(left.unwrap(), Some((payer(1), QueueEntry::Timer(U256::ONE))));
 }
 
 #[test]

@@ -56,7 +56,59 @@ fn only_the_block_of_a_validator_after_the_recovery_lets_a_deadline_pass() {
     let clock = block(&mut host, VALIDATOR, 0);
     let deadline = host.run(THINGS_ADDRESS, |frame| clock.set_deadline(frame, 5)).unwrap();
     assert!(!block(&mut host, Address::ZERO, 5).has_passed(deadline));
-    // The next heartbeat comes 20 seconds late.
-    let passed = [30, 40, 49, 50].map(|second| block(&mut host, VALIDATOR, second).has_passed(deadline));
+    // The next block is due after a second, and comes 20 seconds late.
+    let passed = [26, 36, 45, 46].map(|second| block(&mut host, VALIDATOR, second).has_passed(deadline));
     assert_eq!(passed, [false, false, false, true]);
+}
+
+/// Returns a chain without empty blocks, and its deadlines of these lengths.
+fn idle<const N: usize>(powers: &[u64], ignores_halts: bool, seconds: [u32; N]) -> (MemoryHost, [u64; N]) {
+    let validators = powers.iter().zip(0xe0..).map(|(power, byte)| ValidatorConfig {
+        account: Address::repeat_byte(byte),
+        public_key: Bytes::new(),
+        power: *power,
+    });
+    let chain = PervadeConfig::new(validators.collect(), 200_000_000);
+    let mut host = MemoryHost::new(PervadeConfig { empty_block_period_ms: 0, ignores_halts, ..chain });
+    block(&mut host, VALIDATOR, 0);
+    let start = |seconds| host.run(THINGS_ADDRESS, |frame| Clock::load(frame)?.set_deadline(frame, seconds)).unwrap();
+    let deadlines = seconds.map(start);
+    (host, deadlines)
+}
+
+fn next_due(host: &mut MemoryHost) -> Option<u64> {
+    host.run(THINGS_ADDRESS, |frame| Clock::load(frame)?.next_due(frame)).unwrap().map(|time| time - NOW)
+}
+
+#[test]
+fn idle_deadlines_pass_on_time_with_few_blocks_and_then_need_none() {
+    let (mut host, deadlines) = idle(&[1], false, [345_600, 0, 60, 60]);
+    let (mut passed_at, mut blocks) = ([None; 4], 0);
+    while let Some(second) = next_due(&mut host) {
+        let clock = block(&mut host, VALIDATOR, second);
+        for (at, deadline) in passed_at.iter_mut().zip(deadlines) {
+            *at = at.or(clock.has_passed(deadline).then_some(second));
+        }
+        blocks += 1;
+        assert!(blocks < 170);
+    }
+    assert_eq!(passed_at, [345_600, 1, 60, 60].map(Some));
+}
+
+#[test]
+fn a_halt_takes_at_most_a_sixteenth_of_the_remaining_time_unless_the_chain_ignores_halts() {
+    for (ignores_halts, second, uptime) in [(false, 1_009, 1_009), (false, 1_010, 0), (true, 20_000, 20_000)] {
+        let (mut host, [deadline]) = idle(&[1], ignores_halts, [16_000]);
+        let clock = block(&mut host, VALIDATOR, second);
+        assert_eq!((NOW + second - clock.lag(), clock.has_passed(deadline)), (uptime, ignores_halts));
+    }
+}
+
+#[test]
+fn a_third_of_the_power_cannot_let_a_deadline_pass() {
+    let (mut host, [deadline]) = idle(&[1, 1, 1], false, [2]);
+    let honest = Address::repeat_byte(0xe1);
+    block(&mut host, honest, 1);
+    assert!((2..40).all(|second| !block(&mut host, VALIDATOR, second).has_passed(deadline)));
+    assert!(block(&mut host, honest, 40).has_passed(deadline));
 }

@@ -44,7 +44,6 @@ pub(super) use functions::{
     create_trigger, delete_trigger, exposure_of, resume_trigger, skipped_of, trigger_deposit, trigger_of,
 };
 pub(super) use inbox::{AcceptedMessage, Inbox};
-pub(super) use kinds::{has_area, is_beyond};
 pub(super) use record::Trigger;
 pub(super) use step::is_raised;
 pub(super) use timers::check_timer;

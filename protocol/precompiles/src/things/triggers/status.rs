@@ -15,7 +15,7 @@ use crate::{
         Result,
         entry::Thing,
         grants::WATCH_BIT,
-        private::{Holder, StreamRecord},
+        private::StreamRecord,
     },
 };
 use alloy_primitives::{B256, I256, U256};
@@ -214,7 +214,7 @@ impl Trigger {
         (self.status, self.is_log_pending) = (TriggerStatus::Ended, false);
         self.push_deferred_notices(frame)?;
         if self.is_private {
-            StreamRecord::load(frame, self.config.thing)?.release_hold(frame, Holder::Trigger(self.id))?;
+            StreamRecord::load(frame, self.config.thing)?.release_hold(frame, self.id)?;
         }
         for watch in &self.watches {
             if TriggerList::load(frame, watch.thing)?.remove(frame, watch.place)? {

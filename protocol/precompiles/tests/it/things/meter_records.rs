@@ -5,11 +5,10 @@ use super::{
     gateway_attestation::{attest, message, sensor},
     harness, revert_of, send, trigger,
 };
-use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
+use alloy_primitives::{B256, Bytes, U256, keccak256};
 use alloy_sol_types::SolEvent;
 use p256::ecdsa::{Signature, SigningKey, signature::Signer};
 use pervade_contracts::{
-    IMeasurements::{self, MeasurementTerms},
     IPrecompile::{Limit, LimitExceeded},
     ISemantics,
     IThings::{self, KeyType, TriggerKind, TrustLevel},
@@ -21,7 +20,6 @@ use std::fs;
 
 /// 2026-12-01T13:00:00Z, the end of the sessions.
 const END: u64 = 1_796_130_000;
-const DAY: u64 = 86_400;
 const REPLAYED: u16 = 2;
 const SIGNATURE: u16 = 4;
 const PAYLOAD: u16 = 5;
@@ -80,36 +78,10 @@ impl Station {
         rejected.map_or(0, |log| log.code)
     }
 
-    /// Starts a measurement with the meter's key, whose only slot is the day up to [`END`].
-    fn measure_last_day(&mut self, limit: i64) -> u64 {
-        let Self { ref mut harness, thing, mapping } = *self;
-        let energy = keccak256("http://qudt.org/vocab/quantitykind/ActiveEnergy");
-        let terms = MeasurementTerms {
-            supplier: OWNER,
-            customer: OTHER,
-            thing,
-            keyType: KeyType::P256,
-            key: send(harness, OTHER, &IThings::thingOfCall { thing }).unwrap().key,
-            mappingId: mapping,
-            startTime: END + 1 - DAY,
-            endTime: END + 1,
-            interval: 86_400,
-            graceSeconds: 2 * 86_400,
-            ..MeasurementTerms::at_most(energy, I256::try_from(limit).unwrap())
-        };
-        let measurement = send(harness, OTHER, &IMeasurements::createMeasurementCall { terms }).unwrap();
-        send(harness, OWNER, &IMeasurements::approveMeasurementCall { measurement }).unwrap();
-        measurement
-    }
-
     /// Submits a record as the customer.
     fn submit_without_time(&mut self, record: &str) {
         let message = IThings::Message { observedAtMs: 0, ..message(self.thing, self.mapping, record) };
         send(&mut self.harness, OTHER, &IThings::publishCall { message }).unwrap();
-    }
-
-    fn gap_seconds(&mut self, measurement: u64) -> u64 {
-        send(&mut self.harness, OTHER, &IMeasurements::outcomeOfCall { measurement }).unwrap().gapSeconds
     }
 }
 
@@ -231,27 +203,15 @@ fn meter_keys_and_device_keys_do_not_stand_in_for_each_other() {
 }
 
 #[test]
-fn a_customer_cannot_keep_a_record_out_of_a_measurement_by_submitting_it_without_a_time() {
+fn a_record_keeps_its_own_time_and_its_log_names_the_key() {
     let mut station = Station::new();
-    station.install(1);
-    let measurement = station.measure_last_day(0);
-    station.submit_without_time(&records(1, "T7")[0]);
-    station.harness.next_block(1);
-    assert_eq!(station.gap_seconds(measurement), 0);
-}
-
-#[test]
-fn a_customer_cannot_cause_a_gap_by_submitting_a_record_without_readings_and_without_a_time() {
-    let mut station = Station::new();
-    station.install(1);
-    let measurement = station.measure_last_day(i64::MAX);
-    station.harness.next_block(DAY);
-    for (page, date) in [("T1", "2026-11-30"), ("T2", "2026-12-01"), ("T4", "2026-12-02")] {
-        station.submit_without_time(&sign(1, &session(page).replace("2026-12-01", date))[0]);
+    for meter in [1, 2] {
+        station.install(meter);
+        let key = send(&mut station.harness, OTHER, &IThings::thingOfCall { thing: station.thing }).unwrap().key;
+        station.submit_without_time(&records(meter, "T7")[0]);
+        let logs = &station.harness.logs;
+        let times = logs.iter().filter_map(|log| Some(ISemantics::Observed::decode_log(log).ok()?.timeMs));
+        assert_eq!(times.max(), Some(END * 1_000));
+        assert_eq!(IThings::Published::decode_log(&logs[0]).unwrap().keyHash, keccak256([&[1][..], &key[..]].concat()));
     }
-    assert_eq!(station.gap_seconds(measurement), DAY, "the missing record may have been above the limit");
-
-    station.submit_without_time(&sign(1, r#"{"PG":"T3","RD":[]}"#)[0]);
-    assert!(station.harness.logs.iter().all(|log| ISemantics::Observed::decode_log(log).is_err()));
-    assert_eq!(station.gap_seconds(measurement), 0);
 }

@@ -7,6 +7,7 @@ mod event_time;
 mod fleet_commands;
 mod fleets;
 mod gateway_attestation;
+mod holds;
 mod ingest;
 mod latest_values;
 mod mapped_responses;

@@ -5,7 +5,7 @@ use super::{
 };
 use alloy_primitives::U64;
 use pervade_client::ChainIdentity;
-use pervade_contracts::{IMeasurements, IThings, Register, digest, thing_name};
+use pervade_contracts::{IThings, Register, digest, thing_name};
 use pervade_rpc_types::{EventFilter, EventKind, ObservationEntry, ProofBundle, TrustLevel};
 use pervade_sinks::{
     BundleError, BundleVerifier, Completeness, EventId, ExportFormat, GenesisAnchor, ProvedReading, ReadingWriter,
@@ -44,7 +44,7 @@ impl Fixture {
     }
 
     pub(super) async fn count_readings(&self, device: u32) {
-        self.send(&IMeasurements::countReadingsCall { thing: self.twins(device)[0] }).await;
+        self.send(&IThings::countReadingsCall { thing: self.twins(device)[0] }).await;
     }
 
     /// Returns the identifiers of the public and of the private twin.

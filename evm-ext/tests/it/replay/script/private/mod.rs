@@ -1,21 +1,21 @@
-//! The two networks with private streams and measurements.
+//! The two networks with private streams and agreements.
+mod agreements;
 mod commands;
+mod counts;
 mod facts;
 mod fleets;
-mod measurements;
 mod public;
 mod signatures;
 mod streams;
-mod totals;
 
+pub(super) use agreements::{record as record_agreements, record_deadlines};
 pub(super) use commands::record as record_commands;
+pub(super) use counts::record as record_counts;
 pub(super) use facts::record as record_facts;
 pub(super) use fleets::record as record_fleets;
-pub(super) use measurements::{record as record_measurements, record_deadlines};
 pub(super) use public::record as record_public;
 pub(super) use signatures::{record as record_signatures, record_chosen_times};
 pub(super) use streams::record as record_streams;
-pub(super) use totals::{record as record_totals, record_fleet_totals};
 
 use super::{devices::*, triggers, *};
 use pervade_chainspec::{BaseFeeRule, BeneficiaryRule};

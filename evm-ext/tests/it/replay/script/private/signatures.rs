@@ -2,7 +2,6 @@
 use super::*;
 use IThings::{KeyType, Trigger};
 use pervade_contracts::{
-    IMeasurements::MeasurementTerms,
     ISemantics::{Format, defineMappingCall},
     batch,
 };
@@ -51,10 +50,8 @@ pub(in crate::replay::script) fn record_chosen_times(chain: &mut Recorder) {
     let frames = program(json!({"each": "$.f", "value": "@", "mapping": frame}));
     let mapping = define_mapping(chain, model, Format::Json, &frames);
     let pinned = meter_key(key, mapping);
-    let thing = chain
-        .get(OWNER, IThings::registerCall { keyType: key.kind, key: pinned.clone(), ..registration("urn:framed") });
-    let terms = measurements::unsigned_terms(thing, mapping, chain.now);
-    measurements::start(chain, &MeasurementTerms { keyType: key.kind, key: pinned, ..terms });
+    let thing =
+        chain.get(OWNER, IThings::registerCall { keyType: key.kind, key: pinned, ..registration("urn:framed") });
     let now = chain.now;
     let flawed = json!({"i": 2, "f": [format!(r#"{{"ts":{},"n":1}}"#, now - 60), format!(r#"{{"ts":{now},"n":2}}x"#)]});
     for (record, time, outcome) in [

@@ -19,7 +19,6 @@ pub(super) use silence::{Monitor, TimerCheck};
 pub(super) use track::Track;
 
 use super::to_ms;
-use crate::things::{IThings::Trigger, geodesy::Position};
 use alloy_primitives::{B256, I256};
 use pervade_semantics::{Observation, TimeSource, ValueKind};
 
@@ -58,20 +57,6 @@ impl From<&Observation> for Reading {
             has_own_time: observation.time_source == TimeSource::Payload,
         }
     }
-}
-
-/// Returns whether a configuration has a valid circle or polygon.
-pub(crate) fn has_area(config: &Trigger) -> bool {
-    Area::of(config).is_some()
-}
-
-/// Returns whether a position is inside the area, or another value is beyond the threshold.
-pub(crate) fn is_beyond(config: &Trigger, observation: &Observation) -> bool {
-    if observation.kind != ValueKind::Position {
-        return Side::of_value(config, &observation.into()) == Side::Beyond;
-    }
-    let place = Area::of(config).zip(Position::unpack(observation.number));
-    place.is_some_and(|(area, position)| area.side_of(config, position) == Side::Beyond)
 }
 
 /// Returns whether two times in milliseconds are at most `max_gap` seconds apart. Zero means no limit.

@@ -8,7 +8,7 @@ use crate::{
         IThings::{self, FiringKind, TriggerKind, TriggerStatus},
         Result, TrustLevel, custom,
         observations::load_decoder,
-        private::{Hold, Holder, StreamRecord},
+        private::{Hold, StreamRecord},
         triggers::{functions, record::Trigger, timers, to_ms},
     },
 };
@@ -213,7 +213,7 @@ pub(in crate::things) fn approve(
     let Terms { device, counterparty, expiry, .. } = trigger.terms;
     stream.check_reader(frame, counterparty, device, trigger.access())?;
     let (id, start_time) = (trigger.id, trigger.config.startTime);
-    let hold = Hold { holder: Holder::Trigger(id), device, counterparty, start_time, expiry };
+    let hold = Hold { trigger: id, device, counterparty, start_time, expiry };
     stream.put_hold(frame, &hold)?;
     agreement.trigger.approved_at = frame.call().block_timestamp;
     agreement.record.push_notice(frame, FiringKind::Approved, 0)?;
@@ -264,5 +264,5 @@ pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<PrivateTrigger> {
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn open_triggers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<PrivateTrigger>> {
     let holds = StreamRecord::load(frame, stream)?.holds(frame)?;
-    holds.iter().filter_map(Hold::trigger).map(|id| trigger(frame, id)).collect()
+    holds.iter().map(|hold| trigger(frame, hold.trigger)).collect()
 }

@@ -1,8 +1,8 @@
 //! The counts of readings, with which public proof bundles show that they are complete.
 use super::{private::harness_with_members, *};
 use pervade_contracts::{
-    IMeasurements::countReadingsCall,
     IPrecompile::NotAuthorized,
+    IThings::countReadingsCall,
     counts::{BUCKET_MS, Counting, bucket_slot, count_in, with_added},
 };
 

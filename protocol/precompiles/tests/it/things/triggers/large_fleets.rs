@@ -3,8 +3,8 @@ use super::{super::Device, *};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
     DeviceMessage,
-    IMeasurements::countReadingsCall,
     IPrecompile::NotAuthorized,
+    IThings::countReadingsCall,
     IThings::{InvalidOptions, setOptionsCall},
     OPTION_NO_LATEST, OPTION_URGENT,
     counts::{BUCKET_MS, Counting, bucket_slot, count_in},

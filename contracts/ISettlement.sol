@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {IPrecompile} from "./IPrecompile.sol";
+
+/// @title Deadlines and holds, which are part of the Things precompile at 0x0000000000000000000000000000000000007101
+/// @notice What the Agreements contract cannot do by itself. Only that contract can call startDeadline and setHold.
+/// docs/specification/deadlines-and-holds.md specifies these functions.
+interface ISettlement is IPrecompile {
+    /// @notice Emitted for each member that a hold lets read, other than the owner's.
+    event HoldSet(bytes32 indexed stream, uint32 indexed member, uint256 id, bytes32 device, uint64 fromTime, uint64 toTime);
+    event HoldReleased(bytes32 indexed stream, uint256 id, bytes32 device);
+
+    /// @notice An open agreement holds readings of stream {stream}; try again after it has settled.
+    error UnderAgreement(bytes32 stream);
+
+    /// @notice Starts a deadline, and keeps blocks coming until it has passed. Halts of the chain do not count.
+    /// @param duration The length in seconds. Zero counts as one.
+    /// @return deadline A value of the chain's uptime, not a Unix time. It is never zero, and fits in 40 bits.
+    function startDeadline(uint32 duration) external returns (uint64 deadline);
+    /// @notice Returns whether validators with more than a third of the power have proposed a block at or after a deadline.
+    function hasPassed(uint64 deadline) external view returns (bool);
+    /// @notice Keeps a private device's batches from being erased, and lets the members of some accounts read them. This replaces the hold
+    /// with the same id, stream and device. It never fails because of other holds, or because the stream is retired.
+    /// @param device The tag of a device, or zero for the whole stream.
+    /// @param fromTime The start of the held time, in Unix seconds.
+    /// @param toTime The first second after the held time. The hold itself lasts until it is released.
+    /// @param readers Up to 8 accounts, of which those without a member are skipped. An empty list or time span releases the hold.
+    function setHold(uint256 id, bytes32 stream, bytes32 device, uint64 fromTime, uint64 toTime, address[] calldata readers) external;
+}

@@ -1,0 +1,166 @@
+//! The holds of agreements. A forwarding contract stands at the address of the Agreements contract.
+use super::{OTHER, OWNER, RELAYER, send};
+use alloy_primitives::{Address, B256, U256};
+use pervade_chainspec::{MemberConfig, PervadeConfig};
+use pervade_contracts::{
+    IPrecompile::{Limit, LimitExceeded, NotAuthorized},
+    IPrivateStreams as abi,
+    ISettlement::{UnderAgreement, setHoldCall, startDeadlineCall},
+    IThings,
+    addresses::{AGREEMENTS_ADDRESS, THINGS_ADDRESS},
+    private::{BatchHeader, DAY_SECONDS},
+};
+use pervade_evm_ext::test_utils::{Failure, Harness, forwarder};
+use pervade_precompiles::things::private::{self, Scope};
+use std::ops::Range;
+
+const ARBITER: Address = Address::repeat_byte(0xa4);
+
+/// Returns the tag of a device. Number zero is the whole fleet.
+fn tag(number: u64) -> B256 {
+    U256::from(number).into()
+}
+
+/// A private fleet of member 1. [`OTHER`] acts for member 2, and [`ARBITER`] for member 3.
+struct Fleet {
+    harness: Harness,
+    stream: B256,
+}
+
+impl Fleet {
+    fn new() -> Self {
+        let mut chain = PervadeConfig::new(Vec::new(), 200_000_000);
+        let members = [("carrier", OWNER), ("retailer", OTHER), ("arbiter", ARBITER)];
+        chain.members = members.map(|(name, admin)| MemberConfig::new(name, admin)).to_vec().into();
+        let code = forwarder(THINGS_ADDRESS, 0xf1);
+        let mut harness = Harness::with_code(chain, &[OWNER, OTHER, RELAYER], &[(AGREEMENTS_ADDRESS, &code)]);
+        let call = abi::registerPrivateCall {
+            blindedId: tag(1),
+            isFleet: true,
+            definitionHash: tag(1),
+            gateways: vec![RELAYER],
+        };
+        Self { stream: send(&mut harness, OWNER, &call).unwrap(), harness }
+    }
+
+    fn call(&self, id: u64, device: u64, days: Range<u64>, readers: &[Address]) -> setHoldCall {
+        setHoldCall {
+            id: U256::from(id),
+            stream: self.stream,
+            device: tag(device),
+            fromTime: days.start * DAY_SECONDS,
+            toTime: days.end * DAY_SECONDS,
+            readers: readers.to_vec(),
+        }
+    }
+
+    fn hold(&mut self, id: u64, device: u64, days: Range<u64>, readers: &[Address]) -> Result<(), Failure> {
+        let call = self.call(id, device, days, readers);
+        self.harness.send(OTHER, AGREEMENTS_ADDRESS, U256::ZERO, &call).map(drop)
+    }
+
+    fn erases(&mut self, device: u64, day: u32) -> bool {
+        let call = abi::eraseCall { stream: self.stream, device: tag(device), firstDay: day, lastDay: day };
+        send(&mut self.harness, OWNER, &call).unwrap().isComplete
+    }
+
+    /// Returns what a member may read of a batch from the first second of a day.
+    fn scope(&mut self, member: u32, day: u64) -> Scope {
+        let (stream, time_ms) = (self.stream, day * DAY_SECONDS * 1_000);
+        let batch = BatchHeader { firstMs: time_ms, lastMs: time_ms, ..BatchHeader::default() };
+        let scope = self.harness.as_protocol(THINGS_ADDRESS, |frame| {
+            Ok(private::scope(&private::stream(frame, stream)?, &private::readers(frame, stream)?, member, &batch))
+        });
+        scope.unwrap()
+    }
+}
+
+#[test]
+fn only_the_agreements_contract_sets_holds_and_deadlines() {
+    let mut fleet = Fleet::new();
+    let (hold, refusal) = (fleet.call(1, 1, 1..2, &[OTHER]), NotAuthorized { caller: OWNER });
+    assert!(send(&mut fleet.harness, OWNER, &hold).is_err_and(|it| it.is(&refusal)));
+    assert!(send(&mut fleet.harness, OWNER, &startDeadlineCall { duration: 1 }).is_err_and(|it| it.is(&refusal)));
+    fleet.hold(1, 1, 1..2, &[OTHER; 8]).unwrap();
+    let exceeded = LimitExceeded { limit: Limit::HoldReaders, maximum: U256::from(8) };
+    assert!(fleet.hold(1, 1, 1..2, &[OTHER; 9]).unwrap_err().is(&exceeded));
+}
+
+#[test]
+fn a_hold_grants_only_its_device_and_time_until_it_is_replaced() {
+    let mut fleet = Fleet::new();
+    fleet.hold(1, 7, 10..12, &[OWNER, OTHER, RELAYER, Address::ZERO]).unwrap();
+    fleet.hold(2, 0, 12..13, &[ARBITER]).unwrap();
+    let truck = || Scope::Devices(vec![tag(7)]);
+    assert_eq!([9, 10, 11, 12].map(|day| fleet.scope(2, day)), [Scope::None, truck(), truck(), Scope::None]);
+    assert_eq!([11, 12].map(|day| fleet.scope(3, day)), [Scope::None, Scope::All]);
+    fleet.hold(1, 7, 11..12, &[OTHER]).unwrap();
+    fleet.hold(2, 0, 12..13, &[]).unwrap();
+    assert_eq!([fleet.scope(2, 10), fleet.scope(2, 11), fleet.scope(3, 12)], [Scope::None, truck(), Scope::None]);
+}
+
+#[test]
+fn erasure_and_retirement_wait_for_the_last_hold() {
+    let mut fleet = Fleet::new();
+    let stream = fleet.stream;
+    let holds = [(1, 0, 20..21), (2, 7, 10..12), (3, 7, 10..11)];
+    for (id, device, days) in holds.clone() {
+        fleet.hold(id, device, days, &[OTHER]).unwrap();
+    }
+    assert_eq!([(7, 10), (7, 11), (0, 11), (8, 20)].map(|(device, day)| fleet.erases(device, day)), [false; 4]);
+    assert_eq!([(7, 9), (7, 12), (8, 11), (0, 19)].map(|(device, day)| fleet.erases(device, day)), [true; 4]);
+    let (complete, retire) = (abi::completeErasureCall { stream, erasure: 1 }, IThings::retireCall { thing: stream });
+    for (id, device, days) in holds {
+        assert!(send(&mut fleet.harness, OWNER, &complete).is_err_and(|it| it.is(&UnderAgreement { stream })));
+        assert!(send(&mut fleet.harness, OWNER, &retire).is_err_and(|it| it.is(&UnderAgreement { stream })));
+        // A second release must not count against another hold.
+        (0..2).for_each(|_| fleet.hold(id, device, days.clone(), &[]).unwrap());
+    }
+    send(&mut fleet.harness, OWNER, &complete).unwrap();
+    send(&mut fleet.harness, OWNER, &retire).unwrap();
+    fleet.hold(4, 7, 1..2, &[ARBITER]).unwrap();
+}
+
+#[test]
+fn retention_stops_at_the_first_held_day() {
+    let mut fleet = Fleet::new();
+    let (stream, today) = (fleet.stream, fleet.harness.block().1 / DAY_SECONDS);
+    for (sequence, day) in [(1, today - 9), (2, today)] {
+        let ms = day * DAY_SECONDS * 1_000;
+        let commit = abi::commitCall { stream, sequence, root: tag(1), count: 1, firstMs: ms, lastMs: ms };
+        send(&mut fleet.harness, RELAYER, &commit).unwrap();
+    }
+    send(&mut fleet.harness, OWNER, &abi::setRetentionCall { stream, retentionDays: 1 }).unwrap();
+    for (index, first_day) in [(0, today - 7), (1, today - 4)] {
+        fleet.hold(1, 7, first_day..today, &[OTHER]).unwrap();
+        send(&mut fleet.harness, OTHER, &abi::expireCall { stream }).unwrap();
+        let tombstone = send(&mut fleet.harness, OTHER, &abi::tombstoneOfCall { stream, index }).unwrap();
+        assert_eq!(u64::from(tombstone.lastDay), first_day - 1);
+    }
+}
+
+#[test]
+fn too_many_holds_to_check_cover_all_later_days() {
+    for erased in [7, 0] {
+        let mut fleet = Fleet::new();
+        for id in 1..=257 {
+            assert!(id < 257 || fleet.erases(erased, 30));
+            fleet.hold(id, if erased == 0 { id } else { erased }, 10..12, &[OTHER]).unwrap();
+        }
+        assert_eq!([fleet.erases(erased, 9), fleet.erases(erased, 30), fleet.erases(8, 30)], [true, false, true]);
+        assert_eq!(fleet.scope(2, 30), Scope::None);
+    }
+}
+
+#[test]
+fn gas_does_not_grow_with_twenty_thousand_holds_on_a_fleet() {
+    let mut fleet = Fleet::new();
+    for id in 1..=20_000 {
+        fleet.hold(id, id, 10..12, &[OWNER, OTHER]).unwrap();
+        assert!(id == 1 || fleet.harness.gas_used < 200_000, "{}", fleet.harness.gas_used);
+    }
+    for (device, day, is_erased) in [(9_999, 11, false), (9_999, 12, true), (20_001, 11, true), (0, 11, false)] {
+        assert_eq!(fleet.erases(device, day), is_erased);
+        assert!(fleet.harness.gas_used < 200_000, "{}", fleet.harness.gas_used);
+    }
+}
