@@ -124,7 +124,7 @@ interface IThings is IPrecompile {
         MissingAction,
         /// Every and Exposure triggers need an interval of at least one second.
         MissingInterval,
-        /// Colocated and Encountered triggers need two different things.
+        /// Colocated and Encountered triggers need two different things, or a fleet and a thing outside it.
         SameThing,
         /// Threshold, Sustained and Exposure triggers need a property.
         MissingProperty,
@@ -166,7 +166,7 @@ interface IThings is IPrecompile {
     struct Trigger {
         IThings.TriggerKind kind;
         bytes32 thing;          // The thing or fleet whose readings are evaluated.
-        bytes32 otherThing;     // Colocated, Encountered.
+        bytes32 otherThing;     // Colocated, Encountered. It cannot be a fleet.
         bytes32 subject;        // Zero matches every subject.
         bytes32 model;
         bytes32 property;       // Published, Silence: zero matches each message once. Geofence, Colocated: zero matches every position.

@@ -134,7 +134,7 @@ abstract contract TriggerClient {
         trigger.area = vertices;
     }
 
-    /// @dev Fires when two things report positions that are at most `radiusMeters` and `maxGap` seconds apart.
+    /// @dev Fires when two things report positions that are at most `radiusMeters` and `maxGap` seconds apart. `first` can be a fleet.
     function _colocatedTrigger(bytes32 first, bytes32 second, uint32 radiusMeters, uint64 maxGap)
         internal
         view

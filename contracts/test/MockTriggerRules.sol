@@ -41,8 +41,6 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         Latch live;
         Latch late;
         uint64 watermarkMs;
-        bool resting;                       // Whether the shared watermark applies.
-        bool hasRested;
         uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
         mapping(uint256 slot => bool) covered;
         mapping(uint256 slot => bool) exposed;
@@ -59,9 +57,8 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         mapping(bytes32 thing => mapping(bytes32 subject => Track)) tracks;
         Timer[] timers;
         bool awaitsFirstReading;            // Silence: the first timer stands for any subject.
-        Side[2] sides;
-        bool together;
-        uint64 sharedWatermarkMs;           // Threshold on a fleet.
+        mapping(bytes32 thing => mapping(bytes32 subject => Side)) sides; // Colocated: the subject is zero.
+        mapping(bytes32 thing => bool) together;
         uint64 nextTime;                    // AtTime, Every.
     }
 
@@ -165,9 +162,6 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (firing.timeMs < t.startTime * 1000 || (t.endTime != 0 && firing.timeMs >= t.endTime * 1000)) return;
 
         Track storage track = _states[record.id].tracks[message.thing][reading.subject];
-        if (t.kind == IThings.TriggerKind.Threshold && t.thing != message.thing) {
-            _shareWatermark(_states[record.id], t, track, firing, reading.timeMs == 0 && message.trustLevel != IThings.TrustLevel.Device);
-        }
         bool fires;
         if (t.kind == IThings.TriggerKind.Published) fires = true;
         else if (t.kind == IThings.TriggerKind.Exposure) fires = _exposure(t, track, firing);
@@ -177,16 +171,6 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(t, _latch(track, firing), firing);
         else fires = _threshold(t, _latch(track, firing), firing, reading.timeMs != 0);
         if (fires) _fire(record, firing);
-    }
-
-    /// @dev Decides whether a subject of a fleet rests.
-    function _shareWatermark(State storage state, IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool datedByGateway) private {
-        (bool beyond,) = _compare(t, firing);
-        if (track.resting) (track.watermarkMs, track.hasRested) = (state.sharedWatermarkMs, true);
-        if (track.hasRested) delete track.late;
-        bool newest = firing.timeMs >= state.sharedWatermarkMs && (track.resting || firing.timeMs > track.watermarkMs);
-        track.resting = datedByGateway && newest && !beyond && !track.live.fired;
-        if (track.resting) state.sharedWatermarkMs = firing.timeMs;
     }
 
     /// @dev Selects the live or the late state, and sets `firing.late`.
@@ -271,29 +255,25 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     }
 
     function _colocated(State storage state, IThings.Trigger storage t, IThings.Firing memory firing) private returns (bool fires) {
-        (Side storage own, Side storage other) = _sides(state, t, firing.thing);
+        bytes32 first;
+        (first, firing.subject) = firing.thing == t.otherThing ? (t.thing, t.thing) : (firing.thing, t.otherThing);
+        (Side storage own, Side storage other) = (state.sides[firing.thing][0], state.sides[firing.subject][0]);
         if (firing.timeMs < own.timeMs) return false;
         (own.seen, own.timeMs, own.position) = (true, firing.timeMs, firing.value);
         if (!other.seen || !_isWithinGap(t, own.timeMs, other.timeMs)) return false;
         int256 excess = MockGeodesy.chord(own.position, other.position) - _meters(t.radiusMeters);
-        fires = !state.together && excess <= 0;
-        state.together = excess <= (state.together ? _meters(t.hysteresis) : int256(0));
-        firing.subject = firing.thing == t.thing ? t.otherThing : t.thing;
+        fires = !state.together[first] && excess <= 0;
+        state.together[first] = excess <= (state.together[first] ? _meters(t.hysteresis) : int256(0));
     }
 
     function _encountered(State storage state, IThings.Trigger storage t, IThings.Firing memory firing) private returns (bool) {
-        if (firing.subject != (firing.thing == t.thing ? t.otherThing : t.thing)) return false;
-        (Side storage own, Side storage other) = _sides(state, t, firing.thing);
+        if ((firing.thing == t.otherThing) == (firing.subject == t.otherThing)) return false;
+        (Side storage own, Side storage other) = (state.sides[firing.thing][firing.subject], state.sides[firing.subject][firing.thing]);
         if (firing.timeMs > own.timeMs) own.timeMs = firing.timeMs;
         if (own.timeMs == own.usedMs || other.timeMs == other.usedMs || !_isWithinGap(t, own.timeMs, other.timeMs)) return false;
         (own.usedMs, other.usedMs) = (own.timeMs, other.timeMs);
         firing.timeMs = own.timeMs > other.timeMs ? own.timeMs : other.timeMs;
         return true;
-    }
-
-    function _sides(State storage state, IThings.Trigger storage t, bytes32 thing) private view returns (Side storage own, Side storage other) {
-        uint256 index = thing == t.thing ? 0 : 1;
-        return (state.sides[index], state.sides[1 - index]);
     }
 
     /// @dev Compares at the finer of the two scales. Unlike the precompile, this reverts if a scaled number overflows.

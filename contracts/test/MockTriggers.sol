@@ -41,7 +41,7 @@ abstract contract MockTriggers is MockTriggerRules {
     function _create(IThings.Trigger memory trigger, uint64 expiry) internal returns (Record storage record) {
         if (msg.sender.code.length == 0) revert IThings.CallerIsNotContract();
         _validate(trigger);
-        if (_isPair(trigger.kind) && _isFleet(trigger.thing)) revert IThings.IsFleet(trigger.thing);
+        if (_isPair(trigger.kind) && _fleetOf[trigger.otherThing] == trigger.thing) revert IThings.InvalidTrigger(IThings.TriggerFault.SameThing);
         if (_isPair(trigger.kind) && _isFleet(trigger.otherThing)) revert IThings.IsFleet(trigger.otherThing);
         record = _triggers[++triggerCount];
         (record.id, record.owner, record.status) = (triggerCount, msg.sender, IThings.TriggerStatus.Active);

@@ -1,4 +1,4 @@
-//! Benchmark cases for the messages that write nothing: replayed records, and a fleet's normal readings.
+//! Benchmark cases for the messages that write nothing: replayed records, and a fleet's repeated readings.
 use super::{
     GasCase,
     bench_chain::{GasBench, StorageLoop},
@@ -56,7 +56,7 @@ pub(super) fn cases(bench: &mut GasBench, threshold: &Trigger, property: &str) -
     setup.extend(vec![encoded(&IThings::createTriggerCall { trigger }); 16]);
     let message = message(instance, threshold.mappingId, now, "1".into());
     setup.push(encoded(&IThings::publishCall { message: message.clone() }));
-    cases.push(case("64 messages, 16 shared watermarks", vec![message; 64]));
+    cases.push(case("64 messages, 16 triggers on a fleet", vec![message; 64]));
     bench.call(THINGS_ADDRESS, &setup, 1).map(|_| cases)
 }
 

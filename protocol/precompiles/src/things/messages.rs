@@ -154,7 +154,7 @@ impl<'a> Messages<'a> {
         };
         frame.emit(THINGS_ADDRESS, &event)?;
         let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
-        Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(message.sequence))?)
+        Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance)?)
     }
 
     /// Accepts an unsigned message if the caller is a gateway whose attestation is enough on its own.

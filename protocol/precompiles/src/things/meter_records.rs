@@ -57,5 +57,5 @@ pub(super) fn accept(
     let times = decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(|reading| reading.time_ms);
     let time_ms = times.max().unwrap_or_else(|| message_time(frame, content.time_ms).ms);
     let content = Content { time_ms: time_ms.min(latest_ms(frame)), ..content };
-    Ok(recorder.record(frame, thing, content, decoded.as_ref(), provenance, Some(sequence))?)
+    Ok(recorder.record(frame, thing, content, decoded.as_ref(), provenance)?)
 }

@@ -187,18 +187,10 @@ impl<'a> Recorder<'a> {
             };
             frame.emit(THINGS_ADDRESS, &event)?;
         }
-        Ok(self.record(
-            frame,
-            thing,
-            content,
-            decoded.as_ref(),
-            Provenance { trust_level, possible_duplicate },
-            None,
-        )?)
+        Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate })?)
     }
 
     /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
-    /// Only a signed message has a `sequence`.
     pub(super) fn record(
         &mut self,
         frame: &mut Frame<'_>,
@@ -206,15 +198,14 @@ impl<'a> Recorder<'a> {
         Content { name, mapping, time_ms, .. }: Content<'_>,
         decoded: Option<&ThingObservations>,
         provenance: Provenance,
-        sequence: Option<u64>,
     ) -> Result<()> {
         let time_ms = message_time(frame, time_ms).ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
         if let Some(decoded) = decoded {
             decoded.record(frame, name, &thing, provenance)?;
         }
-        let (trust_level, is_in_gateway_order) = (provenance.trust_level, sequence.is_none());
-        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms, is_in_gateway_order }, decoded);
+        let trust_level = provenance.trust_level;
+        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);
         Ok(())
     }
 }

@@ -138,7 +138,6 @@ pub(super) fn commit(frame: &mut Frame<'_>, call: abi::commitCall, inbox: &mut I
         name: stream.name,
         thing: stream.entry,
         mapping: B256::ZERO,
-        is_in_gateway_order: false,
         trust_level: TrustLevel::Gateway,
         time_ms: now.saturating_mul(1_000),
     };

@@ -171,9 +171,6 @@ pub(super) fn record(
     }
     decoded.record(frame, id, &thing, Provenance { trust_level, possible_duplicate: false })?;
     let (mapping, time_ms) = (request.mapping(frame)?, message_time(frame, observed_at_ms).ms);
-    inbox.add(
-        AcceptedMessage { name: id, thing, mapping, trust_level, time_ms, is_in_gateway_order: false },
-        Some(decoded),
-    );
+    inbox.add(AcceptedMessage { name: id, thing, mapping, trust_level, time_ms }, Some(decoded));
     Ok(())
 }

@@ -62,7 +62,10 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
     let names = definition::things(&config);
     let (mut watches, mut is_on_fleet) = (Vec::new(), false);
     for name in &names {
-        let mut thing = if names.len() == 1 { Thing::load_any(frame, *name)? } else { Thing::load(frame, *name)? };
+        let mut thing = if *name == config.thing { Thing::load_any(frame, *name)? } else { Thing::load(frame, *name)? };
+        if thing.fleet() == Some(config.thing) {
+            return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::SameThing }));
+        }
         // The only public messages of a private stream are its commitments, which have no mapping and no readings.
         if !definition::matches_messages(&config) || !config.mappingId.is_zero() {
             thing.check_public(*name)?;

@@ -19,8 +19,6 @@ pub(in crate::things) struct AcceptedMessage {
     pub(in crate::things) trust_level: TrustLevel,
     /// The time of the message in Unix milliseconds.
     pub(in crate::things) time_ms: u64,
-    /// Whether this is an unsigned public message. Gateways date those on receipt and publish them in that order.
-    pub(in crate::things) is_in_gateway_order: bool,
 }
 
 /// An accepted message with its readings, in the order of the payload.

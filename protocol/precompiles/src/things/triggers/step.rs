@@ -5,7 +5,7 @@
 //!   Threshold, Sustained, Geofence   +0 live Track, +1 late Track
 //!   Exposure                         +0 number of exposed slots, +1 onward Bitmap
 //!   Silence                          see timers.rs
-//! State of a Threshold trigger on a fleet: the shared watermark of its resting subjects
+//! State of a pair: in the shared slot, or for an instance of a fleet, in its slot for the subject `otherThing`
 //! ```
 use super::{
     inbox::AcceptedMessage,
@@ -20,6 +20,7 @@ use crate::{
     things::{
         IThings::{self, Firing, FiringKind, TriggerKind},
         Result,
+        entry::{EntryKind, Thing},
         geodesy::Position,
     },
 };
@@ -54,10 +55,10 @@ pub(super) fn evaluate(
         TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)),
         TriggerKind::Threshold | TriggerKind::Sustained => {
             let side = side_of_value(frame, trigger, reading)?;
-            track(frame, trigger, message, reading, side)?
+            track(frame, trigger, thing, reading, side)?
         }
         TriggerKind::Geofence => match side_of_position(frame, trigger, reading)? {
-            Some(side) => track(frame, trigger, message, reading, side)?,
+            Some(side) => track(frame, trigger, thing, reading, side)?,
             None => None,
         },
         TriggerKind::Exposure => {
@@ -108,42 +109,15 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     })
 }
 
-/// Returns whether the reading may advance the watermark that a fleet's instances share, instead of its subject's own.
-///
-/// A shared watermark can make a live reading late, unless the times come from one clock. That only repeats a
-/// `Threshold` firing, but it would split a `Sustained` run or lose the exit from a `Geofence`.
-fn may_share_watermark(trigger: &Trigger, message: &AcceptedMessage, reading: &Reading) -> bool {
-    trigger.config.kind == TriggerKind::Threshold
-        && message.thing.fleet() == Some(trigger.config.thing)
-        && message.is_in_gateway_order
-        && !reading.has_own_time
-}
-
 fn track(
     frame: &mut Frame<'_>,
     trigger: &Trigger,
-    message: &AcceptedMessage,
+    thing: B256,
     reading: &Reading,
     side: Side,
 ) -> Result<Option<Firing>> {
-    let thing = message.name;
     let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
-    let mut live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
-    let is_quiet = side != Side::Beyond && may_share_watermark(trigger, message, reading);
-    if is_quiet || live.is_resting() {
-        let shared_ms: u64 = frame.load(THINGS_ADDRESS, trigger.shared_slot())?.saturating_to();
-        if let Some(resting) = live.rest(shared_ms, reading).filter(|_| is_quiet) {
-            if !live.is_resting() {
-                frame.store(THINGS_ADDRESS, live_slot, resting.word())?;
-            }
-            frame.store(THINGS_ADDRESS, trigger.shared_slot(), U256::from(reading.time_ms))?;
-            return Ok(None);
-        }
-        if live.is_resting() {
-            live = Track::after_rest(shared_ms);
-            frame.store(THINGS_ADDRESS, live_slot, live.word())?;
-        }
-    }
+    let live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
     let (slot, mut state) = match live.for_live(reading) {
         Some(state) => (live_slot, state),
         None => {
@@ -207,28 +181,39 @@ pub(super) fn exposure(
     })
 }
 
-/// Returns the second thing of a `Colocated` or `Encountered` trigger, given the reporting one.
-fn partner(config: &IThings::Trigger, thing: B256) -> B256 {
-    if thing == config.thing { config.otherThing } else { config.thing }
-}
-
 fn colocate(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
     frame.charge(frame.rules().gas.distance)?;
     let Some(position) = Position::unpack(reading.value) else { return Ok(None) };
-    let config = &trigger.config;
-    let mut state = Colocation::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);
-    let fires = state.step(config, thing == config.otherThing, position, reading.time_ms);
-    frame.store(THINGS_ADDRESS, trigger.shared_slot(), state.word())?;
-    Ok(fires.then(|| Firing { subject: partner(config, thing), ..firing_of(FiringKind::Triggered, thing, reading) }))
+    let (config, mut slot) = (&trigger.config, trigger.shared_slot());
+    let is_other = thing == config.otherThing;
+    let mut state = Colocation::from_word(frame.load(THINGS_ADDRESS, slot)?);
+    // A fleet's shared state has only the position of the other thing, whose messages therefore visit no instance.
+    if !is_other && thing != config.thing {
+        slot = state_slot(frame, trigger, thing, config.otherThing)?;
+        state = Colocation::from_word(frame.load(THINGS_ADDRESS, slot)?).with_other_thing_of(state);
+    }
+    let fires = state.step(config, is_other, position, reading.time_ms);
+    frame.store(THINGS_ADDRESS, slot, state.word())?;
+    let subject = if is_other { config.thing } else { config.otherThing };
+    Ok(fires.then(|| Firing { subject, ..firing_of(FiringKind::Triggered, thing, reading) }))
 }
 
 fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
     let config = &trigger.config;
-    if reading.subject != partner(config, thing) {
+    let is_other = thing == config.otherThing;
+    if is_other == (reading.subject == config.otherThing) {
         return Ok(None);
     }
-    let mut state = Encounter::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);
-    let time_ms = state.step(config, thing == config.otherThing, reading.time_ms);
-    frame.store(THINGS_ADDRESS, trigger.shared_slot(), state.word())?;
+    let device = if is_other { reading.subject } else { thing };
+    let slot = if device == config.thing {
+        trigger.shared_slot()
+    } else if !is_other || Thing::load_any(frame, config.thing)?.kind() == EntryKind::Fleet {
+        state_slot(frame, trigger, device, config.otherThing)?
+    } else {
+        return Ok(None);
+    };
+    let mut state = Encounter::from_word(frame.load(THINGS_ADDRESS, slot)?);
+    let time_ms = state.step(config, is_other, reading.time_ms);
+    frame.store(THINGS_ADDRESS, slot, state.word())?;
     Ok(time_ms.map(|time_ms| Firing { timeMs: time_ms, ..firing_of(FiringKind::Triggered, thing, reading) }))
 }

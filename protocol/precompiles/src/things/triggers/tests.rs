@@ -42,7 +42,7 @@ pub(super) fn inbox_of(frame: &mut Frame<'_>, names: &[B256]) -> Result<Inbox> {
     for &name in names {
         let mut thing = Thing::at(frame, name)?;
         thing.set_has_triggers(frame, true)?;
-        inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms: 0, is_in_gateway_order: false }, None);
+        inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms: 0 }, None);
     }
     Ok(inbox)
 }

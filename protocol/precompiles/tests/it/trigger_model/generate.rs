@@ -76,11 +76,7 @@ impl Generator {
     pub fn history(&mut self) -> Setup {
         // The triggers share their things, so that each of them sees most of the readings.
         let watched = self.pick(&[self.ids.things[0], self.ids.things[0], self.ids.fleet, self.ids.instances[0]]);
-        let mut triggers: Vec<_> = (0..TRIGGERS).map(|_| self.trigger(watched)).collect();
-        // The shared watermark only matters after a rare sequence of readings.
-        while watched == self.ids.fleet && triggers[0].kind != Kind::Threshold {
-            triggers[0] = self.trigger(watched);
-        }
+        let triggers: Vec<_> = (0..TRIGGERS).map(|_| self.trigger(watched)).collect();
         let (is_eventful, mut is_drained) = (self.chance(50), [false; TRIGGERS]);
         for _ in 0..self.rng.random_range(10..=26) {
             let index = self.rng.random_range(0..TRIGGERS);
@@ -149,7 +145,6 @@ impl Generator {
             (trigger.model, trigger.property) = (ids.mappings[0].model, rule.property());
         }
         if matches!(kind, Kind::Colocated | Kind::Encountered) {
-            trigger.thing = if watched == ids.fleet { ids.things[0] } else { watched };
             (trigger.otherThing, trigger.interval) = (ids.things[1], self.pick(&[0, 2, 10]));
         }
         match kind {
@@ -219,7 +214,7 @@ impl Generator {
     fn message(&mut self, trigger: &Trigger, watched: B256) -> Message {
         let (mut thing, mut other) = (self.device(watched), PALLET);
         if !trigger.otherThing.is_zero() {
-            (thing, other) = self.pick(&[(trigger.thing, trigger.otherThing), (trigger.otherThing, trigger.thing)]);
+            (thing, other) = self.pick(&[(thing, trigger.otherThing), (trigger.otherThing, thing)]);
         }
         if self.chance(6) {
             let content = self.pick(&[Content::Unmapped, Content::DeathCertificate]);
@@ -235,10 +230,6 @@ impl Generator {
         let rule = match Rule::ALL.into_iter().find(|rule| rule.property() == trigger.property) {
             _ if self.chance(8) => self.pick(&Rule::ALL),
             _ if matches!(trigger.kind, Kind::Geofence | Kind::Colocated) => Rule::Position,
-            // Only readings without a timestamp let the instances share a watermark.
-            Some(Rule::Temperature) if trigger.kind == Kind::Threshold && watched == self.ids.fleet => {
-                self.pick(&[Rule::Temperature, Rule::PlainTemperature, Rule::PlainTemperature])
-            }
             Some(Rule::Temperature) | None => {
                 self.pick(&[Rule::Temperature, Rule::Temperature, Rule::PlainTemperature])
             }

@@ -102,9 +102,8 @@ impl Coverage {
             }
         };
         let has_thing = !trigger.thing.is_zero();
-        let is_single = has_thing && trigger.otherThing.is_zero();
         count("fires", true, &|firing| firing.kind == Triggered);
-        count("fires for a fleet", is_single, &|firing| trigger.thing == ids.fleet && firing.number != 0);
+        count("fires for a fleet", has_thing, &|firing| trigger.thing == ids.fleet && firing.number != 0);
         count("fires for another subject", has_thing, &|firing| firing.number != 0 && firing.subject != firing.thing);
         count("fires late", matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence), &|firing| firing.late);
         count("clears", matches!(kind, Kind::Silence | Kind::Geofence), &|firing| firing.kind == Cleared);

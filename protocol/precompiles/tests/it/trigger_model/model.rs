@@ -6,9 +6,7 @@ use crate::trigger_model::{
 use alloy_primitives::{B256, I256};
 use pervade_contracts::{
     ISemantics::ValueKind,
-    IThings::{
-        Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status, TrustLevel,
-    },
+    IThings::{Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status},
 };
 use pervade_evm_ext::test_utils::START;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -48,8 +46,6 @@ struct Latch {
 struct Subject {
     latches: [Latch; 2],
     watermark: u64,
-    is_resting: bool,
-    has_rested: bool,
     watermark_at_reset: u64,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
@@ -64,11 +60,12 @@ struct State {
     block: usize,
     subjects: BTreeMap<(B256, B256), Subject>,
     has_reading: bool,
-    shared_watermark: u64,
-    /// The latest report of each of two things, and its time at the previous firing.
+    /// The latest position of each thing, and whether it is with `otherThing`.
     latest: BTreeMap<B256, Firing>,
-    used: BTreeMap<B256, u64>,
-    are_together: bool,
+    are_together: BTreeMap<B256, bool>,
+    /// The latest time at which a thing has reported a subject, and that time at their previous firing.
+    reported: BTreeMap<(B256, B256), u64>,
+    used: BTreeMap<(B256, B256), u64>,
     next_time: u64,
     queue: VecDeque<Firing>,
     firings: u64,
@@ -144,9 +141,6 @@ impl Model {
             {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
-                if t.kind == Kind::Threshold && t.thing == self.ids.fleet {
-                    self.share_watermark(&reading, timestamp_ms.is_none() && message.trust != TrustLevel::Device);
-                }
                 if let Some(firing) = self.evaluate(reading, timestamp_ms.is_some()) {
                     self.fire(firing);
                 }
@@ -154,30 +148,10 @@ impl Model {
         }
     }
 
-    /// Decides whether the subject rests. The reading is then evaluated like any other.
-    fn share_watermark(&mut self, reading: &Firing, is_dated_by_gateway: bool) {
-        let subject = self.s.subjects.entry((reading.thing, reading.subject)).or_default();
-        if subject.is_resting {
-            assert!(subject.watermark <= self.s.shared_watermark, "a late reading could pass as live");
-            subject.watermark = self.s.shared_watermark;
-        }
-        subject.has_rested |= subject.is_resting;
-        if subject.has_rested {
-            subject.latches[1].has_fired = false;
-        }
-        subject.is_resting = is_dated_by_gateway
-            && !compare(&self.t, reading).is_beyond
-            && !subject.latches[0].has_fired
-            && reading.timeMs >= self.s.shared_watermark
-            && (subject.is_resting || reading.timeMs > subject.watermark);
-        if subject.is_resting {
-            self.s.shared_watermark = reading.timeMs;
-        }
-    }
-
     fn evaluate(&mut self, mut reading: Firing, has_timestamp: bool) -> Option<Firing> {
         let (t, s, time) = (&self.t, &mut self.s, reading.timeMs);
-        let other = if reading.thing == t.thing { t.otherThing } else { t.thing };
+        let is_other = reading.thing == t.otherThing;
+        let (first, other) = if is_other { (t.thing, t.thing) } else { (reading.thing, t.otherThing) };
         let is_within_gap = |other_time: u64| t.interval == 0 || time.abs_diff(other_time) <= t.interval * 1_000;
         let mut exceeds = |distance: f64, limit: u64| {
             s.is_undecidable |= (distance - limit as f64).abs() < ROUNDING_METERS;
@@ -193,23 +167,24 @@ impl Model {
                 }
                 s.latest.insert(reading.thing, reading.clone());
                 let theirs = s.latest.get(&other).filter(|theirs| is_within_gap(theirs.timeMs))?;
-                let (distance, were_together) =
-                    (chord(Point::unpack(reading.value), Point::unpack(theirs.value)), s.are_together);
-                s.are_together = !exceeds(distance, if were_together { radius + margin } else { radius });
-                return (s.are_together && !were_together).then_some(Firing { subject: other, ..reading });
+                let distance = chord(Point::unpack(reading.value), Point::unpack(theirs.value));
+                let were_together = s.are_together.get(&first) == Some(&true);
+                let are_together = !exceeds(distance, if were_together { radius + margin } else { radius });
+                s.are_together.insert(first, are_together);
+                return (are_together && !were_together).then_some(Firing { subject: other, ..reading });
             }
             Kind::Encountered => {
-                if reading.subject != other {
+                if reading.subject == reading.thing || !(is_other || reading.subject == other) {
                     return None;
                 }
-                let kept = s.latest.entry(reading.thing).or_insert(reading.clone());
-                kept.timeMs = kept.timeMs.max(time);
-                let (ours, theirs) = (kept.timeMs, s.latest.get(&other)?.timeMs);
-                let are_new = Some(&ours) > s.used.get(&reading.thing) && Some(&theirs) > s.used.get(&other);
+                let (kept, reverse) = (s.reported.entry(key).or_default(), (key.1, key.0));
+                *kept = time.max(*kept);
+                let (ours, theirs) = (*kept, *s.reported.get(&reverse)?);
+                let are_new = Some(&ours) > s.used.get(&key) && Some(&theirs) > s.used.get(&reverse);
                 if !are_new || (t.interval != 0 && ours.abs_diff(theirs) > t.interval * 1_000) {
                     return None;
                 }
-                s.used = BTreeMap::from([(reading.thing, ours), (other, theirs)]);
+                s.used.extend([(key, ours), (reverse, theirs)]);
                 return Some(Firing { timeMs: ours.max(theirs), ..reading });
             }
             Kind::Silence => {

@@ -1,4 +1,4 @@
-//! The options of a fleet, its shared watermark and the resolution of its `Silence` triggers.
+//! The options of a fleet, its late readings and the resolution of its `Silence` triggers.
 use super::*;
 use pervade_contracts::{ISemantics, OPTION_NO_LATEST, OPTION_URGENT};
 

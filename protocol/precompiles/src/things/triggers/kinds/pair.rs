@@ -64,6 +64,11 @@ impl Colocation {
         HAS_FIRED.set_u64(join(self.fixes.map(|fix| fix.map_or(U256::ZERO, Fix::half))), self.has_fired.into())
     }
 
+    /// Returns the state with the position of `otherThing` that `shared` has.
+    pub(crate) fn with_other_thing_of(self, shared: Self) -> Self {
+        Self { fixes: [self.fixes[0], shared.fixes[1]], ..self }
+    }
+
     /// Evaluates a position of `thing` or of `otherThing`, and returns whether the trigger fires.
     pub(crate) fn step(&mut self, config: &Trigger, is_other_thing: bool, position: Position, time_ms: u64) -> bool {
         let (own, partner) = own_and_partner(&mut self.fixes, is_other_thing);

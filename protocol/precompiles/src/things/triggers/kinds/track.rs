@@ -15,8 +15,6 @@ const FIRST_MS: Field = Field::new(50, 50);
 const PREVIOUS_MS: Field = Field::new(100, 50);
 const COUNT: Field = Field::new(150, 16);
 const HAS_FIRED: Field = Field::new(166, 1);
-const IS_RESTING: Field = Field::new(167, 1);
-const HAS_RESTED: Field = Field::new(168, 1);
 
 /// The live or the late state of one subject.
 #[derive(Debug, Clone, Copy, Default)]
@@ -25,10 +23,6 @@ pub(crate) struct Track {
     mark_ms: u64,
     has_fired: bool,
     run: Option<Run>,
-    /// Whether the subject uses the trigger's shared watermark, so that its readings need not change this state.
-    is_resting: bool,
-    /// Whether a rest has ended, so that the times of some normal readings are unknown.
-    has_rested: bool,
 }
 
 /// Consecutive readings beyond the limit that have not fired a `Sustained` trigger yet.
@@ -43,13 +37,7 @@ impl Track {
     pub(crate) fn from_word(word: U256) -> Self {
         let count = COUNT.get(word).saturating_to();
         let run = Run { count, first_ms: FIRST_MS.get_u64(word), previous_ms: PREVIOUS_MS.get_u64(word) };
-        Self {
-            mark_ms: MARK_MS.get_u64(word),
-            has_fired: HAS_FIRED.is_set(word),
-            run: (count > 0).then_some(run),
-            is_resting: IS_RESTING.is_set(word),
-            has_rested: HAS_RESTED.is_set(word),
-        }
+        Self { mark_ms: MARK_MS.get_u64(word), has_fired: HAS_FIRED.is_set(word), run: (count > 0).then_some(run) }
     }
 
     pub(crate) fn word(self) -> U256 {
@@ -60,30 +48,12 @@ impl Track {
             (PREVIOUS_MS, run.previous_ms),
             (COUNT, run.count.into()),
             (HAS_FIRED, self.has_fired.into()),
-            (IS_RESTING, self.is_resting.into()),
-            (HAS_RESTED, self.has_rested.into()),
         ])
     }
 
     /// Returns whether the trigger has fired and is not armed again yet.
     pub(crate) fn has_fired(self) -> bool {
         self.has_fired
-    }
-
-    pub(crate) fn is_resting(self) -> bool {
-        self.is_resting
-    }
-
-    /// Returns the resting state if a reading that is not beyond the limit leaves the subject in it.
-    pub(crate) fn rest(self, shared_ms: u64, reading: &Reading) -> Option<Self> {
-        // After a reading at exactly the subject's watermark, the next late one might not start a new backlog.
-        let may_rest = !self.has_fired && reading.time_ms > self.mark_ms && reading.time_ms >= shared_ms;
-        may_rest.then_some(Self { is_resting: true, ..Self::default() })
-    }
-
-    /// Returns the state of a subject that stops resting. None of its readings is newer than the shared watermark.
-    pub(crate) fn after_rest(shared_ms: u64) -> Self {
-        Self { mark_ms: shared_ms, has_rested: true, ..Self::default() }
     }
 
     /// Returns the live state with its watermark at the reading's time, or `None` if the reading is late.
@@ -93,9 +63,7 @@ impl Track {
 
     /// Returns the late state in which to evaluate a late reading. It is reset if the reading starts a new backlog.
     pub(crate) fn for_late(self, live: Self, reading: &Reading) -> Self {
-        // An unrecorded normal reading may lie between this reading and the previous late one.
-        let is_new = live.has_rested || reading.time_ms > self.mark_ms;
-        if is_new { Self { mark_ms: live.mark_ms, ..Self::default() } } else { self }
+        if reading.time_ms > self.mark_ms { Self { mark_ms: live.mark_ms, ..Self::default() } } else { self }
     }
 
     /// Evaluates a reading that lies on `side` of the limit, and returns the kind of firing that it causes.
@@ -143,14 +111,6 @@ mod tests {
 
     fn at(time_ms: u64) -> Reading {
         Reading::of_message(B256::ZERO, time_ms)
-    }
-
-    #[test]
-    fn only_an_armed_subject_rests_and_only_after_its_watermark() {
-        for (has_fired, time_ms, rests) in [(false, 11, true), (false, 10, false), (true, 11, false)] {
-            let track = Track { mark_ms: 10, has_fired, ..Track::default() };
-            assert_eq!(track.rest(0, &at(time_ms)).is_some(), rests, "{has_fired}, {time_ms}");
-        }
     }
 
     #[test]

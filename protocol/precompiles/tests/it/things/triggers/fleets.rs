@@ -93,11 +93,51 @@ fn retiring_a_fleet_ends_the_triggers_on_it_and_on_its_instances() {
 }
 
 #[test]
-fn triggers_on_two_things_reject_fleets() {
+fn each_instance_meets_the_other_thing_at_a_cost_that_ignores_the_size_of_the_fleet() {
+    let [small, large] = [0, 40].map(|others| {
+        let mut world = World::new();
+        let ((fleet, [a, b]), ramp) = (world.fleet(), world.thing);
+        world.create(Trigger {
+            thing: fleet,
+            otherThing: ramp,
+            radiusMeters: 50,
+            ..world.on_thing(TriggerKind::Colocated)
+        });
+        let others = Vec::from_iter((0..others).map(|number| world.enroll(fleet, &format!("d{number}"))));
+        for thing in others.into_iter().chain([b]) {
+            assert_eq!(world.move_to(thing, 0, 11.0, 10.0), []);
+        }
+        let before = world.balance(CONTRACT).0;
+        let moves = [(ramp, 10.0), (a, 10.0), (b, 11.0), (a, 10.0), (b, 10.0), (ramp, 11.0), (a, 10.0), (a, 11.0)];
+        let firings = (1..).zip(moves).flat_map(|(second, (thing, north))| world.move_to(thing, second, north, 10.0));
+        let meetings = Vec::from_iter(firings.map(|firing| (firing.thing, firing.subject, firing.timeMs)));
+        assert_eq!(meetings, [(a, ramp, ms(2)), (b, ramp, ms(5)), (a, ramp, ms(8))]);
+        before - world.balance(CONTRACT).0
+    });
+    assert!(small > 0 && small == large, "{small}, {large}");
+}
+
+#[test]
+fn encounter_with_a_fleet_needs_the_reports_of_the_same_instance() {
+    let mut world = World::new();
+    let ((fleet, [a, b]), ramp) = (world.fleet(), world.thing);
+    world.create(Trigger { thing: fleet, otherThing: ramp, ..world.on_thing(TriggerKind::Encountered) });
+    let fired = [(a, b), (b, a), (a, ramp), (ramp, b), (ramp, a), (b, ramp)].map(|(thing, subject)| {
+        world.publish(vec![world.temperatures(thing, subject, &[(1, 1)])]);
+        world.deliver().len()
+    });
+    assert_eq!(fired, [0, 0, 0, 0, 1, 1]);
+}
+
+#[test]
+fn other_thing_is_neither_a_fleet_nor_in_the_watched_one() {
     let mut world = World::new();
     let (fleet, [a, _]) = world.fleet();
     for kind in [TriggerKind::Colocated, TriggerKind::Encountered] {
         let trigger = Trigger { thing: a, otherThing: fleet, ..world.on_thing(kind) };
         world.assert_reverts(CONTRACT, &IThings::createTriggerCall { trigger }, &IThings::IsFleet { thing: fleet });
+        let trigger = Trigger { thing: fleet, otherThing: a, ..world.on_thing(kind) };
+        let error = IThings::InvalidTrigger { fault: IThings::TriggerFault::SameThing };
+        world.assert_reverts(CONTRACT, &IThings::createTriggerCall { trigger }, &error);
     }
 }

@@ -1,16 +1,12 @@
-//! Tests of the rules with which most readings of a fleet write no slot.
-use super::{super::Device, *};
-use alloy_sol_types::SolValue;
+//! Tests of the rules that save a large fleet writes, and that its triggers equal those of single things.
+use super::*;
 use pervade_contracts::{
-    DeviceMessage,
     IPrecompile::NotAuthorized,
     IThings::countReadingsCall,
     IThings::{InvalidOptions, setOptionsCall},
     OPTION_NO_LATEST, OPTION_URGENT,
     counts::{BUCKET_MS, Counting, bucket_slot, count_in},
-    digest,
 };
-use pervade_evm_ext::test_utils::DOMAIN;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::BTreeSet;
 
@@ -66,11 +62,11 @@ impl Site {
     }
 }
 
-/// The slots that a batch changes whatever its size: the shared watermark and the balance of the trigger's owner.
-const BATCH_SLOTS: usize = 2;
+/// The slots that a batch changes whatever its size: the balance of the trigger's owner.
+const BATCH_SLOTS: usize = 1;
 
 #[test]
-fn quiet_readings_write_no_slot_per_device() {
+fn reading_writes_one_slot_for_its_latest_value_and_one_for_a_threshold() {
     let writes = |options: Option<u8>| {
         let mut site = Site::new(50);
         if let Some(options) = options {
@@ -79,15 +75,14 @@ fn quiet_readings_write_no_slot_per_device() {
         site.watch(TriggerKind::Threshold, 0, 0);
         site.writes(1)[0]
     };
-    assert_eq!(writes(None), 50 + BATCH_SLOTS);
-    assert_eq!(writes(Some(OPTION_NO_LATEST)), BATCH_SLOTS);
+    assert_eq!(writes(None), 100 + BATCH_SLOTS);
+    assert_eq!(writes(Some(OPTION_NO_LATEST)), 50 + BATCH_SLOTS);
 }
 
 #[test]
 fn silence_writes_once_per_device_and_step_and_not_for_all_at_once() {
     let mut site = Site::new(50);
     site.world.send(OWNER, &site.options(OPTION_NO_LATEST));
-    site.watch(TriggerKind::Threshold, 0, 0);
     site.watch(TriggerKind::Silence, 3_600, 420);
     let writes = site.writes(7);
     assert_eq!(writes.iter().sum::<usize>(), 50 + 7 * BATCH_SLOTS);
@@ -128,76 +123,24 @@ fn silence_is_never_early_and_late_by_less_than_its_resolution() {
 }
 
 #[test]
-fn only_a_threshold_on_a_fleet_shares_a_watermark_and_only_for_times_from_the_gateway() {
-    let mut site = Site::new(1);
-    let (thing, device) = (site.devices[0], Device::new(7));
-    site.world.send(OWNER, &IThings::rotateKeyCall { thing, keyType: IThings::KeyType::Secp256k1, key: device.key() });
-    site.watch(TriggerKind::Threshold, 0, 0);
-    site.watch(TriggerKind::Sustained, 60, 0);
-    site.world.create(Trigger { thing, ..site.world.on_temperature(TriggerKind::Threshold) });
-    site.report(&[(0, 1, 4)]);
-
-    let world = &mut site.world;
-    let generation = world.send(OTHER, &IThings::thingOfCall { thing }).generation;
-    let (mapping, hash) = (world.mapping, keccak256("4"));
-    let signed =
-        DeviceMessage { thing, generation, sequence: 1, observedAtMs: ms(2), mappingId: mapping, payloadHash: hash };
-    let signature = device.sign(digest(&signed, DOMAIN));
-    let message = IThings::Message { sequence: 1, observedAtMs: ms(2), signature, ..world.message(thing, "4".into()) };
-    world.publish(vec![message]);
-    world.mapping = world.define_mapping(PROGRAM);
-    world.report_of(thing, &[(3, 4)]);
-
-    let watermarks = [1u64, 2, 3].map(|id| {
-        let slot = U256::from_be_bytes(keccak256((id, 2u64).abi_encode_params()).0) + U256::from(6);
-        world.harness.as_protocol(THINGS_ADDRESS, |frame| frame.load(THINGS_ADDRESS, slot)).unwrap().to::<u64>()
-    });
-    assert_eq!(watermarks, [ms(1), 0, 0]);
-}
-
-#[test]
-fn backlog_behind_an_unrecorded_reading_does_not_hide_the_next_excursion() {
-    let mut site = Site::new(2);
-    site.watch(TriggerKind::Threshold, 0, 0);
-    site.report(&[(0, 1, 4), (0, 50, 4), (1, 60, 4), (0, 20, 12), (0, 55, 13), (0, 70, 14), (1, 70, 15)]);
-    let firings = site.world.deliver();
-    assert_eq!(degrees(&firings), [12, 13, 14, 15]);
-    assert_eq!(Vec::from_iter(firings.iter().map(|firing| firing.late)), [true, true, false, false]);
-}
-
-#[test]
-fn readings_with_timestamps_behind_an_unrecorded_one_both_fire() {
-    let mut site = Site::new(2);
-    site.watch(TriggerKind::Threshold, 0, 0);
-    site.report(&[(0, 1, 4), (0, 4, 4), (1, 9, 4)]);
-    site.world.mapping = site.world.define_mapping(
-        r#"{"observations": [{"property": "urn:temperature", "value": "$[1]", "time": {"path": "$[0]", "format": "unix-ms"}}]}"#,
-    );
-    let message = |(second, value)| site.world.message(site.devices[0], format!("[{}, {value}]", ms(second)));
-    let messages = [(2, 12), (6, 13)].map(message).to_vec();
-    site.world.publish(messages);
-    assert_eq!(degrees(&site.world.deliver()), [12, 13]);
-}
-
-#[test]
-fn shared_watermark_loses_no_firing_of_a_trigger_per_device_in_any_order() {
-    for seed in 0..16 {
+fn fleet_trigger_fires_like_a_trigger_per_device_in_any_order() {
+    for (seed, kind) in (0..16).zip([TriggerKind::Threshold, TriggerKind::Sustained].into_iter().cycle()) {
         let mut random = StdRng::seed_from_u64(seed);
         let readings = Vec::from_iter((0..120u32).map(|number| {
             let delay = if random.random_ratio(1, 3) { random.random_range(0..20) } else { 0 };
-            let value = if random.random_ratio(1, 3) { 10 + i64::from(number) } else { 4 };
+            let value = if random.random_ratio(1, 2) { 10 + i64::from(number) } else { 4 };
             (random.random_range(0..3usize), u64::from(number).saturating_sub(delay), value)
         }));
         let [own, shared] = [false, true].map(|is_on_fleet| {
             let mut site = Site::new(3);
             let watched = if is_on_fleet { vec![site.fleet] } else { site.devices.clone() };
             for thing in watched {
-                site.world.create(Trigger { thing, ..site.world.on_temperature(TriggerKind::Threshold) });
+                site.world.create(Trigger { thing, minReadings: 2, ..site.world.on_temperature(kind) });
             }
             site.report(&readings);
-            degrees(&site.world.wait(1))
+            BTreeSet::from_iter(site.world.wait(1).iter().map(|firing| (firing.value, firing.thing, firing.late)))
         });
-        assert!(own.len() > 10 && own.iter().all(|value| shared.contains(value)), "seed {seed}: {own:?}, {shared:?}");
+        assert!(own.len() > 3 && own == shared, "seed {seed}: {own:?}, {shared:?}");
     }
 }
 
@@ -227,9 +170,8 @@ fn every_excursion_fires_at_its_first_reading_in_any_split() {
             readings.chunks(size).flat_map(block).collect::<Vec<_>>()
         });
         assert_eq!(whole, split, "seed {seed}");
-        let fired = degrees(&whole);
-        assert!(starts.iter().all(|start| fired.contains(start)), "seed {seed}: {starts:?}, {fired:?}");
-        assert!(has_lag || (fired == starts && whole.iter().all(|firing| !firing.late)), "seed {seed}");
+        assert_eq!(degrees(&whole), starts, "seed {seed}");
+        assert!(whole.iter().all(|firing| !firing.late), "seed {seed}");
     }
 }
 
