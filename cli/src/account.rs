@@ -133,7 +133,7 @@ impl Account {
 
     /// The state can change between the estimate and the block. A transaction that fails there has no effect, so it is
     /// estimated again: that yields either the reason for the revert, or the gas for another attempt.
-    async fn submit(&self, to: TxKind, value: U256, input: Bytes) -> Result<Value, NodeError> {
+    pub(crate) async fn submit(&self, to: TxKind, value: U256, input: Bytes) -> Result<Value, NodeError> {
         let failed = |error: ClientError| self.node.error(describe_error(&error, to == TxKind::Call(THINGS_ADDRESS)));
         let client = self.node.client(BLOCK_TIME_MAX)?;
         let sender = TransactionSender::new(&client, PRICING);

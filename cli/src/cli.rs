@@ -133,7 +133,7 @@ pub enum Command {
     /// Manage things as their owner: add them to the registry, grant access and watch their data
     #[command(subcommand)]
     Thing(ThingCommand),
-    /// Find out why nothing is happening: follow a thing, trigger or request to the first stage that fails
+    /// Find out why nothing is happening: follow a thing, trigger, request or agreement to what fails
     Explain(ExplainArgs),
     /// Manage fleets: groups of similar devices that share one subscription
     #[command(subcommand)]
@@ -141,7 +141,7 @@ pub enum Command {
     /// Manage private streams: their readers, triggers, disclosures and erasures
     #[command(subcommand)]
     Private(PrivateCommand),
-    /// Review, accept and fund an escrow that pays according to readings, and withdraw from it
+    /// Pay according to readings: try terms, offer and accept them, and get bills and invoices
     #[command(subcommand)]
     Agreement(AgreementCommand),
     /// Create, test and publish mappings, which decode device payloads

@@ -1,5 +1,8 @@
-//! `pervade explain`: shows how far the data of a thing, a trigger or a request gets.
-use super::{names, print_field};
+//! `pervade explain`: shows how far the data of a thing, a trigger or a request gets, or which readings a bill lacks.
+use super::{
+    agreement::{self, BillChoice},
+    names, print_field,
+};
 use crate::remote::{Remote, RemoteArgs};
 use alloy_primitives::{Address, U256};
 use clap::{ArgGroup, Args};
@@ -9,7 +12,7 @@ use serde_json::json;
 
 /// Arguments of `pervade explain`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("target").args(["thing", "trigger", "request"]).required(true))]
+#[command(group = ArgGroup::new("target").args(["thing", "trigger", "request", "agreement"]).required(true))]
 pub struct ExplainArgs {
     /// URI or 0x-prefixed on-chain ID of a thing, a fleet or one of its devices
     #[arg(value_name = "THING")]
@@ -20,6 +23,12 @@ pub struct ExplainArgs {
     /// Number of a request to explain instead
     #[arg(long, value_name = "NUMBER")]
     pub request: Option<U256>,
+    /// Number of an agreement to explain instead: what it waits for, and which readings did not count
+    #[arg(long, value_name = "NUMBER")]
+    pub agreement: Option<u64>,
+    /// The bill of that agreement.
+    #[command(flatten)]
+    pub bill: BillChoice,
     /// Owner of the thing, which is needed if several accounts use the URI
     #[arg(long, value_name = "ADDRESS", requires = "thing")]
     pub owner: Option<Address>,
@@ -35,6 +44,9 @@ pub struct ExplainArgs {
 pub fn run(args: &ExplainArgs) -> Result<(), NodeError> {
     super::block_on(async {
         let node = Remote::new(&args.remote.rpc);
+        if let Some(id) = args.agreement {
+            return Box::pin(agreement::explain(&node, id, &args.bill)).await.map_err(agreement::escaped);
+        }
         let target = match (&args.thing, args.trigger) {
             (Some(name), _) => ExplainTarget::Thing(names::find(&node, name, args.owner).await.inspect_err(|_| {
                 eprintln!("For a device that has not joined its fleet yet, explain the fleet. `pervade thing list` shows the IDs.");

@@ -31,6 +31,7 @@ pub mod snapshot;
 pub mod status;
 pub mod tables;
 pub mod testnet;
+mod text;
 pub mod thing;
 mod time;
 pub mod verify;

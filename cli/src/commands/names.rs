@@ -5,7 +5,7 @@ use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
 use pervade_node::NodeError;
-use pervade_rpc_types::{RegisteredThing, ThingPage, ThingSummary};
+use pervade_rpc_types::{CustomerDevice, RegisteredThing, ThingPage, ThingSummary};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -53,6 +53,20 @@ pub(super) async fn find(node: &Remote, name: &str, owner: Option<Address>) -> R
         Some(thing) => Ok(thing),
         None => node.call("pervade_resolveThing", json!([name, owner])).await,
     }
+}
+
+/// Like [`find`], but also resolves a private device that the client may read, and works with a customer's credential.
+pub(super) async fn find_readable(node: &Remote, name: &str) -> Result<B256, NodeError> {
+    match parse_identifier(name).or(customer_device(node, name).await) {
+        Some(thing) => Ok(thing),
+        None => node.call("pervade_resolveThing", json!([name, null, true])).await,
+    }
+}
+
+/// Returns the device with this URI or on-chain ID if the client is a customer, who may not search the registry.
+pub(super) async fn customer_device(node: &Remote, name: &str) -> Option<B256> {
+    let own: Vec<CustomerDevice> = node.call("pervade_getCustomerDevices", json!([])).await.ok()?;
+    own.iter().find(|it| Some(it.thing) == parse_identifier(name) || it.id.as_deref() == Some(name)).map(|it| it.thing)
 }
 
 /// Returns all public things, sorted by URI.

@@ -25,7 +25,7 @@ const PAGES_MAX: usize = 1_024;
 /// Arguments of `pervade verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Proof bundle from `pervade readings prove`, `pervade thing bills` or the explorer, which is verified without a node [default: verify the
+    /// Proof bundle from `pervade readings prove`, `pervade agreement prove` or the explorer, which is verified without a node [default: verify the
     /// node's head]
     #[arg(value_name = "FILE")]
     pub bundle: Option<PathBuf>,

@@ -1,5 +1,5 @@
 //! `pervade verify FILE`: checks a proof bundle offline, and prints what it proves and what it does not.
-use super::{print_field, verify_bill};
+use super::{print_field, text::printable, verify_bill};
 use alloy_primitives::{Address, B256, U64};
 use pervade_chainspec::ChainSpec;
 use pervade_client::ChainIdentity;
@@ -148,14 +148,6 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
     if selection.to_time_ms.is_none_or(|end_ms| end_ms.to::<u64>() > block_time_ms) {
         print_field("open", "The period had not ended at that block.");
     }
-}
-
-/// Escapes control characters, with which a string from the chain could forge lines of the report.
-pub(super) fn printable(text: &str) -> String {
-    let escape = |character: char| {
-        if character.is_control() { character.escape_default().to_string() } else { character.to_string() }
-    };
-    text.chars().map(escape).collect()
 }
 
 pub(super) fn name(verifier: &BundleVerifier, hash: &B256) -> String {

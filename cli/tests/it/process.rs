@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-fn pervade(dir: &Path) -> Command {
+pub(crate) fn pervade(dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_pervade"));
     command.current_dir(dir).env_clear();
     command
@@ -19,7 +19,7 @@ fn run(dir: &Path, arguments: &[&str]) -> Output {
     pervade(dir).args(arguments).output().unwrap()
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -33,7 +33,7 @@ fn dev_node(dir: &Path) -> Child {
 }
 
 /// Reads the JSON-RPC HTTP address from a development node's banner.
-fn http_address(child: &mut Child) -> String {
+pub(crate) fn http_address(child: &mut Child) -> String {
     let mut lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
     let line = lines.find(|line| line.starts_with("HTTP:")).unwrap();
     line.split_once("http://").unwrap().1.to_owned()

@@ -1,14 +1,12 @@
 //! `pervade private`: manages the readers, triggers and erasures of private streams.
 mod access;
 mod erasure;
-mod pinned_key;
 mod readers;
 mod status;
 pub(super) mod terms;
 mod triggers;
 
 pub(super) use access::{Members, node_status, stream_on_chain};
-pub(super) use pinned_key::check_pinned_keys;
 pub(super) use readers::set_reader;
 
 use super::print_field;

@@ -69,8 +69,7 @@ pub(super) fn revealed(trigger: &Trigger) -> String {
 
 /// Formats bytes as text if they are text, and otherwise in hex. Control characters could forge lines of the output.
 pub(in crate::commands) fn printable(bytes: &[u8]) -> String {
-    let escape = |it: char| if it.is_control() { it.escape_default().to_string() } else { it.to_string() };
-    str::from_utf8(bytes).map_or_else(|_| hex::encode_prefixed(bytes), |text| text.chars().map(escape).collect())
+    str::from_utf8(bytes).map_or_else(|_| hex::encode_prefixed(bytes), crate::commands::text::printable)
 }
 
 pub(in crate::commands) fn comparison(comparison: Comparison) -> &'static str {

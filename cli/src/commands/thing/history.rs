@@ -11,7 +11,7 @@ use pervade_client::{
     rpc::{HistoryOrder, PossibleDuplicates},
 };
 use pervade_node::NodeError;
-use pervade_rpc_types::{Aggregate, CustomerDevice, HistoryFilter, HistoryStart, ObservationPage};
+use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart, ObservationPage};
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
@@ -133,13 +133,10 @@ pub(super) fn print(mut lines: impl Iterator<Item = String>) -> bool {
 
 /// Returns the identifier of a thing or fleet, even a retired one, and whether it is a fleet.
 pub(super) async fn resolve(node: &Remote, name: &NameArgs) -> Result<(B256, bool), NodeError> {
-    let identifier = names::parse_identifier(&name.thing);
-    // A customer may not search the registry.
-    let own: Vec<CustomerDevice> = node.call("pervade_getCustomerDevices", json!([])).await.unwrap_or_default();
-    if let Some(device) = own.iter().find(|it| Some(it.thing) == identifier || it.id.as_ref() == Some(&name.thing)) {
-        return Ok((device.thing, false));
+    if let Some(device) = names::customer_device(node, &name.thing).await {
+        return Ok((device, false));
     }
-    let thing = match identifier {
+    let thing = match names::parse_identifier(&name.thing) {
         Some(thing) => thing,
         None => node.call("pervade_resolveThing", json!([name.thing, name.owner, true])).await?,
     };

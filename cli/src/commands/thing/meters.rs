@@ -1,28 +1,15 @@
-//! `pervade thing consumption`, `bills` and `credential`.
+//! `pervade thing consumption` and `credential`.
 use super::{
     NameArgs,
     history::{PAGE_TIMEOUT, print, resolve},
-    node, print_field, watch,
+    node, watch,
 };
-use crate::{
-    commands::{
-        block_on,
-        readings::{check_anchor, write_bundles, write_synced},
-        time::parse_time,
-    },
-    remote::Remote,
-};
-use alloy_primitives::{B256, U64, U256, hex, keccak256};
+use crate::{commands::time::parse_time, remote::Remote};
+use alloy_primitives::{B256, U256, hex, keccak256};
 use clap::Args;
-use pervade_node::{NodeError, checkpoint::Checkpoint};
-use pervade_rpc_types::{BillPage, BillProof, ConsumptionPage, ConsumptionSeries, MeterBill, PeriodConsumption};
-use pervade_sinks::format_time;
+use pervade_node::NodeError;
+use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, PeriodConsumption};
 use serde_json::{Value, json};
-use std::{
-    fs::File,
-    io::Write,
-    path::{Path, PathBuf},
-};
 
 /// Arguments of `pervade thing consumption`.
 #[derive(Debug, Args)]
@@ -45,23 +32,6 @@ pub struct ConsumptionArgs {
     /// IRI of a property to read as a counter [default: all properties of the kind Counter]
     #[arg(long, value_name = "IRI")]
     pub property: Option<String>,
-}
-
-/// Arguments of `pervade thing bills`.
-#[derive(Debug, Args)]
-pub struct BillsArgs {
-    /// The meter or fleet, and the node.
-    #[command(flatten)]
-    pub name: NameArgs,
-    /// Write a bill with its terms and readings to this new file, which `pervade verify` checks offline
-    #[arg(long, value_name = "FILE")]
-    pub prove: Option<PathBuf>,
-    /// Number of the bill to prove [default: the newest]
-    #[arg(long, value_name = "NUMBER", requires = "prove")]
-    pub bill: Option<u64>,
-    /// Block that the verifier trusts, as printed by `pervade checkpoint`. A development node needs one after the bill
-    #[arg(long, value_name = "NUMBER:HASH", requires = "prove")]
-    pub checkpoint: Option<Checkpoint>,
 }
 
 /// Arguments of `pervade thing credential`.
@@ -130,61 +100,6 @@ fn line(series: &ConsumptionSeries, start: &str, value: &PeriodConsumption) -> S
         _ => format!("  [{mark}: {count} of {} meters]", series.meters),
     });
     format!("  {start}  {:>12} {}{}", series.decimal(value.quantity), series.unit, marks.concat())
-}
-
-async fn all_bills(node: &Remote, mut query: Value) -> Result<Vec<MeterBill>, NodeError> {
-    let mut bills = Vec::new();
-    loop {
-        let page: BillPage = node.call_within("pervade_getBills", json!([query]), PAGE_TIMEOUT).await?;
-        bills.extend(page.bills);
-        let Some(next) = page.next else { return Ok(bills) };
-        query["cursor"] = json!(next);
-    }
-}
-
-pub(super) async fn bills(args: &BillsArgs) -> Result<(), NodeError> {
-    let node = node(&args.name);
-    let query = query(&node, &args.name).await?;
-    let (is_fleet, bills) = (query.get("fleet").is_some(), all_bills(&node, query).await?);
-    print(bills.iter().map(|bill| {
-        let [from, to] = [bill.from_time_ms, bill.to_time_ms].map(|time| format_time(time.to()));
-        let device = if is_fleet { format!("  {}", bill.device) } else { String::new() };
-        format!(
-            "bill {}{device}  {from} to {to}  {} {}  {}",
-            bill.measurement, bill.amount, bill.currency, bill.quality
-        )
-    }));
-    if bills.is_empty() {
-        eprintln!("no agreement in the node's retained blocks has billed this yet");
-    }
-    Ok(())
-}
-
-pub(super) fn prove(args: &BillsArgs, path: &Path) -> Result<(), NodeError> {
-    let number = write_synced(path, |file| block_on(Box::pin(write_proof(args, file, path)))?)?;
-    print_field("proved", &format!("bill {number} in {}", path.display()));
-    let anchor = args.checkpoint.map(|checkpoint| format!(" --checkpoint {checkpoint}")).unwrap_or_default();
-    print_field("verify", &format!("pervade verify {} --from-genesis genesis.json{anchor}", path.display()));
-    Ok(())
-}
-
-async fn write_proof(args: &BillsArgs, mut file: &File, path: &Path) -> Result<U64, NodeError> {
-    let node = node(&args.name);
-    let source = device(&node, &args.name).await?;
-    let number = match args.bill {
-        Some(number) => Some(U64::from(number)),
-        None => all_bills(&node, json!({"source": source})).await?.first().map(|bill| bill.measurement),
-    };
-    let number = number.ok_or_else(|| node.error(format!("it has no bill of {}", args.name.thing)))?;
-    let query =
-        json!({"source": source, "measurement": number, "checkpoint": args.checkpoint.map(|it| U64::from(it.number))});
-    let proof: BillProof = node.call_within("pervade_getBillProof", json!([query]), PAGE_TIMEOUT).await?;
-    check_anchor(&proof.receipts, args.checkpoint)?;
-    file.write_all(format!("{}\n", json!({"bill": proof})).as_bytes()).map_err(NodeError::file("write", path))?;
-    for request in proof.readings {
-        write_bundles(&node, request, None, args.checkpoint, file, path).await?;
-    }
-    Ok(number)
 }
 
 async fn device(node: &Remote, name: &NameArgs) -> Result<B256, NodeError> {

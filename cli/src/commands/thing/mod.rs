@@ -55,8 +55,6 @@ pub enum ThingCommand {
     History(HistoryArgs),
     /// Show the increase of the counters of a meter or fleet per hour, day or month
     Consumption(meters::ConsumptionArgs),
-    /// List the bills of a meter or fleet, or write the proof of one
-    Bills(meters::BillsArgs),
     /// Print a line for the node's --rpc.keys file, with a new key that can read only these devices
     Credential(meters::CredentialArgs),
     /// Publish the messages that gateways have kept because they could not be decoded, after you have fixed the mapping
@@ -165,9 +163,6 @@ impl Operation {
 /// # Errors
 /// Returns an error if an argument or file is invalid, or if the chain rejects a transaction.
 pub fn run(command: ThingCommand) -> Result<(), NodeError> {
-    if let ThingCommand::Bills(args @ meters::BillsArgs { prove: Some(path), .. }) = &command {
-        return meters::prove(args, path);
-    }
     super::block_on(async {
         match command {
             ThingCommand::Add(args) => add::run(&args).await,
@@ -178,7 +173,6 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::Latest(args) => history::latest(&args).await,
             ThingCommand::History(args) => history::history(&args).await,
             ThingCommand::Consumption(args) => meters::consumption(&args).await,
-            ThingCommand::Bills(args) => Box::pin(meters::bills(&args)).await,
             ThingCommand::Credential(args) => meters::credential(&args).await,
             ThingCommand::Alarm(args) => Box::pin(alarm::run(&args)).await,
             ThingCommand::Write(args) => Box::pin(command::run(&args, IThings::Operation::WriteProperty)).await,

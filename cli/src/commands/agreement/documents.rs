@@ -1,0 +1,126 @@
+//! `pervade agreement invoice` and `prove`.
+use super::{
+    offer_file::read_json,
+    parse_index,
+    report::{Report, ordinal},
+    request,
+    show::{BillChoice, details},
+};
+use crate::{
+    commands::{block_on, readings::write_synced},
+    remote::{Remote, RemoteArgs},
+};
+use clap::Args;
+use pervade_node::{NodeError, checkpoint::Checkpoint};
+use pervade_rpc_types::{InvoiceFiles, InvoiceRequest, PeriodStage};
+use serde_json::Value;
+use std::{
+    fs,
+    io::Write,
+    path::{Path, PathBuf},
+};
+
+/// Arguments of `pervade agreement invoice`.
+#[derive(Debug, Args)]
+pub struct InvoiceArgs {
+    /// Number of the agreement
+    #[arg(value_name = "AGREEMENT")]
+    pub agreement: u64,
+    /// Number of the period [default: the latest one that is settled]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index)]
+    pub period: Option<u32>,
+    /// Number of the payee that issues the invoice
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1")]
+    pub payee: u32,
+    /// The seller's name, country, vatId and further details (JSON), if the offer lacks them
+    #[arg(long, value_name = "FILE")]
+    pub seller: Option<PathBuf>,
+    /// The buyer's details (JSON), if the offer lacks them
+    #[arg(long, value_name = "FILE")]
+    pub buyer: Option<PathBuf>,
+    /// VAT rate, such as 19, if the offer lacks one
+    #[arg(long, value_name = "PERCENT")]
+    pub vat: Option<String>,
+    /// For an escrow: the ISO 4217 currency of which the token is worth one unit
+    #[arg(long, value_name = "CODE")]
+    pub currency: Option<String>,
+    /// Directory for the three files, which are named after the invoice's number
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    pub dir: PathBuf,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+/// Arguments of `pervade agreement prove`.
+#[derive(Debug, Args)]
+pub struct ProveArgs {
+    /// Number of the agreement
+    #[arg(value_name = "AGREEMENT")]
+    pub agreement: u64,
+    /// File to create. It reveals the readings and the prices of this bill
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// The period and the item.
+    #[command(flatten)]
+    pub choice: BillChoice,
+    /// Block that the verifier trusts, as printed by `pervade checkpoint`. A development node needs one after the bill
+    #[arg(long, value_name = "NUMBER:HASH")]
+    pub checkpoint: Option<Checkpoint>,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+pub(super) async fn invoice(args: &InvoiceArgs) -> Result<(), NodeError> {
+    let node = Remote::new(&args.remote.rpc);
+    let details = details(&node, args.agreement, None).await?;
+    let latest = details.periods.iter().rfind(|period| period.stage == PeriodStage::Settled).map(|period| period.index);
+    let unsettled = || NodeError::Call { reason: format!("no period is settled yet. {}", details.next_step) };
+    let query = InvoiceRequest {
+        agreement: args.agreement,
+        period: args.period.or(latest).ok_or_else(unsettled)?,
+        payee: args.payee,
+        seller: args.seller.as_deref().map(read_json).transpose()?,
+        buyer: args.buyer.as_deref().map(read_json).transpose()?,
+        vat_percent: args.vat.clone(),
+        currency: args.currency.clone(),
+    };
+    let files: InvoiceFiles = request(&node, "pervade_getInvoice", &query).await?;
+    let (mut report, kind) = (Report::default(), if files.is_credit_note { "credit note" } else { "invoice" });
+    report.field(kind, &format!("{} for period {}", files.number, ordinal(query.period)));
+    for (label, amount) in [("net", &files.net), ("VAT", &files.vat), ("total", &files.gross)] {
+        report.field(label, &format!("{amount} {}", files.currency));
+    }
+    fs::create_dir_all(&args.dir).map_err(NodeError::file("create", &args.dir))?;
+    let stem = files.number.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
+    for (extension, text) in [("xml", &files.ubl), ("html", &files.html), ("csv", &files.csv)] {
+        let path = args.dir.join(format!("{stem}.{extension}"));
+        write(&path, text)?;
+        report.field("wrote", &path.display().to_string());
+    }
+    report.print();
+    Ok(())
+}
+
+pub(super) fn prove(args: &ProveArgs) -> Result<(), NodeError> {
+    let proof: Value = block_on(async {
+        let node = Remote::new(&args.remote.rpc);
+        let mut query = args.choice.query(&node, args.agreement).await?;
+        query.checkpoint = args.checkpoint.map(|checkpoint| checkpoint.number);
+        request(&node, "pervade_getAgreementProof", &query).await
+    })??;
+    write(&args.file, &format!("{proof}\n"))?;
+    let anchor = args.checkpoint.map(|checkpoint| format!(" --checkpoint {checkpoint}")).unwrap_or_default();
+    let command = format!("pervade verify {} --from-genesis genesis.json{anchor}", args.file.display());
+    Report::default().field("wrote", &args.file.display().to_string()).field("verify", &command).print();
+    Ok(())
+}
+
+/// Creates a file. Repeating a command is harmless, but a document with other contents is never replaced.
+fn write(path: &Path, text: &str) -> Result<(), NodeError> {
+    if fs::read(path).is_ok_and(|existing| existing == text.as_bytes()) {
+        return Ok(());
+    }
+    write_synced(path, |mut file| file.write_all(text.as_bytes()).map_err(NodeError::file("write", path)))
+}

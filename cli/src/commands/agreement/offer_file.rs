@@ -1,0 +1,141 @@
+//! `pervade agreement new` and `try`, and the reading of offer files.
+use super::{parse_index, report::Report, request};
+use crate::{
+    commands::block_on,
+    remote::{Remote, RemoteArgs},
+};
+use alloy_primitives::Bytes;
+use clap::Args;
+use pervade_billing::offer;
+use pervade_node::NodeError;
+use pervade_rpc_types::{AgreementBill, OfferFile, TermsChoice, TrialRequest};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::{
+    fmt::Display,
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// Arguments of `pervade agreement new`.
+#[derive(Debug, Args)]
+pub struct NewArgs {
+    /// Template. For other terms, run `pervade new-contract --template terms`
+    #[arg(value_parser = ["cold-chain", "metered", "availability", "index-insurance"])]
+    pub template: String,
+}
+
+/// Arguments of `pervade agreement try`.
+#[derive(Debug, Args)]
+pub struct TryArgs {
+    /// Offer file (JSON)
+    #[arg(value_name = "OFFER")]
+    pub offer: PathBuf,
+    /// Readings, with a column for the time and one for each source [default: the devices' history on the node]
+    #[arg(value_name = "CSV")]
+    pub csv: Option<PathBuf>,
+    /// Start of the first period, such as 2026-10-01 or -24h [default: that of the offer file]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub start: Option<String>,
+    /// Number of the item to bill
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1", conflicts_with = "csv")]
+    pub item: u32,
+    /// The node, which a CSV file does not need.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+pub(super) fn new(args: &NewArgs) -> Result<(), NodeError> {
+    let unknown = || NodeError::Argument { name: "TEMPLATE", reason: format!("{} has no example", args.template) };
+    print!("{}", offer::example(&args.template).ok_or_else(unknown)?);
+    Ok(())
+}
+
+pub(super) fn try_terms(args: &TryArgs) -> Result<(), NodeError> {
+    let mut offer = read(&args.offer)?;
+    offer.start = args.start.clone().or(offer.start);
+    let bills: Vec<AgreementBill> = if let Some(path) = &args.csv {
+        let csv = fs::read_to_string(path).map_err(NodeError::file("read", path))?;
+        offer::bill_csv(&offer, &csv).map_err(|error| NodeError::Call { reason: error.to_string() })?
+    } else {
+        let trial = TrialRequest { offer, item: args.item };
+        block_on(async { request(&Remote::new(&args.remote.rpc), "pervade_tryTerms", &trial).await })??
+    };
+    for (index, bill) in bills.iter().enumerate() {
+        if index > 0 {
+            println!();
+        }
+        Report::default().bill(bill).print();
+    }
+    match bills.iter().find_map(|bill| bill.failure.as_ref()) {
+        Some(reason) => Err(invalid(&args.offer, reason)),
+        None if bills.is_empty() => Err(invalid(&args.offer, "no period has started; pass an earlier --start")),
+        None => Ok(()),
+    }
+}
+
+/// Reads an offer file, and replaces the path of an artifact, which is relative to that file, with its contents.
+pub(super) fn read(path: &Path) -> Result<OfferFile, NodeError> {
+    let mut offer: OfferFile = read_json(path)?;
+    if let TermsChoice::Custom(terms) = &mut offer.terms
+        && let Some(artifact) = terms.artifact.take()
+    {
+        let path = path.parent().unwrap_or(path).join(artifact);
+        let (abi, code) = compiled(&read_json(&path)?).map_err(|reason| invalid(&path, reason))?;
+        (terms.abi, terms.bytecode) = (abi, terms.address.is_none().then_some(code));
+    }
+    Ok(offer)
+}
+
+/// Returns the ABI and the creation code in an artifact of Foundry, Hardhat or solc.
+fn compiled(artifact: &Value) -> Result<(Vec<Value>, Bytes), &'static str> {
+    let terms = |contract: &Value| {
+        let abi = contract["abi"].as_array().filter(|abi| abi.iter().any(|entry| entry["name"] == "evaluate"))?;
+        let places = ["/bytecode/object", "/bytecode", "/evm/bytecode/object", "/bin"];
+        let code: Bytes = places.iter().find_map(|place| contract.pointer(place)?.as_str())?.parse().ok()?;
+        (!code.is_empty()).then(|| (abi.clone(), code))
+    };
+    // Solc lists contracts by name with --combined-json, and by file and name with --standard-json.
+    let listed = || members(&artifact["contracts"]);
+    let mut found = [artifact].into_iter().chain(listed()).chain(listed().flat_map(members)).filter_map(terms);
+    match (found.next(), found.next()) {
+        (Some(only), None) => Ok(only),
+        (Some(_), Some(_)) => Err("it has several contracts with the function evaluate; compile only one"),
+        (None, _) => Err("it lacks the ABI and the linked bytecode of a contract that implements ITerms"),
+    }
+}
+
+fn members(object: &Value) -> impl Iterator<Item = &Value> {
+    object.as_object().into_iter().flat_map(serde_json::Map::values)
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, NodeError> {
+    let bytes = fs::read(path).map_err(NodeError::file("read", path))?;
+    serde_json::from_slice(&bytes).map_err(|error| invalid(path, error))
+}
+
+fn invalid(path: &Path, reason: impl Display) -> NodeError {
+    NodeError::Call { reason: format!("{}: {reason}", path.display()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn finds_the_terms_in_the_artifacts_of_each_tool() {
+        let abi = json!([{"type": "function", "name": "evaluate"}]);
+        let (terms, interface) = (json!({"abi": abi, "bin": "6001"}), json!({"abi": abi, "bin": ""}));
+        for artifact in [
+            json!({"abi": abi, "bytecode": {"object": "0x6001"}}),
+            json!({"abi": abi, "bytecode": "0x6001"}),
+            json!({"contracts": {"A.sol:A": terms, "I.sol:I": interface, "L.sol:L": {"abi": [], "bin": "00"}}}),
+            json!({"contracts": {"A.sol": {"A": {"abi": abi, "evm": {"bytecode": {"object": "6001"}}}}}}),
+        ] {
+            assert_eq!(compiled(&artifact).unwrap().1[..], [0x60, 1], "{artifact}");
+        }
+        assert!(compiled(&interface).unwrap_err().contains("lacks"));
+        assert!(compiled(&json!({"contracts": {"A": terms, "B": terms}})).unwrap_err().contains("several"));
+    }
+}

@@ -1,0 +1,255 @@
+//! The steps of `pervade agreement` that sign what the node has prepared, and need no review.
+use super::{
+    parse_index,
+    report::{Report, ordinal},
+    request,
+    show::{details, print_next_step},
+};
+use crate::{
+    account::{Account, AccountArgs},
+    commands::{governance::format_wei, private::confirm},
+};
+use alloy_primitives::{Address, B256};
+use clap::Args;
+use pervade_node::NodeError;
+use pervade_rpc_types::{
+    ActionKind, ActionRequest, AgreementAction, AgreementPeriod, OfferSource, PeriodStage, PreparedTransaction,
+    SuccessorRequest,
+};
+use serde_json::Value;
+
+/// An agreement, and an account that has a role in it.
+#[derive(Debug, Args)]
+pub struct PartyArgs {
+    /// Number of the agreement
+    #[arg(value_name = "AGREEMENT")]
+    pub agreement: u64,
+    /// The account.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// The arguments of a step that binds the account.
+#[derive(Debug, Args)]
+pub struct StepArgs {
+    /// The agreement and the account.
+    #[command(flatten)]
+    pub party: PartyArgs,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
+/// Arguments of `pervade agreement settle`.
+#[derive(Debug, Args)]
+pub struct SettleArgs {
+    /// The agreement and the account.
+    #[command(flatten)]
+    pub step: StepArgs,
+    /// Share of the held amount that the supplier gets, such as 70%, or one share for each payee
+    #[arg(value_name = "SHARE", required = true)]
+    pub shares: Vec<String>,
+    /// Number of the period [default: the only one with a held amount]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index)]
+    pub period: Option<u32>,
+}
+
+/// Arguments of `pervade agreement paid`.
+#[derive(Debug, Args)]
+pub struct PaidArgs {
+    /// The agreement and the payee.
+    #[command(flatten)]
+    pub step: StepArgs,
+    /// Reference of the bank transfer, which all members can read
+    #[arg(long, value_name = "TEXT")]
+    pub reference: Option<String>,
+    /// Number of the period [default: the only one that is settled and unpaid]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index)]
+    pub period: Option<u32>,
+}
+
+/// Arguments of `pervade agreement fund`.
+#[derive(Debug, Args)]
+pub struct FundArgs {
+    /// The agreement and the party.
+    #[command(flatten)]
+    pub step: StepArgs,
+    /// Amount in the agreement's currency, such as 250.00 [default: what the next period needs]
+    #[arg(value_name = "AMOUNT")]
+    pub amount: Option<String>,
+}
+
+/// Arguments of `pervade agreement replace`.
+#[derive(Debug, Args)]
+pub struct ReplaceArgs {
+    /// The agreement and the account.
+    #[command(flatten)]
+    pub step: StepArgs,
+    /// ID of the new device, or of the same one if it has a new key or mapping
+    #[arg(value_name = "DEVICE")]
+    pub device: String,
+    /// Time of the change, such as 2026-10-01T12:00:00Z. Both approvals must have the same arguments
+    #[arg(long, value_name = "TIME")]
+    pub from: String,
+    /// Number of the item
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1")]
+    pub item: u32,
+    /// Number of the item's source
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1")]
+    pub source: u32,
+    /// Property of the new device [default: that of the source]
+    #[arg(long, value_name = "NAME")]
+    pub property: Option<String>,
+    /// ID of the mapping [default: the one that the device uses]
+    #[arg(long, value_name = "ID")]
+    pub mapping: Option<B256>,
+    /// Last value of the old counter, in the unit of its readings
+    #[arg(long, value_name = "VALUE", requires = "first")]
+    pub last: Option<String>,
+    /// First value of the new counter
+    #[arg(long, value_name = "VALUE", requires = "last")]
+    pub first: Option<String>,
+}
+
+/// Arguments of `pervade agreement agent`.
+#[derive(Debug, Args)]
+pub struct AgentArgs {
+    /// Account of the agent, which replaces any other in all your agreements [default: the node's agent]
+    #[arg(value_name = "ADDRESS")]
+    pub agent: Option<Address>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+    /// The account for which the agent states.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade agreement consent`.
+#[derive(Debug, Args)]
+pub struct ConsentArgs {
+    /// Members or accounts. The consent covers an offer if both of its parties are listed
+    #[arg(value_name = "PARTY", required = true)]
+    pub parties: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+    /// The neutral account.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+pub(super) async fn plain(args: &StepArgs, kind: ActionKind) -> Result<(), NodeError> {
+    take(&Account::open(&args.party.account).await?, args.request(kind), args.yes).await
+}
+
+pub(super) async fn settle(SettleArgs { step, shares, period }: &SettleArgs) -> Result<(), NodeError> {
+    let account = Account::open(&step.party.account).await?;
+    let periods = details(&account.node, step.party.agreement, None).await?.periods;
+    let period = Some(choose(*period, &periods, "held", |period| period.stage == PeriodStage::Held)?);
+    take(&account, ActionRequest { period, shares: shares.clone(), ..step.request(ActionKind::Share) }, step.yes).await
+}
+
+pub(super) async fn paid(PaidArgs { step, reference, period }: &PaidArgs) -> Result<(), NodeError> {
+    let account = Account::open(&step.party.account).await?;
+    let periods = details(&account.node, step.party.agreement, None).await?.periods;
+    let is_unpaid = |period: &AgreementPeriod| period.stage == PeriodStage::Settled && !period.is_paid;
+    let period = Some(choose(*period, &periods, "settled and unpaid", is_unpaid)?);
+    let action = ActionRequest { period, reference: reference.clone(), ..step.request(ActionKind::RecordPayment) };
+    take(&account, action, step.yes).await
+}
+
+/// Returns the period that the user has named, or else the only one in a state. A step cannot be undone, so it never
+/// guesses among several.
+fn choose(
+    named: Option<u32>,
+    periods: &[AgreementPeriod],
+    state: &str,
+    fits: impl Fn(&AgreementPeriod) -> bool,
+) -> Result<u32, NodeError> {
+    let fitting: Vec<_> = periods.iter().filter(|period| fits(period)).map(|period| period.index).collect();
+    match (named, &fitting[..]) {
+        (Some(index), _) | (None, &[index]) => Ok(index),
+        (None, []) => Err(NodeError::Call { reason: format!("no period is {state}; see `pervade agreement show`") }),
+        (None, several) => {
+            let numbers: Vec<_> = several.iter().map(|index| ordinal(*index).to_string()).collect();
+            let reason = format!("is required, because the periods {} are {state}", numbers.join(", "));
+            Err(NodeError::Setting { setting: "period", reason })
+        }
+    }
+}
+
+pub(super) async fn fund(FundArgs { step, amount }: &FundArgs) -> Result<(), NodeError> {
+    let action = ActionRequest { amount: amount.clone(), ..step.request(ActionKind::Fund) };
+    take(&Account::open(&step.party.account).await?, action, step.yes).await
+}
+
+pub(super) async fn withdraw(args: &PartyArgs) -> Result<(), NodeError> {
+    let action = ActionRequest { kind: ActionKind::Withdraw, agreement: Some(args.agreement), ..Default::default() };
+    take(&Account::open(&args.account).await?, action, true).await
+}
+
+pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), NodeError> {
+    let (device, property) = (Some(args.device.clone()), args.property.clone());
+    let successor = SuccessorRequest {
+        item: args.item,
+        source: args.source,
+        from: args.from.clone(),
+        to: OfferSource { device, property, mapping: args.mapping, ..Default::default() },
+        last_value: args.last.clone(),
+        first_value: args.first.clone(),
+    };
+    let action = ActionRequest { successor: Some(successor), ..args.step.request(ActionKind::Succeed) };
+    take(&Account::open(&args.step.party.account).await?, action, args.step.yes).await
+}
+
+pub(super) async fn agent(args: &AgentArgs) -> Result<(), NodeError> {
+    let action = ActionRequest { kind: ActionKind::SetAgent, agent: args.agent, ..Default::default() };
+    take(&Account::open(&args.account).await?, action, args.yes).await
+}
+
+pub(super) async fn consent(args: &ConsentArgs) -> Result<(), NodeError> {
+    let action = ActionRequest { kind: ActionKind::Consent, parties: args.parties.clone(), ..Default::default() };
+    take(&Account::open(&args.account).await?, action, args.yes).await
+}
+
+impl StepArgs {
+    fn request(&self, kind: ActionKind) -> ActionRequest {
+        ActionRequest { kind, agreement: Some(self.party.agreement), ..Default::default() }
+    }
+}
+
+/// Has the node prepare a step for the account, and signs it.
+async fn take(account: &Account, mut step: ActionRequest, is_confirmed: bool) -> Result<(), NodeError> {
+    step.account = account.address();
+    let action: AgreementAction = request(&account.node, "pervade_prepareAgreementAction", &step).await?;
+    sign(account, &action.transactions, is_confirmed).await?;
+    Report::default().field("done", &action.label).print();
+    if let Some(id) = step.agreement {
+        print_next_step(&account.node, id).await;
+    }
+    Ok(())
+}
+
+/// Lists transactions, asks for confirmation, sends each after the previous one, and returns their receipts.
+pub(super) async fn sign(
+    account: &Account,
+    transactions: &[PreparedTransaction],
+    is_confirmed: bool,
+) -> Result<Vec<Value>, NodeError> {
+    if transactions.is_empty() {
+        return Err(account.node.error(format!("it has nothing for {} to sign", account.address())));
+    }
+    for PreparedTransaction { description, value, .. } in transactions {
+        let sent =
+            if value.is_zero() { String::new() } else { format!(" (sends {})", format_wei(value.saturating_to())) };
+        Report::default().field("sign", &format!("{description}{sent}")).print();
+    }
+    confirm(&format!("Sign as {}?", account.address()), is_confirmed)?;
+    let mut receipts = Vec::new();
+    for transaction in transactions {
+        receipts
+            .push(Box::pin(account.submit(transaction.to.into(), transaction.value, transaction.data.clone())).await?);
+    }
+    Ok(receipts)
+}

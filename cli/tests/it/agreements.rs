@@ -1,0 +1,171 @@
+//! Tests of `pervade agreement` against a development node. The book's pages run the usual path on several validators.
+use crate::process::{http_address, pervade, text};
+use pervade_node::{dev::mnemonic_accounts, keys::write_keystore};
+use pervade_semantics::write_rfc3339;
+use serde_json::{Value, json};
+use std::{
+    fs,
+    process::{Child, Output, Stdio},
+    time::UNIX_EPOCH,
+};
+
+const ROLES: [&str; 3] = ["supplier", "customer", "referee"];
+const RISKS: &str =
+    "--override past-start,short-deadlines,unknown-mapping,unsigned-source,related-arbiter,related-referee";
+const MAPPING: &str = r#"{"model": "urn:pervade:model:smart-meter:1", "format": "Json", "observations": [{
+    "property": "http://qudt.org/vocab/quantitykind/ActiveEnergy",
+    "each": "$.rows", "value": "@[1]", "time": {"path": "@[0]", "format": "unix-s"}}]}"#;
+
+/// A node, and a directory with a keystore for each role.
+struct Market {
+    node: Child,
+    url: String,
+    dir: tempfile::TempDir,
+    /// An offer of a day at 0.50 per kWh and up to 2 kW, for the meter `old`.
+    offer: Value,
+    /// The start of that day in Unix seconds, which was 30 hours ago.
+    start: u64,
+}
+
+impl Market {
+    fn open() -> Self {
+        let (dir, [port]) = (tempfile::tempdir().unwrap(), pervade_testkit::free_ports().unwrap());
+        let arguments =
+            format!("node --dev --dev.period 0 --http.port 0 --ws.port 0 --gateway.webhooks 127.0.0.1:{port}");
+        let mut node = pervade(dir.path()).args(arguments.split(' ')).stdout(Stdio::piped()).spawn().unwrap();
+        let url = format!("http://{}", http_address(&mut node));
+        let start = UNIX_EPOCH.elapsed().unwrap().as_secs() - 30 * 3_600;
+        let counter = json!({"maxPerHour": "2", "maxStepSeconds": "90m"});
+        let mut offer = json!({
+            "terms": "metered", "currency": "EUR", "start": write_rfc3339(start * 1_000), "period": "24h",
+            "sources": [{"device": "urn:example:old", "property": "ActiveEnergy"}],
+            "parameters": {"registers": [{"label": "Energy", "counter": counter, "prices": [{"value": "0.50"}]}]},
+        });
+        for (role, key) in ROLES.iter().zip(&mnemonic_accounts(7).unwrap()[4..]) {
+            write_keystore(&dir.path().join(role), key, "").unwrap();
+            offer[role] = json!(key.address());
+        }
+        fs::write(dir.path().join("mapping.json"), MAPPING).unwrap();
+        Self { node, url, dir, offer, start }
+    }
+
+    fn run(&self, role: &str, line: &str) -> Output {
+        fs::write(self.dir.path().join("offer.json"), self.offer.to_string()).unwrap();
+        let environment = [("PERVADE_RPC", self.url.as_str()), ("PERVADE_KEY", role)];
+        pervade(self.dir.path()).envs(environment).args(line.split(' ')).output().unwrap()
+    }
+
+    /// Requires a command to succeed and to print `expected`, and returns its output.
+    #[track_caller]
+    fn prints(&self, role: &str, line: &str, expected: &str) -> String {
+        let output = self.run(role, line);
+        let all = text(&output.stdout) + &text(&output.stderr);
+        assert!(output.status.success() && all.contains(expected), "{line}: {all}");
+        all
+    }
+
+    #[track_caller]
+    fn refuses(&self, role: &str, line: &str, expected: &str) {
+        let output = self.run(role, line);
+        let error = text(&output.stderr);
+        assert!(!output.status.success() && error.contains(expected), "{line}: {}{error}", text(&output.stdout));
+    }
+
+    /// Adds a meter of the referee, which sends rows of the day's hour and the register in Wh.
+    async fn meter(&self, name: &str, rows: impl Iterator<Item = [u64; 2]>) {
+        let added =
+            self.prints("referee", &format!("thing add urn:example:{name} --webhook --mapping mapping.json"), "");
+        let field = |label: &str| added.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next());
+        let rows: Vec<_> = rows.map(|[hour, value]| [self.start + hour * 3_600, value]).collect();
+        let post = reqwest::Client::new().post(field("webhook").unwrap()).bearer_auth(field("secret").unwrap());
+        post.body(json!({"rows": rows}).to_string()).send().await.unwrap().error_for_status().unwrap();
+        while !text(&self.run("referee", &format!("thing latest urn:example:{name}")).stdout).contains("W.h") {}
+    }
+
+    fn agree(&self) {
+        self.prints("supplier", &format!("agreement offer offer.json {RISKS} --yes"), "agreement  1");
+        self.prints("customer", &format!("agreement accept 1 {RISKS} --yes"), "accepted");
+        self.prints("referee", "agreement accept 1 --yes", "accepted");
+    }
+}
+
+impl Drop for Market {
+    fn drop(&mut self) {
+        let _ = self.node.kill().and_then(|()| self.node.wait());
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_signed_without_the_overrides_and_a_confirmation() {
+    let mut market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    market.offer["parameters"]["registers"][0]["label"] = json!("Energy\u{1b}[8m");
+    assert!(!market.prints("supplier", "agreement try offer.json", "due        12.00 EUR").contains('\x1b'));
+
+    market.refuses("supplier", "agreement offer offer.json --yes", "unknown-mapping");
+    market.refuses("supplier", &format!("agreement offer offer.json {RISKS}"), "--yes");
+    market.prints("supplier", "agreement list", "no agreements");
+    market.prints("supplier", &format!("agreement offer offer.json {RISKS} --yes"), "agreement  1");
+
+    market.refuses("customer", "agreement review 1", "--override");
+    market.refuses("customer", "agreement accept 1 --override past-start --yes", "unknown-mapping");
+    market.refuses("supplier", &format!("agreement accept 1 {RISKS} --yes"), "needs no acceptance");
+    assert!(!market.prints("customer", &format!("agreement review 1 {RISKS}"), "$.rows").contains('\x1b'));
+    market.prints("customer", "agreement list --waiting", "please accept");
+    market.refuses("customer", "agreement show 1 --wait=1s", "no outcome yet");
+    market.prints("customer", "agreement end 1 --yes", "done");
+    market.refuses("supplier", "agreement show 1 --wait", "was declined");
+}
+
+#[tokio::test]
+async fn an_exchanged_meter_is_billed_and_proved() {
+    let market = Market::open();
+    market.meter("old", (0..10).map(|hour| [hour, 800_000 + 1_000 * hour])).await;
+    market.meter("new", (11..29).map(|hour| [hour, 17 + 500 * (hour - 10)])).await;
+    market.agree();
+    market.prints("customer", "explain --agreement 1", "counted    10 readings\ngap");
+    market.refuses("supplier", "agreement invoice 1", "no period is settled");
+
+    let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
+    for role in ["supplier", "customer"] {
+        market.prints(
+            role,
+            &format!("agreement replace 1 urn:example:new --from {time} --last 810000 --first 17 -y"),
+            "done",
+        );
+    }
+    market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
+    market.prints("supplier", "agreement paid 1 --yes", "done");
+    market.refuses("supplier", "agreement paid 1 --yes", "no period is settled and unpaid");
+
+    let anchor = format!("--checkpoint {}", text(&market.run("customer", "checkpoint").stdout).trim());
+    market.prints("customer", &format!("agreement prove 1 bill.json {anchor}"), "bill.json");
+    market.prints("customer", &format!("verify bill.json {anchor}"), "8.50 EUR");
+}
+
+#[tokio::test]
+async fn the_referee_divides_what_a_silent_meter_leaves_open() {
+    let mut market = Market::open();
+    market.meter("old", (0..=4).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    (market.offer["waitingTime"], market.offer["highest"]) = (json!("1s"), json!("12.00"));
+    market.agree();
+    market.prints("supplier", "agreement show 1 --wait", "due        2.00 EUR\nheld       10.00 EUR");
+    market.prints("supplier", "agreement settle 1 100% --yes", "done");
+    market.prints("customer", "agreement show 1", "proposes 100%");
+    market.prints("referee", "agreement settle 1 70% --yes", "done");
+    market.prints("customer", "agreement show 1", "status     ended\ndue        9.00 EUR");
+}
+
+#[tokio::test]
+async fn a_customer_funds_further_periods_and_ends_an_escrow() {
+    let mut market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    let offer = &mut market.offer;
+    (offer["currency"], offer["start"], offer["periods"], offer["highest"]) =
+        (json!("ether"), json!("now"), json!(3), json!("30"));
+    market.agree();
+    market.prints("customer", "agreement fund 1 --yes", "sends 30 ether");
+    market.prints("customer", "agreement agent 0x1000000000000000000000000000000000000001 --yes", "done");
+    market.prints("customer", "agreement end 1 --yes", "done");
+    market.prints("customer", "agreement show 1", "canceled");
+}
