@@ -27,39 +27,29 @@ macro_rules! library {
 
 type Files = &'static [(&'static str, &'static str)];
 
-/// The interfaces, base contracts and Foundry mocks that every project gets.
-const LIBRARY: Files = library![
-    "Agreement.sol",
+/// The interfaces, base contracts and Foundry mocks of a project with a contract.
+const CONTRACT_LIBRARY: Files = library![
     "DatabaseClient.sol",
     "FleetClient.sol",
+    "IAgreements.sol",
     "IContractDatabase.sol",
     "IFleetCommands.sol",
-    "IMeasurements.sol",
+    "ISettlement.sol",
     "IPrecompile.sol",
     "IPrivateStreams.sol",
     "ISemantics.sol",
     "IThings.sol",
-    "ITotals.sol",
     "PervasiveContract.sol",
     "SemanticClient.sol",
     "Services.sol",
     "ThingClient.sol",
     "TriggerClient.sol",
-    "openzeppelin/LICENSE",
-    "openzeppelin/interfaces/IERC1363.sol",
-    "openzeppelin/interfaces/IERC165.sol",
-    "openzeppelin/interfaces/IERC20.sol",
-    "openzeppelin/token/ERC20/IERC20.sol",
-    "openzeppelin/token/ERC20/utils/SafeERC20.sol",
-    "openzeppelin/utils/introspection/IERC165.sol",
     "test/MockDatabase.sol",
     "test/MockGeodesy.sol",
-    "test/MockMeasurements.sol",
     "test/MockPrivateStreams.sol",
     "test/MockSemantics.sol",
     "test/MockStorage.sol",
     "test/MockThings.sol",
-    "test/MockTotals.sol",
     "test/MockTriggerQueues.sol",
     "test/MockTriggerRules.sol",
     "test/MockTriggers.sol",
@@ -67,16 +57,13 @@ const LIBRARY: Files = library![
 ];
 
 /// The files that all templates share.
-const COMMON: Files = embed![
-    ".gitignore" = "templates/gitignore",
-    "foundry.toml" = "templates/foundry.toml",
-    "solc.js" = "templates/solc.js",
-    "solidity.js" = "templates/solidity.js",
-];
+const COMMON: Files = embed![".gitignore" = "templates/gitignore", "solc.js" = "templates/solc.js",];
 
 const SENSOR: Files = embed![
     "README.md" = "templates/sensor/README.md",
     "package.json" = "templates/sensor/package.json",
+    "foundry.toml" = "templates/sensor/foundry.toml",
+    "solidity.js" = "templates/sensor/solidity.js",
     "chain.js" = "templates/sensor/chain.js",
     "thing.js" = "templates/sensor/thing.js",
     "src/NAME.sol" = "templates/sensor/src/NAME.sol",
@@ -84,54 +71,30 @@ const SENSOR: Files = embed![
     "test/NAME.t.sol" = "templates/sensor/test/NAME.t.sol",
 ];
 
-const COLD_CHAIN: Files = embed![
-    "README.md" = "templates/cold-chain/README.md",
-    "package.json" = "templates/cold-chain/package.json",
-    "terms.json" = "templates/cold-chain/terms.json",
-    "trip.json" = "templates/cold-chain/trip.json",
-    "scripts/agree.js" = "templates/cold-chain/scripts/agree.js",
-    "scripts/cooler.js" = "templates/cold-chain/scripts/cooler.js",
-    "scripts/drive.js" = "templates/cold-chain/scripts/drive.js",
-    "scripts/parties.js" = "templates/parties.js",
-    "scripts/settle.js" = "templates/cold-chain/scripts/settle.js",
-    "scripts/shipment.js" = "templates/cold-chain/scripts/shipment.js",
-    "mappings/truck.json" = "models/cold-chain/json-tracker.mapping.json",
-    "mappings/logger.json" = "models/climate/milesight-em300.mapping.json",
-    "src/ColdChain.sol" = "examples/ColdChain.sol",
-    "test/ColdChain.t.sol" = "../tests/clients/forge/test/ColdChain.t.sol",
+/// The library for the terms of agreements.
+const TERMS_LIBRARY: Files = library![
+    "terms/Arrivals.sol",
+    "terms/Bills.sol",
+    "terms/Counters.sol",
+    "terms/Events.sol",
+    "terms/ITerms.sol",
+    "terms/Polygons.sol",
+    "terms/Ranges.sol",
+    "terms/Readings.sol",
+    "terms/Signals.sol",
+    "terms/Tariffs.sol",
+    "terms/TermsTest.sol",
+    "terms/Usages.sol",
 ];
 
-const METERED: Files = embed![
-    "README.md" = "templates/metered/README.md",
-    "mappings/meter.json" = "templates/metered/mappings/meter.json",
-    "mappings/model.json" = "templates/metered/mappings/model.json",
-    "mappings/smart-meter/dsmr.json" = "models/smart-meter/dsmr.mapping.json",
-    "mappings/smart-meter/model.json" = "models/smart-meter/model.json",
-    "mappings/smart-meter/ocmf.json" = "models/smart-meter/ocmf.mapping.json",
-    "package.json" = "templates/metered/package.json",
-    "scripts/agree.js" = "templates/metered/scripts/agree.js",
-    "scripts/bill.js" = "templates/metered/scripts/bill.js",
-    "scripts/billing.js" = "templates/metered/scripts/billing.js",
-    "scripts/correct.js" = "templates/metered/scripts/correct.js",
-    "scripts/devices.js" = "templates/metered/scripts/devices.js",
-    "scripts/exchange.js" = "templates/metered/scripts/exchange.js",
-    "scripts/households.js" = "templates/metered/scripts/households.js",
-    "scripts/prepay.js" = "templates/metered/scripts/prepay.js",
-    "scripts/simulate.js" = "templates/metered/scripts/simulate.js",
-    "scripts/tariff.js" = "templates/metered/scripts/tariff.js",
-    "terms.json" = "templates/metered/terms.json",
-    "test/tariff.test.js" = "templates/metered/test/tariff.test.js",
-    "scripts/parties.js" = "templates/parties.js",
-    "src/Households.sol" = "examples/Households.sol",
-    "src/Metered.sol" = "examples/Metered.sol",
-    "src/Token.sol" = "../tests/contracts/Token.sol",
-];
-
-/// The imports of the repository's examples, and what they become in a project.
-const IMPORTS: [(&str, &str); 3] = [
-    ("\"../Agreement.sol", "\"./pervade/Agreement.sol"),
-    ("\"pervade/examples/", "\"../src/"),
-    ("\"pervade/", "\"../src/pervade/"),
+const TERMS: Files = embed![
+    "README.md" = "templates/terms/README.md",
+    "foundry.toml" = "templates/terms/foundry.toml",
+    "package.json" = "templates/terms/package.json",
+    "offer.json" = "templates/terms/offer.json",
+    "readings.csv" = "templates/terms/readings.csv",
+    "src/NAME.sol" = "templates/terms/src/NAME.sol",
+    "test/NAME.t.sol" = "templates/terms/test/NAME.t.sol",
 ];
 
 /// A kind of project.
@@ -140,16 +103,14 @@ pub enum Template {
     /// A contract that reads a sensor and raises an alarm above a limit
     #[default]
     Sensor,
-    /// An escrow that pays a carrier, less a penalty for a warm shipment
-    ColdChain,
-    /// Recurring bills for the consumption of meters, under a tariff in local time
-    Metered,
+    /// Custom terms for an agreement, which turn readings into a bill
+    Terms,
 }
 
 /// Arguments of `pervade new-contract`.
 #[derive(Debug, Args)]
 pub struct NewContractArgs {
-    /// Name of the Solidity contract and of the new project directory [default: Sensor, ColdChain or Metered]
+    /// Name of the Solidity contract and of the new project directory [default: Sensor or Terms]
     #[arg(value_name = "NAME", value_parser = contract_name)]
     pub name: Option<String>,
     /// Kind of project
@@ -165,21 +126,19 @@ pub struct NewContractArgs {
 /// # Errors
 /// Returns an error if the project directory already exists or a file cannot be written.
 pub fn run(args: &NewContractArgs) -> Result<(), NodeError> {
-    let (files, placeholder, default_name) = match args.template {
-        Template::Sensor => (SENSOR, "NAME", "Sensor"),
-        Template::ColdChain => (COLD_CHAIN, "ColdChain", "ColdChain"),
-        Template::Metered => (METERED, "Metered", "Metered"),
+    let (library, files, default_name) = match args.template {
+        Template::Sensor => (CONTRACT_LIBRARY, SENSOR, "Sensor"),
+        Template::Terms => (TERMS_LIBRARY, TERMS, "Terms"),
     };
     let name = args.name.as_deref().unwrap_or(default_name);
     let project = args.dir.join(name);
     let created = fs::create_dir_all(&args.dir).and_then(|()| fs::create_dir(&project));
     created.map_err(NodeError::file("create", &project))?;
-    for (path, text) in LIBRARY.iter().chain(COMMON) {
+    for (path, text) in library.iter().chain(COMMON) {
         write(&project.join(path), text)?;
     }
     for (path, text) in files {
-        let text = IMPORTS.iter().fold(text.replace(placeholder, name), |text, (old, new)| text.replace(old, new));
-        write(&project.join(path.replace(placeholder, name)), &text)?;
+        write(&project.join(path.replace("NAME", name)), &text.replace("NAME", name))?;
     }
     println!("{} is ready: cd {} && npm install && npm test", project.display(), project.display());
     Ok(())
@@ -221,6 +180,22 @@ mod tests {
         let imports = contract.matches("from \"./").count();
         assert!(imports > 0 && !contract.contains("NAME"), "{contract}");
         assert!(run(&args).is_err(), "an existing project must not be overwritten");
+    }
+
+    #[test]
+    fn projects_have_every_file_that_they_import() {
+        for (template, files) in
+            [(Template::Sensor, [CONTRACT_LIBRARY, SENSOR]), (Template::Terms, [TERMS_LIBRARY, TERMS])]
+        {
+            let temp = tempfile::tempdir().unwrap();
+            run(&NewContractArgs { name: Some("NAME".into()), template, dir: temp.path().to_owned() }).unwrap();
+            for (path, text) in files.concat() {
+                let file = temp.path().join("NAME").join(path);
+                for import in text.split('"').filter(|text| text.starts_with('.') && text.ends_with(".sol")) {
+                    assert!(file.parent().unwrap().join(import).exists(), "{path} imports {import}");
+                }
+            }
+        }
     }
 
     #[test]
