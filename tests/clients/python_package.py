@@ -25,7 +25,7 @@ from requests.exceptions import ConnectionError as ConnectionFailure
 from web3 import HTTPProvider
 from web3.exceptions import Web3RPCError
 
-from pervade_client import PROTOCOL_VERSION, Device, Ed25519Key, LightClient, Message, Outbox, P256Key, ResendBuffer, RevertError, Secp256k1Key, connect, observations_of_log
+from pervade_client import PROTOCOL_VERSION, Device, Ed25519Key, LightClient, Message, NotApproved, Outbox, P256Key, ResendBuffer, RevertError, Secp256k1Key, connect, observations_of_log
 from pervade_client.device import DeviceRequest, SigningDomain, digest
 from pervade_client.keys import KEYS
 
@@ -177,6 +177,35 @@ def publishes_and_reads_values_with_each_key_type():
         assert (latest[TEMPERATURE].time_source, observations[1].time_source) == ("message", "message")
         newest = next(w3.pervade.observations(sensor, newest_first=True))
         assert newest.value == Decimal("-3.25")
+
+
+@step
+def takes_an_agreement_from_the_offer_to_the_invoice():
+    meter, mapping = device("meter"), w3.pervade.define(MODELS / "energy-meter" / "tasmota-energy.mapping.json")
+    buyer, start = Account.create(), int(time.time()) - 3 * 3600
+    w3.eth.wait_for_transaction_receipt(w3.eth.send_transaction({"to": buyer.address, "value": 10**19}))
+    supplier, customer = w3.pervade.agreements, connect(HTTP, buyer).pervade.agreements
+    for quarter in range(9):
+        w3.pervade.publish(meter.sign({"ENERGY": {"Total": 100 + quarter}}, mapping, observed_at_ms=(start + 900 * quarter) * 1000))
+    offer = {
+        "terms": "metered", "supplier": owner.address, "customer": buyer.address, "currency": "EUR",
+        "start": datetime.fromtimestamp(start, timezone.utc).isoformat(), "period": "1h",
+        "sources": [{"device": meter.id, "property": "ActiveEnergy", "mapping": w3.to_hex(HexBytes(mapping))}],
+        "parameters": {"registers": [{"label": "Energy", "counter": {"maxPerHour": "11"}, "prices": [{"value": "0.25"}]}]}}
+    raises(NotApproved, "past-start", lambda: supplier.offer(supplier.draft(offer)))
+    risks = ["past-start", "no-referee", "related-arbiter"]
+    number = supplier.offer(supplier.draft(offer, risks))
+    assert [row["id"] for row in customer.list(account=buyer.address, waiting=True)] == [number]
+    customer.accept(customer.review(number, risks))
+    deadline = time.monotonic() + 120
+    while (bill := customer.bill(number))["stage"] != "settled":
+        assert time.monotonic() < deadline, bill
+        time.sleep(0.2)
+    assert bill["amounts"]["due"] == "1.00", bill
+    parties = {"seller": {"name": "Utility", "country": "DE", "vatId": "DE123456789"}, "buyer": {"name": "Bakery", "country": "DE"}}
+    assert supplier.invoice(number, 0, vatPercent="19", **parties)["gross"] == "1.19"
+    supplier.act("recordPayment", number, period=0)
+    assert customer.get(number)["periods"][0]["isPaid"]
 
 
 @step

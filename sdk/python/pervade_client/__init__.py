@@ -7,6 +7,7 @@
 which verifies certificates and proofs.
 """
 
+from .agreements import Agreements, NotApproved
 from .certificates import Header, ProofError
 from .connection import PervadeWeb3, RevertError, connect, explain_revert
 from .device import Device, DeviceRequest, Message, SigningDomain
@@ -26,5 +27,5 @@ __all__ = [
     "Aggregate", "Delivery", "Device", "DeviceRequest", "Ed25519Key", "Header", "Key", "KeyType", "LightClient", "Message", "Observation", "Outbox",
     "OutboxFull", "P256Key", "Pervade", "PervadeWeb3", "Position", "ProofError", "ProvedAccount", "ProvedLog",
     "ProvedReceipt", "RequestResult", "ResendBuffer", "RevertError", "Secp256k1Key", "SigningDomain", "connect", "explain_revert",
-    "OBSERVED_TOPIC", "PROTOCOL_VERSION", "SEMANTICS_ADDRESS", "observations_of_log",
+    "OBSERVED_TOPIC", "PROTOCOL_VERSION", "SEMANTICS_ADDRESS", "observations_of_log", "Agreements", "NotApproved",
 ]

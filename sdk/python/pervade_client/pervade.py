@@ -21,6 +21,7 @@ from web3.module import Module
 from web3.logs import DISCARD
 from web3.types import TxReceipt
 
+from .agreements import Agreements
 from .connection import INTERFACES, RevertError, with_margin
 from .device import THINGS_ADDRESS, Device, Message, SigningDomain, bytes32
 from .observations import KINDS, Aggregate, Observation, from_history, merge_aggregates
@@ -102,6 +103,11 @@ class Pervade(Module):
     @cached_property
     def governance(self) -> Contract:
         return self.w3.eth.contract(GOVERNANCE_ADDRESS, abi=INTERFACES["IGovernance"])
+
+    @cached_property
+    def agreements(self) -> Agreements:
+        """The review and the life cycle of agreements."""
+        return Agreements(self.w3)
 
     # --- Things ---
 

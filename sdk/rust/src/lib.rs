@@ -18,7 +18,7 @@
 //! | Feature | Adds |
 //! |---|---|
 //! | `serde` | Deserialization of JSON-RPC responses. |
-//! | `http` | `HttpRpcClient`, `TransactionSender`, and `ChainClient`, which verifies what it reads. |
+//! | `http` | `HttpRpcClient`, `TransactionSender`, `AgreementClient`, and `ChainClient`, which verifies what it reads. |
 //! | `blocking` | `blocking::ChainClient`, for programs without an async runtime. |
 //! | `outbox` | `outbox::Outbox`, an on-disk queue that retries until its entries are on chain. |
 //!
@@ -55,6 +55,8 @@ extern crate alloc;
 extern crate std;
 
 mod account;
+#[cfg(feature = "http")]
+mod agreements;
 #[cfg(feature = "blocking")]
 pub mod blocking;
 #[cfg(feature = "http")]
@@ -80,6 +82,8 @@ pub mod rpc;
 mod sender;
 
 pub use account::{Account, Call, Fees, SignedTransaction};
+#[cfg(feature = "http")]
+pub use agreements::{AgreementClient, AgreementStepError};
 #[cfg(feature = "http")]
 pub use chain::ChainClient;
 pub use device::{Device, DeviceRequest, MessageNumber, SignatureFormat, message_json};
