@@ -1,39 +1,22 @@
-//! The cold-chain story, which the book's tutorial builds step by step. A truck goes offline while it is warm.
-use crate::network::{DemoNetwork, WAIT, ether};
-use alloy_primitives::{Address, B256, I256, U256, keccak256};
-use alloy_sol_types::SolValue;
+//! The cold-chain story, which the book builds step by step. A truck goes offline while it is warm.
+use crate::{agreement::DemoAgreement, network::DemoNetwork};
 use eyre::ensure;
-use pervade_contracts::{
-    Agreement,
-    IMeasurements::{self, MeasurementTerms},
-    IThings,
-    addresses::THINGS_ADDRESS,
-};
-use pervade_tests::{
-    gateway::{AccountClient, SimulatedDevice, now_ms},
-    harness::dev_account,
-};
+use pervade_client::rpc_types::PeriodStage;
+use pervade_tests::gateway::{SimulatedDevice, now_ms};
 use serde_json::json;
+use std::ops::Range;
 
 const TRUCK: &str = "truck-7";
 /// The time between two readings, in seconds.
-const SLOT_SECONDS: u32 = 600;
-/// The time for stored readings to reach the chain after the arrival, in seconds.
-const GRACE_SECONDS: u32 = 15;
-/// The temperature in °C, the latitude and the longitude of each reading. The first precedes the trip, and the last
-/// is at the destination.
-const TRIP: [[f64; 3]; 8] = [
-    [4.0, 52.39, 12.55],
-    [4.1, 52.39, 12.55],
-    [5.3, 52.38, 12.72],
-    [12.4, 52.36, 12.89],
-    [11.2, 52.38, 13.05],
-    [5.8, 52.43, 13.19],
-    [4.4, 52.50, 13.28],
-    [4.2, 52.52, 13.405],
-];
+const STEP_SECONDS: u32 = 300;
+/// The number of readings, which start before the trip and end after it.
+const READINGS: u32 = 30;
+/// The first reading at the destination.
+const ARRIVAL: u32 = 25;
+/// The readings at 9 °C.
+const WARM: Range<u32> = 10..16;
 /// The readings that the truck takes without a connection.
-const OFFLINE: std::ops::Range<u64> = 3..6;
+const OFFLINE: Range<u32> = 8..18;
 
 pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     let model = include_str!("../../../contracts/models/cold-chain/model.json");
@@ -42,68 +25,42 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     let truck = SimulatedDevice::new(&network.owner, TRUCK);
     let about = json!({ "title": "Truck 7", "description": "A refrigerated truck that signs its readings." });
     network.register(&truck, TRUCK, about).await?;
-    let start = now_ms() / 1_000 - 6 * u64::from(SLOT_SECONDS);
-    let mut shipper = AccountClient::new(network.explorer_url(), dev_account(4)).await?;
-    let escrow = agree(&mut network.owner, &mut shipper, &truck, mapping, start).await?;
+    let sources =
+        ["geo", "Temperature"].map(|name| json!({ "device": truck.id(), "property": name, "mapping": mapping }));
+    let offer = json!({
+        "title": "Medicine to Berlin", "terms": "cold-chain", "currency": "EUR", "start": "-2h", "period": "24h",
+        "sources": sources,
+        "parameters": {
+            "price": "2000.00", "low": "2", "high": "8", "allowedSeconds": "10m", "penaltyPerHour": "600.00",
+            "destination": { "latitude": "52.52", "longitude": "13.405" },
+        },
+    });
+    let agreement = DemoAgreement::sign(network, offer, &["past-start", "no-referee"]).await?;
     network
-        .narrate("A food maker puts 10 ether in escrow. Each minute above 8 °C costs the carrier 0.15 ether.")
+        .narrate("The freight is 2,000 EUR. After 10 minutes above 8 °C, each minute costs the carrier 10 EUR.")
         .await?;
 
-    let message = |(slot, [celsius, latitude, longitude]): (u64, [f64; 3])| {
-        let seconds = start - u64::from(SLOT_SECONDS) + slot * u64::from(SLOT_SECONDS);
-        let payload = json!({ "ts": seconds, "temperature": celsius, "lat": latitude, "lon": longitude });
-        truck.signed_json(slot + 1, seconds * 1_000, mapping, payload.to_string().as_bytes())
+    let now = now_ms() / 1_000;
+    let message = |step: u32| {
+        let seconds = now - u64::from((READINGS - 1 - step) * STEP_SECONDS);
+        let longitude = 13.405 - f64::from(ARRIVAL.saturating_sub(step)) / 12.5;
+        let celsius = if WARM.contains(&step) { 9 } else { 6 };
+        let payload = json!({ "ts": seconds, "temperature": celsius, "lat": 52.52, "lon": longitude });
+        truck.signed_json(u64::from(step) + 1, seconds * 1_000, mapping, payload.to_string().as_bytes())
     };
-    let (stored, live): (Vec<_>, Vec<_>) = (0..).zip(TRIP).partition(|(slot, _)| OFFLINE.contains(slot));
-    network.deliver(&truck, TRUCK, TRIP.len() as u64, &Vec::from_iter(live.into_iter().map(message))).await?;
-    let measurement = network.owner.view(escrow, &Agreement::measurementCall {}).await?;
-    let before = network.owner.view(THINGS_ADDRESS, &IMeasurements::outcomeOfCall { measurement }).await?;
-    // The missing sequence numbers could also belong to the slots on either side.
-    ensure!((before.exposedSeconds, before.gapSeconds) == (0, 3_000), "the gap was not measured");
-    network.narrate("The truck arrives. All its readings are cold, but it was offline for 30 minutes.").await?;
+    let live: Vec<_> = (0..READINGS).filter(|step| !OFFLINE.contains(step)).map(message).collect();
+    network.deliver(&truck, TRUCK, READINGS.into(), &live).await?;
+    let open = agreement.bill(|bill| bill.amounts.estimate == "2000.00" && bill.amounts.held != "0.00").await?.amounts;
+    let text = format!("The truck arrives with only cold readings, but ten are missing. {} EUR are held.", open.held);
+    network.narrate(&text).await?;
 
-    network.deliver(&truck, TRUCK, OFFLINE.end, &Vec::from_iter(stored.into_iter().map(message))).await?;
-    network.narrate("It sends its stored readings, which show 20 minutes at 11 to 12 °C.").await?;
+    network.deliver(&truck, TRUCK, OFFLINE.end.into(), &Vec::from_iter(OFFLINE.map(message))).await?;
+    network.narrate("It sends its stored readings, which show 30 minutes at 9 °C.").await?;
     network.print_link(&format!("thing/{}", truck.id()));
 
-    let carrier = Agreement::creditCall { account: network.owner.address() };
-    network.owner.wait_for(escrow, &carrier, WAIT, |credit| !credit.is_zero()).await?;
-    let earned = network.owner.view(escrow, &carrier).await?;
-    let refund = network.owner.view(escrow, &Agreement::creditCall { account: shipper.address() }).await?;
-    ensure!((earned, refund) == (ether(7), ether(3)), "the carrier got {earned} wei and the shipper {refund} wei");
-    network.narrate("After the grace period, the carrier gets 7 ether and the food maker 3 ether back.").await
-}
-
-/// Deploys the escrow, and has both parties accept it.
-async fn agree(
-    carrier: &mut AccountClient,
-    shipper: &mut AccountClient,
-    tracker: &SimulatedDevice,
-    mapping: B256,
-    start: u64,
-) -> eyre::Result<Address> {
-    let terms = MeasurementTerms {
-        supplier: carrier.address(),
-        customer: shipper.address(),
-        thing: tracker.id(),
-        keyType: IThings::KeyType::Secp256k1,
-        key: tracker.public_key().into(),
-        mappingId: mapping,
-        destination: vec![I256::from_raw(U256::from(525_200_000) << 128 | U256::from(134_050_000))],
-        radiusMeters: 200,
-        startTime: start,
-        endTime: start + 12 * u64::from(SLOT_SECONDS),
-        interval: SLOT_SECONDS,
-        graceSeconds: GRACE_SECONDS,
-        ..MeasurementTerms::at_most(keccak256("http://qudt.org/vocab/quantitykind/Temperature"), I256::try_from(8)?)
-    };
-    let code = include_str!("../../../tests/contracts/ColdChain.hex");
-    let payment = Agreement::Payment { price: ether(10).to(), ..Default::default() };
-    let arguments = (terms, payment, 0u32, 150_000_000_000_000_000_u128 / 60).abi_encode_params();
-    let escrow = shipper.deploy(code, arguments, U256::ZERO).await?;
-    let measurement = shipper.view(escrow, &Agreement::measurementCall {}).await?;
-    carrier.things(&IMeasurements::approveMeasurementCall { measurement }).await?;
-    carrier.call(escrow, &Agreement::acceptCall {}, U256::ZERO).await?;
-    shipper.call(escrow, &Agreement::fundCall {}, ether(10)).await?;
-    Ok(escrow)
+    let bill = agreement.bill(|bill| bill.stage == PeriodStage::Settled).await?;
+    ensure!(bill.amounts.due == "1800.00" && bill.amounts.held == "0.00", "{bill:?}");
+    network.narrate("The nodes of both parties state the same bill, so the shipper owes 1,800 EUR.").await?;
+    network.print_link(&format!("agreement/{}", agreement.id));
+    Ok(())
 }

@@ -7,6 +7,7 @@
 //!
 //! Each story checks its outcome, and the program fails if a check does not hold. The scenarios in
 //! [`pervade_tests::gateway`] test the same use cases more thoroughly.
+mod agreement;
 mod cold_chain;
 mod delivery;
 mod interactive;

@@ -116,7 +116,7 @@ impl DemoNetwork {
         self.cluster.node(0).wait_for_height(self.head().await? + count, WAIT).await.map(drop)
     }
 
-    async fn head(&self) -> eyre::Result<u64> {
+    pub(crate) async fn head(&self) -> eyre::Result<u64> {
         Ok(parse_quantity(&self.owner.rpc.call("eth_blockNumber", json!([])).await?)?.to())
     }
 
