@@ -4,66 +4,48 @@ pragma solidity ^0.8.24;
 import {IThings} from "../IThings.sol";
 import {TriggerClient} from "../TriggerClient.sol";
 
-/// @title An escrow that pays the supplier when a container reaches the retailer
-/// @notice The container has arrived when it is within 50 meters of the retailer, based on signed positions that are
-/// at most a minute apart. The payment needs no user transaction. If the deadline passes first, the customer can claim
-/// a refund. ColdChain.sol is a more complete escrow.
+/// @title Announces each arrival of a container at a retailer
+/// @notice A container has arrived when it is within 50 meters of the retailer, based on signed positions that are at most a minute apart.
+/// A device's owner can switch a trigger off, so this contract moves no money. An agreement with HandoverTerms.sol pays for the delivery.
 contract AssetTracking is TriggerClient {
-    /// @dev The maximum time between the two positions, in seconds.
-    uint64 private constant MAX_GAP = 60;
-
-    address public immutable customer;
-    address payable public immutable supplier;
-    bytes32 public immutable container;
+    address public immutable owner = msg.sender;
+    /// @notice One container, or a fleet of them.
+    bytes32 public immutable containers;
     bytes32 public immutable retailer;
-    uint64 public immutable deadline;
-    /// @notice The amount that the supplier receives, in wei.
-    uint256 public price;
     uint256 public trigger;
+    mapping(bytes32 container => uint256) public arrivals;
 
-    event Arrived(uint64 timeMs, uint256 paid);
+    event Arrived(bytes32 indexed container, uint64 timeMs);
 
-    error NotCustomer(address caller);
+    error NotOwner(address caller);
     error AlreadyArmed();
-    error TooEarly(uint64 deadline);
 
-    constructor(bytes32 container_, bytes32 retailer_, address payable supplier_, uint64 deadline_) payable {
-        (customer, supplier, deadline) = (msg.sender, supplier_, deadline_);
-        (container, retailer) = (container_, retailer_);
-        price = msg.value;
+    constructor(bytes32 containers_, bytes32 retailer_) {
+        (containers, retailer) = (containers_, retailer_);
     }
 
-    /// @notice Creates the trigger. The owners of both things must have granted permission to watch them. The value
-    /// sent pays for the trigger.
+    /// @notice Creates the trigger, for which the value sent pays. The owners of the devices must have granted permission to watch them.
     function arm() external payable {
-        if (msg.sender != customer) revert NotCustomer(msg.sender);
+        if (msg.sender != owner) revert NotOwner(msg.sender);
         if (trigger != 0) revert AlreadyArmed();
-        IThings.Trigger memory settings = _colocatedTrigger(container, retailer, 50, MAX_GAP);
+        IThings.Trigger memory settings = _colocatedTrigger(containers, retailer, 50, 1 minutes);
         settings.hysteresis = 20;
-        // The trigger releases funds, so it requires device signatures instead of gateway attestations.
         settings.minTrustLevel = IThings.TrustLevel.Device;
         settings.startTime = uint64(block.timestamp);
         trigger = _createTrigger(settings, msg.value);
     }
 
-    /// @notice After the deadline, refunds the price if it is still unpaid, and the unused trigger balance.
-    function refund() external {
-        if (block.timestamp <= deadline) revert TooEarly(deadline);
+    /// @notice Deletes the trigger, and returns its unused balance.
+    function disarm() external {
+        if (msg.sender != owner) revert NotOwner(msg.sender);
         _deleteTrigger(trigger);
-        _withdrawTriggerFunds(customer);
-        _pay(customer);
+        trigger = 0;
+        _withdrawTriggerFunds(owner);
     }
 
     function _onFiring(uint256, IThings.Firing calldata firing) internal override {
-        if (block.timestamp > deadline || price == 0) return;
-        emit Arrived(firing.timeMs, price);
-        _pay(supplier);
-    }
-
-    function _pay(address to) private {
-        uint256 wei_ = price;
-        price = 0;
-        (bool sent,) = to.call{value: wei_}("");
-        require(sent, "payment failed");
+        bytes32 container = firing.thing == retailer ? firing.subject : firing.thing;
+        arrivals[container]++;
+        emit Arrived(container, firing.timeMs);
     }
 }

@@ -13,6 +13,7 @@ const { abi, bytecode } = compile(target, 'Token.sol');
 const alarm = compile(library, 'examples/Alarm.sol');
 // 5574: the contract is installed in the genesis state, so the limit on code size does not apply.
 const agreements = compile(library, 'Agreements.sol', { viaIR: true, allowed: ['5574'] });
+const handover = compile(library, 'examples/HandoverTerms.sol');
 const outputs = {
   // `pervade-chainspec` embeds this file.
   '../../contracts/agreements/Agreements.bin': Buffer.from(agreements.deployed.slice(2), 'hex'),
@@ -39,6 +40,7 @@ const outputs = {
   'Echo.hex': hex(compile(target, 'Echo.sol').bytecode),
   'Reflex.hex': hex(compile(target, 'Reflex.sol').bytecode),
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
+  'HandoverTerms.json': JSON.stringify({ abi: handover.abi, bytecode: handover.bytecode }) + '\n',
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
   'DeliveryBonus.hex': hex(compile(library, 'examples/DeliveryBonus.sol').bytecode),

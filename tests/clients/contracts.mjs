@@ -97,18 +97,13 @@ await step('shipping cost: tolerates one dishonest gateway and fails with two', 
   await until('the failure', async () => (await contract.failureOf(id('Submarine'))) === 6n);
 });
 
-await step('asset tracking: pays once on arrival without a user transaction, and not otherwise', async () => {
+await step('asset tracking: announces each arrival without a user transaction, and not otherwise', async () => {
   const { mappingId } = await world.define('models/position/model.json', 'models/position/owntracks.mapping.json');
   const [container, retailer] = [await world.device('container'), await world.device('retailer')];
-  const supplier = new Wallet(id('the supplier')).address;
-  const deadline = Math.floor(Date.now() / 1000) + 3600;
-  const price = parseEther('3');
-  const escrow = await world.deploy(
-    'examples/AssetTracking.sol', [container.thing, retailer.thing, supplier, deadline], { value: price },
-  );
-  await assert.rejects(escrow.arm({ value: parseEther('0.5') }), revertsWith('NotAuthorized'));
-  for (const device of [container, retailer]) await world.grant(device, escrow, WATCH);
-  await (await escrow.arm({ value: parseEther('0.5') })).wait();
+  const tracking = await world.deploy('examples/AssetTracking.sol', [container.thing, retailer.thing]);
+  await assert.rejects(tracking.arm({ value: parseEther('0.5') }), revertsWith('NotAuthorized'));
+  for (const device of [container, retailer]) await world.grant(device, tracking, WATCH);
+  await (await tracking.arm({ value: parseEther('0.5') })).wait();
 
   // One degree of latitude is about 111,450 m at this location.
   const at = (device, meters, options = {}) => {
@@ -117,7 +112,7 @@ await step('asset tracking: pays once on arrival without a user transaction, and
     const payload = { _type: 'location', lat: 63.4 + meters / 111450, lon: 10.4, tst };
     return world.message(device, payload, { mappingId, ...options });
   };
-  const fired = async () => (await world.things.triggerOf(await escrow.trigger())).firings;
+  const fired = async () => (await world.things.triggerOf(await tracking.trigger())).firings;
   await world.publish(await at(retailer, 0));
   const near = await at(container, 10, { ageMs: 70_000 });
   await world.publish(near);
@@ -126,48 +121,37 @@ await step('asset tracking: pays once on arrival without a user transaction, and
   await assert.rejects(world.publish(foreign), revertsWith('InvalidProof'));
   await world.publish(await at(container, 500));
   await world.publish(await at(container, 51));
-  assert.deepEqual([await fired(), await balance(supplier)], [0n, 0n], 'distant, stale, replayed and forged messages must not pay');
+  assert.equal(await fired(), 0n, 'distant, stale, replayed and forged messages must not fire');
 
   const nonce = await owner.getNonce();
   await world.publish(await at(container, 49));
-  await until('the payment', async () => (await balance(supplier)) === price);
+  await until('the arrival', async () => (await tracking.arrivals(container.thing)) === 1n);
   assert.equal(await owner.getNonce(), nonce + 1, 'the message must be the only transaction');
   for (const meters of [55, 45, 60, 40, 69]) await world.publish(await at(container, meters));
   assert.equal(await fired(), 1n, 'jitter across the border');
   await world.publish(await at(container, 100));
   await world.publish(await at(container, 5));
   await until('the second firing', async () => (await fired()) === 2n);
-  assert.equal(await balance(supplier), price, 'exactly one payment');
-  await assert.rejects(escrow.refund(), (error) => error.code === 'CALL_EXCEPTION');
 });
 
-await step('asset tracking: ignores gateway-attested positions and refunds the customer', async () => {
+await step('asset tracking: ignores gateway-attested positions and refunds the owner', async () => {
   const { mappingId } = await world.define('models/position/model.json', 'models/position/owntracks.mapping.json');
   const [container, retailer] = [await world.device('container-2'), await world.device('retailer-2')];
-  const supplier = new Wallet(id('a third supplier')).address;
-  const deadline = (await provider.getBlock('latest')).timestamp + 8;
-  const escrow = await world.deploy(
-    'examples/AssetTracking.sol', [container.thing, retailer.thing, supplier, deadline], { value: parseEther('3') },
-  );
+  const tracking = await world.deploy('examples/AssetTracking.sol', [container.thing, retailer.thing]);
   for (const device of [container, retailer]) {
-    await world.grant(device, escrow, WATCH);
+    await world.grant(device, tracking, WATCH);
     await (await world.things.assignGateways(device.thing, [owner.address])).wait();
     await (await world.things.setMinTrustLevel(device.thing, 1)).wait();
   }
-  await (await escrow.arm({ value: parseEther('0.5') })).wait();
+  await (await tracking.arm({ value: parseEther('0.5') })).wait();
   for (const device of [container, retailer]) {
     const payload = { _type: 'location', lat: 63.4, lon: 10.4, tst: Math.floor(Date.now() / 1000) };
     await world.publish({ ...(await world.message(device, payload, { mappingId })), signature: '0x' });
   }
-  assert.equal((await world.things.triggerOf(await escrow.trigger())).firings, 0n);
-  await until('the deadline', async () => {
-    await (await owner.sendTransaction({ to: owner.address })).wait();
-    return (await provider.getBlock('latest')).timestamp > deadline;
-  });
+  assert.equal((await world.things.triggerOf(await tracking.trigger())).firings, 0n);
   const before = await balance(owner.address);
-  await (await escrow.refund()).wait();
-  assert.ok((await balance(owner.address)) - before > parseEther('3.49'), 'the refund must include the price and the trigger\'s deposit');
-  assert.deepEqual([await balance(supplier), await balance(await escrow.getAddress())], [0n, 0n]);
+  await (await tracking.disarm()).wait();
+  assert.ok((await balance(owner.address)) - before > parseEther('0.49'), 'the refund must include the trigger\'s deposit');
 });
 
 await step('only the owner can arm an alarm, and can disarm and rearm it', async () => {

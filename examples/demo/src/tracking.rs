@@ -1,21 +1,22 @@
-//! The asset tracking story. An escrow pays the supplier when a container reaches the retailer.
-use crate::network::{DemoNetwork, WAIT, ether};
+//! The asset tracking story. When a container meets the retailer, a trigger announces it and an agreement pays.
+use crate::{
+    agreement::DemoAgreement,
+    network::{DemoNetwork, WAIT, ether},
+};
 use alloy_primitives::B256;
 use alloy_sol_types::SolValue;
 use eyre::ensure;
 use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_client::rpc_types::PeriodStage;
 use pervade_contracts::IThings;
 use pervade_tests::{
     gateway::{IAssetTracking, SimulatedDevice, now_ms},
-    harness::dev_account,
     journey::abi::ISemantics::Format,
 };
 use serde_json::{Value, json};
 
 const CONTAINER: &str = "container-4711";
 const RETAILER: &str = "retailer-berlin";
-/// The price of the goods, in ether.
-const PRICE: u64 = 3;
 /// The route from the port of Hamburg to Berlin, as latitudes and longitudes.
 const ROUTE: [(f64, f64); 12] = [
     (53.5396, 9.9300),
@@ -55,16 +56,14 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     network.register(&container, CONTAINER, about).await?;
     let about = json!({ "title": "Retailer, Berlin", "description": "The retailer's loading ramp." });
     network.register(&retailer, RETAILER, about).await?;
-    let supplier = dev_account(3).address();
-    let initial_balance = network.owner.balance(supplier).await?;
-    let deadline = now_ms() / 1_000 + 3_600;
-    let arguments = (container.id(), retailer.id(), supplier, deadline).abi_encode_params();
     let code = include_str!("../../../tests/contracts/AssetTracking.hex");
-    let escrow = network.owner.deploy(code, arguments, ether(PRICE)).await?;
+    let watcher = network.owner.deploy(code, (container.id(), retailer.id()).abi_encode_params(), ether(0)).await?;
     for device in [&container, &retailer] {
-        device.grant(&mut network.owner, escrow).await?;
+        device.grant(&mut network.owner, watcher).await?;
     }
-    network.owner.call(escrow, &IAssetTracking::armCall {}, ether(1)).await?;
+    network.owner.call(watcher, &IAssetTracking::armCall {}, ether(1)).await?;
+    let offer = offer([container.id(), retailer.id()], positions)?;
+    let agreement = DemoAgreement::sign(network, offer, &["unknown-terms", "no-referee"]).await?;
     network.narrate("A customer puts 3 ether in escrow, to be paid when the container reaches the retailer.").await?;
 
     let started = now_ms() - POSITION_MS * ROUTE.len() as u64;
@@ -82,22 +81,36 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
         .narrate("The container leaves Hamburg and publishes signed positions and temperatures. Nothing is paid yet.")
         .await?;
     network.print_link(&format!("history/{}", container.id()));
-    network.ensure_earned(supplier, initial_balance, 0).await?;
+    let bill = agreement.bill(|_| true).await?;
+    ensure!(bill.amounts.due.parse() == Ok(0.0), "something is due before the arrival: {bill:?}");
 
     network.deliver(&retailer, RETAILER, 1, &[at(&retailer, 1, now_ms(), positions, RAMP.0, RAMP.1)]).await?;
     network
         .deliver(&container, CONTAINER, 50, &[at(&container, 50, now_ms(), positions, RAMP.0 + 0.0001, RAMP.1)])
         .await?;
-    let trigger = network.owner.view(escrow, &IAssetTracking::triggerCall {}).await?;
+    let trigger = network.owner.view(watcher, &IAssetTracking::triggerCall {}).await?;
     let query = IThings::triggerOfCall { triggerId: trigger };
     network.owner.wait_for(THINGS_ADDRESS, &query, WAIT, |found| found.firings == 1).await?;
-    ensure!(network.owner.balance(escrow).await?.is_zero(), "the escrow did not pay out");
-    network.ensure_earned(supplier, initial_balance, PRICE).await?;
-    network
-        .narrate("The container is within 50 meters of the retailer. A trigger pays the supplier automatically.")
-        .await?;
+    network.narrate("The container is within 50 meters of the retailer, and a trigger announces it.").await?;
     network.print_link(&format!("trigger/{trigger}"));
+
+    let bill = agreement.bill(|bill| bill.stage == PeriodStage::Settled).await?;
+    ensure!(bill.amounts.due.parse() == Ok(3.0), "the escrow did not pay the price: {bill:?}");
+    network.narrate("The nodes of both parties find the meeting in the readings, and the escrow pays 3 ether.").await?;
+    network.print_link(&format!("agreement/{}", agreement.id));
     Ok(())
+}
+
+/// Returns an offer file with the terms of `contracts/examples/HandoverTerms.sol`.
+fn offer(devices: [B256; 2], mapping: B256) -> eyre::Result<Value> {
+    let mut terms: Value = serde_json::from_str(include_str!("../../../tests/contracts/HandoverTerms.json"))?;
+    terms["units"] = json!({ "price": "money" });
+    let sources = devices.map(|device| json!({ "device": device, "property": "geo", "mapping": mapping }));
+    Ok(json!({
+        "title": "Delivery of container 4711", "terms": terms, "sources": sources, "start": "-10m", "period": "24h",
+        "currency": "ether", "lowest": "0", "highest": "3",
+        "parameters": { "price": "3", "radiusMeters": "50", "apartSeconds": "1m", "maxStepSeconds": "40m" },
+    }))
 }
 
 /// Returns a signed OwnTracks location message.

@@ -27,7 +27,7 @@ enum Scenario {
     },
     /// Prove that two devices met by having them sign each other's nonces (needs Mosquitto)
     Encounter,
-    /// Release an escrow when two things are close to each other (needs Mosquitto)
+    /// Announce that two things are close to each other (needs Mosquitto)
     Tracking,
     /// Monitor and stop machines over HTTP, CoAP and AMQP (needs libcoap and RabbitMQ)
     Manufacturing,

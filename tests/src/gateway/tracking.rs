@@ -1,10 +1,10 @@
-//! The asset tracking scenario. An escrow pays when the signed positions of a container and a retailer are close to
-//! each other.
+//! The asset tracking scenario. A contract announces that the signed positions of a container and a retailer are
+//! close to each other.
 use super::{
     BrokerProtocol, GatewayTestbed, IAssetTracking, SimulatedDevice, now_ms,
     testbed::{WAIT, ether},
 };
-use alloy_primitives::{Address, B256, U256, keccak256};
+use alloy_primitives::{Address, B256, keccak256};
 use alloy_sol_types::SolValue;
 use eyre::{ContextCompat, ensure};
 use pervade_chainspec::params::{SYSTEM_ACCOUNT, THINGS_ADDRESS};
@@ -12,10 +12,6 @@ use pervade_contracts::IThings;
 use serde_json::{Value, json};
 use std::{fmt, path::Path, time::Duration};
 
-/// The price of the goods, in ether.
-const PRICE: u64 = 3;
-/// The time after which the customer can reclaim the funds, in seconds.
-const REFUND_AFTER_S: u64 = 3_600;
 /// The retailer's latitude and longitude.
 const RETAILER: (f64, f64) = (52.52, 13.405);
 /// The length of a degree of latitude at the retailer, in meters.
@@ -26,8 +22,8 @@ const STALE_MS: u64 = 61_000;
 /// The results of the asset tracking scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct TrackingReport {
-    /// The time from publishing the arrival until the supplier is paid.
-    pub paid_after: Duration,
+    /// The time from publishing the arrival until the trigger fires.
+    pub fired_after: Duration,
     /// The total number of messages, including invalid ones.
     pub messages: u64,
     /// The number of times that the trigger fired, which is once per arrival.
@@ -36,19 +32,16 @@ pub struct TrackingReport {
 
 impl fmt::Display for TrackingReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { paid_after, messages, firings } = self;
-        let seconds = paid_after.as_secs_f64();
-        write!(
-            f,
-            "{messages} messages, {firings} arrivals, one payment, {seconds:.2} s after the arrival was published"
-        )
+        let Self { fired_after, messages, firings } = self;
+        let seconds = fired_after.as_secs_f64();
+        write!(f, "{messages} messages, {firings} arrivals, the first announced after {seconds:.2} s")
     }
 }
 
 /// Runs the asset tracking scenario.
 ///
 /// # Errors
-/// Returns an error unless the supplier is paid exactly once, for the first arrival.
+/// Returns an error unless each arrival is announced exactly once.
 pub async fn asset_tracking(dir: &Path) -> eyre::Result<TrackingReport> {
     let mut testbed = GatewayTestbed::start(dir, BrokerProtocol::Mqtt).await?;
     let model = include_str!("../../../contracts/models/position/model.json");
@@ -57,11 +50,10 @@ pub async fn asset_tracking(dir: &Path) -> eyre::Result<TrackingReport> {
     let (container, retailer) =
         (SimulatedDevice::new(&testbed.owner, "container"), SimulatedDevice::new(&testbed.owner, "retailer"));
     testbed.register(&[&container, &retailer]).await?;
-    let arguments =
-        (container.id(), retailer.id(), testbed.supplier, now_ms() / 1_000 + REFUND_AFTER_S).abi_encode_params();
+    let arguments = (container.id(), retailer.id()).abi_encode_params();
     let code = include_str!("../../contracts/AssetTracking.hex");
-    let escrow = testbed.deploy(code, arguments, PRICE, &[&container, &retailer]).await?;
-    testbed.owner.call(escrow, &IAssetTracking::armCall {}, ether(1)).await?;
+    let contract = testbed.deploy(code, arguments, 0, &[&container, &retailer]).await?;
+    testbed.owner.call(contract, &IAssetTracking::armCall {}, ether(1)).await?;
     let mut tracker = Tracker { mapping, sequence: 0 };
 
     // Stale, distant, forged, replayed and renumbered positions have no effect.
@@ -76,34 +68,31 @@ pub async fn asset_tracking(dir: &Path) -> eyre::Result<TrackingReport> {
     tracker.sequence += 1;
     renumbered["sequence"] = json!(tracker.sequence);
     testbed.publish_and_wait(&[forged, stale, renumbered]).await?;
-    testbed.ensure_earned(0, "the supplier was paid before the goods arrived").await?;
-    ensure!(testbed.firings(escrow).await? == 0, "the trigger fired before the goods arrived");
+    ensure!(testbed.firings(contract).await? == 0, "the trigger fired before the goods arrived");
 
-    // The arrival causes one payment, without any user transaction.
+    // The arrival is announced without any user transaction.
     let here = tracker.at(&retailer, 0.0, now_ms());
     testbed.publish_and_wait(&[here]).await?;
     let there = tracker.at(&container, 10.0, now_ms());
     testbed.publish(&[there]).await?;
-    let trigger = testbed.owner.view(escrow, &IAssetTracking::triggerCall {}).await?;
+    let trigger = testbed.owner.view(contract, &IAssetTracking::triggerCall {}).await?;
     let query = IThings::triggerOfCall { triggerId: trigger };
-    let paid_after = testbed.owner.wait_for(THINGS_ADDRESS, &query, WAIT, |found| found.firings == 1).await?;
+    let fired_after = testbed.owner.wait_for(THINGS_ADDRESS, &query, WAIT, |found| found.firings == 1).await?;
     testbed.settle().await?;
-    testbed.ensure_earned(PRICE, "the supplier was not paid").await?;
-    ensure_paid_by_the_protocol(&testbed, escrow).await?;
+    ensure_announced(&testbed, contract, 1).await?;
 
-    // Neither jitter across the boundary nor a second arrival causes another payment.
+    // Jitter across the boundary is no arrival, but a return from farther away is.
     for meters in [49.0, 55.0, 45.0, 65.0, 50.0] {
         let moved = tracker.at(&container, meters, now_ms());
         testbed.publish_and_wait(&[moved]).await?;
     }
-    ensure!(testbed.firings(escrow).await? == 1, "jitter across the boundary counted as an arrival");
+    ensure!(testbed.firings(contract).await? == 1, "jitter across the boundary counted as an arrival");
     for (device, meters) in [(&container, 200.0), (&retailer, 0.0), (&container, 10.0)] {
         let moved = tracker.at(device, meters, now_ms());
         testbed.publish_and_wait(&[moved]).await?;
     }
-    testbed.ensure_earned(PRICE, "the supplier was paid twice").await?;
-    ensure_paid_by_the_protocol(&testbed, escrow).await?;
-    Ok(TrackingReport { paid_after, messages: tracker.sequence, firings: testbed.firings(escrow).await? })
+    ensure_announced(&testbed, contract, 2).await?;
+    Ok(TrackingReport { fired_after, messages: tracker.sequence, firings: testbed.firings(contract).await? })
 }
 
 /// Builds OwnTracks location messages.
@@ -123,19 +112,16 @@ impl Tracker {
     }
 }
 
-/// Checks that the escrow paid exactly once, in a system transaction.
-async fn ensure_paid_by_the_protocol(testbed: &GatewayTestbed, escrow: Address) -> eyre::Result<()> {
+/// Checks that the contract has announced `count` arrivals, the last of them in a system transaction.
+async fn ensure_announced(testbed: &GatewayTestbed, contract: Address, count: usize) -> eyre::Result<()> {
     let filter = json!([{
-        "address": escrow, "fromBlock": "0x0", "toBlock": "latest", "topics": [keccak256("Arrived(uint64,uint256)")]
+        "address": contract, "fromBlock": "0x0", "toBlock": "latest", "topics": [keccak256("Arrived(bytes32,uint64)")]
     }]);
     let logs = testbed.owner.rpc.call("eth_getLogs", filter).await?;
-    let [log] = logs.as_array().map(Vec::as_slice).unwrap_or_default() else {
-        eyre::bail!("expected exactly one payment: {logs}")
-    };
-    let paid = U256::from_str_radix(log["data"].as_str().and_then(|data| data.get(66..)).wrap_err("no data")?, 16)?;
-    ensure!(paid == ether(PRICE), "{paid} wei were paid");
+    let last = logs.as_array().filter(|logs| logs.len() == count).and_then(|logs| logs.last());
+    let log = last.wrap_err_with(|| format!("expected {count} arrivals: {logs}"))?;
     let transaction = testbed.owner.rpc.call("eth_getTransactionByHash", json!([log["transactionHash"]])).await?;
     let from: Address = serde_json::from_value(transaction["from"].clone())?;
-    ensure!(from == SYSTEM_ACCOUNT, "{from} sent the payment");
+    ensure!(from == SYSTEM_ACCOUNT, "{from} announced the arrival");
     Ok(())
 }

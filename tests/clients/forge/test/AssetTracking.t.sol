@@ -10,25 +10,22 @@ import {PervadeTest} from "pervade/test/PervadeTest.sol";
 
 /// @notice Tests contracts that use triggers and latest values, with mocks instead of things.
 contract AssetTrackingTest is PervadeTest, SemanticClient {
-    address payable private constant SUPPLIER = payable(address(0xc0de));
-
     function setUp() external {
         _installPervade();
     }
 
-    function test_ArrivalPaysOnce() external {
-        AssetTracking escrow = new AssetTracking{value: 3 ether}("container", "retailer", SUPPLIER, type(uint64).max);
-        escrow.arm{value: 1 ether}();
-        uint256 before = SUPPLIER.balance;
+    function test_ArrivalsOfAFleetsContainerAreCounted() external {
+        things.setFleet("container", "fleet");
+        AssetTracking tracking = new AssetTracking("fleet", "retailer");
+        tracking.arm{value: 1 ether}();
         _report("retailer", 0, IThings.TrustLevel.Device);
         _report("container", 0, IThings.TrustLevel.Gateway);
         _report("container", 5000, IThings.TrustLevel.Device);
-        require(SUPPLIER.balance == before, "paid for an unsigned or distant position");
+        require(tracking.arrivals("container") == 0, "counted an unsigned or distant position");
         _report("container", 4000, IThings.TrustLevel.Device);
         _report("container", 9000, IThings.TrustLevel.Device);
         _report("container", 0, IThings.TrustLevel.Device);
-        (,,, uint64 firings,) = things.triggerOf(escrow.trigger());
-        require(firings == 2 && SUPPLIER.balance - before == 3 ether, "two arrivals, one payment");
+        require(tracking.arrivals("container") == 2, "two arrivals");
     }
 
     /// @param latitude In units of 1e-7 degrees, which are 1.1 cm each.

@@ -51,7 +51,7 @@ async fn slow_delivery_over_amqp_is_paid_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_escrow_pays_once_and_only_on_arrival() {
+async fn slow_each_arrival_is_announced_once() {
     let dir = tempfile::tempdir().unwrap();
     println!("{}", asset_tracking(dir.path()).await.unwrap());
 }

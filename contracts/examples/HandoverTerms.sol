@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {Arrivals} from "../terms/Arrivals.sol";
+import {Bill, ITerms, Input} from "../terms/ITerms.sol";
+import {Range} from "../terms/Ranges.sol";
+import {Reading} from "../terms/Readings.sol";
+
+/// @title Pays a price when a container meets the retailer
+/// @notice The sources are the positions of both, and either can move. If missing positions could hide a meeting, the price is held.
+contract HandoverTerms is ITerms {
+    /// @param apartSeconds The longest time between the two positions of a meeting.
+    /// @param maxStepSeconds The longest time between two positions of one device that is no gap.
+    struct Parameters { int256 price; int256 radiusMeters; int256 apartSeconds; int256 maxStepSeconds; }
+
+    /// @notice Reverts unless the parameters are usable.
+    function check(Parameters memory p) public pure {
+        require(p.price > 0 && p.apartSeconds > 0 && p.maxStepSeconds > 0, "price, apartSeconds and maxStepSeconds must be positive");
+        require(p.radiusMeters > 0 && p.radiusMeters <= 10_000, "radiusMeters must be from 1 to 10,000");
+    }
+
+    /// @inheritdoc ITerms
+    function evaluate(Input memory input) external pure returns (Bill memory bill) {
+        Parameters memory p = abi.decode(input.parameters, (Parameters));
+        check(p);
+        require(input.series.length == 2, "the sources must be the positions of the container and of the retailer");
+        bill.completedAt = _meeting(p, input);
+        int256 proved = bill.completedAt != 0 ? p.price : int256(0);
+        bool hasGap = _hasGap(p, input, input.series[0]) || _hasGap(p, input, input.series[1]);
+        bill.add("Delivery", Range(proved, proved, hasGap ? p.price : proved));
+    }
+
+    /// @dev Returns the time of the first meeting, or zero.
+    function _meeting(Parameters memory p, Input memory input) private pure returns (int256) {
+        (Reading[] memory theirs, uint256 first) = (input.series[1], 0);
+        for (uint256 i = 0; i < input.series[0].length; i++) {
+            Reading own = input.series[0][i];
+            if (own.time() <= input.start || own.time() > input.end) continue;
+            while (first < theirs.length && (theirs[first].time() <= input.start || theirs[first].time() < own.time() - p.apartSeconds)) first++;
+            for (uint256 j = first; j < theirs.length && theirs[j].time() <= input.end && theirs[j].time() <= own.time() + p.apartSeconds; j++) {
+                if (_areNear(own.value(), theirs[j].value(), p.radiusMeters)) return own.time() > theirs[j].time() ? own.time() : theirs[j].time();
+            }
+        }
+        return 0;
+    }
+
+    function _areNear(int256 first, int256 second, int256 radiusMeters) private pure returns (bool) {
+        (int256 x, int256 y) = (Arrivals.east(int64(first), int64(second), Arrivals.cosine(second >> 64)), (first >> 64) - (second >> 64));
+        return Arrivals.metersBeyond(x * x + y * y, radiusMeters) == 0;
+    }
+
+    function _hasGap(Parameters memory p, Input memory input, Reading[] memory series) private pure returns (bool) {
+        for (uint256 i = 0; i < series.length; i++) {
+            if (series[i].time() <= input.start) continue;
+            if (i == 0 || series[i - 1].hasGapUntil(series[i], p.maxStepSeconds)) return true;
+            if (series[i].time() > input.end) return false;
+        }
+        return true;
+    }
+}
