@@ -60,7 +60,7 @@ test-delivery: test-deps ## Check that messages reach the chain once and in orde
 	$(TARGET_DIR)/release/delivery --messages $(MESSAGES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SCENARIO),--scenario $(SCENARIO))
 
 test-agreements: deps ## Play random games against each party of an agreement: GAMES=100000 SEED=N
-	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- things::agreements:: --skip ::slow_ --show-output
+	GAMES=$(or $(GAMES),100000) SEED=$(or $(SEED),0) cargo test --release --package pervade-precompiles --test it -- agreements::games --show-output
 
 COMMANDS ?= 100000
 COMMAND_CHECK = ulimit -n $$(ulimit -Hn) && $(TARGET_DIR)/release/gateway commands $(if $(SEED),--seed $(SEED))

@@ -239,6 +239,15 @@ fn check_accounts(genesis: &Genesis) -> Result<(), FieldError> {
             return Err(FieldError::new(format!("{}.nonce", path(&address)), format!("{reason}; {GENERATE_HINT}")));
         }
     }
+    // Other code or initial storage could give the author of the file a claim on everyone's escrows.
+    let is_genuine = |account: &GenesisAccount| {
+        account.non_empty_code() == Some(&params::AGREEMENTS_CODE)
+            && account.storage.iter().flatten().all(|(_, value)| value.is_zero())
+    };
+    if !genesis.alloc.get(&params::AGREEMENTS_ADDRESS).is_some_and(is_genuine) {
+        let reason = "the Agreements contract must have the code of this release and no storage";
+        return Err(FieldError::new(path(&params::AGREEMENTS_ADDRESS), format!("{reason}; {GENERATE_HINT}")));
+    }
     let governance = genesis.alloc.get(&params::GOVERNANCE_ADDRESS).and_then(|account| account.storage.as_ref());
     if governance.is_some_and(|storage| storage.values().any(|value| !value.is_zero())) {
         let reason = "governance must start from config.pervade, and initial storage could define other validators; \

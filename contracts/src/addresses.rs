@@ -12,3 +12,5 @@ pub const GOVERNANCE_ADDRESS: Address = address!("000000000000000000000000000000
 /// The addresses of all four precompiles, in ascending order.
 pub const PRECOMPILE_ADDRESSES: [Address; 4] =
     [THINGS_ADDRESS, CONTRACT_DATABASE_ADDRESS, SEMANTICS_ADDRESS, GOVERNANCE_ADDRESS];
+/// The address of `Agreements.sol`, which is an ordinary contract in the genesis state.
+pub const AGREEMENTS_ADDRESS: Address = address!("0000000000000000000000000000000000007105");

@@ -375,3 +375,12 @@ fn chain_for_upgrade_tests_may_omit_only_osaka_and_may_not_postpone_it() {
         assert_rejected(&changed, &format!("config.{field}"), "starts with Osaka's rules");
     }
 }
+
+#[test]
+fn the_agreements_contract_cannot_be_left_out_replaced_or_given_storage() {
+    let address = format!("{:#x}", params::AGREEMENTS_ADDRESS);
+    for (field, value) in [("", None), ("/code", Some(json!("0x00"))), ("/storage", Some(json!({"0x01": "0x01"})))] {
+        let file = with_field(pervade_json(network()), &format!("/alloc/{address}{field}"), value);
+        assert_rejected(&file, &format!("alloc.{address}"), "Agreements contract");
+    }
+}

@@ -1,5 +1,4 @@
 //! Tests of the Things precompile.
-pub(crate) mod agreements;
 mod bundled_mappings;
 mod database_fetch;
 mod device_attestation;

@@ -13,7 +13,6 @@ mod geometry;
 mod history;
 mod model;
 
-use crate::things::agreements::metering::model::check_totals;
 use alloy_primitives::{B256, FixedBytes, U256};
 use chain::Chain;
 use generate::{Generator, KINDS};
@@ -224,20 +223,6 @@ fn slow_precompile_matches_the_model_in_a_hundred_thousand_histories() {
     let coverage = check(0..100_000, Sampling { second_split: 5, mock: 25 });
     coverage.0.iter().for_each(|(behavior, count)| println!("{count:>7}  {behavior}"));
     coverage.assert_complete();
-}
-
-#[test]
-fn totals_match_the_model_in_any_order_and_split() {
-    let qualities: Vec<_> = (0..12).flat_map(check_totals).collect();
-    assert!((0..3).all(|quality| qualities.contains(&quality)));
-}
-
-#[test]
-fn slow_totals_match_the_model_in_twelve_thousand_histories() {
-    let only = std::env::var("TRIGGER_SEED").ok().and_then(|seed| seed.parse::<u64>().ok());
-    for seed in only.map_or(0..1_000, |seed| seed..seed + 1) {
-        check_totals(seed);
-    }
 }
 
 #[test]

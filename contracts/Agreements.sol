@@ -1,0 +1,297 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.28;
+
+import {IGovernance} from "./IGovernance.sol";
+import {Agreement, CUSTOMER, FULL_SHARE, Period, SUPPLIER, Vote} from "./agreements/Escrow.sol";
+import {Offers} from "./agreements/Offers.sol";
+
+/// @title The contract that holds all agreements
+/// @notice It is in the genesis state of every chain, and has no owner. IAgreements.sol documents its functions. This file moves periods
+/// through their stages, agreements/Offers.sol starts and ends agreements, and agreements/Escrow.sol keeps their money.
+/// @dev `make contracts` compiles it to agreements/Agreements.bin. A change to that file changes the genesis block of every chain.
+contract Agreements is Offers {
+    uint8 private constant OPEN_STATEMENTS_MAX = 3;
+    uint256 private constant BASIS_BYTES_MAX = 4_096;
+    uint256 private constant NOTE_BYTES_MAX = 140;
+
+    /// @param epoch The number of times that the account has changed its agent.
+    struct Agent { address key; uint64 epoch; }
+
+    mapping(address account => Agent) private agents;
+
+    function setAgent(address agent) external {
+        if (agent == msg.sender) agent = address(0);
+        if (agent != agents[msg.sender].key) agents[msg.sender] = Agent(agent, agents[msg.sender].epoch + 1);
+        emit AgentSet(msg.sender, agentOf(msg.sender));
+    }
+
+    function state(Offer calldata offer, uint16 period, address party, Stage stage, Statement calldata statement, bytes calldata basis) external {
+        (Agreement storage self, Stage current) = _admit(offer, period, party, statement, basis.length);
+        address other = _party(offer, 1 - _side(offer, party));
+        require(stage <= Stage.Disputed && (stage == Stage.Open) == (current == Stage.Open), WrongPeriodStage(current));
+        uint8 count = _vote(self, party).count;
+        require(count < _statementsMax(current), TooManyStatements());
+        emit Stated(self.id, period, party, current, statement, basis);
+
+        (bytes32 own, bytes32 others) = (_hash(statement), _vote(self, other).statement);
+        if (own == others && (current != Stage.Open || !statement.isHeld)) return _decide(self, offer, statement, Decider.Parties);
+        self.votes[party] = Vote(own, agents[party].epoch, count + 1);
+        if (own == others) _payAdvance(self, offer, statement);
+        else if (current == Stage.Closed && others != 0) _dispute(self, offer);
+    }
+
+    function rule(Offer calldata offer, uint16 period, address arbiter, Statement calldata statement, bytes calldata basis) external {
+        (Agreement storage self, Stage current) = _admit(offer, period, arbiter, statement, basis.length);
+        require(current == Stage.Disputed, WrongPeriodStage(current));
+        emit Ruled(self.id, period, arbiter, statement, basis);
+        if (self.hasNamedArbiter) require(arbiter == offer.arbiter, WrongRole(arbiter));
+        else if (!_countRuling(self, arbiter, _hash(statement))) return;
+        _decide(self, offer, statement, Decider.Arbiter);
+    }
+
+    function proceed(Offer calldata offer, uint16 period) external {
+        Agreement storage self = _find(offer);
+        if (self.phase != Phase.Active) {
+            address missing = _start(self, offer);
+            require(missing == address(0), ConsentMissing(missing));
+            return;
+        }
+        Period storage current = _period(self, period);
+        require(current.stage <= Stage.Closed, WrongPeriodStage(current.stage));
+        if (current.deadline == 0) {
+            require(block.timestamp >= offer.timing.boundaries[period + 1], TooEarly());
+            return _enter(self, period, Stage.Open, offer.timing.waitingSeconds);
+        }
+        require(_hasPassed(current.deadline), TooEarly());
+        require(period == self.decided, EarlierPeriodUndecided(self.decided));
+        if (current.stage == Stage.Closed) return _dispute(self, offer);
+        // Otherwise a party could match an earlier statement, and so discard the late readings.
+        _voidStatements(self, offer);
+        current.closedBlock = uint40(block.number);
+        _enter(self, period, Stage.Closed, offer.timing.responseSeconds);
+    }
+
+    function share(Offer calldata offer, uint16 period, Statement calldata statement, uint16[] calldata shares) external {
+        (Agreement storage self, Period storage held) = _held(offer, period, statement);
+        bool isReferee = msg.sender == offer.referee;
+        require(shares.length == offer.payees.length || (shares.length == 0 && !isReferee), InvalidShares());
+        for (uint256 i = 0; i < shares.length; i++) require(shares[i] <= FULL_SHARE, InvalidShares());
+        if (!isReferee) {
+            held.shares[_side(offer, msg.sender)] = keccak256(abi.encode(shares));
+            emit SharesProposed(self.id, period, msg.sender, shares);
+            if (shares.length == 0 || held.shares[SUPPLIER] != held.shares[CUSTOMER]) return;
+        }
+        _settle(self, offer, period, statement, shares, isReferee ? Decider.Referee : Decider.Parties);
+    }
+
+    function shareByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external {
+        (Agreement storage self, Period storage held) = _held(offer, period, statement);
+        require(_hasPassed(held.deadline), TooEarly());
+        uint16[] memory shares = new uint16[](offer.payees.length);
+        for (uint256 i = 0; i < shares.length; i++) shares[i] = offer.money.defaultShare;
+        _settle(self, offer, period, statement, shares, Decider.Timeout);
+    }
+
+    function recordPayment(Offer calldata offer, uint16 period, uint16 payee, string calldata note) external {
+        Agreement storage self = _find(offer);
+        Stage stage = _period(self, period).stage;
+        require(stage == Stage.Settled, WrongPeriodStage(stage));
+        require(!_isEscrow(offer) && payee < offer.payees.length && bytes(note).length <= NOTE_BYTES_MAX, InvalidPaymentRecord());
+        require(msg.sender == offer.payees[payee] || msg.sender == offer.supplier, WrongRole(msg.sender));
+        emit PaymentRecorded(self.id, period, payee, note);
+    }
+
+    function periodOf(uint64 id, uint16 period) external view returns (PeriodState memory) {
+        Period storage found = _byId(id).periods[period];
+        return PeriodState(found.stage, found.deadline != 0, _hasPassed(found.deadline), found.closedBlock, found.statement);
+    }
+
+    function outcomeOf(uint64 id, uint16 period) external view returns (bool isSettled, int128 amount) {
+        Period storage found = _byId(id).periods[period];
+        return (found.stage == Stage.Settled, found.amount);
+    }
+
+    function statementOf(uint64 id, address party) external view returns (bytes32 statement, uint8 remaining) {
+        Agreement storage self = _byId(id);
+        Vote memory vote = _vote(self, party);
+        return (vote.statement, _statementsMax(self.periods[self.decided].stage) - vote.count);
+    }
+
+    function agentOf(address account) public view returns (address agent) {
+        agent = agents[account].key;
+        if (agent == address(0)) agent = account;
+    }
+
+    function _enter(Agreement storage self, uint16 period, Stage stage, uint32 duration) private {
+        Period storage current = self.periods[period];
+        (current.stage, current.deadline) = (stage, uint40(SETTLEMENT.startDeadline(duration)));
+        emit StageStarted(self.id, period, stage, uint64(block.timestamp + duration));
+    }
+
+    /// @dev The arbiter is paid now, so that the parties cannot make it work for nothing by agreeing just before it rules.
+    function _dispute(Agreement storage self, Offer calldata offer) private {
+        _enter(self, self.decided, Stage.Disputed, offer.timing.waitingSeconds);
+        _shareWithArbiter(self, offer, true);
+        self.disputes++;
+        uint256 costs = 2 * uint256(offer.money.arbitrationDeposit);
+        if (self.hasNamedArbiter) return _prepay(agentOf(offer.arbiter), costs);
+        IGovernance.Validator[] memory validators = _validators();
+        for (uint256 i = 0; i < validators.length; i++) {
+            uint256 part = costs / (validators.length - i);
+            costs -= part;
+            _prepay(agentOf(validators[i].account), part);
+        }
+    }
+
+    /// @dev Records a validator's statement, and returns whether more than a third of the current power has made it.
+    function _countRuling(Agreement storage self, address arbiter, bytes32 statement) private returns (bool) {
+        self.rulings[arbiter] = _ruling(self, arbiter, statement);
+        IGovernance.Validator[] memory validators = _validators();
+        (uint256 total, uint256 agreeing, bool isValidator) = (0, 0, false);
+        for (uint256 i = 0; i < validators.length; i++) {
+            (address account, uint256 power) = (validators[i].account, validators[i].power);
+            total += power;
+            if (self.rulings[account] == _ruling(self, account, statement)) agreeing += power;
+            if (account == arbiter) isValidator = true;
+        }
+        require(isValidator, WrongRole(arbiter));
+        return 3 * agreeing > total;
+    }
+
+    function _payAdvance(Agreement storage self, Offer calldata offer, Statement calldata statement) private {
+        emit Advanced(self.id, self.decided, statement);
+        if (!_isEscrow(offer)) return;
+        for (uint256 i = 0; i < statement.amounts.length; i++) {
+            int256 due = statement.amounts[i].due;
+            if (due > 0) _advance(self, offer, i, uint256(due));
+        }
+    }
+
+    /// @dev Makes a statement on the first undecided period final, and pays the undisputed amounts.
+    function _decide(Agreement storage self, Offer calldata offer, Statement calldata statement, Decider decider) private {
+        uint8 period = self.decided;
+        if (self.periods[period].stage == Stage.Disputed) _endDispute(self, offer);
+        _voidStatements(self, offer);
+        self.periods[period].statement = _hash(statement);
+        self.decided = period + 1;
+        if (statement.billedUntil > self.billedUntil) self.billedUntil = uint40(statement.billedUntil);
+        emit Decided(self.id, period, decider, statement);
+        if (statement.isComplete || self.decided == _periods(self)) _endAfter(self, offer, self.decided);
+
+        uint256 payments = _isEscrow(offer) ? statement.amounts.length : 0;
+        for (uint256 i = 0; i < payments; i++) {
+            (int256 undisputed, uint256 below, uint256 above) = _split(statement.amounts[i]);
+            self.purses[SUPPLIER].held += below;
+            self.purses[CUSTOMER].held += above;
+            _pay(self, offer, i, undisputed);
+        }
+        if (!statement.isHeld) return _settle(self, offer, period, statement, new uint16[](0), decider);
+        _enter(self, period, Stage.Held, offer.timing.rulingSeconds);
+        _releaseSurplus(self, offer);
+    }
+
+    /// @dev Pays the shares of the held amounts, and records the outcome.
+    function _settle(Agreement storage self, Offer calldata offer, uint16 period, Statement calldata statement, uint16[] memory shares, Decider decider) private {
+        int128[] memory amounts = new int128[](statement.amounts.length);
+        int256 total = 0;
+        for (uint256 i = 0; i < amounts.length; i++) {
+            Amount calldata stated = statement.amounts[i];
+            amounts[i] = stated.held == 0 ? stated.due : _payShare(self, offer, i, stated, shares[i]);
+            total += amounts[i];
+        }
+        if (total != int128(total)) total = total > 0 ? type(int128).max : type(int128).min;
+        Period storage settled = self.periods[period];
+        (settled.stage, settled.deadline, settled.amount) = (Stage.Settled, 0, int128(total));
+        delete settled.shares;
+        emit Settled(self.id, period, decider, shares, amounts);
+        if (++self.settled == self.maxPeriods) _end(self, offer);
+        else _releaseSurplus(self, offer);
+    }
+
+    /// @dev Returns the payee's final amount.
+    function _payShare(Agreement storage self, Offer calldata offer, uint256 payee, Amount calldata stated, uint256 points) private returns (int128 amount) {
+        amount = int128(stated.due + int256(stated.held * points / FULL_SHARE));
+        if (!_isEscrow(offer)) return amount;
+        (int256 undisputed, uint256 below, uint256 above) = _split(stated);
+        self.purses[SUPPLIER].held -= below;
+        self.purses[CUSTOMER].held -= above;
+        _pay(self, offer, payee, amount - undisputed);
+    }
+
+    function _endDispute(Agreement storage self, Offer calldata offer) private {
+        if (self.hasNamedArbiter) return _shareWithArbiter(self, offer, false);
+        IGovernance.Validator[] memory validators = _validators();
+        for (uint256 i = 0; i < validators.length; i++) delete self.rulings[validators[i].account];
+    }
+
+    function _voidStatements(Agreement storage self, Offer calldata offer) private {
+        delete self.votes[offer.supplier];
+        delete self.votes[offer.customer];
+    }
+
+    /// @dev Checks what the statements of parties and arbiters have in common.
+    function _admit(Offer calldata offer, uint16 period, address account, Statement calldata statement, uint256 basisBytes)
+        private view returns (Agreement storage self, Stage stage)
+    {
+        require(msg.sender == account || msg.sender == agentOf(account), NotAgent(account));
+        self = _inPhase(offer, Phase.Active);
+        stage = _period(self, period).stage;
+        require(stage <= Stage.Disputed, WrongPeriodStage(stage));
+        require(period == self.decided, EarlierPeriodUndecided(self.decided));
+        _check(basisBytes <= BASIS_BYTES_MAX, StatementFault.Basis);
+        _checkStatement(offer, offer.timing.boundaries[period + 1], statement);
+    }
+
+    function _checkStatement(Offer calldata offer, uint256 end, Statement calldata statement) private view {
+        Amount[] calldata amounts = statement.amounts;
+        _check(amounts.length == (offer.isConfidential ? 0 : offer.payees.length), StatementFault.Amounts);
+        bool isHeld = false;
+        for (uint256 i = 0; i < amounts.length; i++) {
+            _check(amounts[i].due + int256(uint256(amounts[i].held)) <= type(int128).max, StatementFault.Amounts);
+            if (amounts[i].held != 0) isHeld = true;
+        }
+        _check(offer.isConfidential || isHeld == statement.isHeld, StatementFault.HeldFlag);
+        _check(statement.billedUntil <= end, StatementFault.BilledUntil);
+        _check(block.timestamp >= end || (statement.isComplete && !statement.isHeld), StatementFault.Early);
+    }
+
+    function _held(Offer calldata offer, uint16 period, Statement calldata statement) private view returns (Agreement storage self, Period storage held) {
+        self = _inPhase(offer, Phase.Active);
+        held = _period(self, period);
+        require(held.stage == Stage.Held, WrongPeriodStage(held.stage));
+        _check(_hash(statement) == held.statement, StatementFault.NotDecided);
+    }
+
+    function _period(Agreement storage self, uint16 period) private view returns (Period storage) {
+        require(period < _periods(self), UnknownPeriod(period));
+        return self.periods[period];
+    }
+
+    /// @dev Returns a party's statement, or an empty one if the party has changed its agent since.
+    function _vote(Agreement storage self, address party) private view returns (Vote memory vote) {
+        if (self.votes[party].epoch == agents[party].epoch) vote = self.votes[party];
+    }
+
+    function _ruling(Agreement storage self, address validator, bytes32 statement) private view returns (bytes32) {
+        return keccak256(abi.encode(self.decided, agents[validator].epoch, statement));
+    }
+
+    /// @dev Returns the amount in the range that is nearest to zero, and how far the range reaches on each side of it.
+    function _split(Amount calldata amount) private pure returns (int256 undisputed, uint256 below, uint256 above) {
+        (int256 least, int256 most) = (amount.due, amount.due + int256(uint256(amount.held)));
+        undisputed = least > 0 ? least : most < 0 ? most : int256(0);
+        return (undisputed, uint256(undisputed - least), uint256(most - undisputed));
+    }
+
+    function _statementsMax(Stage stage) private pure returns (uint8) {
+        return stage == Stage.Open ? OPEN_STATEMENTS_MAX : 1;
+    }
+
+    function _hash(Statement calldata statement) private pure returns (bytes32) {
+        return keccak256(abi.encode(statement));
+    }
+
+    function _check(bool condition, StatementFault fault) private pure {
+        require(condition, InvalidStatement(fault));
+    }
+}

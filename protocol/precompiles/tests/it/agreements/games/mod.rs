@@ -1,0 +1,181 @@
+//! Random games between an honest party and an adversary, on the real contract.
+//!
+//! The adversary is the other party. It also holds a gateway key of the arbiter, one validator and every key that has
+//! left the validator set. It censors its blocks, halts the chain, and withholds the readings of a source that it owns.
+//! The terms are a model: an amount is the sum of two readings, of which the tolerance covers only the smaller.
+//!
+//! `GAMES` sets the number of games, and `SEED` their random numbers.
+mod adversary;
+mod checker;
+mod honest;
+
+use super::*;
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use std::collections::BTreeMap;
+
+/// The least and the most that each reading of a payee can add to its amount.
+const RANGES: [(i128, i128); 2] = [(0, TOLERANCE), (-10, 40)];
+const TOLERANCE: i128 = 2;
+/// Games share a chain, so that whatever one leaves behind can harm the next.
+const GAMES_PER_CHAIN: u64 = 200;
+const BLOCKS_MAX: usize = 2_000;
+
+#[derive(Debug)]
+struct Reading {
+    value: i128,
+    /// Whether it was committed before its period closed.
+    is_committed: bool,
+}
+
+/// The physical truth of a period, and what its events have told the players.
+#[derive(Debug, Default)]
+struct Round {
+    readings: Vec<[Reading; 2]>,
+    /// The seconds after the end for which an honest source is down.
+    outage: u64,
+    deferred: u64,
+    is_complete: bool,
+    /// The stage with a running deadline, and the earliest time at which that passes.
+    deadline: Option<(Stage, u64)>,
+    stated: Vec<(Stage, Statement)>,
+    decided: Option<Statement>,
+    settled: Option<Vec<i128>>,
+}
+
+impl Round {
+    fn stage(&self) -> Stage {
+        self.deadline.map_or(Stage::Open, |(stage, _)| stage)
+    }
+
+    fn truth(&self, payee: usize) -> i128 {
+        self.readings[payee].iter().map(|reading| reading.value).sum()
+    }
+}
+
+struct Game<'a> {
+    deal: &'a mut Deal,
+    random: &'a mut StdRng,
+    /// How often each kind of ending has occurred in all games.
+    seen: &'a mut BTreeMap<String, u64>,
+    honest: Address,
+    hostile: Address,
+    is_source_hostile: bool,
+    rounds: Vec<Round>,
+    /// The periods that both parties have funded, less those that the adversary has declined before their start.
+    periods: u16,
+    disputes: i128,
+    has_ended: bool,
+}
+
+impl<'a> Game<'a> {
+    fn new(deal: &'a mut Deal, random: &'a mut StdRng, seen: &'a mut BTreeMap<String, u64>, sample: &Offer) -> Self {
+        let (periods, payees) = ([1, 1, 2, 3][random.random_range(0..4)], random.random_range(1..=2usize));
+        let (honest, hostile) = if random.random() { (SUPPLIER, CUSTOMER) } else { (CUSTOMER, SUPPLIER) };
+        let mut offer = Offer { proposer: hostile, annexBytes: 1, ..offer(deal.now(), periods) };
+        (offer.payees, offer.annexRoot) = ([SUPPLIER, PAYEE][..payees].to_vec(), B256::new(random.random()));
+        (offer.money.maxCharge, offer.money.maxCredit) = (42 * payees as u128, 10 * payees as u128);
+        match random.random_range(0..5) {
+            0 => on_account(&mut offer),
+            1 => offer.money.token = sample.money.token,
+            _ => {}
+        }
+        match random.random_range(0..4) {
+            0 => (offer.streams, offer.annexBytes) = (sample.streams.clone(), 0),
+            1 => {}
+            _ => offer.arbiter = Address::ZERO,
+        }
+        if random.random() {
+            offer.referee = Address::ZERO;
+        }
+        deal.offer = offer;
+        let mut rounds = Vec::new();
+        for _ in 0..periods {
+            let mut reading =
+                |(low, high): (i128, i128)| Reading { value: random.random_range(low..=high), is_committed: false };
+            let readings = (0..payees).map(|_| RANGES.map(&mut reading)).collect();
+            let (outage, deferred) = (random.random_range(0..=15), random.random_range(0..2));
+            rounds.push(Round {
+                readings,
+                outage,
+                deferred,
+                is_complete: random.random_ratio(1, 8),
+                ..Round::default()
+            });
+        }
+        let (periods, is_source_hostile) = (random.random_range(1..=deal.offer.period_count()), random.random());
+        Self { deal, random, seen, honest, hostile, is_source_hostile, rounds, periods, disputes: 0, has_ended: false }
+    }
+
+    fn play(&mut self) {
+        let before = self.balances();
+        self.deal.propose(self.periods).unwrap();
+        self.deal.accept(self.honest, self.deal.offer.period_count()).unwrap();
+        if self.deal.offer.is_on_account() {
+            self.periods = self.deal.offer.period_count();
+        }
+        let mut censored = 0;
+        for _ in 0..BLOCKS_MAX {
+            if self.has_ended {
+                return self.check(&before);
+            }
+            censored = if self.random.random_ratio(1, 40) { 8 } else { 0.max(censored - 1) };
+            let proposer = if censored > 0 { 0 } else { self.random.random_range(0..4) };
+            let is_halted = self.random.random_ratio(1, 50);
+            self.deal.block_of(proposer, if is_halted { 40 } else { 9 });
+            while self.random.random_ratio(3, 5) {
+                self.attack();
+            }
+            // The first block after a halt comes before the backlog.
+            if proposer != 0 && !is_halted {
+                self.follow_protocol();
+            }
+        }
+        panic!("the funds are locked: {:?}", self.rounds);
+    }
+
+    /// Makes a call, and follows its events.
+    fn call(&mut self, call: impl FnOnce(&mut Deal) -> Sent) -> Sent {
+        call(self.deal)?;
+        for event in self.deal.events::<abi::StageStarted>() {
+            self.rounds[usize::from(event.period)].deadline = Some((event.stage, event.earliestEnd));
+            self.disputes += i128::from(event.stage == Stage::Disputed);
+        }
+        for event in self.deal.events::<abi::Decided>() {
+            let round = &mut self.rounds[usize::from(event.period)];
+            assert!(round.decided.replace(event.statement).is_none(), "decided twice");
+            if round.is_complete {
+                self.periods = event.period + 1;
+            }
+        }
+        for event in self.deal.events::<abi::Settled>() {
+            assert!(self.rounds[usize::from(event.period)].settled.replace(event.amounts).is_none(), "settled twice");
+            self.count(format!("{:?} with shares: {}", event.decider, !event.shares.is_empty()));
+        }
+        if !self.deal.events::<abi::Advanced>().is_empty() {
+            self.count("Advance".into());
+        }
+        self.has_ended |= !self.deal.events::<abi::PhaseChanged>().is_empty();
+        Ok(())
+    }
+
+    fn count(&mut self, ending: String) {
+        *self.seen.entry(ending).or_default() += 1;
+    }
+}
+
+#[test]
+fn the_adversary_gains_nothing_beyond_the_guarantee() {
+    let setting = |name, default: u64| std::env::var(name).map_or(default, |value| value.parse().unwrap());
+    let (games, seed, mut seen) = (setting("GAMES", 600), setting("SEED", 0), BTreeMap::new());
+    for chain in 0..games.div_ceil(GAMES_PER_CHAIN) {
+        let seed = seed.wrapping_add(chain);
+        println!("SEED={seed}");
+        // The first agreement stays open, so the contract always has funds of others to lose.
+        let (mut deal, mut random) =
+            (Deal::new(3).in_tokens().private(SUPPLIER).started(), StdRng::seed_from_u64(seed));
+        let sample = deal.offer.clone();
+        (0..GAMES_PER_CHAIN).for_each(|_| Game::new(&mut deal, &mut random, &mut seen, &sample).play());
+    }
+    println!("{seen:#?}");
+    assert_eq!(seen.len(), 7, "the games must reach all five endings, an advance and a replaced validator");
+}

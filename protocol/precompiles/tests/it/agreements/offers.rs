@@ -1,0 +1,135 @@
+//! Offers, consents, funding and successors.
+use super::*;
+use abi::SuccessorFault;
+
+#[test]
+fn an_agreement_starts_with_the_last_consent() {
+    let mut deal = Deal::new(1).private(OPERATOR);
+    // One policy lacks a party, and the other has the wrong role.
+    deal.set_policy(ARBITER, &[CUSTOMER], 0);
+    deal.set_policy(REFEREE, &PARTIES, ROLE_ARBITER);
+    deal.propose(1).unwrap();
+    assert_eq!(deal.view(&abi::awaitedCall { offer: deal.offer.clone() }), [CUSTOMER, ARBITER, REFEREE, OPERATOR]);
+    fails(deal.consent(GATEWAY), &abi::WrongRole { account: GATEWAY });
+    fails(deal.accept(SUPPLIER, 1), &abi::WrongRole { account: SUPPLIER });
+    deal.consent(ARBITER).unwrap();
+    deal.accept(CUSTOMER, 1).unwrap();
+    deal.consent(REFEREE).unwrap();
+    fails(deal.proceed(0), &abi::ConsentMissing { account: OPERATOR });
+    assert!(deal.readers().is_empty());
+    deal.set_policy(OPERATOR, &PARTIES, ROLE_OWNER);
+    deal.proceed(0).unwrap();
+    assert_eq!((deal.agreement().phase, deal.readers().len()), (Phase::Active, 2));
+}
+
+#[test]
+fn an_offer_that_never_starts_returns_everything_once() {
+    let mut deal = Deal::new(2).with(|offer| (offer.arbiter, offer.money.maxCredit) = (OPERATOR, 30));
+    deal.propose(1).unwrap();
+    deal.block(10);
+    deal.accept(CUSTOMER, 2).unwrap();
+    fails(deal.decline(GATEWAY), &abi::WrongRole { account: GATEWAY });
+    deal.block(1);
+    fails(deal.consent(OPERATOR), &abi::OfferExpired { expiry: START + 10 });
+    deal.decline(GATEWAY).unwrap();
+    fails(deal.decline(SUPPLIER), &abi::WrongPhase { phase: Phase::Canceled });
+    assert_eq!(deal.credits(PARTIES), [30 + 2 * DEPOSIT, 200 + 2 * DEPOSIT]);
+}
+
+#[test]
+fn an_offer_cannot_be_forged_changed_or_revived() {
+    let mut deal = Deal::new(1);
+    let forged = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new() };
+    fails(deal.send(CUSTOMER, &forged), &abi::WrongRole { account: CUSTOMER });
+    fails(deal.send(SUPPLIER, &forged), &abi::WrongValue { expected: U256::from(DEPOSIT) });
+    deal.propose(1).unwrap();
+    assert_eq!(deal.view(&abi::idOfCall { offerHash: deal.offer.offer_hash() }), 1);
+    deal.offer.money.maxCharge -= 1;
+    fails(deal.accept(CUSTOMER, 1), &abi::WrongPhase { phase: Phase::None });
+    deal.offer.money.maxCharge += 1;
+    deal.decline(CUSTOMER).unwrap();
+    fails(deal.propose(1), &abi::DuplicateOffer { id: 1 });
+    assert_eq!(deal.credits(PARTIES), [DEPOSIT, 0]);
+}
+
+#[test]
+fn a_period_is_the_last_unless_the_next_is_funded_before_its_end() {
+    let mut deal = Deal::new(3);
+    deal.propose(1).unwrap();
+    for periods in [0, 4] {
+        fails(deal.accept(CUSTOMER, periods), &abi::InvalidPeriodCount { funded: 0, maximum: 3 });
+    }
+    deal.accept(CUSTOMER, 1).unwrap();
+    deal.block(PERIOD - 1);
+    deal.fund(CUSTOMER, 2).unwrap();
+    deal.block(PERIOD + 1);
+    fails(deal.fund(CUSTOMER, 3), &abi::LastPeriodOver { end: deal.end(1) });
+    fails(deal.proceed(2), &abi::UnknownPeriod { period: 2 });
+    deal.agree_at(0, Stage::Open, &[(60, 0)]);
+    deal.agree_at(1, Stage::Open, &[(70, 0)]);
+    assert_eq!(deal.credits(PARTIES), [130 + 3 * DEPOSIT, 70 + 3 * DEPOSIT]);
+}
+
+#[test]
+fn a_decline_keeps_the_running_period() {
+    for (seconds, periods, refund) in [(PERIOD - 1, 1, 200), (PERIOD, 2, 100)] {
+        let mut deal = Deal::new(3).started();
+        deal.block(seconds);
+        fails(deal.decline(GATEWAY), &abi::WrongRole { account: GATEWAY });
+        deal.decline(SUPPLIER).unwrap();
+        assert_eq!(deal.credits(PARTIES), [0, refund]);
+        fails(deal.fund(CUSTOMER, periods + 1), &abi::InvalidPeriodCount { funded: periods, maximum: periods });
+    }
+}
+
+#[test]
+fn reading_rights_follow_the_funded_periods_and_the_dispute() {
+    let mut deal = Deal::new(4).private(SUPPLIER);
+    let customer = |periods| (2, START - 3, START + periods * PERIOD + 4);
+    deal.propose(1).unwrap();
+    deal.accept(CUSTOMER, 3).unwrap();
+    assert_eq!(deal.readers(), [customer(3)]);
+    deal.fund(CUSTOMER, 4).unwrap();
+    assert_eq!(deal.readers(), [customer(4)]);
+    deal.block(2 * PERIOD);
+    deal.decline(SUPPLIER).unwrap();
+    deal.agree(0, &Statement { billedUntil: START + 15, ..deal.bill(0, &[(1, 0)]) });
+    deal.run_to(1, Stage::Disputed);
+    assert_eq!(deal.readers(), [customer(3), (3, START + 12, START + 2 * PERIOD + 4)]);
+    deal.agree_at(1, Stage::Disputed, &[(1, 0)]);
+    assert_eq!(deal.readers(), [customer(3)]);
+    deal.agree_at(2, Stage::Open, &[(1, 0)]);
+    assert!(deal.readers().is_empty());
+}
+
+#[test]
+fn a_successor_takes_two_approvals_and_cannot_reach_into_a_closed_period() {
+    for [first, second] in [PARTIES, [REFEREE, SUPPLIER], [CUSTOMER, REFEREE]] {
+        let mut deal = Deal::new(2).started();
+        let at = |time| successor(time, B256::repeat_byte(9), 0);
+        let (closed, open) = (at(deal.end(0)), at(deal.end(0) + 1));
+        assert_eq!(deal.succeed(first, &closed), Ok(false));
+        deal.run_to(0, Stage::Closed);
+        fails(deal.succeed(second, &closed), &abi::InvalidSuccessor { fault: SuccessorFault::Time });
+        fails(deal.succeed(ARBITER, &open), &abi::WrongRole { account: ARBITER });
+        assert_eq!([first, first, second].map(|from| deal.succeed(from, &open).unwrap()), [false, false, true]);
+        fails(deal.succeed(first, &open), &abi::InvalidSuccessor { fault: SuccessorFault::Repeated });
+    }
+}
+
+#[test]
+fn the_parties_cannot_read_another_private_device_without_its_owner() {
+    let mut deal = Deal::new(1).private(OPERATOR);
+    deal.propose(1).unwrap();
+    deal.consent(OPERATOR).unwrap();
+    deal.accept(CUSTOMER, 1).unwrap();
+    let next = successor(START + 1, deal.offer.streams[0].stream, 2);
+    assert_eq!((PARTIES.map(|from| deal.succeed(from, &next).unwrap()), deal.readers().len()), ([false; 2], 2));
+    assert_eq!((deal.succeed(OPERATOR, &next), deal.readers().len()), (Ok(true), 4));
+    deal.agree_at(0, Stage::Open, &[(1, 0)]);
+    assert!(deal.readers().is_empty());
+
+    deal.offer = offer(deal.now(), 1);
+    let next = Successor { time: deal.end(0), ..next };
+    fails(deal.started().succeed(SUPPLIER, &next), &abi::InvalidSuccessor { fault: SuccessorFault::PrivateSource });
+}
