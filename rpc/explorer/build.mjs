@@ -14,7 +14,7 @@ import solc from "solc";
 const here = dirname(fileURLToPath(import.meta.url));
 const published = resolve(here, "bundle");
 /** The maximum total size of all files after gzip compression. */
-const BYTES_MAX = 400_000;
+const BYTES_MAX = 420_000;
 
 /** An esbuild plugin that resolves `import abi from ".../IThings.sol"` to the interface's ABI. */
 const solidity = {

@@ -1,54 +1,231 @@
-// Tests the explorer's view of an agreement, on the network of operations.mjs.
-import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { AbiCoder, ZeroAddress, ZeroHash, concat, id, parseEther, toUtf8Bytes } from 'ethers';
-import { TEMPERATURE } from './carriers.mjs';
-import { SIZES, audit, done, open, shows } from './pages.mjs';
+// Tests agreements in the explorer, on a devnet of three members. Only the devices are connected outside the browser.
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { HDNodeWallet, JsonRpcProvider, parseEther } from 'ethers';
+import { Process, freePort, freePorts, startMosquitto } from '../kit/testkit.mjs';
+import { SIZES, audit, done, open, shows as showsWithin, step, text } from './pages.mjs';
+import { MNEMONIC, assert } from './report.mjs';
+import { compile } from './solidity.mjs';
+import { World, library } from './world.mjs';
 
-const CODE = `0x${readFileSync(new URL('../contracts/ColdChain.hex', import.meta.url), 'utf8').trim()}`;
-const TERMS = '(address,address,address,bytes32,bytes32,uint8,bytes,bytes32,bytes32,bytes32,uint8,int256,int8,int256[],uint32,uint64,uint64,uint32,uint32,uint32)';
+const MEMBERS = ['carrier', 'retailer', 'auditor'];
+const [CARRIER, RETAILER, AUDITOR] = MEMBERS.keys();
+const MARKUP = '=1+1<img src=x onerror=alert(1)>';
+const [WAIT_MS_MAX, STEP_MS_MAX] = [90_000, 400_000];
+const MAPPING = 'models/cold-chain/json-tracker.mapping.json';
 
-export async function testAgreement(net) {
-  const start = Math.floor(Date.now() / 1000) - 31 * 60;
-  const parties = [net.nordfrost.address, net.freshmart.address, ZeroAddress];
-  const terms = [...parties, net.room, ZeroHash, 3, '0x', net.mappingId, ZeroHash, id(TEMPERATURE), 5, 8, 0, [], 0, start, start + 3600, 600, 60, 0];
-  const values = () => AbiCoder.defaultAbiCoder().encode([TERMS, '(address,uint128,uint128)', 'uint32', 'uint128'], [terms, [ZeroAddress, parseEther('10'), 0], 0, parseEther('0.0025')]);
-  const deploy = async (code) => (await (await net.freshmart.sendTransaction({ data: concat([code, values()]) })).wait()).contractAddress;
-  const escrow = await deploy(CODE);
-  const page = await open(`${net.url}/#/account/${escrow}`, SIZES.phone);
-  for (const words of ['The supplier accepts', 'is above 8 °C', '0.15 ether per minute', "This release's cold-chain template", 'No key is pinned']) await shows(page, words);
+const shows = (page, expected) => showsWithin(page, expected, WAIT_MS_MAX);
+const click = (page, name) => page.getByRole('button', { name }).click({ timeout: WAIT_MS_MAX });
+const expand = (page, name) => page.locator('summary', { hasText: name }).click();
+const group = (page, name) => page.getByRole('group', { name, exact: true });
+const minutesAgo = (minutes) => Math.floor(Date.now() / 60_000 - minutes) * 60;
+const localTime = (seconds) => new Date(seconds * 1000).toISOString().slice(0, 16);
 
-  assert.equal(await page.evaluate(() => document.body.textContent.includes('No guarantee')), false);
-  net.command(0, 'agreement', 'accept', escrow, '--yes');
-  await shows(page, 'Do not start work yet');
-  net.command(1, 'agreement', 'fund', escrow, '--yes');
-  await net.publish([net.message(net.room, 25, { temp: 12 }), net.message(net.room, 15, { temp: 4 })]);
-  await shows(page, '10 minutes beyond the limit, 10 minutes of gaps, which pays 7 ether');
-  await shows(page, 'The period ends');
-  await audit(page, 'agreement');
+/// Returns a trip's readings every five minutes, from before its start until after its arrival in the 150th minute.
+const trip = (start, degrees) => Array.from({ length: 36 }, (_, index) => index - 1).map((step) => (
+  { ts: start + step * 300, temperature: degrees(step) ?? 4 + (step % 3) / 2, lat: 52.52, lon: +(13.405 - Math.max(0, 30 - step) * 0.08).toFixed(3) }
+));
 
-  // Another constructor, which starts its memory one word later, deploys the same runtime code.
-  await page.goto(`${net.url}/#/account/${await deploy(CODE.replace(/^0x6080/, '0x60a0'))}`);
-  await shows(page, 'not a known deployment');
+async function fill(scope, values) {
+  for (const [label, value] of Object.entries(values)) await scope.getByLabel(label, { exact: true }).fill(value);
+}
 
-  // With the parties swapped, the room's gateway is the customer's.
-  terms.splice(0, 2, net.freshmart.address, net.nordfrost.address);
-  await page.goto(`${net.url}/#/account/${await deploy(CODE)}`);
-  await shows(page, 'A gateway of the device belongs to the customer');
-  await done(page);
+async function choose(page, values) {
+  for (const [label, option] of Object.entries(values)) await page.getByLabel(label, { exact: true }).selectOption({ label: option });
+}
 
-  // This customer has no member, and is itself a gateway. A new page cannot still show the previous warning.
-  assert.equal((await net.governance.memberOf(net.outsider.address)).memberId, 0n);
-  const [{ things }, name, gateways] = [net.world, 'urn:example:cooler', [net.nordfrost.address, net.outsider.address]];
-  const description = { '@context': 'https://www.w3.org/2022/wot/td/v1.1', id: name, title: 'Cooler', securityDefinitions: { open: { scheme: 'nosec' } }, security: 'open' };
-  await (await things.register(name, 3, '0x', toUtf8Bytes(JSON.stringify(description)), '0x')).wait();
-  const cooler = await things.resolve(net.nordfrost.address, name);
-  await (await things.setMinTrustLevel(cooler, 1)).wait();
-  await (await things.assignGateways(cooler, gateways)).wait();
-  terms.splice(0, 4, ...gateways, ZeroAddress, cooler);
-  const offer = await deploy(CODE);
-  assert.throws(() => net.command(0, 'agreement', 'check', offer), /belongs to the customer/);
-  const fresh = await open(`${net.url}/#/account/${offer}`, SIZES.phone);
-  await shows(fresh, 'A gateway of the device belongs to the customer');
-  await done(fresh);
+/// Checks that a review demands exactly these overrides, each of them, and then signs.
+async function sign(page, name, risks) {
+  await shows(page, 'What one period would pay');
+  assert.deepEqual((await page.getByRole('checkbox').evaluateAll((boxes) => boxes.map((box) => box.name))).sort(), risks, await text(page));
+  for (const risk of risks) {
+    assert.ok(await page.getByRole('button', { name }).isDisabled(), risk);
+    await page.locator(`[name=${risk}]`).check();
+  }
+  await click(page, name);
+  await page.getByRole('heading', { name: /^The (offer|terms)$/ }).waitFor({ timeout: WAIT_MS_MAX });
+}
+
+async function download(page, name) {
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page, name)]);
+  return { path: await file.path(), contents: readFileSync(await file.path(), 'utf8') };
+}
+
+const openWaiting = (page, task) => page.getByRole('listitem').filter({ hasText: task }).getByRole('link').click({ timeout: WAIT_MS_MAX });
+
+export async function testAgreements(binary) {
+  const directory = mkdtempSync(join(tmpdir(), 'pervade-agreements-'));
+  const [port, brokerPort] = [await freePorts(2 * MEMBERS.length), await freePort()];
+  const [urls, brokerUrl] = [MEMBERS.map((_, member) => `http://127.0.0.1:${port + member}`), `mqtt://127.0.0.1:${brokerPort}`];
+  const broker = await startMosquitto(brokerPort);
+  const settings = ['--dir', directory, '--http.port', port, '--port', port + MEMBERS.length, '--gateway.allow', brokerUrl, '--empty-block-period-ms', 1_000];
+  const devnet = new Process(binary, ['devnet', '--validators', MEMBERS.length, ...MEMBERS.flatMap((name) => ['--member', name]), ...settings], { env: { ...process.env, PERVADE_METRICS: '127.0.0.1:0' } });
+  for (const url of urls) await devnet.serves(`${url}/ready`);
+  const providers = urls.map((url) => new JsonRpcProvider(url, 1337, { cacheTimeout: -1, pollingInterval: 200, staticNetwork: true }));
+  const accounts = providers.map((provider, member) => HDNodeWallet.fromPhrase(MNEMONIC, '', `m/44'/60'/0'/0/${member}`).connect(provider));
+  const command = (...args) => execFileSync(binary, args, { env: { ...process.env, PERVADE_RPC: urls[CARRIER], PERVADE_KEY: join(directory, 'keys/carrier.json') }, encoding: 'utf8', stdio: 'pipe' });
+  const visit = (member, view, options) => open(`${urls[member]}/#/${view}`, { timezoneId: 'UTC', ...options });
+  const world = new World(accounts[CARRIER]);
+
+  await step('test members take a private, confidential agreement on account from the offer to a paid invoice', async () => {
+    const [start, truck] = [minutesAgo(175), 'urn:example:truck-7'];
+    const readings = trip(start, (step) => (step >= 8 && step < 20 ? 9 + (step % 4) / 4 : undefined));
+    const publish = (some) => execFileSync('mosquitto_pub', ['-p', String(brokerPort), '-q', '1', '-t', 'trucks/7', '-l'], { input: some.map((one) => JSON.stringify(one)).join('\n') });
+    command('fleet', 'add', 'urn:example:truck-{{N}}', '--mqtt', `${brokerUrl}/trucks/{{N}}`, '--mapping', new URL(MAPPING, library).pathname, '--private');
+    await devnet.ready(async () => publish(readings.slice(0, 1)) && command('thing', 'latest', truck).includes('Cel'));
+    publish(readings.slice(1, 26));
+
+    const carrier = await visit(CARRIER, 'agreements');
+    await carrier.getByRole('link', { name: 'New offer' }).click();
+    await click(carrier, 'Cold chain');
+    await choose(carrier, { Customer: 'retailer', Referee: 'auditor', Arbiter: 'auditor' });
+    await fill(carrier, { Title: 'Medicine to Berlin', 'Order number': 'PO-4711', Start: localTime(start), 'Freight (EUR)': '2000,00' });
+    await carrier.getByLabel('Hide the prices').check();
+    for (const source of ['1. Delivery', '2. Probe']) await fill(group(carrier, source), { Device: truck });
+    await expand(carrier, 'Invoice details');
+    await fill(carrier, { 'VAT rate (%)': '19' });
+    await fill(group(carrier, 'Seller'), { 'Legal name': 'Nordfrost GmbH', 'Country code': 'DE', 'VAT ID': 'DE123456789' });
+    await fill(group(carrier, 'Buyer'), { 'Legal name': 'Freshmart AG', 'Country code': 'DE' });
+    await audit(carrier, 'offer');
+    await click(carrier, 'Review the offer');
+    await shows(carrier, 'parameters.price');
+    await click(carrier, 'Back to the form');
+    await fill(carrier, { 'Freight (EUR)': '2000.00' });
+    await click(carrier, 'Review the offer');
+    await sign(carrier, 'Sign and send', ['past-start', 'unsigned-source']);
+
+    const other = await visit(RETAILER, 'agreements', SIZES.phone);
+    await shows(other, 'Review the offer');
+    await audit(other, 'agreements');
+    await openWaiting(other, 'Review the offer');
+    await shows(other, 'If all goes well');
+    assert.match(await other.locator('summary', { hasText: 'If all goes well' }).innerText(), /2,000\.00\sEUR/);
+    await audit(other, 'review');
+    await sign(other, 'Sign and accept', ['past-start', 'unsigned-source']);
+    await choose(other, { 'Acting as': 'auditor (test member)' });
+    await click(other, 'Consent');
+    await shows(other, 'In force');
+    assert.doesNotMatch(await text(other), /2,?000\.00/);
+    await done(other);
+
+    // An hour above 8 °C, less 30 free minutes, costs 5% of the freight per hour.
+    await shows(carrier, 'Amount so far');
+    await shows(carrier, '-50.00 EUR');
+    publish(readings.slice(26));
+    await shows(carrier, 'Final amount\n1,950.00 EUR');
+    await carrier.getByRole('img', { name: /Limit: 2\s°C, 8\s°C/ }).waitFor();
+    await audit(carrier, 'agreement');
+    assert.match((await download(carrier, 'UBL')).contents, /PO-4711[^]*PayableAmount currencyID="EUR">2320\.50</);
+    assert.match(command('verify', (await download(carrier, 'Download proof')).path, '--genesis', join(directory, 'genesis.json')), /1950\.00 EUR/);
+    await shows(carrier, 'No payment recorded');
+    await expand(carrier, 'Record');
+    await fill(carrier, { 'Bank reference': 'SEPA 42' });
+    await click(carrier, 'The money has arrived');
+    await shows(carrier, 'EUR\nPaid');
+    await done(carrier);
+  }, STEP_MS_MAX);
+
+  /// Registers a signing logger, and publishes those of its readings that are not lost.
+  async function logger(name, readings, isLost = () => false) {
+    const { mappingId } = await world.define('models/cold-chain/model.json', MAPPING);
+    const device = await world.device(name, { state: { 'pervade:mapping': mappingId } });
+    const messages = await Promise.all(readings.map((reading) => world.message(device, reading, { mappingId })));
+    if (messages.length > 0) await (await world.things.publishBatch(messages.filter((_, index) => !isLost(index)), { gasLimit: 15_000_000 })).wait();
+    return device;
+  }
+
+  await step('wallets fund an escrow, agree on a held amount and withdraw it', async () => {
+    const start = minutesAgo(180);
+    const truck = await logger('truck-8', trip(start, () => undefined), (index) => index > 8 && index < 20);
+    const [carrier, retailer] = [await visit(CARRIER, 'offer', { account: accounts[CARRIER], wallet: 'Vault' }), await visit(RETAILER, 'agreements', { account: accounts[RETAILER], ...SIZES.phone })];
+    for (const page of [carrier, retailer]) page.on('request', (request) => request.postData()?.includes('eth_sendTransaction') && page.errors.push('the node signed'));
+    await choose(carrier, { 'Acting as': 'Connect Vault' });
+    await choose(retailer, { 'Acting as': 'Connect browser wallet' });
+    await click(carrier, 'Cold chain');
+    await choose(carrier, { Customer: 'retailer', Arbiter: 'auditor' });
+    await expand(carrier, 'Deadlines');
+    await fill(carrier, { Title: 'Fish to Berlin', Start: localTime(start), 'Length of a period': '160m', Currency: 'ether', 'Freight (ether)': '10', 'Wait for late readings': '1s' });
+    for (const source of ['1. Delivery', '2. Probe']) await fill(group(carrier, source), { Device: truck.id });
+    await click(carrier, 'Review the offer');
+    const risks = ['no-referee', 'past-start', 'short-deadlines', 'unknown-mapping'];
+    await sign(carrier, 'Sign and send', risks);
+    await openWaiting(retailer, 'Review the offer');
+    await sign(retailer, 'Sign and accept', risks);
+    const auditor = await visit(AUDITOR, `thing/${truck.thing}`);
+    await auditor.getByRole('link', { name: 'Fish to Berlin' }).click();
+    await click(auditor, 'Consent');
+    await shows(auditor, 'In force');
+    await done(auditor);
+
+    // The load could have frozen in the missing hour, so the whole freight is held.
+    await shows(carrier, 'Divide 10.00 ether');
+    await fill(carrier, { 'Share for carrier (%)': '72.5' });
+    await click(carrier, /Propose 72.5%, which is 7.25\sether/);
+    await shows(retailer, 'carrier proposes 72.5% for carrier, which is 7.25 ether');
+    await shows(retailer, 'No readings for 1 hour');
+    await audit(retailer, 'held');
+    await click(retailer, 'Agree and settle');
+    await shows(carrier, 'Final amount\n7.25 ether');
+    const balance = () => providers[CARRIER].getBalance(accounts[CARRIER]);
+    const before = await balance();
+    await click(carrier, /Withdraw 7\./);
+    await devnet.ready(async () => (await balance()) - before > parseEther('7.24'));
+    await Promise.all([carrier, retailer].map(done));
+  }, STEP_MS_MAX);
+
+  await step('custom terms get a form, a referee rules, and the other party cannot inject markup', async () => {
+    const room = await logger('cold-room', []);
+    const { abi, bytecode } = compile(new URL('./', import.meta.url), 'RentTerms.sol');
+    const page = await visit(CARRIER, 'offer');
+    const actAs = async (member) => {
+      assert.equal(await page.locator('main img').count(), 0);
+      await choose(page, { 'Acting as': `${MEMBERS[member]} (test member)` });
+      await page.waitForURL((url) => url.origin === urls[member]);
+    };
+    await page.getByLabel('Open a file').setInputFiles({ name: 'RentTerms.json', mimeType: 'application/json', buffer: Buffer.from(JSON.stringify({ abi, bytecode: { object: bytecode } })) });
+    await choose(page, { Supplier: 'carrier', Customer: 'retailer', Referee: 'auditor', Arbiter: 'auditor', 'Rent is': 'an amount of money' });
+    await click(page, 'Add to charges');
+    await expand(page, 'Deadlines');
+    await fill(page, {
+      Title: MARKUP, 'Order number': MARKUP, Start: localTime(minutesAgo(70)), 'Length of a period': '1h', 'Number of periods': '4', Currency: 'ether', Device: room.id,
+      Reading: 'Temperature', Text: MARKUP, 'Rent (ether)': '2.5', 'Wait for late readings': '1s', 'Highest amount per period (ether)': '2.5',
+    });
+    await click(page, 'Review the offer');
+    const risks = ['past-start', 'short-deadlines', 'unknown-mapping', 'unknown-terms'];
+    await sign(page, 'Sign and send', risks);
+    await actAs(RETAILER);
+    await sign(page, 'Sign and accept', risks);
+    await actAs(AUDITOR);
+    await click(page, 'Consent');
+    await shows(page, 'Divide 2.50 ether');
+    await shows(page, `${MARKUP}\t2.50 ether`);
+    await fill(page, { 'Share for carrier (%)': '40' });
+    await click(page, 'Award 40%');
+    await shows(page, 'Decided so far\n1.00 ether');
+
+    await actAs(RETAILER);
+    const escrow = () => providers[RETAILER].getBalance('0x0000000000000000000000000000000000007105');
+    const before = await escrow();
+    await click(page, /^Fund/);
+    await shows(page, 'Done.');
+    assert.equal((await escrow()) - before, parseEther('2.5'));
+    await page.getByRole('listitem').filter({ hasText: 'Settled' }).getByRole('button').click();
+    await expand(page, 'Add details');
+    await fill(page, { 'Currency of the invoice': 'EUR', 'VAT rate (%)': '19' });
+    for (const role of ['Seller', 'Buyer']) await fill(group(page, role), { 'Legal name': MARKUP, 'Country code': 'DE', 'VAT ID': 'DE123456789' });
+    for (const [name, injected] of [['Printable', /<img/], ['UBL', /<img/], ['CSV', /(^|,)"?=/m]]) {
+      const { contents } = await download(page, name);
+      assert.match(contents, /onerror/);
+      assert.doesNotMatch(contents, injected);
+    }
+    await page.getByRole('link', { name: 'carrier' }).click();
+    await page.getByRole('link', { name: MARKUP }).waitFor();
+    await done(page);
+  }, STEP_MS_MAX);
+
+  providers.forEach((provider) => provider.destroy());
+  await Promise.all([devnet.kill('SIGTERM'), broker.kill()]);
+  rmSync(directory, { recursive: true });
 }

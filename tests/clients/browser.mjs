@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { JsonRpcProvider, Wallet, id } from 'ethers';
 import { Process, freePort } from '../kit/testkit.mjs';
+import { testAgreements } from './agreement.mjs';
 import { testOperations } from './operations.mjs';
 import { SIZES, audit, browser, done, open, shows, step } from './pages.mjs';
 import { MNEMONIC, assert, finish, until } from './report.mjs';
@@ -255,6 +256,7 @@ await step('displays consumption, and only that of their own meter to a customer
 await node.kill();
 rmSync(node.directory, { recursive: true });
 await testOperations(binary);
+await testAgreements(binary);
 await browser.close();
 provider.destroy();
 finish();

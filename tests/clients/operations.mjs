@@ -2,7 +2,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ContractFactory, concat, id, keccak256, toUtf8Bytes, zeroPadValue } from 'ethers';
-import { testAgreement } from './agreement.mjs';
 import { Carriers, DEAD, ROOM_MESSAGES, STALE, TEMPERATURE, TRUCKS, TRUCK_MESSAGES, WARM } from './carriers.mjs';
 import { SIZES, audit, done, open, shows, step, text } from './pages.mjs';
 import { assert, until } from './report.mjs';
@@ -268,8 +267,6 @@ export async function testOperations(binary) {
     await until('the catalog', async () => !(await catalog())[0].isLoading);
     assert.deepEqual(await catalog(), before);
   }, LONG_STEP_MS_MAX);
-
-  await step('shows an agreement in words, and whether it is the template', () => testAgreement(net), LONG_STEP_MS_MAX);
 
   net.provider.destroy();
   net.stop();

@@ -29,17 +29,21 @@ export async function newContext(options = {}) {
 }
 
 /// Opens a page and records its errors, dialogs and external requests, which `done` asserts to be empty. `account` is an
-/// ethers signer that acts as the browser's wallet.
-export async function open(address, { account, ...options } = {}) {
+/// ethers signer that acts as the browser's wallet. With a name in `wallet`, it announces itself by EIP-6963.
+export async function open(address, { account, wallet, ...options } = {}) {
   const context = await newContext(options);
   if (account) {
     await context.exposeFunction('walletRequest', async ({ method, params }) => {
       if (method === 'eth_requestAccounts') return [account.address];
       if (method === 'wallet_switchEthereumChain') return null;
       assert.equal(method, 'eth_sendTransaction');
-      return (await account.sendTransaction(params[0])).hash;
+      return (await account.sendTransaction({ ...params[0], gasLimit: params[0].gas })).hash;
     });
-    await context.addInitScript(() => (globalThis.ethereum = { request: (call) => globalThis.walletRequest(call) }));
+    await context.addInitScript((name) => {
+      const provider = { request: (call) => globalThis.walletRequest(call) };
+      if (!name) globalThis.ethereum = provider;
+      else addEventListener('eip6963:requestProvider', () => dispatchEvent(new CustomEvent('eip6963:announceProvider', { detail: { info: { name }, provider } })));
+    }, wallet);
   }
   const page = await context.newPage();
   page.errors = [];
@@ -58,8 +62,8 @@ export async function done(page) {
 
 export const text = async (page) => (await page.locator('main').innerText()).replaceAll('\u00a0', ' ');
 
-export async function shows(page, expected) {
-  await until(`"${expected}"`, async () => (await text(page)).includes(expected)).catch(async (error) => {
+export async function shows(page, expected, msMax) {
+  await until(`"${expected}"`, async () => (await text(page)).includes(expected), msMax).catch(async (error) => {
     throw new Error(`${error.message} in:\n${(await text(page)).slice(0, 2_000)}`);
   });
 }

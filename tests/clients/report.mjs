@@ -38,11 +38,12 @@ export function finish() {
 /// Polls until `probe` returns a truthy value. `what` names the condition in the timeout error.
 export async function until(what, probe, msMax = UNTIL_MS_MAX) {
   const end = performance.now() + msMax;
-  for (;;) {
+  // Long waits poll less often, to save CPU time.
+  for (let pauseMs = 20; ; pauseMs = Math.min(pauseMs + 5, 200)) {
     const found = await probe();
     if (found) return found;
     if (performance.now() > end) throw new Error(`timed out after ${msMax} ms waiting for ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 

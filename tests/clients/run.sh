@@ -73,6 +73,7 @@ client web3.js node web3js.mjs "$http" "$ws"
 client safe node safe.mjs "$http" "$ws"
 client web3.py "$venv/bin/python" web3py.py "$http" "$ws"
 client pervade-client.js node javascript_package.mjs "$http" "$ws"
+client agreements.js node javascript_agreements.mjs "$http" "$ws"
 client pervade-client.py "$venv/bin/python" python_package.py "$http"
 # This test starts its own network, because a development node produces no certificates.
 [ "$1" = --url ] || client light ./light.sh "$1" "$venv/bin/python"

@@ -41,6 +41,16 @@ export async function freePort() {
   throw new Error('found no free port');
 }
 
+/// Returns the first of `count` consecutive free ports.
+export async function freePorts(count) {
+  let run = [];
+  while (run.length < count) {
+    const port = await freePort();
+    run = port === run.at(-1) + 1 ? [...run, port] : [port];
+  }
+  return run[0];
+}
+
 export function isListening(port) {
   const socket = connect(port, '127.0.0.1');
   return emits(socket, 'connect').finally(() => socket.destroy());

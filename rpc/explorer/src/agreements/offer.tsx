@@ -9,7 +9,7 @@ import { propertyName, timeZone } from "../format";
 import { useQuery } from "../live";
 import { go, link } from "../router";
 import { useUser } from "../wallet";
-import { type OfferFile, type TermsForm, sdk } from "./client";
+import { type FormField, type OfferFile, type TermsForm, sdk } from "./client";
 import { Check, Input, InvoiceFields, Labeled, Parameter, type Place, at, blank, listOf } from "./fields";
 import { Review } from "./review";
 import { UserChoice, useKnownAccounts } from "./user";
@@ -96,7 +96,31 @@ function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (dra
   );
 }
 
-function OfferFields({ form, offer, onChange }: Draft & { onChange: (offer: OfferFile) => void }) {
+const leavesOf = (fields: FormField[], prefix = ""): [path: string, field: FormField][] =>
+  fields.flatMap((field) => {
+    const { kind, name, label } = field;
+    if (kind === "list") return leavesOf(field.fields.map((element) => ({ ...element, name, label })), prefix);
+    return kind === "group" ? leavesOf(field.fields, `${prefix}${name}.`) : [[prefix + name, field]];
+  });
+
+/** Asks for the meaning of the integers of custom terms, which an ABI does not have. */
+function Units({ form, place, sources }: { form: TermsForm; place: Place; sources: number }) {
+  const readings = Array.from({ length: sources }, (_, index) => [`source ${index}`, `a reading of device ${index + 1}`]);
+  const choices = [["", "a whole number"], ["money", "an amount of money"], ["duration", "a duration"], ...readings];
+  return (
+    <>
+      {leavesOf(form.fields).filter(([, { kind, unit }]) => kind === "number" && !unit).map(([path, { label }]) => (
+        <Labeled key={path} label={`${label} is`}>
+          {(attributes) => <select {...attributes} value={String(at(place, path).value ?? "")} onChange={(event) => at(place, path).set(event.currentTarget.value)}>{choices.map(([value, text]) => <option key={value} value={value}>{text}</option>)}</select>}
+        </Labeled>
+      ))}
+    </>
+  );
+}
+
+function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (offer: OfferFile) => void }) {
+  const custom = typeof offer.terms === "string" ? undefined : { abi: offer.terms.abi, units: offer.terms.units };
+  const form = useQuery(`form ${JSON.stringify(custom)}`, async () => custom && sdk().getTermsForms(custom)).value?.[0] ?? initial;
   const field = (name: keyof OfferFile) => at({ value: offer, set: onChange }, name);
   const currency = offer.currency?.startsWith("0x") ? "tokens" : offer.currency;
   const isMain = ({ name, isOptional }: TermsForm["fields"][number]) => !isOptional || name in (form.example?.parameters ?? {});
@@ -125,7 +149,10 @@ function OfferFields({ form, offer, onChange }: Draft & { onChange: (offer: Offe
       <Sources form={form} place={field("sources")} items={offer.items?.length ?? 0} />
       <Panel title="Terms">
         {form.example && <p class="note">Replace the example values with your own.</p>}
-        <div class="grid">{parameters(true)}</div>
+        <div class="grid">
+          {custom && <Units form={initial} place={at(field("terms"), "units")} sources={offer.sources?.length ?? 0} />}
+          {parameters(true)}
+        </div>
         {!form.fields.every(isMain) && <details><summary>More terms and assumptions</summary><div class="grid">{parameters(false)}</div></details>}
         <details>
           <summary>Deadlines and limits</summary>
