@@ -50,6 +50,9 @@ pub(super) struct KeyCache {
 impl KeyCache {
     /// Invalidates the entries of things that have changed, and of the instances of such fleets.
     pub(super) fn forget(&mut self, things: &BTreeSet<B256>) {
+        if things.is_empty() {
+            return;
+        }
         let has_changed_fleet = |key: &DeviceKey| key.fleet.is_some_and(|fleet| things.contains(&fleet));
         self.known.retain(|thing, key| !things.contains(thing) && !key.as_ref().is_some_and(has_changed_fleet));
     }
@@ -73,12 +76,19 @@ impl KeyCache {
         newest.is_some_and(|newest| message.sequence > newest)
     }
 
+    /// Removes as few other keys as `things` need. It takes the lowest IDs, because devices report in turn: the key that
+    /// has been unused for the longest time is the next one to be needed.
+    fn make_room(&mut self, things: &BTreeSet<B256>, capacity: usize) {
+        let needed = self.known.len() + things.iter().filter(|thing| !self.has(**thing)).count();
+        let others = self.known.keys().filter(|thing| !things.contains(*thing));
+        for thing in Vec::from_iter(others.take(needed.saturating_sub(capacity)).copied()) {
+            self.known.remove(&thing);
+        }
+    }
+
     /// Loads the missing keys of `things` concurrently. A key stays missing if its lookup fails.
     pub(super) async fn read(&mut self, chain: &Chain, things: BTreeSet<B256>) {
-        if self.known.len() + things.iter().filter(|thing| !self.has(**thing)).count() > KEYS_MAX {
-            // Keys that are still needed are reloaded on demand.
-            self.known.clear();
-        }
+        self.make_room(&things, KEYS_MAX);
         let things: Vec<B256> = things.into_iter().filter(|thing| !self.has(*thing)).collect();
         for chunk in things.chunks(KEY_LOOKUPS_MAX) {
             let lookups = chunk.iter().map(|thing| async move { (*thing, chain.thing(*thing).await) });
@@ -93,5 +103,25 @@ impl KeyCache {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fleet_that_exceeds_the_cache_misses_only_its_excess() {
+        let mut cache = KeyCache::default();
+        let misses = [(); 3].map(|()| {
+            let mut misses = 0;
+            for thing in (0..110).map(B256::with_last_byte) {
+                cache.make_room(&[thing].into(), 100);
+                misses += usize::from(cache.known.insert(thing, None).is_none());
+                assert!(cache.known.len() <= 100);
+            }
+            misses
+        });
+        assert_eq!(misses, [110, 11, 11]);
     }
 }

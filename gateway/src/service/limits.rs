@@ -121,8 +121,8 @@ pub const STREAM_LOOKUPS_MAX: usize = 32;
 pub const PEER_MESSAGE_AGE_MAX: Duration = Duration::from_secs(10);
 /// The interval at which the same reason for holding back messages is logged again.
 pub const HELD_BACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of cached device keys, at about 250 bytes each.
-pub const KEYS_MAX: usize = 16_384;
+/// The maximum number of cached device keys, at about 500 bytes each.
+pub const KEYS_MAX: usize = 262_144;
 /// The maximum number of concurrent key lookups.
 pub const KEY_LOOKUPS_MAX: usize = 64;
 /// The maximum number of messages with an unverified signature that wait for a later block. Further ones are submitted
@@ -158,9 +158,9 @@ pub const JOURNAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub const SUBSCRIPTIONS_MAX: usize = 1_024;
 /// The maximum number of tenants, so that each can have an attempt running.
 pub const TENANTS_MAX: usize = ATTEMPTS_RUNNING_MAX;
-/// The default gas budget for one period of a tenant that the operator has named. It suffices for 100,000 devices that
-/// report once a minute, and for catching up with their backlog.
-pub const BUDGET_GAS: u64 = 3_000_000_000;
+/// The default gas budget for one period of a tenant that the operator has named. It suffices for a million signing
+/// devices that report every 15 minutes, and for catching up with their backlog.
+pub const BUDGET_GAS: u64 = 10_000_000_000;
 /// The default gas budget for one period that all other accounts share.
 pub const BUDGET_GAS_ANYONE: u64 = 100_000_000;
 /// The default period of a gas budget. It is short, so that a burst is delayed only briefly.
