@@ -10,8 +10,8 @@ use alloy_primitives::{B256, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_private_streams::Store;
 use pervade_rpc_types::{
-    PRIVATE_SUBMISSION_BYTES_MAX, PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus,
-    PrivateSubmission,
+    PRIVATE_SUBMISSION_BYTES_MAX, PrivateDefinition, PrivateDisclosures, PrivateKeyEnrollment, PrivateStaging,
+    PrivateStatus, PrivateSubmission,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -78,6 +78,11 @@ pub trait PrivateStreams: Send + Sync {
     /// # Errors
     /// Returns an error if the store cannot be read.
     fn find_definitions(&self, id: &str) -> Result<Vec<PrivateDefinition>, String>;
+    /// Stores a version of a fleet's registered definition with further device keys, each written as `ID=KEY`.
+    ///
+    /// # Errors
+    /// Returns an error if there are too many keys, or if the node's member does not own the fleet.
+    fn enroll_keys(&self, stream: B256, keys: &[String]) -> Result<PrivateKeyEnrollment, String>;
     /// Builds a batch and stores it durably until a commitment decides whether it counts.
     ///
     /// # Errors
@@ -107,6 +112,10 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_findPrivateDefinitions", 1, |api, arguments| {
         let id: String = arguments.required(0)?;
         json(&service(api)?.find_definitions(&id).map_err(failed)?)
+    })?;
+    heavy(module, "pervade_enrollPrivateKeys", 2, |api, arguments| {
+        let (stream, keys): (Fixed<32>, Vec<String>) = (arguments.required(0)?, arguments.required(1)?);
+        json(&service(api)?.enroll_keys(stream.into(), &keys).map_err(failed)?)
     })?;
     heavy(module, "pervade_submitPrivateBatch", 1, submit)?;
     heavy(module, "pervade_getPrivateTag", 2, |api, arguments| {

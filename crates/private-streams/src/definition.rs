@@ -13,6 +13,8 @@ const VERSION: u8 = 1;
 const KEY_BYTES_MAX: usize = 256;
 /// The member of a description that has the keys of the devices by ID.
 const KEYS_TERM: &str = "pervade:deviceKeys";
+/// The member of a description that has the hash of the newest page of enrolled keys.
+const KEY_PAGE_TERM: &str = "pervade:keyPage";
 
 /// What the owner's nodes and gateways know of a private stream. The chain stores only its [hash](Self::hash).
 ///
@@ -68,7 +70,7 @@ impl Definition {
         Ok(definition)
     }
 
-    /// Returns the keys of the devices that sign their messages, by ID.
+    /// Returns the keys that the description itself has, by ID. A large fleet has its keys [in pages](Self::key_page).
     ///
     /// # Errors
     /// Returns [`Invalid::Key`] if the description has an invalid one. [`Self::decode`] rejects such a definition.
@@ -86,6 +88,20 @@ impl Definition {
     /// Returns an error if the description is not a JSON object.
     pub fn set_keys(&mut self, keys: &BTreeMap<String, DeviceKey>) -> Result<(), Invalid> {
         self.set_term(KEYS_TERM, keys.iter().map(|(id, key)| (id.as_str(), key.to_text())).collect())
+    }
+
+    /// Returns the hash of the newest page of a fleet's enrolled keys, or zero if the pages are lost. If there is one,
+    /// only [`Store::defined_device`](crate::Store::defined_device) knows the tags of the devices.
+    pub fn key_page(&self) -> Option<B256> {
+        self.term(KEY_PAGE_TERM).filter(|_| self.is_fleet)?.as_str()?.parse().ok()
+    }
+
+    /// Writes the hash of the newest page of keys into the description.
+    ///
+    /// # Errors
+    /// Returns an error if the description is not a JSON object.
+    pub fn set_key_page(&mut self, hash: B256) -> Result<(), Invalid> {
+        self.set_term(KEY_PAGE_TERM, hash.to_string().into())
     }
 
     /// Returns a member of the description.
@@ -111,7 +127,7 @@ impl Definition {
         let Ok(mut description) = serde_json::from_str::<Map<_, _>>(&self.description) else {
             return self.description.clone();
         };
-        description.retain(|term, _| term != KEYS_TERM && term != crate::enrollment::TERM);
+        description.retain(|term, _| ![KEYS_TERM, KEY_PAGE_TERM, crate::enrollment::TERM].contains(&term.as_str()));
         Value::Object(description).to_string()
     }
 
@@ -136,6 +152,7 @@ impl Definition {
     }
 
     /// Returns the device with this ID. The tag of a single thing is the stream, but only for the ID of that thing.
+    /// It does not know the keys [in pages](Self::key_page).
     pub fn device(&self, id: &str) -> Device {
         self.device_in(self.stream(), id.to_owned(), self.key_of(id))
     }
@@ -229,7 +246,9 @@ impl Device {
         let salt = reader.array("the salt of a device")?.into();
         let id = reader.text("the size of a device ID", DEVICE_ID_BYTES_MAX)?;
         let key = reader.text("the size of a device key", KEY_BYTES_MAX)?;
-        Self::derive(stream, owner.map(Address::new), id, salt, Some(key.as_str()).filter(|key| !key.is_empty()))
+        let key = (!key.is_empty()).then(|| DeviceKey::parse_unchecked(&key).ok_or(Invalid::Key)).transpose()?;
+        let device = Self::new(stream, owner.map(Address::new), id, salt, key);
+        device.check(stream).map(|()| device)
     }
 }
 
@@ -243,7 +262,7 @@ fn bound(unkeyed: B256, key: Option<&DeviceKey>) -> B256 {
     key.map_or(unkeyed, |key| key.bind(unkeyed))
 }
 
-fn check_id(id: &str) -> Result<(), Invalid> {
+pub(crate) fn check_id(id: &str) -> Result<(), Invalid> {
     Invalid::check("the size of a device ID", id.len(), DEVICE_ID_BYTES_MAX)?;
     if id.is_empty() || id.bytes().any(|byte| byte.is_ascii_control()) { Err(Invalid::Id) } else { Ok(()) }
 }

@@ -30,6 +30,12 @@ pub enum Invalid {
     /// A device key cannot be parsed.
     #[error("a device key is invalid; write it as secp256k1:HEX, p256:HEX or ed25519:HEX")]
     Key,
+    /// A page of keys is not stored, or does not have its hash.
+    #[error("a page of the fleet's device keys is missing; use the node on which the keys were enrolled")]
+    KeyPage,
+    /// A device already has another tag, which must not change.
+    #[error("the device already has messages or a --device-key without this key; give it a new ID, or erase it first")]
+    KeyConflict,
     /// An ID is empty or has control characters.
     #[error("an ID is empty or has control characters")]
     Id,

@@ -30,3 +30,5 @@ pub const PAGE_BYTES_MAX: usize = 8 << 20;
 pub const HOUR_MS: u64 = private::HOUR_MS;
 /// The milliseconds in a day, the unit of erasure.
 pub const DAY_MS: u64 = 24 * HOUR_MS;
+/// The maximum number of device keys that are enrolled at once, and so in one page. They fit into a JSON-RPC request.
+pub const PAGE_KEYS_MAX: usize = 8_192;

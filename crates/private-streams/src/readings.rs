@@ -1,7 +1,7 @@
 //! Declares the event times of a message, and holds its readings to them.
-use crate::{Message, Span};
+use crate::{Message, Span, StoredMessage, batch::Contents};
 use pervade_attestation::CountingMeter;
-use pervade_contracts::{OFFLINE_MAPPING, Rules};
+use pervade_contracts::{OFFLINE_MAPPING, Rules, SigningDomain};
 use pervade_readings::{MessageFault, Readings, SignedId, Signer};
 use pervade_semantics::{DecodedPayload, EventTime};
 
@@ -28,14 +28,51 @@ impl Message {
         signer: Option<Signer<'_>>,
         decode: impl FnOnce(EventTime) -> Option<DecodedPayload>,
     ) -> Result<Readings, MessageFault> {
-        let is_raw = self.mapping.is_zero() || self.mapping == OFFLINE_MAPPING;
-        if is_raw && self.signature.is_empty() {
+        if self.is_raw() && self.signature.is_empty() {
             return Ok(Readings::default());
         }
-        let decode = |time| if is_raw { Some(DecodedPayload::default()) } else { decode(time) };
+        let decode = |time| if self.is_raw() { Some(DecodedPayload::default()) } else { decode(time) };
         let meter = &mut CountingMeter::default();
-        let readings = pervade_readings::read(self.into(), signer, Rules::LATEST, meter, |_, time| decode(time))?;
-        let is_declared = readings.observations.iter().all(|it| declared.contains(Span::at(it.time_ms)));
-        if is_declared { Ok(readings) } else { Err(MessageFault::Misdated) }
+        within(declared, pervade_readings::read(self.into(), signer, Rules::LATEST, meter, |_, time| decode(time))?)
+    }
+
+    fn is_raw(&self) -> bool {
+        self.mapping.is_zero() || self.mapping == OFFLINE_MAPPING
+    }
+}
+
+fn within(declared: Span, readings: Readings) -> Result<Readings, MessageFault> {
+    let is_declared = readings.observations.iter().all(|it| declared.contains(Span::at(it.time_ms)));
+    if is_declared { Ok(readings) } else { Err(MessageFault::Misdated) }
+}
+
+impl StoredMessage {
+    /// Does the same as [`Message::read`] on the chain `domain`, but skips a signature that the store has verified.
+    ///
+    /// # Errors
+    /// Returns the reason why the message yields no readings.
+    pub fn read(
+        &self,
+        domain: SigningDomain,
+        decode: impl FnOnce(EventTime) -> Option<DecodedPayload>,
+    ) -> Result<Readings, MessageFault> {
+        let (message, tag) = (&self.message, self.position.device);
+        if self.is_verified && !message.is_raw() {
+            return within(self.span, pervade_readings::read_verified(message.into(), Rules::LATEST, decode)?);
+        }
+        message.read(self.span, self.key.as_ref().map(|key| Signer { tag, key, domain }), decode)
+    }
+}
+
+impl Contents {
+    /// Marks the messages whose envelopes have valid signatures on the chain `domain`.
+    pub fn verify_signatures(&mut self, domain: SigningDomain) {
+        for entry in &mut self.entries {
+            let Some(key) = &entry.device.key else { continue };
+            let (signer, meter) = (Signer { tag: entry.device.tag, key, domain }, &mut CountingMeter::default());
+            for dated in &mut entry.messages.list {
+                dated.is_verified = pervade_readings::has_valid_envelope((&dated.message).into(), signer, meter);
+            }
+        }
     }
 }

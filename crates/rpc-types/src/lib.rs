@@ -20,6 +20,8 @@ extern crate alloc;
 #[cfg(feature = "serde")]
 mod aggregates;
 #[cfg(feature = "serde")]
+mod agreements;
+#[cfg(feature = "serde")]
 mod bundle;
 #[cfg(feature = "serde")]
 mod capabilities;
@@ -57,6 +59,7 @@ pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
 #[cfg(feature = "serde")]
 pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
+    agreements::*,
     bundle::{
         BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection,
         COUNTED_BUNDLE_VERSION, CountProof, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle,
@@ -81,7 +84,8 @@ pub use {
     },
     private::{
         DisclosedMessage, PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition,
-        PrivateDisclosures, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+        PrivateDisclosures, PrivateKeyEnrollment, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus,
+        PrivateSubmission,
     },
     protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
     relay::{RelayedMessage, SignedStreamMessage},

@@ -208,3 +208,15 @@ macro_rules! opaque_debug {
     )*};
 }
 opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateStaging, PrivateDisclosures, DisclosedMessage);
+
+/// The result of `pervade_enrollPrivateKeys`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrivateKeyEnrollment {
+    /// The hash that the owner must pass to `updateDefinition`, unless no key was added.
+    pub definition_hash: B256,
+    /// The number of keys that are new or have changed.
+    pub added: usize,
+    /// The reasons for leaving out keys, by their positions in the request.
+    pub rejected: alloc::collections::BTreeMap<usize, String>,
+}

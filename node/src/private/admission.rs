@@ -15,18 +15,12 @@ pub(super) struct Admission {
     waiting: BTreeSet<String>,
 }
 
-/// Returns the IDs that a definition enrolls, by its rule or with a key.
-fn listed(definition: &Definition) -> Result<BTreeSet<String>, Error> {
-    let enrolled = definition.enrollment()?.unwrap_or_default().devices;
-    Ok(definition.keys()?.into_keys().chain(enrolled).collect())
-}
-
 /// Returns the number of stored devices that count toward the limit of a fleet.
 pub(super) fn admitted(store: &Store, definition: &Definition) -> Result<u64> {
     let stream = definition.stream();
-    let mut count = store.statistics(stream).devices;
-    for id in listed(definition)? {
-        count = count.saturating_sub(store.device_by_id(stream, &id)?.is_some().into());
+    let mut count = store.unsigned_devices(stream);
+    for id in definition.enrollment().map_err(Error::from)?.unwrap_or_default().devices {
+        count = count.saturating_sub(store.device_by_id(stream, &id)?.is_some_and(|it| it.key.is_none()).into());
     }
     Ok(count)
 }
@@ -40,7 +34,9 @@ impl Admission {
         messages: &[DeviceMessage],
     ) -> Result<Vec<String>> {
         let Some(rule) = definition.enrollment().map_err(Error::from)? else { return Ok(Vec::new()) };
-        let (stream, listed, mut refused) = (definition.stream(), listed(definition)?, BTreeSet::new());
+        let ids = messages.iter().map(|next| &next.device_id).chain(&self.waiting).map(String::as_str);
+        let listed: BTreeSet<_> = store.keys_of(definition, ids)?.into_keys().chain(rule.devices).collect();
+        let (stream, mut refused) = (definition.stream(), BTreeSet::new());
         for id in self.pending.clone() {
             if store.device_by_id(stream, &id)?.is_some() {
                 self.pending.remove(&id);

@@ -206,7 +206,7 @@ impl Fetcher {
     /// Returns the items of a node's response, which are none if the request failed.
     fn items(&self, node: NodeId, request: &Request, transport: &impl Transport) -> Vec<Option<Bytes>> {
         let (stream, requested) = match request {
-            Request::Definition { stream } => (*stream, 1),
+            Request::KeyPage { stream, .. } | Request::Definition { stream } => (*stream, 1),
             Request::Batches { stream, batches, .. } => (*stream, batches.len()),
         };
         let started = Instant::now();
@@ -236,12 +236,38 @@ impl Fetcher {
             };
             // A definition with another hash is no fault, because the peer may be at another block.
             if let Some(definition) = Definition::decode(&bytes).ok().filter(|found| is_registered(found, stream, info))
+                && self.key_pages(&definition, *node, started, transport)?
             {
                 self.service.store.put_definition(&definition)?;
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Fetches the missing pages of a definition's keys, and returns whether all are stored. The next job continues.
+    fn key_pages(
+        &self,
+        definition: &Definition,
+        node: NodeId,
+        started: Instant,
+        transport: &impl Transport,
+    ) -> Result<bool> {
+        let (store, stream, mut has_time) = (&self.service.store, definition.stream(), true);
+        while let Some(hash) = store.missing_key_page(definition)? {
+            let page =
+                has_time.then(|| self.items(node, &Request::KeyPage { stream, hash }, transport).pop().flatten());
+            let Some(page) = page.flatten() else { return Ok(false) };
+            match store.put_key_page(stream, hash, &page) {
+                Err(Error::Invalid(reason)) => {
+                    self.on_fault(node, stream, &reason);
+                    return Ok(false);
+                }
+                stored => stored?,
+            }
+            has_time = started.elapsed() < JOB_TIME_TARGET;
+        }
+        Ok(true)
     }
 
     /// Passes batches from the sources of a job to `consume`, and returns the numbers of those that it has completed.

@@ -54,7 +54,9 @@ pub(super) fn respond(
     if !is_current {
         return Ok(None);
     }
-    let (Request::Definition { stream: id } | Request::Batches { stream: id, .. }) = *request;
+    let (Request::Definition { stream: id }
+    | Request::KeyPage { stream: id, .. }
+    | Request::Batches { stream: id, .. }) = *request;
     let mut head = service.head()?;
     let (head, store, member) = (&mut head, &service.store, service.progress.borrow().member);
     let (members, stream) = (head.members()?.listing(peer), head.state.stream(id)?);
@@ -75,6 +77,11 @@ pub(super) fn respond(
             let definition = registered_definition(store, id, &stream)?;
             let mut response = Vec::new();
             append_item(&mut response, definition.map(|definition| definition.encode()).as_deref());
+            Ok(Some(response))
+        }
+        (Request::KeyPage { hash, .. }, Some(stream)) if members.contains(&stream.member) => {
+            let mut response = Vec::new();
+            append_item(&mut response, store.key_page(id, *hash)?.as_deref());
             Ok(Some(response))
         }
         (Request::Batches { scope, batches, .. }, Some(stream)) if !members.is_empty() => {

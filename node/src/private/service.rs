@@ -13,8 +13,8 @@ use metrics::gauge;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_client::rpc_types::{
-    PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateReader, PrivateStaging,
-    PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+    PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateKeyEnrollment,
+    PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
@@ -57,6 +57,7 @@ impl PrivateService {
         identity: Identity,
         settings: PrivateSettings,
     ) -> Self {
+        store.verify_on_arrival(spec.signing_domain());
         let progress = watch::Sender::new(Arc::default());
         Self {
             spec,
@@ -143,6 +144,11 @@ impl PrivateService {
     fn check_keys(&self, new: &Definition, stream: &PrivateStream) -> Result<()> {
         let (id, keys) = (new.stream(), new.keys().map_err(Error::from)?);
         let had_keys = match registered_definition(&self.store, id, stream)? {
+            // Other pages could lack a key, or have another one. A lost definition is replaced without pages.
+            old if old.as_ref().map_or(new.key_page().map(|_| B256::ZERO), Definition::key_page) != new.key_page() => {
+                return Err(rejected("the fleet's keys have changed in the meantime; repeat the command"));
+            }
+            None if new.key_page().is_some() => Vec::new(),
             Some(old) => old.keys().unwrap_or_default().into_keys().collect(),
             None => self.devices_with_keys(id)?,
         };
@@ -215,6 +221,10 @@ fn not_ready() -> PrivateError {
     rejected("this node is catching up with the chain or with an erasure; retry later")
 }
 
+fn no_definition() -> PrivateError {
+    rejected("this node does not have the stream's definition yet; retry later")
+}
+
 fn unknown(stream: B256) -> PrivateError {
     rejected(format!("{stream} is not a private stream"))
 }
@@ -276,6 +286,17 @@ impl PrivateStreams for PrivateService {
         for_client(|| Ok(self.store.definitions()?.iter().filter(|found| found.id == id).map(encoded).collect()))
     }
 
+    fn enroll_keys(&self, id: B256, keys: &[String]) -> Result<PrivateKeyEnrollment, String> {
+        for_client(|| {
+            self.require_synced(id)?;
+            let stream = self.owned(&mut self.head()?, id)?.ok_or_else(|| unknown(id))?;
+            let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(no_definition)?;
+            let enrolled = self.store.enroll_keys(definition, keys)?;
+            let rejected = enrolled.rejected.iter().map(|(position, reason)| (*position, reason.to_string())).collect();
+            Ok(PrivateKeyEnrollment { definition_hash: enrolled.definition.hash(), added: enrolled.added, rejected })
+        })
+    }
+
     fn submit(&self, submission: &PrivateSubmission) -> Result<PrivateStaging, String> {
         for_client(|| {
             let (id, gateway, mut head) = (submission.stream, submission.gateway, self.head()?);
@@ -283,8 +304,7 @@ impl PrivateStreams for PrivateService {
             if !head.state.gateways(id)?.contains(&gateway) {
                 return Err(rejected(format!("{gateway} is not a gateway of stream {id}; assign it first")));
             }
-            let missing = || rejected("this node does not have the stream's definition yet; retry later");
-            let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(missing)?;
+            let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(no_definition)?;
             let messages = decode_messages(&submission.messages).map_err(Error::from)?;
             let not_enrolled =
                 self.admissions.lock().entry(id).or_default().check(&self.store, &definition, &messages)?;
@@ -312,7 +332,7 @@ impl PrivateStreams for PrivateService {
             let stream = head.state.stream(id)?.ok_or_else(|| unknown(id))?;
             Ok(match registered_definition(&self.store, id, &stream)? {
                 Some(definition) if definition.is_fleet || definition.id == device_id => {
-                    Some(definition.device(device_id).tag)
+                    Some(self.store.defined_device(&definition, device_id)?.tag)
                 }
                 Some(_) => None,
                 None => self.store.device_by_id(id, device_id)?.map(|device| device.tag),

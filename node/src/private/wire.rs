@@ -36,6 +36,13 @@ pub enum Request {
         /// The ID of the stream.
         stream: B256,
     },
+    /// A request for a page of a fleet's device keys. Its kind is 8, and the hash follows the stream.
+    KeyPage {
+        /// The ID of the stream.
+        stream: B256,
+        /// The hash of the page.
+        hash: B256,
+    },
     /// A request for the same part of several batches.
     Batches {
         /// The ID of the stream.
@@ -52,6 +59,7 @@ impl Request {
     pub fn encode(&self) -> Bytes {
         match self {
             Self::Definition { stream } => [&[0], stream.as_slice()].concat().into(),
+            Self::KeyPage { stream, hash } => [&[8], stream.as_slice(), hash.as_slice()].concat().into(),
             Self::Batches { stream, scope, batches } => {
                 let mut bytes = [&[1], stream.as_slice()].concat();
                 match scope {
@@ -73,6 +81,7 @@ impl Request {
         let (stream, rest) = rest.split_first_chunk::<32>()?;
         let stream = B256::new(*stream);
         match (kind, rest.split_first()) {
+            (8, _) => B256::try_from(rest).ok().map(|hash| Self::KeyPage { stream, hash }),
             (0, None) => Some(Self::Definition { stream }),
             (1, Some((devices, rest))) if usize::from(*devices) <= SCOPE_DEVICES_MAX => {
                 let (tags, numbers) = rest.split_at_checked(32 * usize::from(*devices))?;
@@ -138,6 +147,7 @@ mod tests {
         let (stream, tag) = ("aa".repeat(32), "00".repeat(32));
         for (request, golden) in [
             (Request::Definition { stream: B256::repeat_byte(0xaa) }, format!("00{stream}")),
+            (Request::KeyPage { stream: B256::repeat_byte(0xaa), hash: B256::ZERO }, format!("08{stream}{:064}", 0)),
             (batches(0, 2), format!("01{stream}0000000000000000070000000000000008")),
             (batches(1, 1), format!("01{stream}01{tag}0000000000000007")),
         ] {

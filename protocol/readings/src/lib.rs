@@ -95,9 +95,7 @@ pub fn read<M: Meter>(
 ) -> Result<Readings, MessageFault> {
     let meter_key = signer.map(|signer| signer.key).filter(|key| key.is_meter_key());
     let signed = authenticate(message, signer.filter(|_| meter_key.is_none()), meter)?;
-    let decoded = decode(meter, time_of(message, signed));
-    let decoded = decoded.filter(|it| !it.observations.is_empty() || it.rejected.is_empty());
-    let mut decoded = decoded.ok_or(MessageFault::Payload)?;
+    let mut decoded = accepted(decode(meter, time_of(message, signed)))?;
     let sequence = match (decoded.signed.take(), meter_key) {
         (Some(record), Some(key)) if key.has_signed_record(message.mapping, &record, meter) => record.sequence,
         // Without an envelope, a mapping that demands a signature needs a meter key.
@@ -111,6 +109,28 @@ pub fn read<M: Meter>(
     }
     let time_ms = readings.observations.iter().map(|it| it.time_ms).max().unwrap_or_default();
     Ok(Readings { time_ms, signed: Some(SignedId { sequence, time_ms }), possible_duplicate: false, ..readings })
+}
+
+/// Returns whether a message has an envelope with a valid signature. A meter's own records have no envelope.
+pub fn has_valid_envelope(message: MessageRef<'_>, signer: Signer<'_>, meter: &mut impl Meter) -> bool {
+    !signer.key.is_meter_key() && authenticate(message, Some(signer), meter).is_ok()
+}
+
+/// Does the same as [`read`] for a message that has passed [`has_valid_envelope`], without checking it again.
+///
+/// # Errors
+/// Returns an error if the mapping rejects the payload.
+pub fn read_verified(
+    message: MessageRef<'_>,
+    rules: &Rules,
+    decode: impl FnOnce(EventTime) -> Option<DecodedPayload>,
+) -> Result<Readings, MessageFault> {
+    let signed = SignedId::claimed_by(message);
+    Ok(dated(message, signed, rules, accepted(decode(time_of(message, signed)))?))
+}
+
+fn accepted(decoded: Option<DecodedPayload>) -> Result<DecodedPayload, MessageFault> {
+    decoded.filter(|it| !it.observations.is_empty() || it.rejected.is_empty()).ok_or(MessageFault::Payload)
 }
 
 /// Returns the first and the last event time that [`read`] yields if the signature is valid, in Unix milliseconds.

@@ -5,7 +5,7 @@ use alloy_primitives::{B256, Bytes};
 use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
 use pervade_private_streams::{
-    DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Signer, Span, StoredMessage,
+    DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Span, StoredMessage,
 };
 use pervade_rpc_types::{GapReason, TrustLevel};
 use pervade_semantics::MappingCache;
@@ -81,9 +81,8 @@ impl Mappings {
     ) -> Result<Result<Readings, MessageFault>, StorageError> {
         let (message, tag) = (&stored.message, stored.position.device);
         self.load(state, message.mapping)?;
-        let signer = stored.key.as_ref().map(|key| Signer { tag, key, domain });
         let decode = |time| self.get(message)?.decode(tag, time, &message.payload).ok();
-        Ok(message.read(stored.span, signer, decode))
+        Ok(stored.read(domain, decode))
     }
 
     /// Returns the decoder of a mapping, if it is defined.
@@ -116,8 +115,9 @@ impl PrivateView<'_> {
     /// Returns whether a valid message with the same identity was committed earlier. A copy has the same event times.
     fn is_replay(&mut self, stream: B256, stored: &StoredMessage, id: SignedId) -> Result<bool, RpcError> {
         let (at, times_ms) = (stored.position, stored.span.times_ms());
-        let mut query =
-            DeviceQuery { times_ms, batches: 0..=at.batch, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
+        // Nothing in its own batch precedes a device's first message, so that batch need not be read again.
+        let batches = 0..=at.batch.saturating_sub(u64::from(at.index == 0));
+        let mut query = DeviceQuery { times_ms, batches, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
         loop {
             let page = self.store().device_messages(stream, &query)?;
             for earlier in page

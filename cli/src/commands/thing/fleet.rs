@@ -17,7 +17,7 @@ use pervade_gateway::service::WaitingDevice;
 use pervade_node::NodeError;
 use pervade_rpc_types::{GatewayStatus, RegisteredThing};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 /// The subcommands of `pervade fleet`. `pervade thing watch`, `grant` and `remove` also accept fleets.
 #[derive(Debug, Subcommand)]
@@ -76,11 +76,18 @@ pub struct EnrollArgs {
     #[arg(value_name = "FLEET")]
     pub fleet: String,
     /// Placeholder values of each device, as NAME=VALUE,NAME=VALUE, or just the value if the fleet has one placeholder
-    #[arg(value_name = "DEVICE", required_unless_present = "waiting")]
+    #[arg(value_name = "DEVICE", required_unless_present_any = ["waiting", "csv"])]
     pub devices: Vec<String>,
     /// Enroll all waiting devices that the node's gateway has seen, as listed by `pervade fleet show`
     #[arg(long)]
     pub waiting: bool,
+    /// CSV file with a column for each placeholder, and the column `key` for devices that sign. Bad rows are reported
+    /// and skipped. Repeat the command to resume it
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["devices", "waiting"])]
+    pub csv: Option<PathBuf>,
+    /// Read the keys as with `--meter-key`, for meters whose own signed records this mapping decodes
+    #[arg(long, value_name = "FILE", requires = "csv")]
+    pub meter_mapping: Option<PathBuf>,
     /// The fleet's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -148,7 +155,7 @@ async fn find(account: &Account, id: &str) -> Result<RegisteredThing, NodeError>
 }
 
 /// Returns the constant prefix of all IDs in a fleet.
-fn stem(id: &str) -> &str {
+pub(super) fn stem(id: &str) -> &str {
     fleet::split_placeholder(id).map_or(id, |(before, ..)| before)
 }
 
@@ -191,6 +198,9 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     if let Some(fleet) = &private {
         (known.id, known.description) = (fleet.definition.id.clone(), String::new());
     }
+    if let Some(file) = &args.csv {
+        return super::device_list::enroll(&account, &known, file, args.meter_mapping.as_deref()).await;
+    }
     let variables = fleet::variables(&known.id, &known.description);
     let mut devices: Vec<_> = args.devices.iter().map(|text| parse(text, &variables)).collect();
     if args.waiting && private.is_none() {
@@ -213,7 +223,8 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
         rule.devices.extend(ids.clone());
         fleet.set_rule(&account, rule).await?;
         for id in ids {
-            print_field("thing", &format!("{}  {}", fleet.definition.device(&id).tag, id.escape_debug()));
+            let tag: B256 = account.node.call("pervade_getPrivateTag", json!([name, id])).await?;
+            print_field("thing", &format!("{tag}  {}", id.escape_debug()));
         }
         return Ok(());
     }

@@ -4,6 +4,7 @@ mod alarm;
 mod check;
 mod command;
 pub(super) mod description;
+mod device_list;
 mod enrollment;
 pub mod fleet;
 mod history;

@@ -38,7 +38,8 @@ pub struct PrivateArgs {
     #[arg(long = "reader", value_name = "MEMBER", requires = "private")]
     pub readers: Vec<String>,
     /// Public key of a device that signs its messages, as secp256k1:HEX, p256:HEX or ed25519:HEX. For a fleet, prefix the
-    /// device's ID and repeat the option. A key cannot be added or changed once the device has messages
+    /// device's ID and repeat the option, or use `pervade fleet enroll --csv` for more than 100 devices. A key cannot be
+    /// added or changed once the device has messages
     #[arg(long = "device-key", value_name = "[ID=]KEY", requires = "private")]
     pub device_keys: Vec<String>,
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
@@ -150,7 +151,11 @@ impl Registration {
     ) -> Result<B256, NodeError> {
         let (mut definition, on_chain) = match self.known {
             Some(Known { mut definition, on_chain }) => {
+                let key_page = definition.key_page();
                 definition.description = description;
+                if let Some(hash) = key_page {
+                    definition.set_key_page(hash).map_err(|error| invalid("description", error.to_string()))?;
+                }
                 (definition, on_chain)
             }
             None => (Definition::generate(account.address(), id.to_owned(), description, names::is_fleet(id)), None),
@@ -319,7 +324,7 @@ async fn check_definitions(
             print_field(
                 "warning",
                 "settings, webhook secrets and enrollments are not restored, nor are device keys and a quota from after \
-                 the backup",
+                 the backup. Devices with messages keep their keys; repeat `pervade fleet enroll` for all others",
             );
             return Ok(());
         }
@@ -387,6 +392,10 @@ fn salvage(definition: &mut Definition, versions: &[Definition]) -> Result<(), I
     keys.retain(|id, _| !changed.contains(id));
     definition.description = "{}".into();
     definition.set_keys(&keys)?;
+    if definition.is_fleet {
+        // This lets the node take the keys of devices with messages from its store.
+        definition.set_key_page(B256::ZERO)?;
+    }
     if has_rule { definition.set_enrollment(&Enrollment::default()) } else { Ok(()) }
 }
 

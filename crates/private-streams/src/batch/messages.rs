@@ -48,6 +48,8 @@ pub(crate) struct DatedMessage {
     /// The salt, or zero if it is derived from a seed.
     pub salt: B256,
     pub message: Message,
+    /// Whether this node has verified the signature. It is never sent to another node.
+    pub is_verified: bool,
 }
 
 /// The messages of a device that are at hand, in order.
@@ -90,7 +92,7 @@ impl Messages {
     /// Writes everything but the seed.
     pub fn put(&self, out: &mut Vec<u8>, codec: &mut MessageCodec) {
         out.put_length(self.list.len());
-        for DatedMessage { index, span, salt, message } in &self.list {
+        for DatedMessage { index, span, salt, message, .. } in &self.list {
             if self.seed.is_none() {
                 out.push(*index);
                 out.extend(*salt);
@@ -109,7 +111,7 @@ impl Messages {
             };
             count += 1;
             let message = codec.read(reader)?;
-            Ok(DatedMessage { index, span: Span::read(reader, message.time_ms)?, salt, message })
+            Ok(DatedMessage { index, span: Span::read(reader, message.time_ms)?, salt, message, is_verified: false })
         })?;
         Ok(Self { seed, list })
     }

@@ -147,6 +147,7 @@ impl Contents {
     /// Groups a gateway's messages by device, dates them, and draws their seeds.
     pub fn build(
         definition: &Definition,
+        mut keys: BTreeMap<String, crate::DeviceKey>,
         gateway: Address,
         sequence: u64,
         mut messages: Vec<DeviceMessage>,
@@ -156,7 +157,7 @@ impl Contents {
         let mut times = arrivals.reduce(Span::join).ok_or(Invalid::Empty)?;
         // The sort is stable, so each device keeps the order of its messages.
         messages.sort_by(|a, b| a.device_id.cmp(&b.device_id));
-        let (stream, mut keys, mut contents) = (definition.stream(), definition.keys()?, Self::default());
+        let (stream, mut contents) = (definition.stream(), Self::default());
         let mut rest = messages.into_iter().peekable();
         while let Some(id) = rest.peek().map(|next| next.device_id.clone()) {
             let key = keys.remove(&id);
@@ -165,7 +166,13 @@ impl Contents {
             while let Some(DeviceMessage { message, .. }) = rest.next_if(|next| next.device_id == device.id) {
                 let span = date(&message);
                 times = times.join(span);
-                list.push(DatedMessage { index: list.len() as u8, span, salt: B256::ZERO, message });
+                list.push(DatedMessage {
+                    index: list.len() as u8,
+                    span,
+                    salt: B256::ZERO,
+                    message,
+                    is_verified: false,
+                });
             }
             contents.entries.push(DeviceMessages { device, messages: Messages { seed: Some(rand::random()), list } });
         }

@@ -76,7 +76,7 @@ pub fn assert_golden(name: &str, actual: &str) {
 }
 
 fn build(messages: Vec<DeviceMessage>) -> Result<(Header, Contents), Invalid> {
-    Contents::build(&fleet(), GATEWAY, 1, messages, date)
+    Contents::build(&fleet(), BTreeMap::new(), GATEWAY, 1, messages, date)
 }
 
 fn receive(header: &Header, scope: &Scope, bytes: &[u8]) -> Result<(), Invalid> {
@@ -221,7 +221,10 @@ fn invalid_submissions_are_rejected() {
         assert_eq!(error(vec![DeviceMessage { device_id: id.into(), message: Message::default() }]), Some(Invalid::Id));
     }
     let thing = Definition { id: device_id(0), is_fleet: false, ..fleet() };
-    assert_eq!(Contents::build(&thing, GATEWAY, 1, span(NOON_MS), date).err(), Some(Invalid::OtherDevice));
+    assert_eq!(
+        Contents::build(&thing, BTreeMap::new(), GATEWAY, 1, span(NOON_MS), date).err(),
+        Some(Invalid::OtherDevice)
+    );
     assert_eq!(decode_messages(&[2, 0]), Err(Invalid::Version(2)));
     assert!(matches!(decode_messages(&[[1].as_slice(), &[0xff; 11]].concat()), Err(Invalid::Malformed(_))));
 }

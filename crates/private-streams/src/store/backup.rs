@@ -4,6 +4,7 @@
 //! before those that it refers to or moves into, so the copy is a state from which [`Store::open`] recovers.
 use super::{
     DEFINITIONS_DIRECTORY, FORMAT_FILE, STREAMS_DIRECTORY, Store, files,
+    keys::KEYS_DIRECTORY,
     segment::Segment,
     stream::{DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
 };
@@ -23,6 +24,7 @@ impl Store {
         files::create_directory(&copies)?;
         files::list(&streams)?.iter().try_for_each(|name| copy_stream(&streams.join(name), &copies.join(name)))?;
         copy_directory(&from.join(DEFINITIONS_DIRECTORY), &to.join(DEFINITIONS_DIRECTORY))?;
+        copy_directory(&from.join(KEYS_DIRECTORY), &to.join(KEYS_DIRECTORY))?;
         files::copy(&from.join(FORMAT_FILE), &to.join(FORMAT_FILE))
     }
 }

@@ -112,6 +112,7 @@ impl Store {
         }
         let (definitions, streams) = (directory.join(DEFINITIONS_DIRECTORY), directory.join(STREAMS_DIRECTORY));
         inventory.problems.extend(check_complete_files(&definitions, 1)?);
+        inventory.problems.extend(check_complete_files(&directory.join(super::keys::KEYS_DIRECTORY), 1)?);
         inventory.definitions.extend(files::list(&definitions)?.iter().filter_map(|name| name.parse::<B256>().ok()));
         for name in files::list(&streams)? {
             if let Ok(id) = name.parse::<B256>() {

@@ -21,6 +21,8 @@ pub struct DeviceTable {
     /// A short hash of each ID, with the number of its device.
     by_id: BTreeSet<(u32, u32)>,
     hasher: RandomState,
+    /// The numbers of the devices that have keys.
+    keyed: Vec<u32>,
 }
 
 /// A device file without some devices, which has yet to take the place of the current one.
@@ -33,12 +35,13 @@ pub struct Rewritten {
 impl DeviceTable {
     /// Loads the table, of which the segments use the first `used` devices, and removes a torn tail.
     pub fn open(stream: B256, path: PathBuf, used: u32) -> Result<Self, Error> {
-        let hasher = RandomState::new();
+        let (hasher, mut keyed) = (RandomState::new(), Vec::new());
         let (mut offsets, mut by_tag, mut by_id, mut end) = (vec![0], Vec::new(), Vec::new(), 0);
         files::scan_frames(&path, |contents| {
             if !contents.is_empty() {
                 let device = Device::read(stream, &mut Reader(contents)).at(&path)?;
                 let number = (offsets.len() - 1) as u32;
+                keyed.extend(device.key.is_some().then_some(number));
                 by_tag.push((device.tag, number));
                 by_id.push((hasher.hash_one(device.id.as_str()) as u32, number));
             }
@@ -51,7 +54,7 @@ impl DeviceTable {
         }
         files::truncate(&path, end)?;
         let (by_tag, by_id) = (by_tag.into_iter().collect(), by_id.into_iter().collect());
-        Ok(Self { stream, path, offsets, by_tag, by_id, hasher })
+        Ok(Self { stream, path, offsets, by_tag, by_id, hasher, keyed })
     }
 
     /// Returns the number that the next device will get.
@@ -62,6 +65,11 @@ impl DeviceTable {
     /// Returns the number of devices that have not been erased.
     pub fn count(&self) -> usize {
         self.by_tag.len()
+    }
+
+    /// Returns the number of devices without a key that have not been erased.
+    pub fn unsigned(&self) -> usize {
+        self.count().saturating_sub(self.keyed.len())
     }
 
     pub fn bytes(&self) -> u64 {
@@ -113,6 +121,7 @@ impl DeviceTable {
     pub fn register(&mut self, devices: &[Device]) {
         for device in devices {
             let number = self.next_number();
+            self.keyed.extend(device.key.is_some().then_some(number));
             self.by_tag.insert(device.tag, number);
             self.by_id.insert((self.hasher.hash_one(device.id.as_str()) as u32, number));
             self.offsets.push(self.bytes() + encode(device).len() as u64);
@@ -146,6 +155,7 @@ impl DeviceTable {
     pub fn adopt(&mut self, Rewritten { replacement, offsets, removed }: Rewritten) -> Result<(), Error> {
         replacement.rename()?;
         self.offsets = offsets;
+        self.keyed.retain(|number| !removed.contains(number));
         self.by_tag.retain(|_, number| !removed.contains(number));
         self.by_id.retain(|(_, number)| !removed.contains(number));
         Ok(())

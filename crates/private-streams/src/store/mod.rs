@@ -3,6 +3,7 @@
 //! ```text
 //! FORMAT, LOCK
 //! definitions/HASH
+//! keys/STREAM-HASH                a page of the keys of a fleet's devices
 //! streams/STREAM/devices          the ID and salt of each device, by number
 //!               /N.segment        batches in the order of arrival, each in compressed pages sorted by device number
 //!               /N.index          the batches of a full segment, and which of them have each device
@@ -19,6 +20,7 @@ mod devices;
 mod erasure;
 mod files;
 mod index;
+mod keys;
 mod pages;
 mod part;
 mod query;
@@ -30,6 +32,7 @@ mod tests;
 mod tombstones;
 
 pub use check::Inventory;
+pub use keys::EnrolledKeys;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
 use crate::{
@@ -119,6 +122,7 @@ struct Shared {
     /// Held while a stream or a definition is created.
     creator: Mutex<()>,
     streams: RwLock<BTreeMap<B256, Arc<StreamStore>>>,
+    keys: keys::Keys,
     _lock: File,
 }
 
@@ -162,23 +166,26 @@ impl Store {
         files::remove_temporaries(&directory.join(DEFINITIONS_DIRECTORY))?;
         files::create_directory(&streams_path)?;
 
-        let mut streams = BTreeMap::new();
+        let (keys, mut streams) = (keys::Keys::open(directory)?, BTreeMap::new());
         for name in files::list(&streams_path)? {
             if let Ok(id) = name.parse() {
                 streams.insert(id, Arc::new(StreamStore::open(id, streams_path.join(name), tuning)?));
             }
         }
         let (directory, streams) = (directory.to_owned(), RwLock::new(streams));
-        Ok(Self(Arc::new(Shared { directory, tuning, creator: Mutex::default(), streams, _lock: lock })))
+        Ok(Self(Arc::new(Shared { directory, tuning, creator: Mutex::default(), streams, keys, _lock: lock })))
     }
 
     /// Stores a definition and returns its hash. Earlier versions of it stay available.
     ///
     /// # Errors
-    /// Returns [`Error::Invalid`] if the definition exceeds a limit, or conflicts with a stored one.
+    /// Returns [`Error::Invalid`] if the definition exceeds a limit, lacks a key page, or conflicts with a stored one.
     pub fn put_definition(&self, definition: &Definition) -> Result<B256, Error> {
         let (encoded, hash) = (definition.encode(), definition.hash());
         Definition::decode(&encoded)?;
+        if self.missing_key_page(definition)?.is_some() {
+            return Err(Invalid::KeyPage.into());
+        }
         let _creator = self.0.creator.lock();
         if self.definition(hash)?.is_some_and(|stored| stored != *definition) {
             return Err(Invalid::DefinitionConflict.into());
@@ -219,7 +226,8 @@ impl Store {
         date: impl FnMut(&Message) -> Span,
     ) -> Result<Header, Error> {
         let digest = B256::new(Sha256::digest(encode_messages(&messages)).into());
-        let (header, contents) = Contents::build(definition, gateway, sequence, messages, date)?;
+        let keys = self.keys_of(definition, messages.iter().map(|next| next.device_id.as_str()))?;
+        let (header, contents) = Contents::build(definition, keys, gateway, sequence, messages, date)?;
         self.stream_or_create(definition.stream())?.staging.insert(header, digest, &contents.encode())
     }
 
@@ -232,7 +240,8 @@ impl Store {
         let header = &commitment.header;
         files.staging.discard(|staged| staged.competes_with(header) && staged != header)?;
         if let Some(staged) = files.staging.read(header)? {
-            files.add(commitment, Kind::Whole, Contents::decode(stream, &staged).at(&files.directory)?)?;
+            let contents = Contents::decode(stream, &staged).at(&files.directory)?;
+            files.add(commitment, Kind::Whole, self.with_verdicts(contents))?;
         }
         let is_erased = files.state.read().tombstones.of(commitment).covers_batch(None);
         if is_erased {
@@ -298,7 +307,7 @@ impl Store {
             let present: BTreeSet<_> = contents.entries.iter().map(|entry| entry.device.tag).collect();
             contents.retain(|tag| present.contains(&tag) || (*requested != Scope::Whole && requested.includes(tag)));
         }
-        self.stream_or_create(stream)?.add(commitment, kind, contents)
+        self.stream_or_create(stream)?.add(commitment, kind, self.with_verdicts(contents))
     }
 
     /// Verifies that `bytes` is exactly `scope` of a commitment, stores what is new, and counts the new messages.
@@ -317,7 +326,7 @@ impl Store {
         bytes: &[u8],
     ) -> Result<usize, Error> {
         let (kind, contents, _) = self.verified(stream, commitment, scope, access, bytes)?;
-        self.stream_or_create(stream)?.add(commitment, kind, contents)
+        self.stream_or_create(stream)?.add(commitment, kind, self.with_verdicts(contents))
     }
 
     /// Like [`Self::import`], but returns the messages that `access` allows and writes nothing.

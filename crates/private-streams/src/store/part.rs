@@ -19,6 +19,9 @@ use std::io::{self, Read, Write};
 /// The bytes that start a part. They tell a torn tail from corruption in the middle of a segment.
 pub const MAGIC: [u8; 4] = *b"PVP1";
 const COMPRESSION_LEVEL: u32 = 4;
+/// The flags of a row. The second means that all of its messages have valid signatures.
+const HAS_SEED: u8 = 1;
+const IS_VERIFIED: u8 = 2;
 
 /// How much of a batch is held once a part is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +85,8 @@ pub fn encode(label: Label, mut rows: Vec<Row>, evidence: &Evidence, page_bytes:
         while let Some(row) = rest.next_if(|_| text.len() < page_bytes) {
             seeds.extend(row.messages.seed.into_iter().flatten());
             text.put_number((row.device - previous).into());
-            text.push(row.messages.seed.is_some().into());
+            let is_verified = row.messages.list.iter().all(|dated| dated.is_verified);
+            text.push(u8::from(row.messages.seed.is_some()) | if is_verified { IS_VERIFIED } else { 0 });
             row.messages.put(&mut text, &mut codec);
             previous = row.device;
         }
@@ -184,9 +188,11 @@ fn decode_page(page: &[u8]) -> Result<Vec<Row>, Invalid> {
     let (mut seeds, mut rows) = (seeds.into_iter(), Vec::new());
     while !reader.0.is_empty() {
         device = device.wrapping_add(reader.number("a device number")?);
-        let seed =
-            reader.flag("the seed flag")?.then(|| seeds.next().ok_or(Invalid::Malformed("a seed"))).transpose()?;
-        rows.push(Row { device, messages: Messages::read(&mut reader, &mut codec, seed)? });
+        let flags = reader.byte("the flags of a row")?;
+        let seed = (flags & HAS_SEED != 0).then(|| seeds.next().ok_or(Invalid::Malformed("a seed"))).transpose()?;
+        let mut messages = Messages::read(&mut reader, &mut codec, seed)?;
+        messages.list.iter_mut().for_each(|dated| dated.is_verified = flags & IS_VERIFIED != 0);
+        rows.push(Row { device, messages });
     }
     Ok(rows)
 }

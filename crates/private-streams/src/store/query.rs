@@ -56,6 +56,8 @@ pub struct StoredMessage {
     pub span: Span,
     /// The message.
     pub message: Message,
+    /// Whether the store has verified the signature on arrival. Otherwise, [`Self::read`] checks it.
+    pub is_verified: bool,
 }
 
 impl StoredMessage {
@@ -240,7 +242,7 @@ pub(super) fn describe(
 ) -> impl Iterator<Item = StoredMessage> + use<> {
     let key = device.key.clone();
     let (device_id, device): (Arc<str>, _) = (device.id.as_str().into(), device.tag);
-    messages.into_iter().map(move |DatedMessage { index, span, message, .. }| StoredMessage {
+    messages.into_iter().map(move |DatedMessage { index, span, message, is_verified, .. }| StoredMessage {
         position: Position { batch: commitment.number, device, index },
         block_number: commitment.block_number,
         block_time: commitment.block_time,
@@ -249,6 +251,7 @@ pub(super) fn describe(
         key: key.clone(),
         span,
         message,
+        is_verified,
     })
 }
 

@@ -4,6 +4,7 @@ use crate::{
     service::{
         chain::{Chain, ThingRequest},
         ownership::{Ownership, ServedRequest},
+        private::tag_of,
     },
     tenant::Tenant,
 };
@@ -68,7 +69,7 @@ impl DefinitionCache {
         Ok(match cached.as_ref().map(|(_, definition)| definition).filter(|definition| definition.stream() == stream) {
             None => Err(Failure::unreachable("the node does not have the stream's definition")),
             Some(definition) if !definition.is_fleet && tag == stream => Ok(definition.description.clone()),
-            Some(definition) if definition.is_fleet && definition.device(&id).tag == tag => {
+            Some(definition) if definition.is_fleet && tag_of(chain, definition, &id).await? == Some(tag) => {
                 instantiate(&definition.id, &definition.description, &id).ok_or_else(|| {
                     Failure::malformed(
                         "the fleet's ID must have every placeholder, between separators that no value has",

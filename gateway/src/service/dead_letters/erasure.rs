@@ -1,6 +1,6 @@
 //! Applies the erasures of a private stream to its dead letters.
 use super::{DeadLetters, Letter};
-use crate::service::{chain::Chain, limits::CLOCK_SKEW_MAX};
+use crate::service::{chain::Chain, limits::CLOCK_SKEW_MAX, private::tag_of};
 use alloy_primitives::B256;
 use pervade_contracts::{
     IPrivateStreams::{Tombstone, privateStreamOfCall, tombstoneOfCall},
@@ -8,7 +8,7 @@ use pervade_contracts::{
     private::day_of,
 };
 use pervade_private_streams::Definition;
-use std::io;
+use std::{collections::BTreeSet, io};
 
 impl DeadLetters {
     /// Removes the letters that the stream's tombstones cover.
@@ -21,13 +21,20 @@ impl DeadLetters {
         let mut index = chain.view(&privateStreamOfCall { stream }).await.map_err(io::Error::other)?.tombstones;
         let mut tombstones = Vec::new();
         for file in files {
-            let mut letters = self.read(file, Some(salt)).await?;
+            let letters = self.read(file, Some(salt)).await?;
             while index > 0 && tombstones.last().is_none_or(|last| letters.iter().any(|it| follows(last, &it.letter))) {
                 index -= 1;
                 tombstones.push(chain.view(&tombstoneOfCall { stream, index }).await.map_err(io::Error::other)?);
             }
-            letters.retain(|stored| tombstones.iter().any(|tombstone| covers(tombstone, definition, &stored.letter)));
-            self.remove(file, letters.iter().map(|stored| stored.offset).collect()).await?;
+            let mut erased = BTreeSet::new();
+            for stored in &letters {
+                let letter = &stored.letter;
+                let is_covered = |tag| tombstones.iter().any(|tombstone| covers(tombstone, tag, letter));
+                if is_covered(None) && is_covered(device_of(chain, definition, letter).await?) {
+                    erased.insert(stored.offset);
+                }
+            }
+            self.remove(file, erased).await?;
         }
         Ok(())
     }
@@ -45,7 +52,7 @@ fn follows(tombstone: &Tombstone, letter: &Letter) -> bool {
 }
 
 /// Returns whether a letter may have erased readings. The days of its readings are unknown, and so can its device be.
-pub(super) fn covers(tombstone: &Tombstone, definition: &Definition, letter: &Letter) -> bool {
+pub(super) fn covers(tombstone: &Tombstone, tag: Option<B256>, letter: &Letter) -> bool {
     let day = day_of(letter.arrived_at_ms / 1_000);
     if !follows(tombstone, letter) || day < tombstone.firstDay {
         return false;
@@ -54,6 +61,13 @@ pub(super) fn covers(tombstone: &Tombstone, definition: &Definition, letter: &Le
     if tombstone.device.is_zero() {
         return day <= tombstone.lastDay;
     }
-    let id = letter.private_device.clone().or_else(|| fleet::instance_id(&definition.id, &letter.variables).ok());
-    id.is_none_or(|id| definition.device(&id).tag == tombstone.device)
+    tag.is_none_or(|tag| tag == tombstone.device)
+}
+
+/// Returns the tag of a letter's device, if it is known.
+async fn device_of(chain: &Chain, definition: &Definition, letter: &Letter) -> io::Result<Option<B256>> {
+    match letter.private_device.clone().or_else(|| fleet::instance_id(&definition.id, &letter.variables).ok()) {
+        Some(id) => tag_of(chain, definition, &id).await.map_err(io::Error::other),
+        None => Ok(None),
+    }
 }

@@ -66,10 +66,9 @@ fn an_erasure_covers_every_letter_that_may_have_its_readings() {
     let definition = Definition::generate(Address::ZERO, "urn:{{N}}".into(), "{}".into(), true);
     let covered = |device, name: Option<&str>| {
         let tombstone = Tombstone { device, firstDay: 2, lastDay: 3, throughBatch: 0, time: 4 * 86_400 };
-        let variables = Vec::from_iter(name.map(|name| ("N".to_owned(), name.to_owned())));
-        let letter =
-            |day: u64| Letter { arrived_at_ms: day * 86_400_000, variables: variables.clone(), ..Letter::default() };
-        (1..6).filter(|day| erasure::covers(&tombstone, &definition, &letter(*day))).collect::<Vec<_>>()
+        let tag = name.map(|name| definition.device(&format!("urn:{name}")).tag);
+        let letter = |day: u64| Letter { arrived_at_ms: day * 86_400_000, ..Letter::default() };
+        (1..6).filter(|day| erasure::covers(&tombstone, tag, &letter(*day))).collect::<Vec<_>>()
     };
     let tag = definition.device("urn:a").tag;
     assert_eq!([covered(tag, Some("a")), covered(tag, None)], [[2, 3, 4], [2, 3, 4]]);

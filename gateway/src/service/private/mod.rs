@@ -18,13 +18,22 @@ use super::{
     status::StatusBoard,
     subscriptions::Lookup,
 };
-use crate::{Journal, Tenant, config::PrivateSettings};
+use crate::{GatewayError, Journal, Tenant, config::PrivateSettings};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
+use pervade_private_streams::Definition;
 use pervade_rpc_types::StreamStatus;
 use std::{collections::BTreeMap, sync::Arc};
 use task::StreamTask;
 use tokio::{sync::mpsc, task::AbortHandle};
+
+/// Returns the tag of a device. Only the node has the keys that were enrolled in pages, on which their tags depend.
+pub(crate) async fn tag_of(chain: &Chain, definition: &Definition, id: &str) -> Result<Option<B256>, GatewayError> {
+    match definition.key_page() {
+        Some(_) => chain.rpc("pervade_getPrivateTag", serde_json::json!([definition.stream(), id])).await,
+        None => Ok(Some(definition.device(id).tag)),
+    }
+}
 
 /// The parts of the service that the tasks use.
 pub(super) struct Context {

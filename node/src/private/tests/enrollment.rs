@@ -1,6 +1,6 @@
 //! Tests which devices an owner's node lets into a fleet.
-use super::network::{Network, OWNER};
-use crate::private::admission::WAITING_MAX;
+use super::network::{Network, OWNER, READER};
+use crate::private::{admission::WAITING_MAX, wire::Request};
 use pervade_contracts::IPrivateStreams::updateDefinitionCall;
 use pervade_private_streams::Enrollment;
 use pervade_rpc::PrivateStreams;
@@ -31,4 +31,33 @@ fn admits_enrolled_devices_and_others_up_to_the_limit_and_lists_the_rest() {
     let flood = Vec::from_iter((1..WAITING_MAX).map(|number| format!("x{number}")));
     assert_eq!(refused(&Vec::from_iter(flood.iter().map(String::as_str))).len(), flood.len());
     assert_eq!(owner.service.status().unwrap().streams[0].waiting.len(), WAITING_MAX);
+}
+
+#[test]
+fn enrolled_keys_admit_their_devices_and_reach_only_the_owners_nodes() {
+    let mut network = Network::new();
+    let stream = network.stream;
+    network.definition.set_enrollment(&Enrollment::default()).unwrap();
+    network.send(OWNER, &updateDefinitionCall { stream, definitionHash: network.definition.hash() });
+    network.grant(READER, None, 0, u64::MAX);
+    let (owner, second, reader) = (network.owner(), network.node(OWNER, 1), network.node(READER, 0));
+    network.sync(&owner, &[]);
+    for id in ["a", "b"] {
+        let key = format!("{id}=secp256k1:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
+        let hash = owner.service.enroll_keys(stream, &[key]).unwrap().definition_hash;
+        network.send(OWNER, &updateDefinitionCall { stream, definitionHash: hash });
+        let page = owner.service.store.definition(hash).unwrap().unwrap().key_page().unwrap();
+        let ask = |hash| owner.respond(reader.id, &Request::KeyPage { stream, hash });
+        assert_eq!(ask(page), ask(stream));
+    }
+    network.sync(&second, &[&owner]);
+    let submission = network.submission(&second, &[("a", 0), ("b", 0), ("c", 0)]);
+    assert_eq!(second.service.submit(&submission).unwrap().not_enrolled, ["c"]);
+    network.commit(&second, &[("a", 1)]);
+    let tag = owner.service.tag(stream, "a").unwrap().unwrap();
+    assert!(second.service.store.device(stream, tag).unwrap().unwrap().key.is_some());
+    assert_eq!(second.status().admitted, 0);
+
+    let stale = pervade_client::rpc_types::PrivateDefinition { stream, definition: network.definition.encode().into() };
+    assert!(owner.service.put_definition(&stale).unwrap_err().contains("keys have changed"));
 }

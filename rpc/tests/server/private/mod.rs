@@ -98,6 +98,9 @@ impl PrivateStreams for Service {
     fn find_definitions(&self, _: &str) -> Result<Vec<PrivateDefinition>, String> {
         unsupported()
     }
+    fn enroll_keys(&self, _: B256, _: &[String]) -> Result<pervade_rpc_types::PrivateKeyEnrollment, String> {
+        unsupported()
+    }
     fn submit(&self, _: &PrivateSubmission) -> Result<PrivateStaging, String> {
         unsupported()
     }

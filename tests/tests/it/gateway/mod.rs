@@ -3,6 +3,7 @@ mod commands;
 mod dead_letters;
 mod delivery;
 mod demand_response;
+mod device_list;
 mod devices;
 mod explain;
 mod flaws;

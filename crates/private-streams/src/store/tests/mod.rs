@@ -2,6 +2,7 @@ mod behavior;
 mod event_time;
 pub mod faults;
 mod format;
+mod keys;
 mod model;
 mod world;
 

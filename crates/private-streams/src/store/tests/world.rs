@@ -151,6 +151,7 @@ impl World {
         for (index, DeviceMessage { device_id, message }) in messages.iter().enumerate() {
             let index = messages[..index].iter().filter(|earlier| earlier.device_id == *device_id).count() as u8;
             self.model.messages.push(StoredMessage {
+                is_verified: false,
                 position: Position { batch: commitment.number, device: fleet().device(device_id).tag, index },
                 block_number: commitment.block_number,
                 block_time: commitment.block_time,

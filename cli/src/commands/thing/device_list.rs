@@ -1,0 +1,182 @@
+//! `pervade fleet enroll --csv`: enrolls the devices in a file, with their keys.
+//!
+//! The command keeps no state. It resumes by skipping the devices that the node already has.
+use super::{fleet::stem, meter_keys::MeterKey, names, print_field, private::print_backup_reminder};
+use crate::{account::Account, commands::mapping::definitions::id_of_file};
+use alloy_primitives::{B256, keccak256};
+use csv::StringRecord;
+use indicatif::ProgressBar;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IPrivateStreams::updateDefinitionCall, IThings, Rules, fleet};
+use pervade_node::NodeError;
+use pervade_private_streams::{DeviceKey, Invalid, PAGE_KEYS_MAX};
+use pervade_rpc_types::{PrivateKeyEnrollment, RegisteredThing};
+use serde_json::json;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::File,
+    path::Path,
+};
+
+const KEY_COLUMN: &str = "key";
+
+/// A valid row.
+struct ListedDevice {
+    line: u64,
+    id: String,
+    /// The values of the placeholders, in the order of their names.
+    values: Vec<String>,
+    key: Option<DeviceKey>,
+}
+
+/// One run of the command.
+struct Import<'a> {
+    account: &'a Account,
+    fleet: &'a RegisteredThing,
+    /// The column of each placeholder.
+    columns: BTreeMap<String, usize>,
+    key_column: Option<usize>,
+    meter_mapping: Option<B256>,
+    /// The hashes of the IDs so far.
+    seen: BTreeSet<B256>,
+    bar: ProgressBar,
+    added: usize,
+    rejected: usize,
+}
+
+fn invalid(reason: impl ToString) -> NodeError {
+    NodeError::Argument { name: "--csv", reason: reason.to_string() }
+}
+
+/// Enrolls all valid rows, and fails afterward if there were others.
+pub(super) async fn enroll(
+    account: &Account,
+    fleet: &RegisteredThing,
+    file: &Path,
+    meter_mapping: Option<&Path>,
+) -> Result<(), NodeError> {
+    let input = File::open(file).map_err(NodeError::file("read", file))?;
+    let bytes = input.metadata().map_err(NodeError::file("read", file))?.len();
+    let mut reader = csv::ReaderBuilder::new().trim(csv::Trim::All).from_reader(input);
+    let header = reader.headers().map_err(invalid)?.clone();
+    let column = |name: &str| {
+        let found = header.iter().position(|known| known == name);
+        found.ok_or_else(|| invalid(format!("the first line must name the columns, and lacks `{name}`")))
+    };
+    let variables = fleet::variables(&fleet.id, &fleet.description);
+    let columns = variables.into_iter().map(|name| column(name).map(|index| (name.to_owned(), index)));
+    let mut import = Import {
+        account,
+        fleet,
+        columns: columns.collect::<Result<_, _>>()?,
+        key_column: if fleet.private { Some(column(KEY_COLUMN)?) } else { column(KEY_COLUMN).ok() },
+        meter_mapping: meter_mapping.map(id_of_file).transpose()?,
+        seen: BTreeSet::new(),
+        bar: ProgressBar::new(bytes),
+        added: 0,
+        rejected: 0,
+    };
+    let group_max = if fleet.private { PAGE_KEYS_MAX } else { Rules::LATEST.limits.enroll_instances_max };
+    let (mut record, mut group, mut rows) = (StringRecord::new(), Vec::new(), 0_usize);
+    loop {
+        let result = reader.read_record(&mut record);
+        let line = record.position().map_or(0, csv::Position::line);
+        match result.map(|has_row| has_row.then(|| import.device(line, &record))) {
+            Ok(None) => break,
+            Ok(Some(Ok(device))) => group.push(device),
+            Ok(Some(Err(reason))) => import.reject(line, &reason),
+            Err(error) if error.is_io_error() => return Err(invalid(error)),
+            Err(_) => import.reject(line, &format!("the row must have {} cells of UTF-8 text", header.len())),
+        }
+        rows += 1;
+        if group.len() == group_max {
+            import.send(&std::mem::take(&mut group)).await?;
+            import.bar.set_position(reader.position().byte());
+        }
+    }
+    import.send(&group).await?;
+    import.bar.finish_and_clear();
+    let (added, rejected) = (import.added, import.rejected);
+    print_field("devices", &format!("{added} enrolled, {} unchanged", rows.saturating_sub(added + rejected)));
+    if fleet.private && added > 0 {
+        print_backup_reminder();
+    }
+    match rejected {
+        0 => Ok(()),
+        _ => Err(invalid(format!("{rejected} of {rows} rows were skipped; correct them, and repeat the command"))),
+    }
+}
+
+impl Import<'_> {
+    fn reject(&mut self, line: u64, reason: &str) {
+        self.bar.suspend(|| eprintln!("line {line}: {reason}"));
+        self.rejected += 1;
+    }
+
+    fn device(&mut self, line: u64, record: &StringRecord) -> Result<ListedDevice, String> {
+        let values = Vec::from_iter(self.columns.values().map(|index| record[*index].to_owned()));
+        if values.iter().any(|value| value.starts_with(stem(&self.fleet.id))) {
+            return Err("write the value of the placeholder, not the whole ID".into());
+        }
+        let id = fleet::instance_id(&self.fleet.id, &Vec::from_iter(self.columns.keys().zip(&values)))?;
+        let key = self.key_column.map(|index| self.key(&record[index])).transpose()?;
+        if !self.seen.insert(keccak256(&id)) {
+            return Err(format!("an earlier row already has {id}"));
+        }
+        Ok(ListedDevice { line, id, values, key })
+    }
+
+    fn key(&self, text: &str) -> Result<DeviceKey, String> {
+        let key = match self.meter_mapping {
+            Some(mapping) => DeviceKey::parse(&MeterKey::parse(text)?.device_key(mapping)),
+            None => DeviceKey::parse(text),
+        };
+        key.ok_or_else(|| Invalid::Key.to_string())
+    }
+
+    async fn send(&mut self, group: &[ListedDevice]) -> Result<(), NodeError> {
+        if self.fleet.private { self.send_private(group).await } else { self.send_public(group).await }
+    }
+
+    /// Gives the keys to the owner's node. The chain gets only the hash of the new definition.
+    async fn send_private(&mut self, group: &[ListedDevice]) -> Result<(), NodeError> {
+        let text =
+            |it: &ListedDevice| format!("{}={}", it.id, it.key.as_ref().map(DeviceKey::to_text).unwrap_or_default());
+        let (stream, keys) = (self.fleet.thing, Vec::from_iter(group.iter().map(text)));
+        let PrivateKeyEnrollment { definition_hash, added, rejected } =
+            self.account.node.call("pervade_enrollPrivateKeys", json!([stream, keys])).await?;
+        if added > 0 {
+            self.account
+                .send(THINGS_ADDRESS, &updateDefinitionCall { stream, definitionHash: definition_hash })
+                .await?;
+        }
+        for (position, reason) in rejected {
+            self.reject(group.get(position).map_or(0, |device| device.line), &reason);
+        }
+        self.added += added;
+        Ok(())
+    }
+
+    async fn send_public(&mut self, group: &[ListedDevice]) -> Result<(), NodeError> {
+        let (mut instances, mut rotations) = (Vec::new(), Vec::new());
+        for device in group {
+            let thing = fleet::instance_name(self.fleet.thing, &device.id);
+            let known = names::get(&self.account.node, thing).await?;
+            let key = device.key.as_ref().filter(|key| known.as_ref().is_none_or(|it| it.key[..] != *key.as_bytes()));
+            instances.extend(known.is_none().then(|| device.values.clone()));
+            rotations.extend(key.map(|key| IThings::rotateKeyCall {
+                thing,
+                keyType: (key.key_type() as u8).try_into().unwrap_or(IThings::KeyType::__Invalid),
+                key: key.as_bytes().to_vec().into(),
+            }));
+            self.added += usize::from(known.is_none() || key.is_some());
+        }
+        if !instances.is_empty() {
+            self.account.send(THINGS_ADDRESS, &IThings::enrollCall { fleet: self.fleet.thing, instances }).await?;
+        }
+        for rotation in rotations {
+            self.account.send(THINGS_ADDRESS, &rotation).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,237 @@
+//! The keys of a fleet's devices, in a chain of pages that only the owner's nodes have.
+//!
+//! ```text
+//! chain ──► definition ──► newest page ──► … ──► first page
+//! page = hash of the previous page or zero, list of (name 16, key type and key)
+//! ```
+//!
+//! A *name* is a hash of the device's salt, so a page has no ID that an erasure would have to reach. A later entry
+//! replaces an earlier one. A definition is stored only after all of its pages.
+use super::{
+    Store,
+    files::{self, FRAME_HEADER_BYTES, Source},
+};
+use crate::{
+    Definition, Device, DeviceKey, Error, Invalid, PAGE_KEYS_MAX,
+    batch::Contents,
+    codec::{Put, Reader},
+    definition::check_id,
+    error::At,
+};
+use alloy_primitives::{B128, B256, keccak256};
+use parking_lot::Mutex;
+use pervade_attestation::{KeyType, PublicKey};
+use pervade_contracts::{SigningDomain, private::device_salt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    sync::OnceLock,
+};
+
+pub const KEYS_DIRECTORY: &str = "keys";
+
+/// Keys by name, each after the byte of its type. A compressed key takes about 100 bytes of memory.
+type Entries = BTreeMap<B128, Box<[u8]>>;
+
+/// The keys in the pages up to `newest`.
+#[derive(Default)]
+struct KeyIndex {
+    newest: B256,
+    entries: Entries,
+}
+
+/// The part of a store that concerns keys and signatures.
+pub struct Keys {
+    directory: PathBuf,
+    indexes: Mutex<BTreeMap<B256, KeyIndex>>,
+    domain: OnceLock<SigningDomain>,
+}
+
+/// The result of [`Store::enroll_keys`].
+#[derive(Debug)]
+pub struct EnrolledKeys {
+    /// The stored definition with the new keys. They take effect once the owner has registered its hash.
+    pub definition: Definition,
+    /// The number of keys that are new or have changed.
+    pub added: usize,
+    /// The reasons for leaving out keys, by their positions.
+    pub rejected: BTreeMap<usize, Invalid>,
+}
+
+fn name_of(definition: &Definition, id: &str) -> B128 {
+    B128::from_slice(&keccak256(device_salt(definition.secret, id))[..B128::len_bytes()])
+}
+
+fn decode_page(page: &[u8]) -> Result<Entries, Invalid> {
+    let mut reader = Reader(page);
+    reader.array::<32>("the previous page")?;
+    let entries = reader.list("the number of keys", PAGE_KEYS_MAX, |reader| {
+        let name = B128::new(reader.array("the name of a device")?);
+        Ok((name, Box::from(reader.bytes("the size of a device key", 1 + PublicKey::METER_KEY_BYTES)?)))
+    })?;
+    reader.finish().map(|()| entries.into_iter().collect())
+}
+
+impl Keys {
+    pub fn open(store: &Path) -> Result<Self, Error> {
+        let directory = store.join(KEYS_DIRECTORY);
+        files::create_directory(&directory)?;
+        files::remove_temporaries(&directory)?;
+        Ok(Self { directory, indexes: Mutex::default(), domain: OnceLock::new() })
+    }
+
+    fn path(&self, stream: B256, hash: B256) -> PathBuf {
+        self.directory.join(format!("{stream:x}-{hash:x}"))
+    }
+
+    fn source(&self, stream: B256, hash: B256) -> Result<Option<Source>, Error> {
+        let path = self.path(stream, hash);
+        path.try_exists().at(&path)?.then(|| Source::open(path)).transpose()
+    }
+
+    /// Returns the stored pages from `next` back to `known`, the start or a missing page, and the hash that follows.
+    fn walk(&self, stream: B256, mut next: B256, known: B256) -> Result<(Vec<B256>, B256), Error> {
+        let mut pages = Vec::new();
+        while next != known
+            && let Some(source) = self.source(stream, next)?
+        {
+            pages.push(next);
+            next = B256::from_slice(&source.bytes(FRAME_HEADER_BYTES as u64, B256::len_bytes() as u64)?);
+        }
+        Ok((pages, next))
+    }
+
+    /// Returns the keys that the pages of a definition have for these IDs. It reads only the pages that are new.
+    fn listed(&self, definition: &Definition, ids: &BTreeSet<&str>) -> Result<BTreeMap<String, DeviceKey>, Error> {
+        let (stream, newest) = (definition.stream(), definition.key_page().unwrap_or_default());
+        let mut indexes = self.indexes.lock();
+        let index = indexes.entry(stream).or_default();
+        let (pages, base) = self.walk(stream, newest, index.newest)?;
+        if base.is_zero() {
+            *index = KeyIndex::default();
+        } else if base != index.newest {
+            return Err(Error::corrupt(&self.path(stream, base), "the file is missing"));
+        }
+        for hash in pages.into_iter().rev() {
+            let source = Source::open(self.path(stream, hash))?;
+            index.entries.extend(decode_page(&source.frame(0)?).at(&source.path)?);
+            index.newest = hash;
+        }
+        let key = |id: &&str| {
+            let (key_type, bytes) = index.entries.get(&name_of(definition, id))?.split_first()?;
+            Some(((*id).to_owned(), DeviceKey::unchecked(KeyType::from_index(*key_type)?, bytes)))
+        };
+        Ok(ids.iter().filter_map(key).collect())
+    }
+}
+
+impl Store {
+    /// Verifies the signatures of all messages that arrive from now on, for the chain `domain`, so that queries need not.
+    pub fn verify_on_arrival(&self, domain: SigningDomain) {
+        self.0.keys.domain.get_or_init(|| domain);
+    }
+
+    pub(super) fn with_verdicts(&self, mut contents: Contents) -> Contents {
+        if let Some(domain) = self.0.keys.domain.get() {
+            contents.verify_signatures(*domain);
+        }
+        contents
+    }
+
+    /// Returns the keys of those of these devices that have one, by ID. A device with messages keeps its key even if
+    /// the pages are lost.
+    pub fn keys_of<'a>(
+        &self,
+        definition: &Definition,
+        ids: impl IntoIterator<Item = &'a str>,
+    ) -> Result<BTreeMap<String, DeviceKey>, Error> {
+        let (stream, ids, mut keys) = (definition.stream(), BTreeSet::from_iter(ids), BTreeMap::new());
+        if definition.key_page().is_some() {
+            keys = self.0.keys.listed(definition, &ids)?;
+            for id in &ids {
+                if !keys.contains_key(*id) {
+                    keys.extend(self.device_by_id(stream, id)?.and_then(|device| Some((device.id, device.key?))));
+                }
+            }
+        }
+        keys.extend(definition.keys()?.into_iter().filter(|(id, _)| ids.contains(id.as_str())));
+        Ok(keys)
+    }
+
+    /// Returns the device with this ID, whether or not it has messages.
+    pub fn defined_device(&self, definition: &Definition, id: &str) -> Result<Device, Error> {
+        Ok(definition.device_in(definition.stream(), id.to_owned(), self.keys_of(definition, [id])?.remove(id)))
+    }
+
+    /// Returns the number of devices that have messages but no key. It does not read from disk.
+    pub fn unsigned_devices(&self, stream: B256) -> u64 {
+        self.stream(stream).map_or(0, |stream| stream.state.read().devices.unsigned() as u64)
+    }
+
+    /// Stores a version of a fleet's definition with further keys, each written as `ID=KEY`. Known ones are skipped.
+    ///
+    /// # Errors
+    /// Returns [`Error::Invalid`] if there are more than [`PAGE_KEYS_MAX`], or if the stream is not a fleet.
+    pub fn enroll_keys(&self, mut definition: Definition, keys: &[String]) -> Result<EnrolledKeys, Error> {
+        Invalid::check("the number of keys", keys.len(), PAGE_KEYS_MAX)?;
+        if !definition.is_fleet {
+            return Err(Invalid::OtherDevice.into());
+        }
+        let keys = Vec::from_iter(keys.iter().map(|text| text.rsplit_once('=').unwrap_or((text.as_str(), ""))));
+        let (stream, described) = (definition.stream(), definition.keys()?);
+        let listed = self.0.keys.listed(&definition, &keys.iter().map(|(id, _)| *id).collect())?;
+        let (mut new, mut rejected) = (BTreeMap::new(), BTreeMap::new());
+        for (position, (id, text)) in keys.into_iter().enumerate() {
+            if listed.get(id).is_some_and(|key| DeviceKey::parse_unchecked(text).as_ref() == Some(key)) {
+                continue;
+            }
+            let stored = self.device_by_id(stream, id)?;
+            let checked = check_id(id).and_then(|()| DeviceKey::parse(text).ok_or(Invalid::Key)).and_then(|key| {
+                let is_same = stored.is_none_or(|device| device.key.as_ref() == Some(&key))
+                    && described.get(id).is_none_or(|other| *other == key);
+                if is_same { Ok(key) } else { Err(Invalid::KeyConflict) }
+            });
+            match checked {
+                Ok(key) => _ = new.insert(name_of(&definition, id), key),
+                Err(reason) => _ = rejected.insert(position, reason),
+            }
+        }
+        if !new.is_empty() {
+            let mut page = definition.key_page().unwrap_or_default().to_vec();
+            page.put_length(new.len());
+            for (name, key) in &new {
+                page.extend(name.0);
+                page.put_bytes(&[&[key.key_type() as u8][..], key.as_bytes()].concat());
+            }
+            let hash = keccak256(&page);
+            self.put_key_page(stream, hash, &page)?;
+            definition.set_key_page(hash)?;
+            self.put_definition(&definition)?;
+        }
+        Ok(EnrolledKeys { definition, added: new.len(), rejected })
+    }
+
+    /// Returns the hash of the newest page of a definition that is not stored.
+    pub fn missing_key_page(&self, definition: &Definition) -> Result<Option<B256>, Error> {
+        let Some(newest) = definition.key_page() else { return Ok(None) };
+        Ok(Some(self.0.keys.walk(definition.stream(), newest, B256::ZERO)?.1).filter(|hash| !hash.is_zero()))
+    }
+
+    /// Returns a page of keys, for another node of the owner.
+    pub fn key_page(&self, stream: B256, hash: B256) -> Result<Option<Vec<u8>>, Error> {
+        self.0.keys.source(stream, hash)?.map(|source| source.frame(0)).transpose()
+    }
+
+    /// Stores a page of keys.
+    ///
+    /// # Errors
+    /// Returns [`Error::Invalid`] if the page is malformed, or has another hash.
+    pub fn put_key_page(&self, stream: B256, hash: B256, page: &[u8]) -> Result<(), Error> {
+        if keccak256(page) != hash {
+            return Err(Invalid::KeyPage.into());
+        }
+        decode_page(page)?;
+        let _creator = self.0.creator.lock();
+        files::replace(&self.0.keys.path(stream, hash), &files::frame(page))
+    }
+}

@@ -1,0 +1,125 @@
+//! Tests of enrolled keys, and of the signatures that the store verifies.
+use super::*;
+use alloy_primitives::hex;
+use pervade_client::{Key, MessageNumber, P256Key, SigningDomain};
+use std::{ops::Range, time::Instant};
+
+const DOMAIN: SigningDomain = SigningDomain { chain_id: 7, genesis_hash: B256::ZERO };
+const MAPPING: B256 = B256::repeat_byte(9);
+
+fn key(seed: u8) -> P256Key {
+    P256Key::new(&B256::repeat_byte(seed)).unwrap()
+}
+
+fn key_text(seed: u8) -> String {
+    format!("p256:{}", hex::encode(key(seed).public_key()))
+}
+
+fn rows(devices: Range<usize>, seed: u8) -> Vec<String> {
+    let text = key_text(seed);
+    devices.map(|device| format!("{}={text}", device_id(device))).collect()
+}
+
+/// Returns the tag that a device has if its key is in the description.
+fn keyed_tag(device: usize, seed: u8) -> B256 {
+    let mut definition = fleet();
+    definition.set_keys(&[(device_id(device), DeviceKey::parse(&key_text(seed)).unwrap())].into()).unwrap();
+    definition.device(&device_id(device)).tag
+}
+
+/// Returns a message of a device with key 1, which the key `seed` has signed.
+fn signed(device: usize, seed: u8) -> DeviceMessage {
+    let signer = pervade_client::Device::new(GATEWAY, "", key(seed), DOMAIN).with_thing(keyed_tag(device, 1));
+    let envelope = signer.message(MessageNumber { generation: 1, sequence: 0 }, NOON_MS, MAPPING, b"1").unwrap();
+    let mut next = message(device, NOON_MS, "1");
+    next.message.mapping = MAPPING;
+    next.message.signature =
+        [&[0; 40][..], &NOON_MS.to_be_bytes(), &MAPPING[..], &envelope.signature[..]].concat().into();
+    next
+}
+
+fn commit_to(store: &Store, definition: &Definition, number: u64, messages: Vec<DeviceMessage>) -> Commitment {
+    let commitment = commitment(number, store.stage(definition, GATEWAY, number, messages, date).unwrap());
+    assert!(store.promote(definition.stream(), &commitment).unwrap());
+    commitment
+}
+
+#[test]
+fn enrollment_skips_known_keys_names_bad_ones_and_never_changes_a_tag_with_messages() {
+    let (directory, stream) = (directory(), fleet().stream());
+    let store = Store::open(directory.path()).unwrap();
+    let first = store.enroll_keys(fleet(), &rows(0..3, 1)).unwrap().definition;
+    commit_to(&store, &first, 1, vec![signed(0, 1), message(3, NOON_MS, "1")]);
+    let repeated = store.enroll_keys(first.clone(), &rows(0..3, 1)).unwrap();
+    assert_eq!((&repeated.definition, repeated.added), (&first, 0));
+
+    let mixed = [rows(0..2, 2), rows(3..5, 1), vec!["urn:a=p256:02".into(), "=".into()]].concat();
+    let EnrolledKeys { definition, added, rejected } = store.enroll_keys(first.clone(), &mixed).unwrap();
+    let expected = [(0, Invalid::KeyConflict), (2, Invalid::KeyConflict), (4, Invalid::Key), (5, Invalid::Id)];
+    assert_eq!((added, rejected), (2, expected.into()));
+    let tags = |of: &Definition| [0, 1, 3, 4].map(|device| store.defined_device(of, &device_id(device)).unwrap().tag);
+    assert_eq!(tags(&definition), [keyed_tag(0, 1), keyed_tag(1, 2), tag(3), keyed_tag(4, 1)]);
+    assert_eq!(tags(&first), [keyed_tag(0, 1), keyed_tag(1, 1), tag(3), tag(4)]);
+    let mut lost = fleet();
+    lost.set_key_page(B256::ZERO).unwrap();
+    assert_eq!(tags(&lost), [keyed_tag(0, 1), tag(1), tag(3), tag(4)]);
+
+    assert_eq!(store.unsigned_devices(stream), 1);
+    store.apply_tombstone(stream, 0, &tombstone(Some(keyed_tag(0, 1)), 2)).unwrap();
+    assert_eq!(store.unsigned_devices(stream), 1);
+    assert!(!Remains::of(directory.path()).contain(device_id(0)));
+}
+
+#[test]
+fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
+    let (own, other, stream) = (directory(), directory(), fleet().stream());
+    let store = Store::open(own.path()).unwrap();
+    store.verify_on_arrival(DOMAIN);
+    let definition = store.enroll_keys(fleet(), &rows(0..3, 1)).unwrap().definition;
+    let commitment = commit_to(&store, &definition, 1, vec![signed(0, 1), signed(1, 1), signed(1, 2), signed(2, 2)]);
+    drop(store);
+    let verdicts = |store: &Store, domain| {
+        let mut messages = store.batch(stream, 1).unwrap().unwrap();
+        messages.sort_by_key(|stored| stored.device_id.clone());
+        let is_valid = |stored: &StoredMessage| stored.read(domain, |_| Some(Default::default())).is_ok();
+        Vec::from_iter(messages.iter().map(|stored| (stored.is_verified, is_valid(stored))))
+    };
+    let store = Store::open(own.path()).unwrap();
+    assert_eq!(verdicts(&store, DOMAIN), [(true, true), (false, true), (false, false), (false, false)]);
+
+    let (reader, elsewhere) = (Store::open(other.path()).unwrap(), SigningDomain { chain_id: 8, ..DOMAIN });
+    reader.verify_on_arrival(elsewhere);
+    let bytes = store.export_held(stream, 1, &Scope::Whole).unwrap().unwrap();
+    reader.import_any(stream, &commitment, &Scope::Whole, &bytes).unwrap();
+    assert_eq!(verdicts(&reader, elsewhere), [(false, false); 4]);
+}
+
+fn enrolls_and_restores(count: usize) {
+    let (directory, started) = (tempfile::tempdir().unwrap(), Instant::now());
+    let [own, copy] = ["own", "copy"].map(|name| directory.path().join(name));
+    let (store, mut definition) = (Store::open(&own).unwrap(), fleet());
+    let too_many = store.enroll_keys(fleet(), &rows(0..PAGE_KEYS_MAX + 1, 1));
+    assert!(matches!(too_many, Err(Error::Invalid(Invalid::Limit { .. }))));
+    for first in (0..count).step_by(PAGE_KEYS_MAX) {
+        definition =
+            store.enroll_keys(definition, &rows(first..count.min(first + PAGE_KEYS_MAX), 1)).unwrap().definition;
+    }
+    println!("enrolled {count} keys in {:?}", started.elapsed());
+    drop(store);
+    Store::backup(&own, &copy).unwrap();
+    let (store, started) = (Store::open(&copy).unwrap(), Instant::now());
+    store.verify_on_arrival(DOMAIN);
+    commit_to(&store, &definition, 1, vec![signed(0, 1), signed(count / 2, 1), signed(count - 1, 1)]);
+    println!("loaded them in {:?}", started.elapsed());
+    assert_eq!(store.batch(definition.stream(), 1).unwrap().unwrap().iter().filter(|it| it.is_verified).count(), 3);
+}
+
+#[test]
+fn keys_span_pages_and_survive_a_backup() {
+    enrolls_and_restores(PAGE_KEYS_MAX + 1);
+}
+
+#[test]
+fn slow_a_fleet_holds_a_million_keys() {
+    enrolls_and_restores(1_000_000);
+}

@@ -1,0 +1,53 @@
+//! Enrolls signing devices from a CSV file with `pervade fleet enroll --csv`.
+use alloy_primitives::{Address, B256, U256};
+use pervade_client::{Device, Ed25519Key, Key, Numbering, SigningDomain, message_json};
+use pervade_tests::gateway::{BrokerProtocol, CliTestbed, now_ms, printed_id};
+use serde_json::{from_value, json};
+
+fn key(device: usize) -> Ed25519Key {
+    Ed25519Key::new(&B256::from(U256::from(device)))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bad_rows_are_named_a_repetition_resumes_and_the_devices_sign() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (testbed, file) = (CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?, dir.path().join("devices.csv"));
+    let genesis_hash = from_value(testbed.node.rpc.call("pervade_signingDomain", json!([])).await?["salt"].take())?;
+    for (name, flag, count) in [("open", "", 4), ("hidden", " --private", 9_000)] {
+        let id = format!("urn:{name}:{{{{N}}}}");
+        let add = format!(
+            "fleet add {id} --mqtt BROKER/{name}/{{{{N}}}} --mapping models/climate/json-sensor.mapping.json --admit 0{flag}"
+        );
+        let added = testbed.run(&add)?;
+        let (fleet, mapping) = (printed_id(&added, "fleet")?, printed_id(&added, "mapping")?);
+        let rows = Vec::from_iter((0..count).map(|it| format!("{it},ed25519:{}\n", hex::encode(key(it).public_key()))));
+        let enroll = |rows: String| -> eyre::Result<String> {
+            std::fs::write(&file, format!("N,key\n{rows}"))?;
+            testbed.run(&format!("fleet enroll {id} --csv {}", file.display()))
+        };
+        let error = enroll(format!("{0}1,p256:00\n2\n{0}{1}", rows[0], rows[3])).unwrap_err().to_string();
+        for expected in ["2 enrolled", "line 3: a device key", "line 4: the row", "line 5: an earlier row", "3 of 5"] {
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(enroll(rows.concat())?.contains(&format!("{} enrolled, 2 unchanged", count - 2)));
+        // A new description keeps the keys.
+        testbed.run(&format!("{add} --replace"))?;
+        for number in [0, count - 1] {
+            let id = format!("urn:{name}:{number}");
+            let thing = match flag {
+                "" => pervade_contracts::fleet::instance_name(fleet, &id),
+                _ => from_value(testbed.node.rpc.call("pervade_getPrivateTag", json!([fleet, id])).await?)?,
+            };
+            let device = Device::new(Address::ZERO, &id, key(number), SigningDomain { chain_id: 1337, genesis_hash });
+            let first = Numbering::from_boot(0).advance();
+            let message = device.with_thing(thing).message(first, now_ms(), mapping, br#"{"temperature":4}"#)?;
+            testbed.publish_until_observed(thing, &format!("{name}/{number}"), &message_json(&message)).await?;
+            let readings = testbed.temperatures(thing).await?;
+            assert!(
+                readings.len() == 1 && readings[0].to_string().contains(r#""trustLevel":"device""#),
+                "{readings:?}"
+            );
+        }
+    }
+    Ok(())
+}
