@@ -99,7 +99,7 @@ pub(super) async fn run_subscription(
                 let id = message_id(&delivery, acks.add(delivery.delivery_tag, delivery.redelivered));
                 let received_bytes = delivery.data.len();
                 let fault = body::unwrap(&mut delivery, limits::KEPT_BYTES_MAX).err().map(Box::new);
-                meter.release(received_bytes.saturating_sub(delivery.data.len()));
+                meter.shrink(received_bytes.saturating_sub(delivery.data.len()));
                 waiting = Some((delivery, id, fault));
             }
             permit = sender.reserve(), if waiting.is_some() => {

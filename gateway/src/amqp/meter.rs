@@ -54,7 +54,11 @@ impl MemoryMeter {
 
     /// Releases the memory of a processed message with the given body length.
     pub(super) fn release(&self, body_bytes: usize) {
-        let bytes = body_bytes.saturating_add(PER_MESSAGE_BYTES);
+        self.shrink(body_bytes.saturating_add(PER_MESSAGE_BYTES));
+    }
+
+    /// Releases the bytes by which the body of a message that is still held has become shorter.
+    pub(super) fn shrink(&self, bytes: usize) {
         let subtract = |held: usize| Some(held.saturating_sub(bytes));
         // This cannot fail because the closure always returns `Some`.
         let _ = self.0.held.fetch_update(Ordering::AcqRel, Ordering::Acquire, subtract);
@@ -242,6 +246,16 @@ mod tests {
         assert!(!has_capacity(&meter));
         meter.release(500);
         assert!(has_capacity(&meter));
+    }
+
+    #[test]
+    fn a_shortened_message_keeps_its_overhead_until_it_is_released() {
+        let (meter, mut frames) = (MemoryMeter::new(LARGEST, 0), FrameScanner::default());
+        frames.pass(&message(500, 300).repeat(2), &meter, &mut BytesMut::new());
+        meter.shrink(100);
+        assert_eq!(held(&meter), 900 + 2 * PER_MESSAGE_BYTES);
+        meter.release(400);
+        assert_eq!(held(&meter), 500 + PER_MESSAGE_BYTES);
     }
 
     #[test]
