@@ -192,7 +192,7 @@ async fn send(line: &mut Line, turn: &Turn<Work>) -> Result<Response, Problem> {
                 }
                 Err(_) => return Err(Problem::Withheld),
             }
-        } else if (line.is_rtu() || !write.is_read_back) && line.could_mistake_echo(&write.request) {
+        } else if (line.is_rtu() || !write.is_read_back) && line.could_mistake_echo(turn.station, &write.request) {
             // A read shows whether the line echoes, even if the unit refuses it. With Modbus TCP, an echo makes every
             // read fail, so reading back is enough.
             if let Err(problem @ Problem::Unreachable(_)) = line.read(turn.station, &request, &is_wanted).await {

@@ -107,8 +107,9 @@ impl Line {
     }
 
     /// Returns whether an echo could pass for the response to `request`. A new connection may reach another adapter.
-    pub(super) fn could_mistake_echo(&self, request: &Request<'_>) -> bool {
+    pub(super) fn could_mistake_echo(&self, station: Station, request: &Request<'_>) -> bool {
         is_mirrored(request)
+            && station.echo == Echo::Unknown
             && (self.echo == Echo::Unknown || !self.connection.as_ref().is_some_and(Connection::discard_input))
     }
 
@@ -232,8 +233,8 @@ impl Line {
             return Err(Problem::Withheld);
         }
         connection.discard_input();
-        *connection.traffic.lock() =
-            Traffic { echo: self.echo, is_mirrored: is_mirrored(request), ..Traffic::default() };
+        let echo = if self.echo == Echo::Unknown { station.echo } else { self.echo };
+        *connection.traffic.lock() = Traffic { echo, is_mirrored: is_mirrored(request), ..Traffic::default() };
         connection.client.set_slave(Slave(station.unit));
         let result = match timeout(limit, connection.client.call(request.clone())).await {
             Err(_) => Err(Problem::Silent),
@@ -245,7 +246,8 @@ impl Line {
             Ok(Err(Error::Protocol(error))) => Err(Problem::Invalid(error.to_string())),
             Ok(Ok(response)) => response.map_err(Problem::Exception),
         };
-        let traffic = std::mem::take(&mut *connection.traffic.lock());
+        // The line learns only from what it has seen, because one thing's description may be wrong.
+        let traffic = Traffic { echo: self.echo, ..std::mem::take(&mut *connection.traffic.lock()) };
         let result = if self.is_rtu() { self.review_rtu(&traffic, result) } else { self.review_tcp(&traffic, result) };
         if self.is_rtu() && matches!(result, Err(Problem::Silent | Problem::Unanswered(_) | Problem::Invalid(_))) {
             // The next request may be another thing's, so a short timeout does not shorten this wait.

@@ -17,7 +17,7 @@ mod traffic;
 mod value;
 
 pub use point::{ABSENT_TERM, BITS_TERM, OFFSET_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
-pub use station::{DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, TIMEOUT_TERM};
+pub use station::{DELAY_TERM, ECHO_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, TIMEOUT_TERM};
 
 use crate::{
     binding::{Binding, Call},

@@ -1,4 +1,5 @@
 //! A unit, and the form terms that adapt requests to its speed.
+use super::traffic::Echo;
 use crate::{
     error::Failure,
     limits::{MODBUS_READ_REGISTERS_MAX, MODBUS_RESPONSE_TIMEOUT, MODBUS_TIME_MAX, SAMPLING_INTERVAL_MIN},
@@ -15,6 +16,8 @@ pub const DELAY_TERM: &str = "pervade:delay";
 pub const MESSAGE_WAIT_TERM: &str = "pervade:messageWait";
 /// The form term for the number of addresses up to which adjacent values are read in one request.
 pub const MAX_REGISTERS_TERM: &str = "pervade:maxRegisters";
+/// The form term that says whether the line echoes, for a unit that ignores the read that would show it.
+pub const ECHO_TERM: &str = "pervade:echo";
 
 /// A unit with the settings of one description. Other settings make another station, so that a timeout that is too
 /// short does not make the unit look dead to other things.
@@ -25,6 +28,7 @@ pub(super) struct Station {
     pub(super) delay: Duration,
     pub(super) message_wait: Option<Duration>,
     pub(super) registers_max: usize,
+    pub(super) echo: Echo,
 }
 
 impl Station {
@@ -34,7 +38,14 @@ impl Station {
         let registers = registers.map_or(Some(MODBUS_READ_REGISTERS_MAX), |count| count.as_u64()?.try_into().ok());
         let registers = registers.filter(|count| (1..=MODBUS_READ_REGISTERS_MAX).contains(count));
         let invalid = || invalid_term(MAX_REGISTERS_TERM, format!("between 1 and {MODBUS_READ_REGISTERS_MAX}"));
+        let echo = match form.terms.get(ECHO_TERM).map(serde_json::Value::as_bool) {
+            None => Echo::Unknown,
+            Some(Some(true)) => Echo::Present,
+            Some(Some(false)) => Echo::Absent,
+            Some(None) => return Err(invalid_term(ECHO_TERM, "true or false")),
+        };
         Ok(Self {
+            echo,
             unit,
             timeout: time(TIMEOUT_TERM, SAMPLING_INTERVAL_MIN)?.unwrap_or(MODBUS_RESPONSE_TIMEOUT),
             delay: time(DELAY_TERM, Duration::ZERO)?.unwrap_or_default(),

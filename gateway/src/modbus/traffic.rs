@@ -13,7 +13,7 @@ const SHORT_FRAME_BYTES: usize = 8;
 const BARE_FRAME_BYTES: usize = 5;
 
 /// Whether a line returns what the gateway sends, as some two-wire adapters do.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) enum Echo {
     #[default]
     Unknown,

@@ -93,3 +93,24 @@ async fn echo_never_confirms_a_write() {
         assert_fails(result, FailureCode::Timeout, "echo");
     }
 }
+
+#[tokio::test]
+async fn a_declared_echo_spares_a_write_only_unit_the_read() {
+    for (echoes, copies, is_confirmed) in [(false, 1, true), (true, 2, true), (true, 1, false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let unit = async {
+            let ((mut stream, _), mut request) = (listener.accept().await.unwrap(), [0_u8; 8]);
+            stream.read_exact(&mut request).await.unwrap();
+            assert_eq!(request[1], 6, "the first request must be the write");
+            stream.write_all(&request.repeat(copies)).await.unwrap();
+            stream
+        };
+        let form =
+            json!({"href": format!("{RTU}://bus:{port}/1/1"), "pervade:readBack": false, "pervade:echo": echoes});
+        let gateway = bindings(&(allow(RTU, "bus", port) + &alias("bus", "127.0.0.1")), MockResolver::none());
+        let register = thing_with(form, &json!({"scheme": "nosec"}));
+        let (result, _stream) = tokio::join!(write(&gateway, &register, "7"), unit);
+        assert_eq!(result.is_ok(), is_confirmed, "{result:?}");
+    }
+}

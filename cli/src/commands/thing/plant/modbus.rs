@@ -1,7 +1,7 @@
 //! Builds the description of a Modbus device from `--register` arguments.
 use super::{Affordances, PlantArgs, invalid, milliseconds, observe};
 use pervade_gateway::{
-    ABSENT_TERM, BITS_TERM, DEADBAND_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, OFFSET_TERM,
+    ABSENT_TERM, BITS_TERM, DEADBAND_TERM, DELAY_TERM, ECHO_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, OFFSET_TERM,
     READ_BACK_TERM, SCALE_FACTOR_TERM, SCALE_TERM, Scheme, TIMEOUT_TERM,
 };
 use pervade_node::NodeError;
@@ -110,6 +110,7 @@ fn parse(text: &str) -> Result<Register, String> {
                 form["modv:function"] =
                     if is_bit { "writeMultipleCoils" } else { "writeMultipleHoldingRegisters" }.into();
             }
+            (("echo", state @ ("on" | "off")), _) => form[ECHO_TERM] = (state == "on").into(),
             (("read-back", "off"), _) => form[READ_BACK_TERM] = false.into(),
             (("read-back", seconds), _) => form[READ_BACK_TERM] = milliseconds(seconds)?.into(),
             _ if is_bit => return Err(format!("the option {option} does not apply to coils and discrete inputs")),
