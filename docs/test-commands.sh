@@ -41,7 +41,7 @@ start_node() {
     start_mosquitto "$2" "$work/broker.log"
     broker=$!
     pervade node --dev --dev.period 0 --http.port "$1" --ws.port "$1" --gateway.webhooks "127.0.0.1:$webhook_port" \
-        --gateway.allow "mqtt://127.0.0.1:$2,modbus+tcp://localhost:5020,opc.tcp://localhost:4840" >"$work/node.log" 2>&1 &
+        --gateway.allow "mqtt://127.0.0.1:$2,modbus+tcp://localhost:5020,opc.tcp://localhost:4840,coap://localhost:5683" >"$work/node.log" 2>&1 &
     node=$!
     wait_for "$node" "$work/node.log" curl -sf -o /dev/null "http://127.0.0.1:$1/ready"
 }

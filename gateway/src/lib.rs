@@ -52,6 +52,7 @@ mod modbus;
 mod mqtt;
 mod opcua;
 mod policy;
+mod polling;
 mod profile;
 mod registry;
 mod sampling;
@@ -81,8 +82,8 @@ pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosit
 pub use ipfs::IpfsContent;
 pub use journal::{JOURNAL_MEGABYTES_DEFAULT, Journal};
 pub use modbus::{
-    ABSENT_TERM, BITS_TERM, DELAY_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, OFFSET_TERM, SCALE_FACTOR_TERM,
-    SCALE_TERM, TIMEOUT_TERM,
+    ABSENT_TERM, BITS_TERM, DELAY_TERM, ECHO_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, OFFSET_TERM,
+    SCALE_FACTOR_TERM, SCALE_TERM, TIMEOUT_TERM,
 };
 pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
 pub use policy::{Resolve, SystemResolver};

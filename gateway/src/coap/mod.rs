@@ -13,7 +13,8 @@ use crate::{
     exchange::{BindingResponse, Exchange},
     limits,
     policy::Admitted,
-    profile,
+    polling, profile,
+    sampling::{INTERVAL_TERM, Schedule},
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
     thing::{Form, Operation},
@@ -35,7 +36,8 @@ pub(crate) struct CoapBinding;
 
 #[async_trait]
 impl Binding for CoapBinding {
-    fn locate(&self, target: &mut Target, _: &Form, _: Operation) -> Result<(), Failure> {
+    fn locate(&self, target: &mut Target, form: &Form, _: Operation) -> Result<(), Failure> {
+        Schedule::of(form, INTERVAL_TERM)?;
         check_traversal(target)
     }
 
@@ -44,6 +46,15 @@ impl Binding for CoapBinding {
     }
 
     async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+        if call.exchange.form.terms.contains_key(INTERVAL_TERM) {
+            let template = &request(call.admitted.target(), RequestType::Get)?;
+            let fetch = move || async move {
+                let mut socket = CoapSocket::connect(call.admitted.address()).await?;
+                let first = socket.exchange(template.clone()).await?;
+                receive_body(&mut socket, template, first, limits::UPLINK_BYTES_MAX).await
+            };
+            return polling::run_subscription(call, sink, fetch).await;
+        }
         observation::run_subscription(call.admitted, call.exchange, sink).await
     }
 

@@ -3,7 +3,6 @@
 //! Each request uses a new connection to the address that the policy approved. Redirects, proxies, cookies and
 //! compression are not supported. The number of bytes read is limited, including headers and informational (1xx)
 //! responses.
-mod interval;
 mod long_poll;
 
 use crate::{
@@ -58,7 +57,10 @@ impl Binding for HttpBinding {
 
     async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
         if call.exchange.form.terms.contains_key(INTERVAL_TERM) {
-            return interval::run_subscription(call, sink).await;
+            return crate::polling::run_subscription(call, sink, || {
+                perform(call.context, call.admitted, call.exchange)
+            })
+            .await;
         }
         long_poll::run_subscription(call, sink).await
     }

@@ -45,6 +45,9 @@ pub struct AddArgs {
     /// URL at which the device serves its state, such as http://10.0.0.7/status. It is polled at --interval
     #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description"])]
     pub http: Option<String>,
+    /// Resource that the gateway observes, or polls at --interval, such as coap://10.0.0.7/climate
+    #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description", "login"])]
+    pub coap: Option<String>,
     /// The webhook that receives the messages.
     #[command(flatten)]
     pub webhook: WebhookArgs,
@@ -56,7 +59,7 @@ pub struct AddArgs {
     #[arg(long, value_name = "PATH", conflicts_with = "description")]
     pub device_field: Option<String>,
     /// Thing Description (JSON) of the thing, or the Thing Model of a fleet
-    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp", "http", "webhook", "modbus", "opcua"])]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp", "http", "coap", "webhook", "modbus", "opcua"])]
     pub description: Option<PathBuf>,
     /// Mapping (JSON) that decodes the messages. Without one, payloads stay raw bytes
     #[arg(long, value_name = "FILE")]
@@ -65,9 +68,9 @@ pub struct AddArgs {
     /// mapping, the model to generate mappings for [default: a bundled one]
     #[arg(long, value_name = "FILE", requires = "decoded")]
     pub model: Option<PathBuf>,
-    /// Public key of a meter that signs its own records, as with OCMF: hexadecimal DER, p256:HEX or secp256k1:HEX. For a
+    /// Public key of a meter that signs its own records, as with OCMF: DER or a point, in hexadecimal, base64 or PEM. For a
     /// fleet, prefix the device's ID and repeat the option
-    #[arg(long = "meter-key", value_name = "[ID=]KEY", requires = "mapping", conflicts_with_all = ["modbus", "opcua"], value_parser = MeterKey::parse)]
+    #[arg(long = "meter-key", value_name = "[ID=]KEY", allow_hyphen_values = true, requires = "mapping", conflicts_with_all = ["modbus", "opcua"], value_parser = MeterKey::parse)]
     pub meter_keys: Vec<MeterKey>,
     /// Name of the property that the topic or queue carries (default: state). With --description, a property or event
     /// that the mapping decodes; can be repeated
@@ -351,11 +354,10 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
         let text = std::fs::read(file).map_err(NodeError::file("read", file))?;
         return description::from_file(file, &text, mapping, &args.properties);
     }
-    let url = match (&args.mqtt, &args.amqp, &args.http) {
-        (Some(url), ..) => description::check_address("mqtt", url).map(|()| url.clone())?,
-        (_, Some(url), _) => description::check_address("amqp", url).map(|()| url.clone())?,
-        (.., Some(url)) => description::check_address("http", url).map(|()| url.clone())?,
-        (None, None, None) => webhook::url(&args.id, args.device_field().is_some()),
+    let urls = [("mqtt", &args.mqtt), ("amqp", &args.amqp), ("http", &args.http), ("coap", &args.coap)];
+    let url = match urls.into_iter().find_map(|(scheme, url)| Some((scheme, url.clone()?))) {
+        Some((scheme, url)) => description::check_address(scheme, &url).map(|()| url)?,
+        None => webhook::url(&args.id, args.device_field().is_some()),
     };
     let (url, property) = (url.as_str(), args.property()?);
     description::check_will(&args.id, &args.will)?;
@@ -368,7 +370,7 @@ fn describe(args: &AddArgs, mapping: Option<B256>) -> Result<String, NodeError> 
     if args.drop_repeats {
         document["properties"][property]["pervade:dropRepeats"] = true.into();
     }
-    if args.http.is_some() {
+    if args.http.is_some() || args.coap.is_some() && args.plant.interval.is_some() {
         plant::poll(&mut document["properties"][property], &args.plant);
     }
     if let Some(path) = args.device_field() {

@@ -1,4 +1,4 @@
-//! `pervade thing write` and `invoke`: send a command through the chain, as a contract would, and show its outcome.
+//! `pervade thing read`, `write` and `invoke`: send a request through the chain, as a contract would, and show its outcome.
 use crate::{
     account::{Account, AccountArgs},
     commands::{names, print_field, time::parse_duration},
@@ -56,6 +56,29 @@ pub struct CommandArgs {
     pub account: AccountArgs,
 }
 
+/// Arguments of `pervade thing read`.
+#[derive(Debug, Args)]
+pub struct ReadArgs {
+    /// URI of the thing, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// Name of the property
+    #[arg(value_name = "NAME", default_value = "state")]
+    pub name: String,
+    /// Time that the device has to reply
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1m")]
+    pub within: NonZeroU64,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+impl From<ReadArgs> for CommandArgs {
+    fn from(ReadArgs { thing, name, within, account }: ReadArgs) -> Self {
+        Self { thing, name, data: None, devices: Vec::new(), within, account }
+    }
+}
+
 fn parse_data(text: &str) -> Result<Value, serde_json::Error> {
     serde_json::from_str(text)
         .or_else(|error| if text.starts_with(['{', '[', '"']) { Err(error) } else { Ok(text.into()) })
@@ -71,7 +94,7 @@ pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), 
         return Err(NodeError::Argument { name: "DATA", reason: "is missing; pass the value to write".into() });
     }
     let account = Account::open(&args.account).await?;
-    let (thing, devices) = recipients(&account, args).await?;
+    let (thing, devices) = recipients(&account, args, operation).await?;
     let code = hex::decode(COMMANDER.trim()).map_err(|error| NodeError::Call { reason: error.to_string() })?;
     let consumer = account.deploy(code.into()).await?;
     let expiry = now() + args.within.get() / 1_000 + GRACE_SECONDS;
@@ -84,18 +107,29 @@ pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), 
     }
     match outcome? {
         CommandOutcome::Confirmed => Ok(()),
+        _ if operation == Operation::ReadProperty => {
+            Err(NodeError::Call { reason: "the read failed; `pervade explain --request NUMBER` says why".into() })
+        }
         _ => Err(NodeError::Call { reason: "the command was not confirmed".into() }),
     }
 }
 
 /// Returns the thing, or a fleet or private stream with its devices to command.
-async fn recipients(account: &Account, args: &CommandArgs) -> Result<(B256, Vec<B256>), NodeError> {
+async fn recipients(
+    account: &Account,
+    args: &CommandArgs,
+    operation: Operation,
+) -> Result<(B256, Vec<B256>), NodeError> {
     let (node, owner, mut devices) = (&account.node, Some(account.address()), Vec::new());
     let thing = names::find(node, &args.thing, owner).await?;
     for device in &args.devices {
         devices.push(names::find(node, device, owner).await?);
     }
     match names::get(node, thing).await?.filter(|_| devices.is_empty()) {
+        Some(found) if operation == Operation::ReadProperty && (found.private || names::has_devices(&found)) => {
+            let reason = "is private or a fleet; name a public device, or use `pervade thing latest`".into();
+            Err(NodeError::Argument { name: "THING", reason })
+        }
         Some(found) if names::has_devices(&found) => {
             Err(NodeError::Argument { name: "THING", reason: "is a fleet; name its devices with --device".into() })
         }
@@ -172,7 +206,9 @@ async fn send(
         }
         tokio::time::sleep(POLL).await;
     };
-    print_field("outcome", outcome.describe());
+    if operation != Operation::ReadProperty {
+        print_field("outcome", outcome.describe());
+    }
     let reply = account.view(THINGS_ADDRESS, &IThings::resultOfCall { requestId: id }).await?;
     if !reply.is_empty() {
         print_field("reply", &String::from_utf8_lossy(&reply).replace(char::is_control, " "));

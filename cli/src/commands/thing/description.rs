@@ -134,7 +134,8 @@ pub(super) fn check_address(scheme: &'static str, url: &str) -> Result<(), NodeE
     let rest = rest.map(|(_, rest)| rest);
     match rest.and_then(|rest| rest.split_once('/')) {
         Some((broker, name)) if !broker.is_empty() && !name.is_empty() => Ok(()),
-        _ if scheme == "http" && rest.is_some() => Ok(()),
+        _ if matches!(scheme, "http" | "coap") && rest.is_some() => Ok(()),
+        _ if scheme == "coap" => invalid("expected coap://host/path".into()),
         _ if scheme == "http" => invalid("expected http://host/path or https://host/path".into()),
         _ if scheme == "mqtt" && url.starts_with("ws") => invalid(
             "for MQTT over WebSocket, write mqtt+ws://broker/topic or mqtt+wss://broker/topic. The gateway connects to \

@@ -62,6 +62,8 @@ pub enum ThingCommand {
     Replay(replay::ReplayArgs),
     /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
     Alarm(alarm::AlarmArgs),
+    /// Read a property from the device through the chain, as a contract would. All members can see the reply
+    Read(command::ReadArgs),
     /// Write a property through the chain and show the outcome. Fails unless the device confirms it
     Write(command::CommandArgs),
     /// Invoke an action through the chain and show the outcome. Fails unless the device confirms it
@@ -176,6 +178,7 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             ThingCommand::Consumption(args) => meters::consumption(&args).await,
             ThingCommand::Credential(args) => meters::credential(&args).await,
             ThingCommand::Alarm(args) => Box::pin(alarm::run(&args)).await,
+            ThingCommand::Read(args) => Box::pin(command::run(&args.into(), IThings::Operation::ReadProperty)).await,
             ThingCommand::Write(args) => Box::pin(command::run(&args, IThings::Operation::WriteProperty)).await,
             ThingCommand::Invoke(args) => Box::pin(command::run(&args, IThings::Operation::InvokeAction)).await,
             ThingCommand::Grant(args) => {

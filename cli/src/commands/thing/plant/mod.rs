@@ -28,7 +28,7 @@ const MAPPING_BYTES: usize = MAPPING_TERM.len() + r#","":"0x""#.len() + 64;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("controller").args(["modbus", "opcua"])
     .conflicts_with_all(["mqtt", "amqp", "http", "webhook", "description", "cipher", "device_field"]))]
-#[command(group = clap::ArgGroup::new("polled").args(["modbus", "opcua", "http"]))]
+#[command(group = clap::ArgGroup::new("polled").args(["modbus", "opcua", "http", "coap"]))]
 pub struct PlantArgs {
     /// Modbus device to poll, as HOST[:PORT][/UNIT]. The port defaults to 502 and the unit to 1
     ///
@@ -41,7 +41,8 @@ pub struct PlantArgs {
     /// TABLE is coil, discrete, input or holding. ADDRESS counts from 0, as on the wire. The options are a type (uint16
     /// by default, int16, uint32, int32, uint64, int64, float32, float64, bool or text=REGISTERS), swap-words,
     /// swap-bytes, bit=N, bits=LOWEST-HIGHEST, scale=N, offset=N, scale-factor=ADDRESS, absent=N, unit=UCUM, deadband=N,
-    /// property=IRI, writable, write-multiple (function 15 or 16) and read-back=SECONDS or read-back=off.
+    /// property=IRI, writable, write-multiple (function 15 or 16), read-back=SECONDS or read-back=off, and, for a unit
+    /// that ignores reads, echo=off or echo=on.
     #[arg(long = "register", value_name = "NAME=TABLE:ADDRESS[,OPTION...]", requires = "modbus")]
     pub registers: Vec<String>,
     /// Seconds that the Modbus device has to respond [default: 2]

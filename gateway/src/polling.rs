@@ -1,8 +1,8 @@
-//! HTTP subscriptions that fetch a resource at a fixed interval, and report it when it changes and at each heartbeat.
-use super::perform;
+//! Subscriptions that fetch a resource at a fixed interval, and report it when it changes and at each heartbeat.
 use crate::{
     binding::Call,
     error::Failure,
+    exchange::BindingResponse,
     identity::Identity,
     limits::UPLINK_BYTES_MAX,
     sampling::{INTERVAL_TERM, Schedule, until_next},
@@ -12,15 +12,19 @@ use std::convert::Infallible;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Polls until a request fails.
-pub(super) async fn run_subscription(call: Call<'_>, sink: &SubscriptionSink) -> Result<Infallible, Failure> {
-    let Call { context, admitted, exchange } = call;
+pub(crate) async fn run_subscription<F: Future<Output = Result<BindingResponse, Failure>>>(
+    call: Call<'_>,
+    sink: &SubscriptionSink,
+    fetch: impl Fn() -> F,
+) -> Result<Infallible, Failure> {
+    let Call { context, exchange, .. } = call;
     let schedule = Schedule::of(&exchange.form, INTERVAL_TERM)?;
     let (mut window, mut last, mut heartbeat) = (AckWindow::new(), None, Instant::now());
     loop {
         while window.is_full() {
             window.settled().await;
         }
-        let response = timeout(context.policy.config().attempt_timeout, perform(context, admitted, exchange)).await;
+        let response = timeout(context.policy.config().attempt_timeout, fetch()).await;
         // A device that is starting may respond with any status.
         let response =
             response.map_err(|_| Failure::timeout())?.map_err(|failure| Failure { transient: true, ..failure })?;
