@@ -56,6 +56,24 @@ pub(crate) fn read(body: &[u8], default_thing: B256) -> Result<IThings::Message,
     Ok(message)
 }
 
+/// Returns the ABI-encoded envelope of a private message, which keeps its payload apart from the `rest`. Returns `None`
+/// for an unsigned message.
+pub(crate) fn rejoin(payload: &Bytes, rest: &[u8]) -> Option<Bytes> {
+    let (thing, rest) = rest.split_first_chunk::<32>()?;
+    let (sequence, rest) = rest.split_first_chunk()?;
+    let (time, rest) = rest.split_first_chunk()?;
+    let (mapping, signature) = rest.split_first_chunk::<32>()?;
+    let message = IThings::Message {
+        thing: thing.into(),
+        sequence: u64::from_be_bytes(*sequence),
+        observedAtMs: u64::from_be_bytes(*time),
+        mappingId: mapping.into(),
+        payload: payload.clone(),
+        signature: Bytes::copy_from_slice(signature),
+    };
+    Some(message.abi_encode().into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

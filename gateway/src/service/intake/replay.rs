@@ -1,8 +1,9 @@
 //! Publishes the dead letters of a subscription that its current mapping can decode.
 //!
 //! The owner orders this in the description. The messages keep their arrival times, and name a marked copy of the
-//! mapping. The copy has another ID, so no measurement of the original counts them.
-use super::{Destinations, Intake};
+//! mapping. The copy has another ID, so no agreement counts them. A message that keeps its signature also keeps its
+//! mapping: its sequence number makes it count once, and the device could have sent it again anyway.
+use super::{Destinations, Intake, unwrap_envelope};
 use crate::{
     InboundMessage, Thing,
     identity::fingerprint,
@@ -121,7 +122,7 @@ impl ReplayOrder {
                     && letter.arrived_at_ms <= self.until_ms
                     && *letter.affordance == *feed.affordance
             });
-            intake.replay(file, letters).await?;
+            intake.replay(file, letters, feed.mapping).await?;
         }
         Ok(())
     }
@@ -129,10 +130,10 @@ impl ReplayOrder {
 
 impl Intake {
     /// Moves the usable ones of a file's letters into the journal.
-    async fn replay(&self, file: FileId, letters: Vec<StoredLetter>) -> io::Result<()> {
+    async fn replay(&self, file: FileId, letters: Vec<StoredLetter>, original: B256) -> io::Result<()> {
         let (Destinations { journal, dead_letters, status, .. }, mut usable) = (&self.to, Vec::new());
         for stored in letters {
-            usable.extend(self.restore(&stored.letter).await.map(|restored| (stored, restored)));
+            usable.extend(self.restore(&stored.letter, original).await.map(|restored| (stored, restored)));
             tokio::task::consume_budget().await;
         }
         let offsets: BTreeSet<_> = usable.iter().map(|(stored, _)| stored.offset).collect();
@@ -158,33 +159,42 @@ impl Intake {
         dead_letters.remove(file, offsets).await
     }
 
-    /// Returns the entry and the parts of a letter, unless it still fails.
-    async fn restore(&self, letter: &Letter) -> Option<(JournaledMessage, Vec<Bytes>)> {
+    /// Returns the entry and the parts of a letter, unless it still fails. `original` is the unmarked mapping.
+    async fn restore(&self, letter: &Letter, original: B256) -> Option<(JournaledMessage, Vec<Bytes>)> {
         let variables = letter.variables.clone();
         let mut message = InboundMessage { variables, ..AckWindow::new().put(letter.payload.0.clone(), None) };
         message.identity.connection.is_exclusive = letter.is_exclusive;
         if letter.is_packed {
             self.unpack(&mut message).ok()?;
         }
-        // A signature covers the mapping, so the gateway attests the bare payload instead.
+        let decoder = self.feed.decoder.get()?;
+        let read =
+            |payload: &[u8]| decoder.read(B256::ZERO, payload, letter.arrived_at_ms, &mut WorkCounter::default());
         let id = fleet::instance_id(&self.feed.id, &message.variables).ok().filter(|_| self.feed.is_fleet);
         let thing = id.map_or(self.feed.source, |id| fleet::instance_name(self.feed.source, &id));
+        let mut mapping = self.feed.mapping;
         while let Ok(signed) = envelope::read(&message.body, thing) {
-            // The readers of a private device that has a key reject its unsigned messages.
-            message.body = (self.feed.private.is_none() && signed.thing == thing).then_some(signed.payload.0)?;
+            if self.feed.private.is_some() {
+                // The readers of a private device that has a key reject its unsigned messages.
+                let has_readings = read(&signed.payload).is_ok_and(|decoded| !decoded.observations.is_empty());
+                mapping = (has_readings && [original, B256::ZERO].contains(&signed.mappingId)).then_some(original)?;
+                break;
+            }
+            // A signature covers the mapping, so the gateway attests the bare payload instead.
+            message.body = (signed.thing == thing).then_some(signed.payload.0)?;
         }
-        // A meter's key is bound to its mapping, so the chain would reject the record and the letter would be lost.
-        let read =
-            self.feed.decoder.get()?.read(B256::ZERO, &message.body, letter.arrived_at_ms, &mut WorkCounter::default());
-        if read.is_ok_and(|decoded| decoded.signed.is_some()) {
-            return None;
+        // A meter's key is bound to the mapping itself.
+        if read(&message.body).is_ok_and(|decoded| decoded.signed.is_some()) {
+            mapping = original;
         }
-        let parts = self.decode(&message, letter.arrived_at_ms).await.parts()?.to_vec();
-        if let Some(id) = letter.private_device.clone() {
-            let (time_ms, mapping) = (letter.arrived_at_ms, self.feed.mapping);
-            let message = Message { time_ms, mapping, payload: message.body.into(), ..Message::default() };
-            return Some((JournaledMessage::private(self.feed.tenant, self.feed.source, id, message), parts));
-        }
-        Some((self.convert(&mut message, &parts, letter.arrived_at_ms).ok()??, parts))
+        let (time_ms, parts) =
+            (letter.arrived_at_ms, self.decode(&message, letter.arrived_at_ms).await.parts()?.to_vec());
+        let entry = if let Some(id) = letter.private_device.clone() {
+            let message = unwrap_envelope(Message { time_ms, payload: message.body.into(), ..Message::default() });
+            JournaledMessage::private(self.feed.tenant, self.feed.source, id, message.ok()?)
+        } else {
+            self.convert(&mut message, &parts, time_ms).ok()??
+        };
+        Some((JournaledMessage { mapping, ..entry }, parts))
     }
 }

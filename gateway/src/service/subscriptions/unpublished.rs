@@ -87,8 +87,8 @@ fn letter(feed: &Feed, entry: &JournaledMessage) -> Letter {
         affordance: feed.affordance.to_string(),
         variables: device.variables,
         private_device: feed.private.is_some().then_some(device.id),
-        is_opaque: !entry.signature.is_empty(),
-        payload: [&entry.payload[..], &entry.signature[..]].concat().into(),
+        payload: crate::service::envelope::rejoin(&entry.payload, &entry.signature)
+            .unwrap_or_else(|| entry.payload.clone()),
         ..Letter::default()
     }
 }

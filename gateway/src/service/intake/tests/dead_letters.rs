@@ -126,3 +126,43 @@ async fn a_signed_message_of_a_fleet_is_replayed_only_for_its_own_device() {
     order(u64::MAX, None).publish(&fleet("$.b"), &to, COPY, OWN).await.unwrap();
     assert_eq!((replayed(&to).await.len(), to.status.get().intake[&B256::ZERO].dead_letters), (1, 1));
 }
+
+#[tokio::test]
+async fn a_signed_record_is_replayed_under_the_mapping_to_which_its_key_is_bound() {
+    let (directory, fixed) = (tempfile::tempdir().unwrap(), B256::repeat_byte(7));
+    let record = include_bytes!("../../../../../contracts/models/smart-meter/ocmf.payload.txt");
+    let to = receive(directory.path(), feed(json!({"value": "$.a"})), &[record]).await;
+    let model = SemanticModel::parse(include_bytes!("../../../../../contracts/models/smart-meter/model.json")).unwrap();
+    let program = include_bytes!("../../../../../contracts/models/smart-meter/ocmf.mapping.json");
+    let decoder = Mapping::compile(&model, Format::Json, program).unwrap().into();
+    let feed = Feed { mapping: fixed, decoder, ..feed(json!({"value": "$.a"})) };
+    order(u64::MAX, None).publish(&feed, &to, COPY, OWN).await.unwrap();
+    let entries: Vec<_> = to.journal.all().await.into_iter().filter(|entry| entry.mapping == fixed).collect();
+    assert!(matches!(&entries[..], [entry] if entry.payload[..] == record[..]));
+    assert_eq!(to.status.get().intake[&B256::ZERO].dead_letters, 0);
+}
+
+#[tokio::test]
+async fn a_private_message_is_replayed_with_its_signature_unless_that_names_another_mapping() {
+    let (directory, signed_for) = (tempfile::tempdir().unwrap(), B256::repeat_byte(6));
+    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
+    let stream = |mapping| Feed { private: Some(private.clone()), mapping, ..feed(json!({"value": "$.a"})) };
+    let payload = Bytes::from(r#"{"a":1}"#);
+    let body =
+        json!({"sequence": 5, "observedAtMs": 9, "mappingId": signed_for, "payload": payload, "signature": "0x01"});
+    let sent = unwrap_envelope(Message { payload: body.to_string().into(), ..Message::default() }).unwrap();
+    // The journal hands this letter over if the device is not enrolled.
+    let payload = envelope::rejoin(&sent.payload, &sent.signature).unwrap();
+    let letter =
+        crate::service::dead_letters::Letter { private_device: Some("urn:x".into()), payload, ..Default::default() };
+    let (to, (stored, is_stored)) =
+        (receive(directory.path(), stream(signed_for), &[]).await, tokio::sync::oneshot::channel());
+    to.dead_letters.before(Box::new(|| stored.send(()).unwrap()), &stream(signed_for), letter, false)();
+    is_stored.await.unwrap();
+
+    order(u64::MAX, None).publish(&stream(B256::repeat_byte(7)), &to, COPY, OWN).await.unwrap();
+    assert!(to.journal.all().await.is_empty());
+    order(u64::MAX, None).publish(&stream(signed_for), &to, COPY, OWN).await.unwrap();
+    let entries: Vec<_> = to.journal.all().await.into_iter().map(|it| (it.mapping, it.payload, it.signature)).collect();
+    assert_eq!(entries, [(signed_for, sent.payload, sent.signature)]);
+}
