@@ -48,6 +48,9 @@ pub struct InitArgs {
     /// UCUM unit of a field, such as battery=V; can be repeated
     #[arg(long = "unit", value_name = "FIELD=UNIT", value_parser = init::parse_unit)]
     pub units: Vec<(String, String)>,
+    /// Field that has a meter's lifetime total, which becomes the counter that agreements bill
+    #[arg(long, value_name = "FIELD")]
+    pub total: Option<String>,
     /// Model file, or climate, cold-chain, energy-meter, machine-state or position [default: a bundled model that takes
     /// every value, or else a generated one]
     #[arg(long, value_name = "MODEL")]

@@ -200,6 +200,9 @@ fn generated_property(iri: &str, unit: &str, field: &Field, meaning: &Meaning) -
     }
     let exponent = field.values.iter().filter_map(number).map(|value| value.exponent()).fold(EXPONENT, i32::min);
     let mut property = json!({"iri": iri, "exponent": exponent});
+    if meaning.is_total {
+        property["kind"] = "Counter".into();
+    }
     if !unit.is_empty() {
         property["unit"] = unit.into();
     }

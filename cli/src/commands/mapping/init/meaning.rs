@@ -118,6 +118,8 @@ pub(super) struct Meaning {
     /// The end of the IRI of a shared property that the field's name suggests.
     pub(super) property: Option<&'static str>,
     pub(super) unit: Option<(String, Basis)>,
+    /// Whether the user has named the field as the total of a meter.
+    pub(super) is_total: bool,
 }
 
 /// Returns the number in a value. Codecs often format numbers as strings, but digits with leading zeros are a code.
@@ -215,6 +217,6 @@ impl Meaning {
         let property = firmware.map(|(property, _)| property).or(named.map(|(quantity, _)| quantity.property));
         // A pressure outside of the range of the weather is that of a tank or a pipe.
         let property = property.filter(|_| name != "pressure" || customary.is_some());
-        Self { kind, property, unit }
+        Self { kind, property, unit, is_total: false }
     }
 }

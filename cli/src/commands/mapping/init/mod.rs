@@ -9,6 +9,7 @@
 mod draft;
 mod fields;
 mod meaning;
+mod total;
 mod trial;
 
 use super::{
@@ -60,8 +61,8 @@ pub(super) fn run(args: &InitArgs) -> Result<(), NodeError> {
         examples.push(json::parse(&files::read(file, limit)?, DEPTH_MAX).map_err(invalid)?);
     }
     let model = args.model.as_deref().map(chosen_model).transpose()?;
-    let proposal =
-        propose(&examples, model, &args.units).map_err(|reason| NodeError::Setting { setting: "from", reason })?;
+    let proposal = propose(&examples, model, &args.units, args.total.as_ref())
+        .map_err(|reason| NodeError::Setting { setting: "from", reason })?;
     println!("{:#}", proposal.document);
     eprintln!("{}", proposal.report.join("\n"));
     Ok(())
@@ -87,7 +88,12 @@ fn chosen_model(name: &Path) -> Result<Value, NodeError> {
     serde_json::from_slice(&text).map_err(|error| file_error(name, error.to_string()))
 }
 
-fn propose(documents: &[DocumentValue], model: Option<Value>, units: &[(String, String)]) -> Result<Proposal, String> {
+fn propose(
+    documents: &[DocumentValue],
+    model: Option<Value>,
+    units: &[(String, String)],
+    total: Option<&String>,
+) -> Result<Proposal, String> {
     let packs: Option<Vec<_>> = documents.iter().map(fields::pack_of).collect();
     let format = if packs.is_some() { Format::SenmlJson } else { Format::Json };
     let examples = Examples { format, payloads: documents.iter().map(|it| json::write(it).into_bytes()).collect() };
@@ -113,8 +119,13 @@ fn propose(documents: &[DocumentValue], model: Option<Value>, units: &[(String, 
     });
     let mut survey = Survey { examples: &examples, fields: meanings.collect() };
     survey.fields.sort_by_key(|(field, _)| field.label.len());
+    let question = match total {
+        Some(name) => total::choose(&mut survey, name, |field| is_named(field, name)).map(|()| None)?,
+        None => total::ask(&mut survey),
+    };
     let (model, draft) = choose(&survey, model);
     proposal.complete(&model, draft, &fields);
+    proposal.report.extend(question);
     if proposal.document["observations"] == json!([]) {
         return Err(format!("no value can be mapped\n{}", proposal.report.join("\n")));
     }

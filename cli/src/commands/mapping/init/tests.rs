@@ -5,7 +5,7 @@ use proptest::prelude::*;
 fn proposed_with(examples: &[&str], model: Option<&str>, units: &[&str]) -> Result<Proposal, String> {
     let examples: Vec<_> = examples.iter().map(|text| json::parse(text.as_bytes(), DEPTH_MAX).unwrap()).collect();
     let units: Vec<_> = units.iter().map(|text| parse_unit(text).unwrap()).collect();
-    propose(&examples, model.map(|name| chosen_model(Path::new(name)).unwrap()), &units)
+    propose(&examples, model.map(|name| chosen_model(Path::new(name)).unwrap()), &units, None)
 }
 
 fn proposed(example: &str) -> Proposal {
@@ -61,6 +61,22 @@ fn uses_a_bundled_model_only_if_it_loses_nothing() {
     assert_eq!(proposed(reefer).document["model"], "urn:pervade:model:cold-chain:1");
     assert_eq!(proposed(r#"{"temperature":4.12}"#).document["model"], "urn:pervade:model:climate:1");
     assert!(proposed(r#"{"temperature":4.125}"#).document["model"].is_object());
+}
+
+#[test]
+fn asks_which_register_is_the_total() {
+    let example = r#"{"energy_kwh": 1.5, "lifetime_kwh": 8123, "pulses": 7}"#;
+    let unsure = proposed(example);
+    assert_reports(&unsure, "lifetime total: $.energy_kwh, $.lifetime_kwh?");
+    assert!(!unsure.document.to_string().contains("ActiveEnergy"));
+
+    let examples = [json::parse(example.as_bytes(), DEPTH_MAX).unwrap()];
+    let with_total = |name: &str| propose(&examples, None, &[], Some(&name.to_owned()));
+    let chosen = with_total("lifetime_kwh").unwrap();
+    assert_eq!(readings(&chosen, example), ["ActiveEnergy=8123000 W.h", "energy_kwh=1.5 kW.h", "pulses=7"]);
+    assert_eq!(chosen.document["model"]["properties"][0]["kind"], "Counter");
+    assert!(with_total("pulses").is_err_and(|reason| reason.contains("needs a unit")));
+    assert!(with_total("sum").is_err_and(|reason| reason.contains("no example")));
 }
 
 #[test]
