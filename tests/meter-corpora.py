@@ -3,11 +3,12 @@
 
     meter-corpora.py PERVADE DIRECTORY
 
-DIRECTORY has checkouts of rscada/libmbus, wmbusmeters/wmbusmeters, ndokter/dsmr_parser, dsmrreader/dsmr-reader and toreamun/amshan.
+DIRECTORY has checkouts of rscada/libmbus, wmbusmeters/wmbusmeters, ndokter/dsmr_parser, dsmrreader/dsmr-reader, toreamun/amshan and
+SAFE-eV/transparenzsoftware. The reference for an OCMF record is its last good import or export, as this script reads it. Signatures are not checked.
 The reference for all P1 telegrams is dsmr_parser, which needs `pip install dlms-cosem tzdata`. M-Bus inputs without a total are left out.
 
 The script prints each input that is not right. It fails if one is wrong or silently incomplete, or if fewer than 90% of the P1 or
-libmbus inputs are right.
+libmbus inputs are right, or not all OCMF records.
 """
 import ast
 import json
@@ -23,7 +24,7 @@ from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
 
 MODELS = Path(__file__).resolve().parent.parent / "contracts/models"
-ENERGY, WATER = "smart-meter/mbus", "water-meter/mbus-water"
+ENERGY, WATER, OCMF = "smart-meter/mbus", "water-meter/mbus-water", "smart-meter/ocmf"
 CENTURY_SECONDS = 100 * 365 * 86_400
 
 # `expected` maps a property to its Reading. It is None for a damaged input, which must be refused.
@@ -113,8 +114,28 @@ def p1(root):
                     yield case._replace(expected=None)
 
 
+def ocmf(root):
+    records = {}
+    for file in sorted(root.glob("transparenzsoftware/src/test/resources/**/*.xml")):
+        for found in re.finditer(r"OCMF\|(\{.*?\})\|(\{.*?\})", file.read_text(errors="replace"), re.S):
+            if not re.search("secp192|secp384|brainpool", found[2]):
+                records.setdefault(found[0], (file.name, json.loads(found[1])))
+    for text, (name, record) in records.items():
+        reading, expected = {}, {}
+        for changes in record["RD"]:
+            reading |= changes
+            code, value, unit = (reading[("X" if "XV" in reading else "R") + field] for field in "IVU")
+            if (direction := re.search(r":0?([12])\.0?8\.", code)) and reading["ST"] == "G" and not reading.get("EF"):
+                time = datetime.fromisoformat(reading["TM"].split()[0])
+                expected["ActiveEnergy" if direction[1] == "1" else "ExportedEnergy"] = Reading(float(value) * {"Wh": 1, "kWh": 1000}[unit], time)
+        if expected:
+            yield Case(f"{name} {record['PG']}", OCMF, text.encode(), expected)
+
+
 def decode(pervade, case):
-    document = json.loads((MODELS / f"{case.mapping}.mapping.json").read_text()) | case.settings
+    # Many of the OCMF records are from meters whose clock is not set.
+    text = (MODELS / f"{case.mapping}.mapping.json").read_text().replace('"S": 1, "I": 1', '"U": 1, "S": 1, "I": 1')
+    document = json.loads(text) | case.settings
     for part in [document, *document["observations"]]:
         if "time" in part:
             # The telegrams are years old.
@@ -131,6 +152,8 @@ def judge(case, result):
     found = [json.loads(line) for line in result.stdout.splitlines()]
     if case.expected is None:
         return ("wrong", "a damaged input was accepted") if found else ("right", "")
+    if case.mapping == OCMF:
+        found = {reading["property"]: reading for reading in found}.values()
     missing = set(case.expected)
     for reading in found:
         name = reading["property"].rsplit("/", 1)[-1]
@@ -151,7 +174,7 @@ def judge(case, result):
 
 def main(pervade, directory):
     passes = True
-    for corpus, share in [(p1, 0.9), (libmbus, 0.9), (wmbusmeters, 0)]:
+    for corpus, share in [(p1, 0.9), (libmbus, 0.9), (wmbusmeters, 0), (ocmf, 1)]:
         counts = Counter()
         for case in corpus(Path(directory)):
             verdict, reason = judge(case, decode(pervade, case))

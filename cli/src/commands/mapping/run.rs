@@ -17,6 +17,15 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     let (mapping, _) = load(file, args.mapping.model.as_deref())?;
     let shown = Path::new(if args.payload.len() > 64 { "payload" } else { &args.payload });
     let payload = with_port(&mapping, unpacked(read_payload(&args.payload)?, shown)?, args.port)?;
+    let records = mapping.records_in(&payload);
+    if records.is_empty() {
+        return decode(args, &mapping, &payload, shown);
+    }
+    eprintln!("took {} signed records out of the message, as a gateway does", records.len());
+    records.iter().try_for_each(|record| decode(args, &mapping, record, shown))
+}
+
+fn decode(args: &RunArgs, mapping: &Mapping, payload: &[u8], shown: &Path) -> Result<(), NodeError> {
     let subject_id = match args.subject.as_str() {
         "" => B256::ZERO,
         digits if digits.starts_with("0x") && digits.len() == 66 => digits.parse().map_err(|_| NodeError::Setting {
@@ -28,13 +37,13 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
     let mut counter = WorkCounter::default();
-    let explained = mapping.explain(subject_id, &payload, now_ms, &mut counter);
+    let explained = mapping.explain(subject_id, payload, now_ms, &mut counter);
     if args.explain {
         explain(&explained);
     }
     explained.warnings().iter().for_each(|warning| eprintln!("warning, {warning}"));
     // Like `translate` on chain, a translation keeps timestamps of any age.
-    let translated = args.to.as_ref().map(|_| mapping.read(subject_id, &payload, now_ms, &mut WorkCounter::default()));
+    let translated = args.to.as_ref().map(|_| mapping.read(subject_id, payload, now_ms, &mut WorkCounter::default()));
     let decoded = match translated.as_ref().unwrap_or(&explained.result) {
         Ok(decoded) => decoded,
         Err(error) => return Err(file_error(shown, explain_failure(&explained, &error.to_string()))),
@@ -43,10 +52,10 @@ pub(super) fn run(args: &RunArgs) -> Result<(), NodeError> {
         return Err(file_error(shown, explain_failure(&explained, "the payload yields no observations")));
     }
     if let Some(to) = &args.to {
-        write(&mapping, decoded, to, args.mapping.model.as_deref())?;
+        write(mapping, decoded, to, args.mapping.model.as_deref())?;
     } else if !args.explain {
         for observation in &decoded.observations {
-            println!("{}", json::write(&observation.to_value(iri_of(&mapping, observation.property))));
+            println!("{}", json::write(&observation.to_value(iri_of(mapping, observation.property))));
         }
     }
     let is_remark = |applied: &&RuleApplication| match &applied.outcome {

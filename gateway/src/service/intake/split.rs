@@ -30,6 +30,12 @@ pub(super) enum Fit {
 }
 
 pub(super) fn fit(mapping: &Mapping, payload: &[u8]) -> Fit {
+    // The chain verifies one signed record per message, and an OCPP call can carry several.
+    match mapping.records_in(payload) {
+        records if records.len() > PARTS_MAX => return Fit::TooLarge,
+        records if !records.is_empty() => return Fit::Parts(records.into_iter().map(Bytes::from).collect()),
+        _ => {}
+    }
     let mut decoder = Decoder { mapping, work: 0 };
     if decoder.read(payload).is_some() {
         return Fit::Whole;
@@ -240,6 +246,23 @@ mod tests {
                 log.reverse();
             }
         }
+    }
+
+    #[test]
+    fn each_signed_record_of_an_ocpp_call_is_a_part() {
+        let model =
+            SemanticModel::parse(include_bytes!("../../../../contracts/models/smart-meter/model.json")).unwrap();
+        let program = include_bytes!("../../../../contracts/models/smart-meter/ocmf.mapping.json");
+        let record = include_str!("../../../../contracts/models/smart-meter/ocmf.payload.txt");
+        let mapping = Mapping::compile(&model, Format::Json, program).unwrap();
+        let call =
+            |count| json!([2, "1", "MeterValues", {"sampledValue": vec![json!({"value": record}); count]}]).to_string();
+        for count in [1, 2, PARTS_MAX] {
+            assert!(mapping.read(B256::ZERO, call(count).as_bytes(), 0, &mut WorkCounter::default()).is_err());
+            assert_eq!(fit(&mapping, call(count).as_bytes()), Fit::Parts(vec![Bytes::from(record); count]));
+        }
+        assert_eq!(fit(&mapping, call(PARTS_MAX + 1).as_bytes()), Fit::TooLarge);
+        assert_eq!(fit(&mapping, record.as_bytes()), Fit::Whole);
     }
 
     #[test]

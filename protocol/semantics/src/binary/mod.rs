@@ -49,6 +49,34 @@ pub(crate) enum LayoutItem {
     Window { bytes: Expression, items: Vec<LayoutItem> },
 }
 
+impl Layout {
+    /// Returns whether an expression of the layout uses a field, as it does a length or a type.
+    pub(crate) fn depends_on(&self, name: &str) -> bool {
+        self.items.iter().any(|item| item.depends_on(name))
+    }
+}
+
+impl LayoutItem {
+    fn depends_on(&self, name: &str) -> bool {
+        let uses = |expression: &Expression| expression.names().iter().any(|used| used == name);
+        let any = |items: &[Self]| items.iter().any(|item| item.depends_on(name));
+        match self {
+            Self::Field(field) => {
+                field.offset.iter().any(uses) || matches!(&field.size, FieldSize::Bytes(size) if uses(size))
+            }
+            Self::Compute { expression, .. } => uses(expression),
+            Self::When { condition, then, otherwise } => uses(condition) || any(then) || any(otherwise),
+            Self::Switch { on, cases, otherwise } => {
+                on.iter().any(uses)
+                    || cases.iter().any(|case| any(&case.items))
+                    || matches!(otherwise, Otherwise::Items(items) if any(items))
+            }
+            Self::Repeat { count, items, .. } => count.iter().any(uses) || any(items),
+            Self::Window { bytes, items } => uses(bytes) || any(items),
+        }
+    }
+}
+
 /// A switch case: one inclusive range per switch expression, and the items to read if all of them match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SwitchCase {

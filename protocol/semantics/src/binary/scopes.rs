@@ -49,6 +49,15 @@ impl Scopes {
         }
     }
 
+    /// Returns the values that the current scope itself has read.
+    pub(crate) fn values_here(&self) -> impl Iterator<Item = (&String, &RawValue)> {
+        self.scopes
+            .last()
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, field)| Some((name, field.as_ref().ok()?.as_ref()?)))
+    }
+
     pub(super) fn set(&mut self, name: &str, result: FieldResult) {
         if is_inline(name) {
             self.inline.insert(name.to_owned(), result);

@@ -139,7 +139,8 @@ fn mbus(payload: &[u8], is_required: bool) -> Option<Cow<'_, [u8]>> {
     let has_wired_end =
         *fourth == 0x68 && rest.last() == Some(&0x16) && rest.len() == usize::from(*third).saturating_add(2);
     let has_wired_header = *first == 0x68 && second == third && *fourth == 0x68;
-    if has_wired_header || has_wired_end || (*first == 0x68 && *second != 0x44) {
+    let is_wireless = crate::mbus::has_wireless_control(payload);
+    if has_wired_header || has_wired_end || (*first == 0x68 && !is_wireless) {
         let (body, trailer) = rest.split_at_checked(usize::from(*second))?;
         let sum = body.iter().copied().fold(0, u8::wrapping_add);
         return (has_wired_header && trailer == [sum, 0x16]).then_some(payload.into());
@@ -147,7 +148,6 @@ fn mbus(payload: &[u8], is_required: bool) -> Option<Cow<'_, [u8]>> {
     let Some((head, blocks)) = payload.split_at_checked(12) else { return unframed };
     let length = usize::from(*first).saturating_add(1);
     let has_layer_at = |at: usize| matches!(payload.get(at), Some(0x72 | 0x78 | 0x7a | 0x8c..=0x90));
-    let is_wireless = *second == 0x44;
     // A bare application layer can also have 0x44 there, as part of its meter number or as its access number.
     let is_framed = is_wireless && !matches!(first, 0x72 | 0x78 | 0x7a) && (has_layer_at(10) || has_layer_at(12));
     let frame = if is_wireless && length == payload.len() {

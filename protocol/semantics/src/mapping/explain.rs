@@ -8,6 +8,7 @@ use crate::{
     error::Error,
     json::{self, DocumentValue},
     jsonpath::{Path, PathStep},
+    limits::{FUTURE_TOLERANCE_SECONDS, LIVE_SECONDS_MAX},
     meter::{Work, WorkCounter},
     raw_value::RawValue,
     senml::Record,
@@ -29,14 +30,23 @@ pub struct Explanation {
     pub unread: Vec<String>,
     /// A description of each property that keeps different numbers for one subject and time.
     pub conflicts: Vec<String>,
+    /// The lead of a meter's latest timestamp over the message's time. It is zero for a mapping without a counter.
+    pub clock_offset_seconds: i64,
 }
 
 impl Explanation {
-    /// Describes the conflicts and the unread registers, in one line each.
+    /// Describes a clock's offset, the conflicts and the unread registers, in one line each.
     pub fn warnings(&self) -> Vec<String> {
         let unread = (!self.unread.is_empty()).then(|| format!("no rule reads: {}", self.unread.join(", ")));
         let conflicts = self.conflicts.iter().map(|found| format!("conflict: {found}"));
-        conflicts.chain(unread).map(|line| line.replace(char::is_control, " ")).collect()
+        let seconds = self.clock_offset_seconds.unsigned_abs();
+        let clock = if self.clock_offset_seconds > 0 {
+            (seconds > FUTURE_TOLERANCE_SECONDS).then(|| format!("the meter's clock is {seconds} s fast"))
+        } else {
+            (seconds > LIVE_SECONDS_MAX)
+                .then(|| format!("the meter's clock is {seconds} s slow, or the message is that old"))
+        };
+        clock.into_iter().chain(conflicts).chain(unread).map(|line| line.replace(char::is_control, " ")).collect()
     }
 }
 
@@ -47,6 +57,8 @@ pub(super) struct Trace {
     pub(super) unread: Vec<String>,
     /// The addresses of the values, records or lines of the current payload that rules have read.
     pub(super) read: BTreeSet<usize>,
+    /// The names of the binary fields that rules have read, until their scope ends.
+    pub(super) read_fields: BTreeSet<String>,
 }
 
 /// One application of a rule.

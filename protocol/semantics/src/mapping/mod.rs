@@ -9,6 +9,7 @@
 //!
 //! The mapping language is described in `docs/reference/mappings.md`.
 mod aggregate;
+mod carrier;
 mod checksum;
 mod compile;
 mod condition;
@@ -46,7 +47,7 @@ use crate::{
     abi::Signature,
     binary::{Field, Layout},
     error::Error,
-    meter::Meter,
+    meter::{Meter, WorkCounter},
     model::SemanticModel,
     protobuf::Schema,
     text::LinePatterns,
@@ -321,7 +322,17 @@ impl Mapping {
         let conflicts = result.as_ref().map(|decoded| conflict::remaining(self, decoded)).unwrap_or_default();
         let rules = (0..self.rules.len()).map(|position| format!("/observations/{position}"));
         let unused = rules.filter(|rule| applied.iter().all(|step: &RuleApplication| step.rule != *rule)).collect();
-        Explanation { result, applied, unused, unread, conflicts }
+        // Without the tolerance, a timestamp is neither replaced nor rejected.
+        let unchecked =
+            self.reads_counters().then(|| self.normalize(subject, payload, now_ms, &mut WorkCounter::default()));
+        let latest_ms = unchecked.and_then(|found| found.ok()?.iter().map(|it| it.time_ms).max());
+        let clock_offset_seconds = latest_ms.and_then(|ms| ms.checked_signed_diff(now_ms)).map_or(0, |ms| ms / 1_000);
+        Explanation { result, applied, unused, unread, conflicts, clock_offset_seconds }
+    }
+
+    fn reads_counters(&self) -> bool {
+        let mut rules = self.layers().flat_map(|layer| layer.rules.iter());
+        rules.any(|rule| self.model.properties().get(rule.property).is_some_and(|property| property.is_counter))
     }
 
     /// Decodes a payload like [`Self::read`] and returns only the observations.

@@ -120,7 +120,7 @@ impl SignatureRule {
 }
 
 /// Removes the encoding of a signature, if it has one. A wrong choice cannot pass the verification.
-fn decoded(signature: &[u8]) -> Vec<u8> {
+pub(super) fn decoded(signature: &[u8]) -> Vec<u8> {
     let text = str::from_utf8(signature).ok().map(|text| text.split_ascii_whitespace().collect::<String>());
     text.and_then(|text| hex::decode(&text).ok().or_else(|| base64::decode(&text)))
         .unwrap_or_else(|| signature.to_vec())

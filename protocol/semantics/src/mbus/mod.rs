@@ -88,6 +88,19 @@ pub(crate) const SUMMER_TIME: &str = "summer time";
 const EXTENSIONS_MAX: usize = 10;
 const EXTENSION_BIT: u8 = 0x80;
 
+/// Returns whether the second byte is a control field with which a wireless meter sends data (EN 13757-4). Access
+/// demands and responses are rare, so they must also have a matching length and a known next layer.
+pub(crate) fn has_wireless_control(frame: &[u8]) -> bool {
+    match frame {
+        [_, 0x44 | 0x46, ..] => true,
+        [length, 0x47 | 0x48 | 0x08 | 0x18 | 0x28 | 0x38, ..] => {
+            usize::from(*length).saturating_add(1) == frame.len()
+                && matches!(frame.get(10), Some(0x72 | 0x78 | 0x7a | 0x8c..=0x90))
+        }
+        _ => false,
+    }
+}
+
 struct MbusReader<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -102,7 +115,7 @@ impl<'a> MbusReader<'a> {
             let end = length(1).unwrap_or(0).saturating_add(4);
             self.bytes = self.bytes.get(..end).ok_or(Error::payload(0, "telegram is shorter than its length field"))?;
             self.at = 6;
-        } else if self.bytes.get(1) == Some(&0x44)
+        } else if has_wireless_control(bytes)
             && length(0).is_some_and(|length| length.saturating_add(1) == self.bytes.len())
         {
             self.at = 2;

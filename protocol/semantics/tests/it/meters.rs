@@ -94,6 +94,18 @@ fn only_a_whole_session_without_faults_has_an_energy() {
     assert_eq!(["T8", "F8", "8", "T-1", "T1.5"].map(sequence), [Some(8), Some((1 << 48) + 8), None, None, None]);
 }
 
+#[test]
+fn records_are_found_in_the_encodings_of_ocpp() {
+    let (mapping, record) = (bundled("smart-meter/ocmf"), String::from_utf8(payload("smart-meter/ocmf")).unwrap());
+    let (damaged, base64) = (r#"OCMF|?|{"SD":"00"}"#, "T0NNRnw/fHsiU0QiOiIwMCJ9");
+    let found = |message: Value| mapping.records_in(message.to_string().as_bytes());
+    let nested = json!({"signedMeterData": hex::encode(&record), "encodingMethod": "OCMF"}).to_string();
+    assert_eq!(found(json!([2, "7", {"value": nested}, base64])), [record.as_bytes(), damaged.as_bytes()]);
+    assert!(found(json!([2, "7", damaged])).is_empty());
+    let deeper = json!([nested]).to_string();
+    assert_eq!([json!([deeper]), json!([json!([deeper]).to_string()])].map(|it| found(it).len()), [1, 0]);
+}
+
 fn compile(document: &Value) -> Result<Mapping, Error> {
     let format = Format::from_name(document["format"].as_str().unwrap()).unwrap();
     Mapping::compile(bundled("smart-meter/dsmr").model(), format, document.to_string().as_bytes())

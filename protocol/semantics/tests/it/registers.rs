@@ -44,6 +44,11 @@ fn mbus_totals_come_from_the_right_registers() {
         (water, "681c1c6808017201000000b061010701000000041450c3000004947f1e000000f616", "500000 [volume vife 7f]"),
         (water, "01933b09 011307", "7 [volume forward]"),
         (water, "01933b09 01933c02", "9 [volume returned]"),
+        // Wireless frames, whose header must not be read as records.
+        (water, "1144 b061 01000000 0107 7a 01000000 011307", "7"),
+        (water, "1146 b061 01000000 0107 7a 01000000 011307", "7"),
+        (water, "1108 b061 01000000 0107 7a 01000000 011307", "7"),
+        (water, "1146 b061 01000000 0107 7a 01001005 011307", "refused"),
         (water, "0f 011307", "refused"),
         (water, "010307 0f 01", "[energy]"),
         (water, "011307 011308 013b01", "1 !"),
@@ -114,7 +119,7 @@ fn conflicting_counters_are_rejected_and_other_conflicts_are_pointed_out() {
         (rule("urn:n", false), &conflict, "1 2 1 3 4", 1),
         (rule("urn:c", false), &json!([[1, NOW], [1, NOW]]), "1 1", 0),
         // The clock was reset, so both get a substitute time.
-        (rule("urn:c", false), &json!([[1, 5], [2, 6]]), "1 2", 1),
+        (rule("urn:c", false), &json!([[1, 5], [2, 6]]), "1 2", 2),
     ] {
         let explained = apply(Format::Json, &rule, payload);
         assert_eq!(
@@ -123,6 +128,25 @@ fn conflicting_counters_are_rejected_and_other_conflicts_are_pointed_out() {
             "{rule} {payload}"
         );
     }
+}
+
+#[test]
+fn the_offset_of_a_meter_s_clock_is_shown_even_if_its_reading_is_rejected() {
+    let rule = json!({"property": "urn:c", "value": "$[0]", "time": {"path": "$[1]", "format": "unix-s"}});
+    let warning = |time: u64| apply(Format::Json, &rule, &json!([1, time])).warnings().concat();
+    assert_eq!([NOW + 30, NOW - 300].map(warning), ["", ""]);
+    assert_eq!(warning(NOW + 31), "the meter's clock is 31 s fast");
+    assert_eq!(warning(NOW - 301), "the meter's clock is 301 s slow, or the message is that old");
+}
+
+#[test]
+fn unread_registers_of_a_binary_layout_are_named() {
+    let byte = |name: &str| json!({"name": name, "bits": 8});
+    let document = json!({"layout": [byte("n"), byte("reverse"), {"repeat": "n", "layout": [byte("id"), byte("v")]}],
+        "observations": [{"property": "urn:pervade:meter/ExportedEnergy", "value": "v", "when": "id == 1"}]});
+    let mapping =
+        Mapping::compile(bundled("smart-meter/mbus").model(), Format::Binary, document.to_string().as_bytes());
+    assert_eq!(summary(&explain(&mapping.unwrap(), &[2, 5, 1, 70, 8, 90])), "70 [v (id is 8)] [reverse]");
 }
 
 #[test]

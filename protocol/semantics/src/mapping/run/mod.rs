@@ -254,6 +254,7 @@ impl MappingRun<'_> {
                 self.apply(position, rule, Scope::Binary(scopes), defaults, work)?;
             }
         }
+        self.list_unread_fields(scopes);
         let Some(content) = &mapping.content else { return Ok(()) };
         work.spend(work.prices.parse_byte, content.fields.len())?;
         let is_missing = content.required && scopes.is_outermost() && !*found_content;

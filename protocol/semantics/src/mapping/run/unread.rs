@@ -1,6 +1,7 @@
 //! Lists the registers that no rule reads. This happens only while a run is explained, and never in a block.
 use super::MappingRun;
 use crate::{
+    binary::Scopes,
     json::DocumentValue,
     jsonpath::{Path, PathStep},
     mapping::{
@@ -10,6 +11,7 @@ use crate::{
         selector::{Scope, Selector},
     },
     meter::{Work, WorkCounter},
+    raw_value::RawValue,
     senml::{Measurement, Record},
     text::{self, Line},
 };
@@ -53,6 +55,29 @@ impl MappingRun<'_> {
         });
     }
 
+    /// Lists a meter's numbers in a scope that has ended. The fields that conditions test, such as an OBIS code, tell the
+    /// entries of a list apart.
+    pub(super) fn list_unread_fields(&mut self, scopes: &Scopes) {
+        let mapping = self.mapping;
+        self.list_unread(|trace| {
+            let Some(layout) = mapping.layout.as_ref().filter(|_| mapping.reads_counters()) else { return };
+            let mut tested = Vec::new();
+            mapping
+                .rules
+                .iter()
+                .filter_map(|rule| rule.setting.when.as_ref())
+                .for_each(|when| when.fields(&mut tested));
+            let keys = scopes.values_here().filter(|(name, _)| !scopes.is_outermost() && tested.contains(name));
+            let keys = Vec::from_iter(keys.map(|(name, value)| format!(" ({name} is {})", value.describe()))).concat();
+            for (name, value) in scopes.values_here() {
+                let is_read = trace.read_fields.remove(name) || tested.contains(name) || layout.depends_on(name);
+                if !is_read && matches!(value, RawValue::Number(_)) && name != "port" {
+                    trace.add(format!("{name}{keys}"));
+                }
+            }
+        });
+    }
+
     /// Lists the lines that have an address and a unit, as in `1-0:1.8.3(000300.000*kWh)` (IEC 62056-21).
     pub(super) fn list_unread_lines(&mut self, lines: &[Line], payload: &[u8]) {
         let mapping = self.mapping;
@@ -90,6 +115,9 @@ impl Trace {
     }
 
     fn mark(&mut self, selector: &Selector, scope: Scope<'_>) {
+        if matches!(scope, Scope::Binary(_)) {
+            self.read_fields.extend(selector.field());
+        }
         self.read.extend(match (selector, scope) {
             (Selector::Tree(path), Scope::Tree { root, current, .. }) => path.find(root, current).map(address),
             (Selector::Record(selector), _) => {
