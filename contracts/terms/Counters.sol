@@ -18,7 +18,7 @@ struct Counter {
 using Counters for Counter global;
 
 /// @title The rules that decide which readings of a counter are believed
-/// @notice They are those of "From readings to spans" in docs/specification/totals.md. A lower value is never taken as a reset.
+/// @notice They are those of "From readings to spans" in docs/specification/counters.md. A lower value is never taken as a reset.
 /// @dev The widths of the fields and of readings rule out an overflow in the unchecked blocks.
 library Counters {
     /// @notice A flag that `accepted` sets: the increase since the previous reading is unknown.
