@@ -2,18 +2,16 @@
 use super::{AddArgs, names, print_field};
 use crate::{account::Account, commands::mapping::load};
 use alloy_primitives::{B256, hex};
+use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
 use pervade_attestation::{KeyType, PublicKey};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, fleet};
 use pervade_node::NodeError;
 
-/// The starts of a DER SubjectPublicKeyInfo (RFC 5480), and the prefixes of a bare point.
-const PREFIXES: [(&str, KeyType); 4] = [
-    ("3059301306072a8648ce3d020106082a8648ce3d030107034200", KeyType::P256),
-    ("3056301006072a8648ce3d020106052b8104000a034200", KeyType::Secp256k1),
-    ("p256:", KeyType::P256),
-    ("secp256k1:", KeyType::Secp256k1),
-];
+/// The prefixes of a point, which a compressed one needs.
+const PREFIXES: [(&str, KeyType); 2] = [("p256:", KeyType::P256), ("secp256k1:", KeyType::Secp256k1)];
+/// The size of two coordinates.
+const POINT_BYTES: usize = 64;
 /// The object identifiers of the other curves that OCMF allows.
 const OTHER_CURVES: [(&str, &str); 5] = [
     ("06052b8104001f", "secp192k1"),
@@ -32,17 +30,25 @@ pub struct MeterKey {
 
 impl MeterKey {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let text = text.replace("-----BEGIN PUBLIC KEY-----", "").replace("-----END PUBLIC KEY-----", "");
+        let text = text.trim_end().trim_end_matches('=');
         let (id, key) = text.rsplit_once('=').map_or((None, text), |(id, key)| (Some(id.to_owned()), key));
-        let text = key.trim_start_matches("0x").split_whitespace().collect::<String>().to_ascii_lowercase();
-        if let Some((_, curve)) = OTHER_CURVES.iter().find(|(identifier, _)| text.contains(identifier)) {
+        let named = PREFIXES.iter().find_map(|(prefix, curve)| Some((*curve, decode(key.strip_prefix(prefix)?)?)));
+        if let Some((curve, point)) = named {
+            return Ok(Self { id, key: PublicKey::from_raw(curve, &point).map_err(|error| error.to_string())? });
+        }
+        let bytes = decode(key).ok_or("write the key in hexadecimal, base64 or PEM")?;
+        // OCPP 2 sends the printed digits in base64.
+        let bytes = str::from_utf8(&bytes).ok().and_then(decode).unwrap_or(bytes);
+        if let Some((_, curve)) = OTHER_CURVES.iter().find(|(identifier, _)| hex::encode(&bytes).contains(identifier)) {
             return Err(format!("the key is on the curve {curve}, but only P-256 and secp256k1 are supported"));
         }
-        let point = PREFIXES
-            .iter()
-            .find_map(|(prefix, key_type)| Some((*key_type, hex::decode(text.strip_prefix(prefix)?).ok()?)));
-        let (key_type, point) =
-            point.ok_or("write a P-256 or secp256k1 key as hexadecimal DER, p256:HEX or secp256k1:HEX")?;
-        Ok(Self { id, key: PublicKey::from_raw(key_type, &point).map_err(|error| error.to_string())? })
+        // DER (RFC 5480), SEC 1 and the key blobs of Windows all end in the coordinates, which fit only one curve.
+        let point = bytes.last_chunk::<POINT_BYTES>();
+        let key = PREFIXES.iter().find_map(|(_, curve)| PublicKey::from_raw(*curve, point?).ok());
+        let advice =
+            "the key is on neither P-256 nor secp256k1; check its digits, or write a compressed one as p256:HEX";
+        Ok(Self { id, key: key.ok_or(advice)? })
     }
 
     fn bound_to(&self, mapping: B256) -> Vec<u8> {
@@ -55,6 +61,12 @@ impl MeterKey {
         let id = self.id.as_ref().map(|id| format!("{id}=")).unwrap_or_default();
         format!("{id}{curve}:{}", hex::encode(self.bound_to(mapping)))
     }
+}
+
+/// Decodes hexadecimal digits with any separators, or else base64 without padding.
+fn decode(text: &str) -> Option<Vec<u8>> {
+    let text: String = text.split_whitespace().collect();
+    hex::decode(text.replace([':', '-'], "")).ok().or_else(|| BASE64_STANDARD_NO_PAD.decode(text).ok())
 }
 
 fn invalid(reason: impl Into<String>) -> NodeError {
@@ -105,6 +117,27 @@ pub(super) async fn register(account: &Account, args: &AddArgs, owned: B256, map
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn accepts_the_forms_that_vendors_print() {
+        let point = "4899aa542822c5b92213f260adb4e41d23f7694f578312bf51f41e3298255454\
+                     5ee4d0bb98bd1783031b11db5a4632c2a97c8ae72c4bc49729da89240fdab19d";
+        let der = hex::decode(format!("3059301306072a8648ce3d020106082a8648ce3d03010703420004{point}")).unwrap();
+        let encode = |bytes: &[u8]| base64::prelude::BASE64_STANDARD.encode(bytes);
+        for form in [
+            point.to_uppercase(),
+            format!("0x04{point}"),
+            format!("p256:03{}", &point[..64]),
+            Vec::from_iter(der.chunks(1).map(hex::encode)).join(":"),
+            encode(&der),
+            encode(hex::encode(&der).as_bytes()),
+            format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n", encode(&der)),
+        ] {
+            assert_eq!(hex::encode(MeterKey::parse(&form).unwrap().key.point()), format!("04{point}"), "{form}");
+            assert_eq!(MeterKey::parse(&format!("urn:a={form}")).unwrap().id.as_deref(), Some("urn:a"));
+        }
+        assert!(MeterKey::parse(&point.replace("4899", "4898")).unwrap_err().contains("check its digits"));
+    }
 
     #[test]
     fn parses_the_keys_of_the_vectors_and_names_other_curves() {
