@@ -157,7 +157,10 @@ pub(crate) static COAP: Profile = Profile {
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Keyed,
     corroboration: Corroboration::SameMessages,
-    schemes: &[SchemeSpec { name: "coap", default_port: 5683, has_tls: false }],
+    schemes: &[
+        SchemeSpec { name: "coap", default_port: 5683, has_tls: false },
+        SchemeSpec { name: "coaps", default_port: 5684, has_tls: true },
+    ],
     prefix: "cov",
     vocabularies: &[
         "https://www.w3.org/2019/wot/cov#",

@@ -24,6 +24,7 @@ pub enum Credential {
     Bearer { token: Secret },
     ApiKey { key: Secret, placement: KeyPlacement },
     Certificate { pem: Secret },
+    Psk { identity: String, key: Secret },
 }
 
 /// A string that is redacted in `Debug` output.
@@ -69,6 +70,7 @@ enum CredentialKind {
     Bearer,
     ApiKey,
     Certificate,
+    Psk,
 }
 
 impl<T, O> CredentialSection<T, O> {
@@ -86,7 +88,7 @@ impl<T, O> CredentialSection<T, O> {
             return Err(invalid("port", "0", "must be between 1 and 65535"));
         }
         let given = [
-            ("user", self.user.is_some(), self.kind == CredentialKind::Basic),
+            ("user", self.user.is_some(), matches!(self.kind, CredentialKind::Basic | CredentialKind::Psk)),
             ("secret", self.secret.is_some(), self.kind != CredentialKind::Certificate),
             ("certificate", self.certificate.is_some(), self.kind == CredentialKind::Certificate),
             ("key", self.key.is_some(), self.kind == CredentialKind::Certificate),
@@ -112,6 +114,19 @@ impl<T, O> CredentialSection<T, O> {
         Ok(match self.kind {
             CredentialKind::Basic => {
                 Credential::Basic { user: self.user.clone().unwrap_or_default(), password: secret()? }
+            }
+            CredentialKind::Psk => {
+                let (identity, key) = (self.user.clone().unwrap_or_default(), secret()?);
+                let is_hex =
+                    |digits: &str| digits.len().is_multiple_of(2) && digits.chars().all(|it| it.is_ascii_hexdigit());
+                if matches!(key.0.as_str(), "" | "0x") || !key.0.strip_prefix("0x").is_none_or(is_hex) {
+                    return Err(invalid(
+                        "secret",
+                        "",
+                        "its first line must be the key, as text or as 0x and hex digits",
+                    ));
+                }
+                Credential::Psk { identity, key }
             }
             CredentialKind::Bearer => Credential::Bearer { token: secret()? },
             CredentialKind::ApiKey => Credential::ApiKey { key: secret()?, placement: placement()? },

@@ -1,7 +1,8 @@
-//! The CoAP binding over UDP (RFC 7252), with observation (RFC 7641) and block-wise transfer (RFC 7959).
+//! The CoAP binding over UDP and DTLS (RFC 7252), with observation (RFC 7641) and block-wise transfer (RFC 7959).
 //!
 //! Requests are confirmable and are retransmitted with exponential backoff until acknowledged. Each exchange uses its
 //! own socket, connected to the admitted address, so datagrams from other hosts are ignored.
+mod datagrams;
 mod message;
 mod observation;
 mod socket;
@@ -12,12 +13,12 @@ use crate::{
     error::{Failure, FailureCode},
     exchange::{BindingResponse, Exchange},
     limits,
-    policy::Admitted,
+    policy::Policy,
     polling, profile,
     sampling::{INTERVAL_TERM, Schedule},
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
-    thing::{Form, Operation},
+    thing::{Form, Operation, Security},
 };
 use async_trait::async_trait;
 use coap_lite::{CoapOption, MessageClass, Packet, RequestType, ResponseType};
@@ -31,7 +32,7 @@ const BLOCK_BYTES: usize = 1_024;
 /// The maximum number of blocks in a body, enough for the largest response in 64-byte blocks.
 const BLOCKS_MAX: usize = limits::RESPONSE_BYTES_MAX / 64;
 
-/// The CoAP binding. It supports no security scheme, because CoAP cannot authenticate without DTLS or OSCORE.
+/// The CoAP binding.
 pub(crate) struct CoapBinding;
 
 #[async_trait]
@@ -41,28 +42,39 @@ impl Binding for CoapBinding {
         check_traversal(target)
     }
 
+    fn check_security(&self, policy: &Policy, target: &Target, security: &[Security]) -> Result<(), Failure> {
+        let is_secure = target.scheme.has_tls();
+        if !security
+            .iter()
+            .all(|scheme| *scheme == Security::NoSec || is_secure && *scheme == Security::Other("psk".into()))
+        {
+            return Err(Failure::unsupported("coap forms support only the nosec security scheme, and coaps forms psk"));
+        }
+        if is_secure { datagrams::PreSharedKey::of(policy, target).map(drop) } else { Ok(()) }
+    }
+
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
-        perform(call.admitted, call.exchange).await
+        perform(call).await
     }
 
     async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
         if call.exchange.form.terms.contains_key(INTERVAL_TERM) {
             let template = &request(call.admitted.target(), RequestType::Get)?;
             let fetch = move || async move {
-                let mut socket = CoapSocket::connect(call.admitted.address()).await?;
+                let mut socket = CoapSocket::connect(call).await?;
                 let first = socket.exchange(template.clone()).await?;
                 receive_body(&mut socket, template, first, limits::UPLINK_BYTES_MAX).await
             };
             return polling::run_subscription(call, sink, fetch).await;
         }
-        observation::run_subscription(call.admitted, call.exchange, sink).await
+        observation::run_subscription(call, sink).await
     }
 
     /// UDP has no connection, so this requests the list of resources (RFC 6690). Any response proves that the device
     /// is there.
     async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
         let target = Target { path: "/.well-known/core".to_owned(), query: None, ..call.admitted.target().clone() };
-        let mut socket = CoapSocket::connect(call.admitted.address()).await?;
+        let mut socket = CoapSocket::connect(call).await?;
         socket.exchange(request(&target, RequestType::Get)?).await.map(|_| Vec::new())
     }
 }
@@ -71,9 +83,10 @@ impl Binding for CoapBinding {
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
-async fn perform(admitted: &Admitted, exchange: &Exchange) -> Result<BindingResponse, Failure> {
+async fn perform(call: Call<'_>) -> Result<BindingResponse, Failure> {
+    let Call { admitted, exchange, .. } = call;
     let method = method(exchange)?;
-    let mut socket = CoapSocket::connect(admitted.address()).await?;
+    let mut socket = CoapSocket::connect(call).await?;
     let mut template = request(admitted.target(), method)?;
     // An explicit Content-Format number in the form takes precedence, because the media type may not be in the table.
     let named = |term: &str| exchange.form.terms.get(term).and_then(Value::as_u64).and_then(|n| n.try_into().ok());

@@ -9,11 +9,11 @@ use super::{
     socket::{CoapSocket, Registration},
 };
 use crate::{
+    binding::Call,
     error::Failure,
-    exchange::{BindingResponse, Exchange},
+    exchange::BindingResponse,
     identity::Identity,
     limits,
-    policy::Admitted,
     subscription::{AckWindow, Delivery, InboundMessage, SubscriptionSink},
     thing::Operation,
 };
@@ -41,12 +41,8 @@ const SEEN_IDS_MAX: usize = 64;
 ///
 /// # Errors
 /// Returns the [`Failure`] that ended the observation. Its code is `RejectedByThing` if the resource is not observable.
-pub(super) async fn run_subscription(
-    admitted: &Admitted,
-    exchange: &Exchange,
-    sink: &mut SubscriptionSink,
-) -> Result<Infallible, Failure> {
-    let mut observer = ResourceObserver::new(admitted, exchange).await?;
+pub(super) async fn run_subscription(call: Call<'_>, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
+    let mut observer = ResourceObserver::new(call).await?;
     let sender = sink.sender();
     let mut window = AckWindow::new();
     // The delivered messages by number, each with the packet to acknowledge if it was confirmable.
@@ -113,14 +109,14 @@ struct ResourceObserver {
 }
 
 impl ResourceObserver {
-    async fn new(admitted: &Admitted, exchange: &Exchange) -> Result<Self, Failure> {
-        let mut socket = CoapSocket::connect(admitted.address()).await?;
-        let template = request(admitted.target(), RequestType::Get)?;
+    async fn new(call: Call<'_>) -> Result<Self, Failure> {
+        let mut socket = CoapSocket::connect(call).await?;
+        let template = request(call.admitted.target(), RequestType::Get)?;
         let registration = Some(socket.register(observe_request(&template))?);
         Ok(Self {
             socket,
             template,
-            is_property: exchange.operation == Operation::ObserveProperty,
+            is_property: call.exchange.operation == Operation::ObserveProperty,
             registration,
             renewal: renewal(RENEWAL_SECONDS_MAX),
             last: None,

@@ -1,12 +1,13 @@
 //! The CoAP message layer: retransmission, token matching and acknowledgments (RFC 7252, section 4).
-use crate::error::{Failure, FailureCode};
+use super::datagrams::Datagrams;
+use crate::{
+    binding::Call,
+    error::{Failure, FailureCode},
+};
 use coap_lite::{MessageClass, MessageType, Packet};
 use rand::Rng;
-use std::{io, net::SocketAddr, time::Duration};
-use tokio::{
-    net::UdpSocket,
-    time::{Instant, timeout},
-};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 /// The initial retransmission timeout (ACK_TIMEOUT). Up to 50% random jitter is added (ACK_RANDOM_FACTOR).
 const ACK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -14,18 +15,18 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRANSMISSIONS_MAX: u32 = 4;
 /// The token length. It is long enough that an off-path attacker cannot guess the token.
 const TOKEN_BYTES: usize = 8;
-/// The maximum size of a UDP datagram.
-const DATAGRAM_BYTES_MAX: usize = 65_535;
+/// The maximum number of retransmissions of a registration over DTLS. A device that has restarted ignores the old
+/// session, so only a new handshake helps.
+const SECURE_RETRANSMISSIONS_MAX: u32 = 1;
 
-/// A UDP socket that is connected to one device.
+/// A socket that is connected to one device.
 pub(super) struct CoapSocket {
-    socket: UdpSocket,
+    socket: Datagrams,
     /// Whether an unacknowledged request is sent again.
     pub(super) retransmits: bool,
     /// The number of requests sent and of datagrams received.
     datagrams: usize,
     message_id: u16,
-    buffer: Vec<u8>,
     /// The token shared by all requests. Some servers use it to associate the blocks of a body.
     token: [u8; TOKEN_BYTES],
     /// The message ID of the last separate response, so that its retransmission is not matched to the next request.
@@ -35,17 +36,14 @@ pub(super) struct CoapSocket {
 }
 
 impl CoapSocket {
-    pub(super) async fn connect(address: SocketAddr) -> Result<Self, Failure> {
-        let any = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
-        let socket = UdpSocket::bind(any).await.map_err(unreachable)?;
-        socket.connect(address).await.map_err(unreachable)?;
+    pub(super) async fn connect(call: Call<'_>) -> Result<Self, Failure> {
+        let socket = Datagrams::connect(call).await?;
         let (message_id, token) = rand::rng().random();
         Ok(Self {
             socket,
             retransmits: true,
             datagrams: 0,
             message_id,
-            buffer: vec![0; DATAGRAM_BYTES_MAX],
             token,
             last_response_id: None,
             observe_token: None,
@@ -54,7 +52,8 @@ impl CoapSocket {
 
     /// Returns whether a socket error can only concern the first datagram, so that the device has received nothing.
     pub(super) fn is_untouched(&self) -> bool {
-        self.datagrams <= 1
+        // After a handshake, the error can also be the end of the session.
+        self.datagrams <= 1 && !self.socket.is_secure()
     }
 
     /// Sends a confirmable request and waits for its piggybacked or separate response.
@@ -65,7 +64,7 @@ impl CoapSocket {
         for round in 0..=RETRANSMISSIONS_MAX {
             if round == 0 || self.retransmits {
                 self.datagrams = self.datagrams.saturating_add(1);
-                self.socket.send(&bytes).await.map_err(unreachable)?;
+                self.socket.send(&bytes).await?;
             }
             match timeout(delay, self.acknowledged(id, &token)).await {
                 Ok(Ok(Some(response))) => return Ok(response),
@@ -101,14 +100,14 @@ impl CoapSocket {
     ///
     /// # Errors
     /// Returns a timeout once the retransmissions are exhausted.
-    pub(super) async fn repeat(&self, registration: &mut Registration) -> Result<(), Failure> {
-        if registration.sent > RETRANSMISSIONS_MAX {
+    pub(super) async fn repeat(&mut self, registration: &mut Registration) -> Result<(), Failure> {
+        if registration.sent > if self.socket.is_secure() { SECURE_RETRANSMISSIONS_MAX } else { RETRANSMISSIONS_MAX } {
             return Err(Failure::timeout());
         }
         registration.sent = registration.sent.saturating_add(1);
         registration.next = Instant::now() + registration.delay;
         registration.delay = registration.delay.saturating_mul(2);
-        self.socket.send(&registration.bytes).await.map_err(unreachable)?;
+        self.socket.send(&registration.bytes).await?;
         Ok(())
     }
 
@@ -167,23 +166,22 @@ impl CoapSocket {
     }
 
     /// Cancels the registration that produced a notification (RFC 7641, section 3.6).
-    pub(super) async fn reset(&self, notification: &Packet) -> Result<(), Failure> {
+    pub(super) async fn reset(&mut self, notification: &Packet) -> Result<(), Failure> {
         self.reply(notification, MessageType::Reset).await
     }
 
     /// Receives the next CoAP message, skipping invalid datagrams. This method is cancel safe.
     pub(super) async fn next(&mut self) -> Result<Packet, Failure> {
         loop {
-            let length = self.socket.recv(&mut self.buffer).await.map_err(unreachable)?;
+            let datagram = self.socket.receive().await?;
             self.datagrams = self.datagrams.saturating_add(1);
-            let datagram = self.buffer.get(..length).unwrap_or_default();
-            if let Ok(packet) = Packet::from_bytes(datagram) {
+            if let Ok(packet) = Packet::from_bytes(&datagram) {
                 return Ok(packet);
             }
         }
     }
 
-    pub(super) async fn acknowledge(&self, packet: &Packet) -> Result<(), Failure> {
+    pub(super) async fn acknowledge(&mut self, packet: &Packet) -> Result<(), Failure> {
         if packet.header.get_type() == MessageType::Confirmable {
             self.reply(packet, MessageType::Acknowledgement).await?;
         }
@@ -191,7 +189,7 @@ impl CoapSocket {
     }
 
     /// Resets an unexpected confirmable message, such as a notification from an earlier observation.
-    pub(super) async fn reject(&self, packet: &Packet) -> Result<(), Failure> {
+    pub(super) async fn reject(&mut self, packet: &Packet) -> Result<(), Failure> {
         // Ignore notifications of the current observation. The device retransmits them, and they are handled later.
         if self.is_notification(packet) {
             return Ok(());
@@ -202,13 +200,13 @@ impl CoapSocket {
         Ok(())
     }
 
-    async fn reply(&self, packet: &Packet, kind: MessageType) -> Result<(), Failure> {
+    async fn reply(&mut self, packet: &Packet, kind: MessageType) -> Result<(), Failure> {
         let mut reply = Packet::new();
         reply.header.set_type(kind);
         reply.header.code = MessageClass::Empty;
         reply.header.message_id = packet.header.message_id;
         let bytes = reply.to_bytes().map_err(|_| Failure::malformed("failed to encode the CoAP reply"))?;
-        self.socket.send(&bytes).await.map_err(unreachable)?;
+        self.socket.send(&bytes).await?;
         Ok(())
     }
 }
@@ -235,10 +233,4 @@ fn initial_delay() -> Duration {
 
 fn is_response(packet: &Packet, token: &[u8]) -> bool {
     matches!(packet.header.code, MessageClass::Response(_)) && packet.get_token() == token
-}
-
-/// Converts a socket error. A closed port shows up here because the socket reports the ICMP error.
-#[expect(clippy::needless_pass_by_value, reason = "passed to map_err")]
-fn unreachable(error: io::Error) -> Failure {
-    Failure::unreachable(error.to_string())
 }

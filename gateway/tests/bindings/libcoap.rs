@@ -1,6 +1,9 @@
 //! Tests of the CoAP binding against the libcoap server.
 use crate::{
-    fixtures::{MockResolver, QUICK, alias, allow, bindings, invoke, message, read, thing, with_retries, write},
+    fixtures::{
+        MockResolver, QUICK, SERVES, alias, allow, bindings, bindings_in, invoke, message, read, thing, with_retries,
+        write,
+    },
     servers::{free_port, start},
 };
 use pervade_gateway::{Bindings, FailureCode, Operation, Thing};
@@ -84,4 +87,62 @@ async fn observation_recovers_after_server_restart() {
             current_server = Some(server(port));
         }
     }
+}
+
+/// Starts a server that has DTLS with the key `secret` on the port after `port`.
+fn secure_server(port: u16) -> Process {
+    start("/usr/bin/coap-server-gnutls", &["-A", "127.0.0.1", "-p", &port.to_string(), "-d", "10", "-k", "secret"], &[])
+}
+
+fn secure_gateway(port: u16, key: &str) -> Bindings {
+    let (directory, port) = (tempfile::tempdir().unwrap(), port + 1);
+    std::fs::write(directory.path().join("key"), key).unwrap();
+    let rules = alias("device.example", "127.0.0.1") + &allow("coaps", "device.example", port);
+    let credential = format!("host = 'device.example'\nport = {port}\nkind = 'psk'\nuser = 'gateway'\nsecret = 'key'");
+    bindings_in(directory.path(), &format!("{rules}[[credential]]\n{credential}\n{SERVES}"), MockResolver::none())
+}
+
+fn secure_at(port: u16, path: &str) -> Thing {
+    thing(&format!("coaps://device.example:{}/{path}", port + 1), r#", "contentType": "text/plain""#)
+}
+
+#[tokio::test]
+async fn reads_commands_and_observations_work_over_dtls_across_a_restart() {
+    let port = pervade_testkit::free_port_range(2).unwrap();
+    let (gateway, stored, mut ticks) = (secure_gateway(port, "secret"), secure_at(port, "stored"), None);
+    for digit in ["1", "2"] {
+        let mut server = secure_server(port);
+        with_retries(|| async { read(&gateway, &secure_at(port, "")).await }).await.unwrap();
+        let text = digit.repeat(5_000);
+        write(&gateway, &stored, &format!("\"{text}\"")).await.unwrap();
+        assert_eq!(read(&gateway, &stored).await.unwrap().body[..], *text.as_bytes());
+
+        // Only this server can send a later second than the current one.
+        let clock = secure_at(port, "time?ticks");
+        let started = read(&gateway, &clock).await.unwrap().body;
+        if ticks.is_none() {
+            ticks = Some(gateway.subscribe(&clock, Operation::SubscribeEvent, "e", "gateway").await.unwrap());
+        }
+        loop {
+            let tick = message(ticks.as_mut().unwrap()).await;
+            tick.ack_handle.accept();
+            if tick.body > started {
+                break;
+            }
+        }
+        server.kill().unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_or_missing_key_is_explained() {
+    let port = pervade_testkit::free_port_range(2).unwrap();
+    let (_server, root) = (secure_server(port), secure_at(port, ""));
+    let in_hex = secure_gateway(port, "0x736563726574");
+    with_retries(|| async { read(&in_hex, &root).await }).await.unwrap();
+    let wrong = read(&secure_gateway(port, "hunter2"), &root).await.unwrap_err().reason;
+    assert!(wrong.contains("check the identity and the key") && !wrong.contains("hunter2"), "{wrong}");
+    let rules = alias("device.example", "127.0.0.1") + &allow("coaps", "device.example", port + 1);
+    let missing = read(&bindings(&rules, MockResolver::none()), &root).await.unwrap_err();
+    assert!(missing.code == FailureCode::NotAllowed && missing.reason.contains("psk"), "{missing}");
 }

@@ -45,7 +45,7 @@ pub struct AddArgs {
     /// URL at which the device serves its state, such as http://10.0.0.7/status. It is polled at --interval
     #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description"])]
     pub http: Option<String>,
-    /// Resource that the gateway observes, or polls at --interval, such as coap://10.0.0.7/climate
+    /// Resource that the gateway observes, or polls at --interval, such as coap://10.0.0.7/climate. Use coaps for DTLS
     #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description", "login"])]
     pub coap: Option<String>,
     /// The webhook that receives the messages.

@@ -49,7 +49,11 @@ pub(super) fn from_source(id: &str, source: &BrokerEndpoint<'_>, mapping: Option
 
 /// Builds the document that [`from_source`] returns as text.
 pub(super) fn document(id: &str, source: &BrokerEndpoint<'_>, mapping: Option<B256>) -> Value {
-    let scheme = if source.has_login { "basic" } else { "nosec" };
+    let scheme = match source.has_login {
+        _ if source.url.starts_with("coaps:") => "psk",
+        true => "basic",
+        false => "nosec",
+    };
     // Topic names may contain spaces.
     let mut form = json!({ "href": source.url.replace(' ', "%20"), "op": ["readproperty", "observeproperty"] });
     let has_wildcard = source.url.split('/').any(|level| matches!(level, "+" | "#"));
@@ -135,7 +139,7 @@ pub(super) fn check_address(scheme: &'static str, url: &str) -> Result<(), NodeE
     match rest.and_then(|rest| rest.split_once('/')) {
         Some((broker, name)) if !broker.is_empty() && !name.is_empty() => Ok(()),
         _ if matches!(scheme, "http" | "coap") && rest.is_some() => Ok(()),
-        _ if scheme == "coap" => invalid("expected coap://host/path".into()),
+        _ if scheme == "coap" => invalid("expected coap://host/path or coaps://host/path".into()),
         _ if scheme == "http" => invalid("expected http://host/path or https://host/path".into()),
         _ if scheme == "mqtt" && url.starts_with("ws") => invalid(
             "for MQTT over WebSocket, write mqtt+ws://broker/topic or mqtt+wss://broker/topic. The gateway connects to \

@@ -114,7 +114,7 @@ fn authenticate(login: &Login, url: &mut Url) -> Result<header::HeaderMap, SinkE
                 url.query_pairs_mut().append_pair(name, &key.0);
                 continue;
             }
-            Credential::Certificate { .. } => continue,
+            Credential::Certificate { .. } | Credential::Psk { .. } => continue,
         };
         let value = header::HeaderValue::from_str(&value);
         let mut value = value.map_err(|_| SinkError::config("--credentials: a secret contains control characters"))?;
