@@ -163,6 +163,10 @@ async fn a_customer_funds_further_periods_and_ends_an_escrow() {
     let offer = &mut market.offer;
     (offer["currency"], offer["start"], offer["periods"], offer["highest"]) =
         (json!("ether"), json!("now"), json!(3), json!("30"));
+    // After a revocation, the offer needs the referee's own acceptance again.
+    let consent = format!("agreement consent {} {} --yes", offer["supplier"], offer["customer"]).replace('"', "");
+    market.prints("referee", &consent, "done");
+    market.prints("referee", &format!("{consent} --revoke"), "done");
     market.agree();
     market.prints("customer", "agreement fund 1 --yes", "sends 30 ether");
     market.prints("customer", "agreement agent 0x1000000000000000000000000000000000000001 --yes", "done");

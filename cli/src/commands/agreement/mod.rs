@@ -60,7 +60,7 @@ pub enum AgreementCommand {
     End(steps::StepArgs),
     /// Name the key that states bills for your account
     Agent(steps::AgentArgs),
-    /// Consent in advance to a neutral role in all offers among some parties
+    /// Consent in advance to be the arbiter or the referee in all offers among some parties
     Consent(steps::ConsentArgs),
 }
 

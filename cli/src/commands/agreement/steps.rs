@@ -131,6 +131,9 @@ pub struct ConsentArgs {
     /// Members or accounts. The consent covers an offer if both of its parties are listed
     #[arg(value_name = "PARTY", required = true)]
     pub parties: Vec<String>,
+    /// Withdraw the consent instead. Agreements that are in force continue
+    #[arg(long)]
+    pub revoke: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
@@ -209,7 +212,8 @@ pub(super) async fn agent(args: &AgentArgs) -> Result<(), NodeError> {
 }
 
 pub(super) async fn consent(args: &ConsentArgs) -> Result<(), NodeError> {
-    let action = ActionRequest { kind: ActionKind::Consent, parties: args.parties.clone(), ..Default::default() };
+    let kind = if args.revoke { ActionKind::Decline } else { ActionKind::Consent };
+    let action = ActionRequest { kind, parties: args.parties.clone(), ..Default::default() };
     take(&Account::open(&args.account).await?, action, args.yes).await
 }
 
