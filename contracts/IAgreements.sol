@@ -58,7 +58,7 @@ interface IAgreements {
         /// The waiting, response and ruling times must be 1 second to 366 days, and the margin at most 366 days.
         Durations,
         /// An agreement on account has no token, and any other token must be a contract.
-        Token,
+        Currency,
         /// The maxCharge, the maxCredit and the arbitrationDeposit must be below 2^120, and the defaultShare at most 10,000.
         Amounts,
         /// A confidential agreement must be on account, with a maxCharge and a maxCredit of zero.

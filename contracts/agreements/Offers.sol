@@ -280,7 +280,7 @@ abstract contract Offers is Escrow {
 
     function _checkMoney(Offer calldata offer) private view {
         Money calldata money = offer.money;
-        _check(money.token == address(0) || (_isEscrow(offer) && money.token.code.length != 0), OfferFault.Token);
+        _check(money.token == address(0) || (_isEscrow(offer) && money.token.code.length != 0), OfferFault.Currency);
         uint256 limits = money.maxCharge | money.maxCredit;
         _check(limits | money.arbitrationDeposit <= AMOUNT_MAX && money.defaultShare <= FULL_SHARE, OfferFault.Amounts);
         _check(!offer.isConfidential || (!_isEscrow(offer) && limits == 0), OfferFault.Confidential);

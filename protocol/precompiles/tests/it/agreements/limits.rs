@@ -10,7 +10,7 @@ fn payees(count: usize) -> Vec<Address> {
 
 fn slots(deal: &Deal) -> usize {
     let changes = deal.harness.changes();
-    changes.accounts.values().flat_map(|account| account.storage.values()).filter(|slot| !slot.after.is_zero()).count()
+    changes.accounts.values().flat_map(|account| account.storage.values()).filter(|slot| !slot.is_zero()).count()
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn an_offer_that_could_not_settle_is_refused() {
         (OfferFault::Streams, |it| it.streams.extend_from_within(..)),
         (OfferFault::Boundaries, |it| it.timing.boundaries.truncate(1)),
         (OfferFault::Durations, |it| it.timing.waitingSeconds = 0),
-        (OfferFault::Token, |it| it.money.token = PAYEE),
+        (OfferFault::Currency, |it| it.money.token = PAYEE),
         (OfferFault::Confidential, |it| it.isConfidential = true),
     ];
     for (fault, change) in cases {
