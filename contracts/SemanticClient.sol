@@ -53,6 +53,15 @@ abstract contract SemanticClient {
         longitude = int128(number);
     }
 
+    /// @notice Records an event with its AbiEvent mapping, so that other contracts can read its values with `latest`. They
+    /// also join the asset history, so do not bind the event as well. Without a subject in the mapping, this contract is it.
+    /// @param topics The event's selector and indexed arguments, such as `abi.encode(Sealed.selector, container)`.
+    /// @param data The other arguments, such as `abi.encode(temperature)`.
+    function publishEvent(bytes32 mappingId, bytes memory topics, bytes memory data) internal returns (uint256 observations) {
+        bytes32[] memory words = abi.decode(abi.encodePacked(uint256(32), topics.length / 32, topics), (bytes32[]));
+        return recordOwn(mappingId, sourceOf(address(this)), abi.encode(words, data));
+    }
+
     /// @notice Decodes a payload and records its observations with this contract as their source.
     function recordOwn(bytes32 mappingId, bytes32 subject, bytes memory payload) internal returns (uint256 observations) {
         return SEMANTICS.record(mappingId, subject, payload);

@@ -415,3 +415,18 @@ fn overridden_state_does_not_poison_mapping_cache() {
     swap(&mut chain, Some(before));
     assert_eq!(read(&mut chain), I256::try_from(100).unwrap());
 }
+
+#[test]
+fn a_published_event_becomes_a_latest_value_that_another_contract_reads() {
+    alloy_sol_types::sol! { function seal(bytes32 mappingId, bytes32 subject, int32 t) external; }
+    let config = PervadeConfig::new(Vec::new(), params::GAS_LIMIT_DEFAULT);
+    let mut chain = Harness::with_code(config, &[AUTHOR], &[(STATIC, &forwarder(SEMANTICS, 0xfa))]);
+    let program = r#"{"event":"event Sealed(bytes32 indexed box, int32 t)","subject":"box",
+        "observations":[{"property":"urn:temperature","value":"t","unit":"[degF]"}]}"#;
+    let (id, model) = (mapping(&mut chain, abi::Format::AbiEvent, program).unwrap(), model(&mut chain));
+    let source = chain.deploy(AUTHOR, include_str!("../../../../tests/contracts/Logbook.hex"), &[0; 64]).unwrap();
+    chain.send(AUTHOR, source, U256::ZERO, &sealCall { mappingId: id, subject: SUBJECT, t: 41 }).unwrap();
+    let call =
+        abi::latestCall { source: source.into_word(), subject: SUBJECT, model, property: keccak256(TEMPERATURE) };
+    assert_eq!(chain.send(AUTHOR, STATIC, U256::ZERO, &call).unwrap().number, I256::unchecked_from(500));
+}
