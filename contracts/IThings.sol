@@ -242,6 +242,7 @@ interface IThings is IPrecompile {
     event ThingRetired(bytes32 indexed thing);
     event GatewaysAssigned(bytes32 indexed thing, address[] gateways);
     event Granted(bytes32 indexed thing, address indexed consumer, uint8 operations, uint64 expiry);
+    event VersionStarted(address indexed service, uint64 version);
     event Requested(uint256 indexed requestId, bytes32 indexed thing, address indexed requester);
     event StatusChanged(uint256 indexed requestId, Status indexed status, uint16 code, bytes32 resultHash);
     /// @param keyHash keccak256(abi.encodePacked(keyType, key)) of the registered key that signed the message.
@@ -342,6 +343,8 @@ interface IThings is IPrecompile {
     error InvalidBindingGrant();
     /// @notice Account {consumer} has no binding grant on this thing.
     error NotBound(address consumer);
+    /// @notice The consumer's version is {current}, where 0 means that it is not a service. Check its code, and grant to that version.
+    error OtherVersion(uint64 current);
     /// @notice The funds are insufficient: {needed} wei are needed.
     error Underfunded(uint256 needed);
     /// @notice Only a contract can create requests and triggers, because it has to receive the call.
@@ -392,6 +395,11 @@ interface IThings is IPrecompile {
     /// @notice Allows `consumer` to use the thing until `expiry`.
     /// @param operations A bit mask with 1 << uint8(Operation) for each operation, and 1 << 3 to watch the thing with triggers.
     function grant(bytes32 thing, address consumer, uint8 operations, uint64 expiry) external;
+    /// @notice Like `grant`, but the grant ends when the consumer starts its next version.
+    /// @param version The consumer's current version, so that an upgrade just before this call cannot get the grant.
+    function grantVersion(bytes32 thing, address consumer, uint8 operations, uint64 expiry, uint32 version) external;
+    /// @notice Reports that the caller is about to run other code. Service.sol calls this. The first call starts version 1.
+    function startVersion() external;
     function thingOf(bytes32 thing) external view returns (string memory id, address owner, uint64 generation, KeyType keyType, bytes memory key, bytes memory description);
     function gatewaysOf(bytes32 thing) external view returns (address[] memory);
     function grantOf(bytes32 thing, address consumer) external view returns (uint8 operations, uint64 expiry);

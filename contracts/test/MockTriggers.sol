@@ -20,6 +20,7 @@ abstract contract MockTriggers is MockTriggerRules {
     uint256 public triggerCount;
     mapping(uint256 triggerId => Record) private _triggers;
     mapping(bytes32 thing => mapping(address consumer => Grant)) private _grants;
+    mapping(address service => uint64) private _versions;
     /// @dev The consumers that have had a binding grant on a thing.
     mapping(bytes32 thing => address[]) private _bound;
     mapping(bytes32 instance => bytes32) private _fleetOf;
@@ -119,6 +120,11 @@ abstract contract MockTriggers is MockTriggerRules {
         if (msg.sender != consumer && _bindingExpiry(thing, consumer) != 0) revert IPrecompile.NotAuthorized(msg.sender);
         _grants[thing][consumer].binding = false;
         emit IThings.BindingReleased(thing, consumer);
+    }
+
+    /// @notice The mock has no grants for one version. To end one in a test, call `grant` without operations.
+    function startVersion() external {
+        emit IThings.VersionStarted(msg.sender, ++_versions[msg.sender]);
     }
 
     // Functions for the test.

@@ -117,6 +117,9 @@ pub struct GrantArgs {
     /// Make the grant binding: until it expires, you cannot revoke it, or change, transfer or retire the thing
     #[arg(long, requires = "until")]
     pub binding: bool,
+    /// Trust only this version of a service, so that the grant ends at its next upgrade
+    #[arg(long, value_name = "NUMBER", conflicts_with = "binding")]
+    pub service_version: Option<u32>,
     /// The thing's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -185,6 +188,13 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
                 let bits = args.operations.iter().fold(0, |bits, operation| bits | operation.bit());
+                if let Some(version) = args.service_version {
+                    let (consumer, expiry) = (args.consumer, args.until);
+                    let call = IThings::grantVersionCall { thing, consumer, operations: bits, expiry, version };
+                    account.send(THINGS_ADDRESS, &call).await?;
+                    print_field("granted", &format!("version {version} of {consumer}"));
+                    return Ok(());
+                }
                 if !args.binding {
                     return grant(&account, thing, args.consumer, bits, args.until).await;
                 }

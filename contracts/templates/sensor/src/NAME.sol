@@ -3,7 +3,6 @@ pragma solidity ^0.8.24;
 
 import {IThings} from "./pervade/IThings.sol";
 import {PervasiveContract} from "./pervade/PervasiveContract.sol";
-import {Services} from "./pervade/Services.sol";
 
 /// @title NAME reads a sensor, stores its readings and raises an alarm when it is too warm
 contract NAME is PervasiveContract {
@@ -23,9 +22,7 @@ contract NAME is PervasiveContract {
     event TooWarm(uint64 timeMs, int256 value, int8 exponent);
 
     /// @param sensorOwner The account that owns the sensor, as `pervade thing list` shows it.
-    constructor(Services services_, string memory name, PervasiveContract previous, address sensorOwner, string memory sensorId)
-        PervasiveContract(services_, name, previous, 0)
-    {
+    constructor(address sensorOwner, string memory sensorId) PervasiveContract(0) {
         sensor = THINGS.resolve(sensorOwner, sensorId);
     }
 

@@ -2,7 +2,7 @@
 pragma solidity ^0.8.24;
 
 import {NAME} from "../src/NAME.sol";
-import {PervasiveContract} from "../src/pervade/PervasiveContract.sol";
+import {Service} from "../src/pervade/Service.sol";
 import {Services} from "../src/pervade/Services.sol";
 import {PervadeTest} from "../src/pervade/test/PervadeTest.sol";
 
@@ -13,7 +13,8 @@ contract NAMETest is PervadeTest {
     function test_EachExcursionRaisesOneAlarm() external {
         _installPervade();
         bytes32 sensor = things.addThing(address(this), "urn:example:thermometer");
-        NAME subject = new NAME(new Services(), "NAME", PervasiveContract(address(0)), address(this), "urn:example:thermometer");
+        NAME version = new NAME(address(this), "urn:example:thermometer");
+        NAME subject = NAME(address(new Service(new Services(), "NAME", address(version))));
         things.grant(sensor, address(subject), 8, type(uint64).max); // The bit 8 permits triggers.
         subject.watch{value: 1 ether}(MODEL, 30);
 

@@ -1,18 +1,22 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { ZeroAddress, parseEther } from 'ethers';
+import { parseEther } from 'ethers';
 import { start } from '../chain.js';
 import { deploy } from '../solidity.js';
 import { Thing } from '../thing.js';
 
 const SENSOR = 'urn:example:thermometer';
-let chain, services, sensor, contract;
+let chain, services, sensor, service, contract;
+
+const deployVersion = () => deploy('src/NAME.sol', [sensor.owner.address, SENSOR], chain.account(1));
 
 before(async () => {
   chain = await start();
   services = await deploy('src/pervade/Services.sol', [], chain.account(0));
   sensor = await Thing.register(SENSOR, ['temperature'], chain.account(0));
-  contract = await deploy('src/NAME.sol', [await services.getAddress(), 'NAME', ZeroAddress, sensor.owner.address, SENSOR], chain.account(1));
+  const first = await deployVersion();
+  service = await deploy('src/pervade/Service.sol', [services.target, 'NAME', first.target], chain.account(1));
+  contract = first.attach(await services.find('NAME'));
   await sensor.allow(contract);
 });
 after(() => chain.stop());
@@ -37,10 +41,10 @@ test('withdraws unused funds', async () => {
   assert.deepEqual([...(await sensor.things.balanceOf(contract))], [0n, 0n]);
 });
 
-test('the next version inherits the data and the name', async () => {
-  const first = await contract.getAddress();
-  const next = await deploy('src/NAME.sol', [await services.getAddress(), '', first, sensor.owner.address, SENSOR], chain.account(1));
-  await (await contract.handOver(await next.getAddress())).wait();
-  assert.equal((await next.latest()).value, '21.5');
-  assert.equal(await services.find('NAME'), await next.getAddress());
+test('the next version inherits the data and an open request', async () => {
+  await ask();
+  await (await service.upgradeTo(await deployVersion())).wait();
+  assert.equal((await contract.latest()).value, '21.5');
+  await sensor.respond('22');
+  assert.equal((await contract.latest()).value, '22');
 });

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! Grant at keccak256(consumer . thing + 5):
-//!   bits 0-63 expiry, 64-71 operations, 72-135 generation, 136-199 expiry and 200-207 operations of the binding terms
+//!   bits 0-63 expiry, 64-71 operations, 72-135 generation, 136-199 expiry and 200-207 operations of the binding terms,
+//!   208-239 the only version of the consumer that has the grant, or zero for all
 //! Locks at thing + 14:
 //!   bits 0-63 generation, 64-159 lock for its own binding grants, 160-255 lock for those on a fleet's instances
 //! Lock: bits 0-31 number of unreleased binding grants, 32-95 their latest expiry
 //! ```
 use super::{
-    IThings, Result, custom,
+    IThings, Result, VERSIONS, custom,
     entry::{EntryKind, GRANTS, LOCKS, Thing},
     registry::owned,
     triggers::changes,
@@ -30,6 +31,7 @@ const OPERATIONS_ALL: u8 = 0b1111;
 const TERMS: Field = Field::new(0, 72);
 const GRANT_GENERATION: Field = Field::new(72, 64);
 const BINDING_TERMS: Field = Field::new(136, 72);
+const VERSION: Field = Field::new(208, 32);
 const EXPIRY: Field = Field::new(0, 64);
 const OPERATIONS: Field = Field::new(64, 8);
 
@@ -70,6 +72,25 @@ struct Grant {
     terms: Terms,
     /// The terms that the owner has committed to. They remain after their expiry, until they are released.
     binding: Option<Terms>,
+    /// The version of the consumer with which `terms` end, or zero.
+    version: u64,
+}
+
+/// What can end a grant before its expiry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum GrantKind {
+    /// The owner.
+    Revocable,
+    /// The owner, or the end of this version of the consumer.
+    OneVersion(u64),
+    /// Nothing, until the consumer releases it.
+    Binding,
+}
+
+/// Returns the number of versions that an account has started.
+fn version_of(frame: &mut Frame<'_>, account: Address) -> Result<u64> {
+    let slot = frame.mapping_of_account(VERSIONS, account)?;
+    Ok(frame.load(THINGS_ADDRESS, slot)?.saturating_to())
 }
 
 impl Thing {
@@ -81,7 +102,10 @@ impl Thing {
         let slot = frame.mapping_of_account(offset(self.slot, GRANTS), consumer)?;
         let word = frame.load(THINGS_ADDRESS, slot)?;
         let binding = Some(BINDING_TERMS.get(word)).filter(|bits| !bits.is_zero()).map(Terms::from_bits);
-        let grant = Grant { terms: Terms::from_bits(TERMS.get(word)), binding };
+        let mut grant = Grant { terms: Terms::from_bits(TERMS.get(word)), binding, version: VERSION.get_u64(word) };
+        if grant.version != 0 && grant.version != version_of(frame, consumer)? {
+            grant.terms = binding.unwrap_or_default();
+        }
         Ok((GRANT_GENERATION.get_u64(word) == self.generation()).then_some(grant))
     }
 
@@ -95,6 +119,7 @@ impl Thing {
         }
         let slot = frame.mapping_of_account(offset(self.slot, GRANTS), consumer)?;
         let word = BINDING_TERMS.set(grant.terms.bits(), grant.binding.unwrap_or_default().bits());
+        let word = VERSION.set_u64(word, grant.version);
         frame.store(THINGS_ADDRESS, slot, GRANT_GENERATION.set_u64(word, self.generation()))
     }
 
@@ -168,8 +193,9 @@ impl Thing {
     }
 }
 
-/// Replaces a consumer's grant. With `is_binding`, the owner also commits to the new terms.
-fn give(frame: &mut Frame<'_>, name: B256, consumer: Address, terms: Terms, is_binding: bool) -> Result<()> {
+/// Replaces a consumer's grant.
+fn give(frame: &mut Frame<'_>, name: B256, consumer: Address, terms: Terms, kind: GrantKind) -> Result<()> {
+    let is_binding = kind == GrantKind::Binding;
     let mut thing = owned(frame, name)?;
     let Terms { operations, expiry } = terms;
     if operations & !OPERATIONS_ALL != 0 {
@@ -188,20 +214,58 @@ fn give(frame: &mut Frame<'_>, name: B256, consumer: Address, terms: Terms, is_b
         thing.change_locks(frame, is_new.into(), expiry)?;
         frame.emit(THINGS_ADDRESS, &IThings::BindingGranted { thing: name, consumer, expiry })?;
     }
-    thing.set_grant(frame, consumer, Grant { terms, binding })?;
+    let version = if let GrantKind::OneVersion(version) = kind { version } else { 0 };
+    thing.set_grant(frame, consumer, Grant { terms, binding, version })?;
     changes::granted(frame, name, &thing, consumer)
 }
 
 pub(super) fn grant(frame: &mut Frame<'_>, call: IThings::grantCall) -> Result<IThings::grantReturn> {
-    give(frame, call.thing, call.consumer, Terms { operations: call.operations, expiry: call.expiry }, false)?;
+    give(
+        frame,
+        call.thing,
+        call.consumer,
+        Terms { operations: call.operations, expiry: call.expiry },
+        GrantKind::Revocable,
+    )?;
     Ok(IThings::grantReturn {})
+}
+
+pub(super) fn grant_version(
+    frame: &mut Frame<'_>,
+    call: IThings::grantVersionCall,
+) -> Result<IThings::grantVersionReturn> {
+    let current = version_of(frame, call.consumer)?;
+    if current == 0 || current != u64::from(call.version) {
+        return Err(custom(&IThings::OtherVersion { current }));
+    }
+    let terms = Terms { operations: call.operations, expiry: call.expiry };
+    give(frame, call.thing, call.consumer, terms, GrantKind::OneVersion(current))?;
+    Ok(IThings::grantVersionReturn {})
+}
+
+/// Ends the caller's grants for one version. The count is here, because new code could rewrite a proxy's own storage.
+pub(super) fn start_version(
+    frame: &mut Frame<'_>,
+    _: IThings::startVersionCall,
+) -> Result<IThings::startVersionReturn> {
+    let service = frame.call().caller;
+    let (slot, version) = (frame.mapping_of_account(VERSIONS, service)?, version_of(frame, service)?.saturating_add(1));
+    frame.store(THINGS_ADDRESS, slot, U256::from(version))?;
+    frame.emit(THINGS_ADDRESS, &IThings::VersionStarted { service, version })?;
+    Ok(IThings::startVersionReturn {})
 }
 
 pub(super) fn grant_binding(
     frame: &mut Frame<'_>,
     call: IThings::grantBindingCall,
 ) -> Result<IThings::grantBindingReturn> {
-    give(frame, call.thing, call.consumer, Terms { operations: call.operations, expiry: call.expiry }, true)?;
+    give(
+        frame,
+        call.thing,
+        call.consumer,
+        Terms { operations: call.operations, expiry: call.expiry },
+        GrantKind::Binding,
+    )?;
     Ok(IThings::grantBindingReturn {})
 }
 
@@ -211,14 +275,14 @@ pub(super) fn release_binding(
 ) -> Result<IThings::releaseBindingReturn> {
     let IThings::releaseBindingCall { thing: name, consumer } = call;
     let mut thing = Thing::load_any(frame, name)?;
-    let Some(Grant { terms, binding: Some(binding) }) = thing.own_grant(frame, consumer)? else {
+    let Some(Grant { terms, binding: Some(binding), version }) = thing.own_grant(frame, consumer)? else {
         return Err(custom(&IThings::NotBound { consumer }));
     };
     let caller = frame.call().caller;
     if caller != consumer && frame.call().block_timestamp <= binding.expiry {
         return Err(not_authorized(caller));
     }
-    thing.set_grant(frame, consumer, Grant { terms, binding: None })?;
+    thing.set_grant(frame, consumer, Grant { terms, binding: None, version })?;
     thing.change_locks(frame, -1, 0)?;
     frame.emit(THINGS_ADDRESS, &IThings::BindingReleased { thing: name, consumer })?;
     Ok(IThings::releaseBindingReturn {})

@@ -29,6 +29,7 @@
 //! 20    mapping(uint256 number => bytes32 fleet)                entry.rs
 //! 21    mapping(bytes32 => Stream)                              ingest.rs
 //! 22    mapping(owner => mapping(gateway => uint128 allowance)) refunds.rs
+//! 29    mapping(address => uint64 version)                      grants.rs
 //! 30    mapping(uint64 block => bytes32 hash)                   requests/challenge.rs
 //! 31    mapping(bytes32 derived name => bytes32 name)           names.rs
 //! 32    mapping(address => bytes32[] fleets)                    names.rs
@@ -123,6 +124,7 @@ const FLEET_COUNT: U256 = slot(19);
 const FLEETS: U256 = slot(20);
 const STREAMS: U256 = slot(21);
 const ALLOWANCES: U256 = slot(22);
+const VERSIONS: U256 = slot(29);
 const BLOCK_HASHES: U256 = slot(30);
 const RECEIVED_NAMES: U256 = slot(31);
 const OWNER_FLEETS: U256 = slot(32);
@@ -162,6 +164,8 @@ impl Precompile for Things {
             abi::setOptionsCall::SELECTOR => frame.dispatch(Write, options::set),
             abi::optionsOfCall::SELECTOR => frame.dispatch(View, options::get),
             abi::grantCall::SELECTOR => frame.dispatch(Write, grants::grant),
+            abi::grantVersionCall::SELECTOR => frame.dispatch(Write, grants::grant_version),
+            abi::startVersionCall::SELECTOR => frame.dispatch(Write, grants::start_version),
             abi::grantBindingCall::SELECTOR => frame.dispatch(Write, grants::grant_binding),
             abi::releaseBindingCall::SELECTOR => frame.dispatch(Write, grants::release_binding),
             abi::boundUntilCall::SELECTOR => frame.dispatch(View, grants::bound_until),

@@ -150,6 +150,11 @@ fn grants(chain: &mut Recorder) {
     let lower_trust = setMinTrustLevelCall { thing, minimum: TrustLevel::None };
     chain.limit(OWNER, "Limit.GrantOperations", 15, |bits| grantCall { operations: bits as u8, ..grant(thing, OTHER) });
     chain.send(OTHER, releaseBindingCall { thing, consumer }).gives("NotBound");
+    for outcome in ["OtherVersion", "ok", "OtherVersion"] {
+        chain.send(OWNER, grantVersionCall { thing, consumer, operations: 1, expiry, version: 1 }).gives(outcome);
+        chain.send(OTHER, grantOfCall { thing, consumer });
+        chain.send(OTHER, startVersionCall {});
+    }
     chain.send(OWNER, binding(7, expiry)).gives("InvalidBindingGrant");
     chain.send(OWNER, binding(8, chain.now)).gives("InvalidBindingGrant");
     chain.send(OWNER, binding(9, expiry));

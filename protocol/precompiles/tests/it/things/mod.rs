@@ -25,6 +25,7 @@ mod request_state_machine;
 mod requests;
 mod response_binding;
 mod responses;
+mod services;
 mod transfers;
 mod triggers;
 
