@@ -110,7 +110,7 @@ async fn get(context: &BindingContext, gateway: &Target, id: &ContentId, query: 
         key: [0; 32],
         handover: Default::default(),
     };
-    Ok(http::perform(context, &admitted, &exchange).await?.body)
+    Ok(http::perform(context, &admitted, &exchange, limits::CONTENT_BYTES_MAX).await?.body)
 }
 
 /// The blocks that have been verified against their CIDs.

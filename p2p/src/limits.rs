@@ -12,7 +12,7 @@ pub const CONSENSUS_MESSAGE_BYTES_MAX: usize = 64 * 1024;
 /// into too many.
 pub const BLOCK_PART_BYTES_MAX: usize = 256 * 1024;
 /// The maximum size of a transaction batch. It fits the largest transaction that the pool accepts.
-pub const TRANSACTIONS_MESSAGE_BYTES_MAX: usize = 256 * 1024;
+pub const TRANSACTIONS_MESSAGE_BYTES_MAX: usize = 296 * 1024;
 /// The maximum size of a gateway message. It fits a 24 KiB result with its signature.
 pub const GATEWAY_MESSAGE_BYTES_MAX: usize = 32 * 1024;
 /// The maximum size of a message between the gateways of a stream. It fits the largest batch with its headers.

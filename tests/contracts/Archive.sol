@@ -42,9 +42,11 @@ contract Archive is ThingClient, DatabaseClient {
 
     function read(bytes32 name) external { readId(idOf(name)); }
 
-    function readId(bytes memory id) public {
+    function readId(bytes memory id) public { readRange(id, 0, 0); }
+
+    function readRange(bytes memory id, uint64 offset, uint32 length) public {
         DATABASE.fetchContent(
-            id, 0, 0, _buildRequest(store, IThings.Operation.ReadProperty, "file", "", IThings.Aggregation.Gateway, 0)
+            id, offset, length, _buildRequest(store, IThings.Operation.ReadProperty, "file", "", IThings.Aggregation.Gateway, 0)
         );
     }
 

@@ -3,6 +3,9 @@
 /// The maximum size of an encoded transaction, in bytes. It equals geth's limit of four 32 KiB slots.
 pub const TRANSACTION_BYTES_MAX: usize = 128 * 1024;
 
+/// The same limit for a call to the Things precompile, whose reports can prove a block of an IPFS file.
+pub const THINGS_TRANSACTION_BYTES_MAX: usize = pervade_chainspec::Rules::V3.limits.content_proof_bytes_max + 4 * 1024;
+
 /// The maximum size of an encoded blob transaction with its sidecar, in bytes. It equals geth's limit, and fits six 128
 /// KiB blobs with their proofs.
 pub const BLOB_TRANSACTION_BYTES_MAX: usize = 1024 * 1024;

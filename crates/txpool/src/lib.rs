@@ -49,7 +49,9 @@ mod transaction;
 mod waiting;
 
 pub use best::BestTransactions;
-pub use config::{BLOB_TRANSACTION_BYTES_MAX, PoolConfig, QUEUED_LIFETIME_S_MAX, TRANSACTION_BYTES_MAX};
+pub use config::{
+    BLOB_TRANSACTION_BYTES_MAX, PoolConfig, QUEUED_LIFETIME_S_MAX, THINGS_TRANSACTION_BYTES_MAX, TRANSACTION_BYTES_MAX,
+};
 pub use content::{PoolContent, PoolStatus};
 pub use error::PoolError;
 pub use journal::{MemoryJournal, Ticket};

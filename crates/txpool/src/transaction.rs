@@ -1,11 +1,12 @@
 //! Defines [`PooledTransaction`] and decodes submitted transactions.
 use crate::{
-    PoolError, TRANSACTION_BYTES_MAX,
+    PoolError, THINGS_TRANSACTION_BYTES_MAX, TRANSACTION_BYTES_MAX,
     blobs::{self, BlobSidecar},
 };
 use alloy_consensus::{EthereumTxEnvelope, Signed, Transaction as _};
 use alloy_eips::eip2718::{Decodable2718, EIP4844_TX_TYPE_ID, Encodable2718};
 use alloy_primitives::{Address, B256, U256, keccak256};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_evm_ext::urgency;
 use pervade_storage::Transaction;
 use std::{sync::Arc, time::Instant};
@@ -114,7 +115,7 @@ pub(crate) fn decode_submission(encoded: &[u8], accepts_blobs: bool) -> Result<D
 /// # Errors
 /// Returns an error if the input is oversized, has an unknown type, or has trailing or non-canonical bytes.
 pub(crate) fn decode(encoded: &[u8]) -> Result<(Transaction, B256), PoolError> {
-    if encoded.len() > TRANSACTION_BYTES_MAX {
+    if encoded.len() > TRANSACTION_BYTES_MAX && !is_large_call_to_things(encoded) {
         return Err(PoolError::Oversized { bytes: encoded.len(), limit: TRANSACTION_BYTES_MAX });
     }
     match encoded {
@@ -129,6 +130,12 @@ pub(crate) fn decode(encoded: &[u8]) -> Result<(Transaction, B256), PoolError> {
     }
     let hash = keccak256(encoded);
     Ok((with_hash(transaction, hash), hash))
+}
+
+/// Returns whether a transaction calls the Things precompile, and is within the higher limit for that.
+fn is_large_call_to_things(encoded: &[u8]) -> bool {
+    encoded.len() <= THINGS_TRANSACTION_BYTES_MAX
+        && Transaction::decode_2718_exact(encoded).is_ok_and(|call| call.to() == Some(THINGS_ADDRESS))
 }
 
 /// Caches the hash in the transaction, which would otherwise re-encode itself to compute it.

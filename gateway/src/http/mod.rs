@@ -52,13 +52,13 @@ impl Binding for HttpBinding {
     }
 
     async fn perform(&self, call: Call<'_>) -> Result<BindingResponse, Failure> {
-        perform(call.context, call.admitted, call.exchange).await
+        perform(call.context, call.admitted, call.exchange, limits::RESPONSE_BYTES_MAX).await
     }
 
     async fn subscribe(&self, call: Call<'_>, _: &str, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
         if call.exchange.form.terms.contains_key(INTERVAL_TERM) {
             return crate::polling::run_subscription(call, sink, || {
-                perform(call.context, call.admitted, call.exchange)
+                perform(call.context, call.admitted, call.exchange, limits::RESPONSE_BYTES_MAX)
             })
             .await;
         }
@@ -66,7 +66,11 @@ impl Binding for HttpBinding {
     }
 }
 
-/// Executes one read, write or invocation over HTTP.
+/// The most bytes that the response to a request may have, if that is not the default.
+#[derive(Clone, Copy)]
+struct BodyLimit(usize);
+
+/// Executes one read, write or invocation over HTTP, whose response may have up to `bytes_max` bytes.
 ///
 /// # Errors
 /// Returns a [`Failure`] with the code to report on chain.
@@ -74,8 +78,10 @@ pub(crate) async fn perform(
     context: &BindingContext,
     admitted: &Admitted,
     exchange: &Exchange,
+    bytes_max: usize,
 ) -> Result<BindingResponse, Failure> {
-    let request = request(&context.policy, admitted, exchange)?;
+    let mut request = request(&context.policy, admitted, exchange)?;
+    request.extensions_mut().insert(BodyLimit(bytes_max));
     let transport = transport::connect(context, admitted).await?;
     exchange.begin_command().await?;
     round_trip(transport, request).await
@@ -95,6 +101,7 @@ async fn round_trip(transport: Box<dyn Transport>, request: Request<Full<Bytes>>
 
 async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
     let handover = request.extensions().get::<Handover>().cloned().unwrap_or_default();
+    let bytes_max = request.extensions().get::<BodyLimit>().map_or(limits::RESPONSE_BYTES_MAX, |limit| limit.0);
     let response = sender.send_request(request).await.map_err(|error| failure(&error))?;
     handover.reach(match response.status().as_u16() {
         202 => Stage::Accepted,
@@ -106,10 +113,10 @@ async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>
     });
     check_status(response.status())?;
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).map(str::to_owned);
-    let body = Limited::new(response.into_body(), limits::RESPONSE_BYTES_MAX).collect().await;
+    let body = Limited::new(response.into_body(), bytes_max).collect().await;
     let body = body.map_err(|error| match error.downcast::<hyper::Error>() {
         Ok(error) => failure(&error),
-        Err(_) => Failure::too_large(),
+        Err(_) => Failure::too_large_for(bytes_max),
     })?;
     Ok(BindingResponse { content_type, body: body.to_bytes(), is_retained: false })
 }

@@ -183,10 +183,12 @@ fn result_bytes_max(request: &ThingRequest) -> usize {
 async fn content(bindings: &Bindings, principal: Principal, range: &ContentRange) -> Result<AttemptOutcome, Failure> {
     let found = bindings.content(principal, &range.cid, range.offset.to(), range.length.to()).await?;
     let blocks: Vec<Bytes> = found.blocks.into_iter().map(Bytes::from).collect();
-    Ok(AttemptOutcome {
-        self_proof: Some(SelfProof::ContentHash),
-        ..AttemptOutcome::result((blocks,).abi_encode_params())
-    })
+    let (result, bytes_max) = ((blocks,).abi_encode_params(), Rules::LATEST.limits.content_proof_bytes_max);
+    // The encoding adds up to 95 bytes to each block.
+    if result.len() > bytes_max {
+        return Err(Failure::too_large_for(bytes_max));
+    }
+    Ok(AttemptOutcome { self_proof: Some(SelfProof::ContentHash), ..AttemptOutcome::result(result) })
 }
 
 /// Converts a raw response into the result format that the request requires.

@@ -38,6 +38,7 @@ const REBROADCAST_DELAY_MAX: Duration = Duration::from_secs(64);
 const REBROADCAST_PERIOD: Duration = Duration::from_secs(1);
 /// The maximum number of bytes per rebroadcast pass, so that transactions do not delay votes on the same connections.
 const REBROADCAST_BYTES_MAX: usize = TRANSACTIONS_MESSAGE_BYTES_MAX - LIST_BYTES;
+const _: () = assert!(pervade_txpool::THINGS_TRANSACTION_BYTES_MAX + LIST_BYTES <= REBROADCAST_BYTES_MAX);
 /// The maximum number of transactions per rebroadcast pass, which fills two messages.
 const REBROADCAST_TRANSACTIONS_MAX: usize = 2 * batch::BATCH_TRANSACTIONS_MAX;
 

@@ -60,8 +60,8 @@ parameters! {
         /// The maximum size of a content request's result in bytes. It equals the maximum size of a Contract Database
         /// value.
         content_result_bytes_max: usize,
-        /// The maximum total size in bytes of the blocks that prove content in one report. It allows one inner node and
-        /// two leaves of 32 KiB each, which fit in a transaction.
+        /// The maximum total size in bytes of the blocks that prove content in one report. It allows a leaf of 256 KiB
+        /// and three inner nodes, as Kubo makes them by default.
         content_proof_bytes_max: usize,
         /// The maximum size of an affordance name in bytes.
         affordance_bytes_max: usize,

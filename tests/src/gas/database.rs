@@ -269,7 +269,7 @@ fn proofs() -> eyre::Result<Vec<GasCase>> {
     let verify = |cid: &[u8], blocks: Vec<Bytes>, length: u32| -> Bytes {
         abi::verifyContentCall { cid: cid.to_vec().into(), offset: 0, length, blocks }.abi_encode().into()
     };
-    for (length, name) in [(32, "32 bytes"), (Rules::LATEST.attestation.block_bytes_max, "32 KiB")] {
+    for (length, name) in [(32, "32 bytes"), (32usize << 10, "32 KiB")] {
         for (hash, hash_name) in [
             (HashFunction::Sha2_256, "sha2-256"),
             (HashFunction::Keccak256, "keccak-256"),

@@ -29,6 +29,7 @@ alloy_sol_types::sol! {
         function keep(bytes32 name, bytes calldata id, bytes calldata text) external;
         function read(bytes32 name) external;
         function readId(bytes memory id) external;
+        function readRange(bytes memory id, uint64 offset, uint32 length) external;
         function idOf(bytes32 name) external view returns (bytes memory);
         function readHash() external view returns (bytes32);
         function done() external view returns (uint256);
@@ -122,8 +123,29 @@ pub async fn archive(dir: &Path) -> eyre::Result<ArchiveReport> {
         testbed.ensure_flip_rejected(&id.to_string(), block.len() / 2, &read).await?;
         rejected += 1;
     }
+    read_default_file(&mut testbed).await?;
     let bits = testbed.flip_every_bit(&file, &blocks, &content).await?;
     Ok(ArchiveReport { stored_after, read_after, blocks: blocks.len(), bits, rejected })
+}
+
+/// Reads from the second of a file's three chunks. The identifiers and the framing are from `ipfs-unixfs-importer` 15,
+/// with Kubo's default settings: CIDv0, and dag-pb leaves of 256 KiB.
+async fn read_default_file(testbed: &mut ArchiveTestbed) -> eyre::Result<()> {
+    const ROOT: &str = "QmcWJbwCTVDEku8ASXGZpu5B17c7XLvAJiaZuBhPKENZqB";
+    const LEAF: &str = "Qmb7EDHJ2ivhuUfddtZN5oLKtAExofoZkQTgRf25ywNjcv";
+    let file: Vec<u8> = (1..=251).cycle().take(3 << 18).collect();
+    let root = alloy_primitives::hex!(
+        "122a0a2212206a0df1ac14b2d65f025cac85d9ca05c266ac3c1b486f4ef7087fb32294d1283d1200188e8010122a0a221220bdb7"
+        "ae42587c1ffd1f33f82ca99ebc5d1a0ae761154167d71895076ce856e7331200188e8010122a0a221220d259fac3fd9781bf817f"
+        "0ca5c38ef0ee0502e11453a735c25f12d1cd5ab2d1661200188e80100a12080218808030208080102080801020808010"
+    );
+    std::fs::write(testbed.store.object(ROOT), root)?;
+    let leaf = [hex::decode("0a8a8010080212808010")?, file[1 << 18..2 << 18].to_vec(), hex::decode("18808010")?];
+    std::fs::write(testbed.store.object(LEAF), leaf.concat())?;
+    let read = IArchive::readRangeCall { id: ROOT.into(), offset: 400_000, length: 4_096 };
+    testbed.request(&read, 0).await?;
+    testbed.ensure_read(&file[400_000..404_096]).await?;
+    testbed.ensure_flip_rejected(LEAF, 100, &read).await
 }
 
 impl ArchiveTestbed {

@@ -28,6 +28,7 @@ impl PoolState {
         let Some(queue) = self.senders.get(&new.sender) else { return Ok(None) };
         let pooled = queue.transactions.len();
         let bytes_max = self.config.bytes_max.checked_div(SENDER_BYTES_DIVISOR).unwrap_or(0).max(TRANSACTION_BYTES_MAX);
+        let bytes_max = bytes_max.max(new.bytes);
         let fits = |leaving: Option<&Arc<PooledTransaction>>| {
             let bytes = queue.bytes.saturating_sub(leaving.map_or(0, |leaving| leaving.bytes));
             pooled.saturating_sub(usize::from(leaving.is_some())) < self.config.sender_transactions_max

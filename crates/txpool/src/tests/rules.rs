@@ -58,6 +58,15 @@ fn rejects_short_input_and_unknown_types() {
 }
 
 #[test]
+fn a_call_to_things_can_have_292_kib() {
+    let to = pervade_chainspec::params::THINGS_ADDRESS.into();
+    for input_bytes in 298_880..298_940 {
+        let call = encoded(1, TxEip1559 { to, input: vec![1; input_bytes].into(), ..transfer(0, 1, 1) });
+        assert_eq!(decode(&call).is_ok(), call.len() <= 299_008);
+    }
+}
+
+#[test]
 fn size_limit_is_128_kib() {
     let sized = |input_bytes| {
         let transaction = TxEip1559 { input: vec![1; input_bytes].into(), ..transfer(0, 1, 1) };
