@@ -31,6 +31,7 @@ mod access;
 mod access_log;
 mod admin;
 mod agreement_host;
+mod agreements;
 mod api;
 mod block_id;
 mod browse;
@@ -93,6 +94,7 @@ mod web3;
 pub use access::AccessLists;
 pub use access_log::ACCESS_LOG_TARGET;
 pub use agreement_host::{AgreementHost, AgreementRecord};
+pub use agreements::{Agreement, AgreementError, Agreements, Evaluation, EvaluationOptions, Logged, PeriodRecord};
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{

@@ -1,5 +1,6 @@
 //! In-process JSON-RPC, for components such as the embedded gateway that are clients of their own node.
 use crate::{
+    Agreements,
     api::Api,
     link::{self, Dispatch, call_error, call_result},
 };
@@ -27,6 +28,10 @@ impl fmt::Debug for LocalCalls {
 impl LocalCalls {
     pub(crate) fn new(module: RpcModule<Api>, api: Arc<Api>) -> Self {
         Self { methods: module.into(), api }
+    }
+
+    pub(crate) fn agreements(&self) -> Agreements {
+        Agreements(self.api.clone())
     }
 
     /// Opens a link for the embedded gateway. It is served on the current runtime until it is dropped.

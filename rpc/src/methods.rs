@@ -1,8 +1,8 @@
 //! The list of all methods, which both the servers and the reference documentation use.
 use crate::{
-    admin, api::Module, browse, catalog, customer, database, debug, eth, events, explain, gateway, meters, modules,
-    net, observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing, things,
-    time_travel, trace, txpool, web3,
+    admin, agreements, api::Module, browse, catalog, customer, database, debug, eth, events, explain, gateway, meters,
+    modules, net, observations, otterscan, pervade, private_admin, proof_bundle, receipt_proof, subscribe, testing,
+    things, time_travel, trace, txpool, web3,
 };
 use jsonrpsee::server::RegisterMethodError;
 
@@ -25,6 +25,7 @@ pub(crate) fn module() -> Result<Module, RegisterMethodError> {
     things::register(&mut module)?;
     observations::register(&mut module)?;
     meters::register(&mut module)?;
+    agreements::register(&mut module)?;
     customer::register(&mut module)?;
     browse::register(&mut module)?;
     explain::register(&mut module)?;

@@ -17,6 +17,8 @@ pub(crate) struct Arguments<'a> {
     has_private_role: bool,
     /// The Unix seconds to which the credential of a customer is limited. Only heavy methods get it.
     pub(crate) tenancy: Option<std::ops::Range<u64>>,
+    /// That credential.
+    pub(crate) customer: Option<Box<crate::Roles>>,
 }
 
 impl<'a> Arguments<'a> {
@@ -29,7 +31,7 @@ impl<'a> Arguments<'a> {
         if values.len() > max {
             return Err(RpcError::TooManyArguments { max });
         }
-        Ok(Self { values, caller: None, has_private_role: false, tenancy: None })
+        Ok(Self { values, caller: None, has_private_role: false, tenancy: None, customer: None })
     }
 
     /// Attaches the caller.

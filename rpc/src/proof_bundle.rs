@@ -40,7 +40,7 @@ const COUNTED_DAYS_MAX: usize = 1_024;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getProofBundle", 1, |api, arguments| {
-        let (request, has_role) = (crate::meters::permitted_bundle(api, arguments)?, arguments.has_private_role());
+        let (request, has_role) = (crate::customer::permitted_bundle(arguments)?, arguments.has_private_role());
         let [sources, subjects, fleets] = [request.source, request.subject, request.fleet].map(Vec::from_iter);
         let names = ObservationFilter { sources, subjects, fleets, ..ObservationFilter::default() };
         json(&match Selection::of(api, &names, has_role, request.fleet.is_some() || request.from_batch.is_some())? {

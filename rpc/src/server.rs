@@ -1,6 +1,6 @@
 //! Starts and stops the servers.
 use crate::{
-    RpcConfig, RpcContext,
+    Agreements, RpcConfig, RpcContext,
     access::AccessLists,
     access_log::AccessLog,
     api::Api,
@@ -44,6 +44,8 @@ pub struct RpcHandle {
     pub ws: Option<SocketAddr>,
     /// The in-process client for the same methods.
     pub local: LocalCalls,
+    /// The evaluator of agreements, which the node's agent shares with the methods.
+    pub agreements: Agreements,
     /// The reloadable access rules.
     pub access: AccessLists,
     servers: Vec<ServerHandle>,
@@ -89,7 +91,7 @@ pub fn serve(config: RpcConfig, context: RpcContext) -> BoxFuture<'static, Resul
         let threads = RpcRuntime::start()?;
         let started = threads.spawn(start(config, context)).await.map_err(io::Error::other)??;
         let RunningServers { http, ws, local, access, servers } = started;
-        Ok(RpcHandle { http, ws, local, access, servers, threads })
+        Ok(RpcHandle { http, ws, agreements: local.agreements(), local, access, servers, threads })
     })
 }
 

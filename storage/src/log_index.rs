@@ -95,6 +95,20 @@ impl Storage {
         self.search_logs(filter, search)
     }
 
+    /// Removes a block from the index, for tests of code that must not trust it.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    #[doc(hidden)]
+    pub fn corrupt_log_index(&self, number: u64) -> Result<(), StorageError> {
+        let database = &self.store().database;
+        let mut batch = database.batch();
+        for key in keys(&self.receipts(number)?.unwrap_or_default()) {
+            batch.delete(Column::LogIndex, &key.at(number))?;
+        }
+        database.write(batch, false)
+    }
+
     /// Returns the matching blocks, and the block at which to resume if the search reached its work limit.
     fn search_logs(&self, filter: &LogFilter, search: LogSearch) -> Result<(Vec<u64>, Option<u64>), StorageError> {
         let LogSearch { direction, from, end, limit, lookups_max } = search;

@@ -38,6 +38,7 @@ const outputs = {
   '../../contracts/examples/Commander.hex': hex(compile(library, 'examples/Commander.sol').bytecode),
   'DemandResponse.hex': hex(compile(library, 'examples/DemandResponse.sol').bytecode),
   'Echo.hex': hex(compile(target, 'Echo.sol').bytecode),
+  'SumTerms.hex': hex(compile(target, 'SumTerms.sol').bytecode),
   'Reflex.hex': hex(compile(target, 'Reflex.sol').bytecode),
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'HandoverTerms.json': JSON.stringify({ abi: handover.abi, bytecode: handover.bytecode }) + '\n',

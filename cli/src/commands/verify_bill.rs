@@ -1,93 +1,87 @@
 //! `pervade verify FILE` for a bill, which it computes again from the proved readings and terms.
-use super::{
-    print_field,
-    verify_bundle::{line, name, printable},
+use super::{agreement::report::Report, private::format_time};
+use pervade_billing::{
+    money::Currency,
+    proof::{BillFile, ProvedBill},
+    templates, view,
 };
-use alloy_primitives::I256;
-use pervade_rpc_types::{BillProof, ProofBundle, ReadingKind};
-use pervade_sinks::{BundleVerifier, ProvedBill, format_time};
-use serde::Deserialize;
-use std::{
-    collections::BTreeMap,
-    io::{self, Read, Write},
-};
+use pervade_contracts::agreements::{Amount, Decider, Offer};
+use pervade_sinks::BundleVerifier;
+use std::io::Read;
 
-const PROVES: &str = "The agreement has issued this bill, and it follows from this tariff and from all readings that were recorded in time.";
-const DOES_NOT_PROVE: &str = "That these are the parties and prices of your contract, or that the meter measured correctly. Nor that the file \
-                              shows every exchange and correction.";
+const PROVES: &str = "This bill has decided the period, and the offer's terms compute it from these readings.";
+const DOES_NOT_PROVE: &str = "That the devices measured correctly, or that an invoice was paid. Those who decided vouch \
+                              that the readings are complete; `pervade readings prove` shows them independently.";
 
-pub(super) fn run(input: impl Read, mut verifier: BundleVerifier, lists: bool) -> Result<(), String> {
-    #[derive(Deserialize)]
-    struct Head {
-        bill: BillProof,
-    }
-    let mut json = serde_json::Deserializer::from_reader(input);
-    let malformed = |error: serde_json::Error| format!("it is not the proof of a bill: {error}");
-    let proof = Head::deserialize(&mut json).map_err(malformed)?.bill;
-    let bundles: Vec<ProofBundle> = json.into_iter().collect::<Result<_, _>>().map_err(malformed)?;
-    let bill = verifier.verify_bill(&proof, &bundles).map_err(|error| error.to_string())?;
+/// Returns whether a file that starts with these bytes has a bill.
+pub(super) fn is_bill(start: &[u8]) -> bool {
+    start.trim_ascii_start().strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(br#""bill""#))
+}
 
-    let (period, time) = (bill.tariff.period(), |seconds: u64| format_time(seconds.saturating_mul(1_000)));
-    print_field("verified", &format!("bill {} of {}", proof.measurement, name(&verifier, &bill.device)));
-    print_field(
-        "agreement",
-        &format!("{}, between {} and {}", bill.contract, bill.terms.supplier, bill.terms.customer),
-    );
-    print_field("period", &format!("{} to {}", time(period.start), time(period.end)));
-    let late = bill.readings.iter().filter(|reading| reading.block_time_ms / 1_000 > bill.closed_at).count();
-    print_field(
-        "readings",
-        &format!("{}, of which {late} were recorded after {}", bill.readings.len(), time(bill.closed_at)),
-    );
-    print_registers(&verifier, &bill);
-    for exchange in &bill.exchanges {
-        let successor = name(&verifier, &exchange.successor.device);
-        print_field(
-            "exchange",
-            &format!("{}: from {:?} to {:?} on {successor}", time(exchange.time), exchange.last, exchange.first),
-        );
+pub(super) fn run(input: impl Read, verifier: &BundleVerifier, lists: bool) -> Result<(), String> {
+    let BillFile { bill: proof } =
+        serde_json::from_reader(input).map_err(|error| format!("it is not the proof of a bill: {error}"))?;
+    let logs = verifier.verify_logs(&proof.receipts).map_err(|error| error.to_string())?;
+    let ProvedBill { offer, item, decided, settled } = proof.verify(&logs).map_err(|error| error.to_string())?;
+
+    let (evidence, currency, payee) = (&proof.evidence, currency(&offer), usize::from(item.payee));
+    let (period, split) = (evidence.input.period, evidence.split());
+    let money = |amount: i128| currency.show(amount);
+    let terms = templates::by_code_hash(offer.termsHash)
+        .map_or_else(|| format!("custom, with the code hash {}", offer.termsHash), |it| it.name.to_owned());
+    let mut report = Report::default();
+    report
+        .field("verified", &format!("agreement {}, item {} of {}", proof.agreement, proof.index + 1, offer.itemCount))
+        .field("item", &item.name)
+        .field("period", &format!("{}, {} to {}", period.index + 1, format_time(period.start), format_time(period.end)))
+        .field("supplier", &offer.supplier.to_string())
+        .field("customer", &offer.customer.to_string())
+        .field("payee", &offer.payees[payee].to_string())
+        .field("terms", &terms)
+        .field("decided", describe(decided.decider));
+    for (source, readings) in item.sources.iter().zip(&evidence.input.series) {
+        let device = if source.device.is_zero() { source.thing } else { source.device };
+        report.field("source", &format!("{device} and any successors: {} readings", readings.len()));
+        for reading in readings.iter().filter(|_| lists) {
+            report.field("", &format!("{}  {}", format_time(reading.time), reading.value));
+        }
     }
-    let ([unit, divisor], quality) = (bill.rounding, format!("{:?}", bill.total.quality).to_lowercase());
-    print_field("total", &format!("{} ({quality}), where each {divisor} cost {unit}", bill.total.amount));
-    let currency = if bill.token.is_zero() {
-        "wei".to_owned()
-    } else {
-        format!("in the smallest unit of the token {}", bill.token)
-    };
-    print_field("amount", &format!("{} {currency}", bill.amount));
-    if let Some(amount) = bill.correction {
-        print_field("corrected", &format!("to {amount} by both parties, which no readings prove"));
+    report.bill_lines(&view::lines(&evidence.bill, &currency), &currency.code);
+    let share = settled.as_ref().and_then(|it| it.shares.get(payee).copied()).unwrap_or(0);
+    let due = Amount { due: split.due, held: split.held }.with_share(share);
+    report.field("due", &money(due));
+    if split.held > 0 {
+        let outcome = match &settled {
+            Some(it) => {
+                format!("the amount due includes {}% of it, {}", f64::from(share) / 100.0, describe(it.decider))
+            }
+            None => "the file does not show how it was divided".to_owned(),
+        };
+        report.field("held", &format!("{}; {outcome}", money(0_i128.saturating_add_unsigned(split.held))));
     }
-    print_field("proves", PROVES);
-    print_field("not proved", DOES_NOT_PROVE);
-    if lists {
-        // A reader such as `head` closes the output early.
-        let _ = bill.readings.iter().try_for_each(|reading| writeln!(io::stdout(), "{}", line(&verifier, reading)));
+    if let Some(total) = settled.and_then(|it| it.amounts.get(payee).copied()).filter(|total| *total != due) {
+        report.field("settled", &format!("{} for all items of this payee", money(total)));
     }
+    report.field("proves", PROVES).field("not proved", DOES_NOT_PROVE).print();
     Ok(())
 }
 
-/// Prints the known consumption of each register at each of its prices, and the rest of the total.
-fn print_registers(verifier: &BundleVerifier, bill: &ProvedBill) {
-    let mut rest = bill.total.amount;
-    for ((property, series), register) in bill.registers.iter().zip(&bill.tariff.registers) {
-        let Some(sample) =
-            bill.readings.iter().find(|it| (it.property, it.mapping_id) == (*property, bill.terms.mappingId))
-        else {
-            continue;
-        };
-        let (curve, mut by_weight) = (bill.tariff.curve(register, series, &[]), BTreeMap::<i64, u128>::new());
-        for (window, weight) in bill.tariff.boundaries.windows(2).zip(&register.weights) {
-            *by_weight.entry(*weight).or_default() +=
-                curve.consumption(window[0]..window[1], bill.tariff.max_gap).quantity;
-        }
-        for (weight, quantity) in by_weight {
-            rest = rest.saturating_sub(quantity.cast_signed().saturating_mul(i128::from(weight)));
-            let quantity = ReadingKind::Number.format(I256::unchecked_from(quantity), sample.exponent, &[]);
-            println!("  {}: {quantity} {} at the weight {weight}", name(verifier, property), printable(&sample.unit));
-        }
+/// Returns the currency as far as the offer shows it. Only the state has a token's symbol and decimals.
+fn currency(offer: &Offer) -> Currency {
+    let units = |name: String| Currency { code: format!("smallest units of {name}"), decimals: 0 };
+    let code = String::from_utf8_lossy(offer.money.currency.as_slice());
+    match (offer.is_on_account(), offer.money.token.is_zero()) {
+        (true, _) => Currency::iso(&code).unwrap_or_else(|| units(code.to_string())),
+        (false, true) => Currency::ether(),
+        (false, false) => units(offer.money.token.to_string()),
     }
-    if rest != 0 {
-        println!("  gaps and unknown consumption change the total by {rest}");
+}
+
+const fn describe(decider: Decider) -> &'static str {
+    match decider {
+        Decider::Parties => "by both parties",
+        Decider::Arbiter => "by the arbiter",
+        Decider::Referee => "by the referee",
+        _ => "by default",
     }
 }

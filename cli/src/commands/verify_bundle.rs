@@ -38,8 +38,8 @@ pub(super) fn run(
         reason: format!("{} is NOT VERIFIED: {}", file.display(), printable(&reason)),
     };
     let mut input = BufReader::new(File::open(file).map_err(NodeError::file("read", file))?);
-    if input.fill_buf().map_err(NodeError::file("read", file))?.starts_with(br#"{"bill":"#) {
-        return verify_bill::run(input, verifier, lists).map_err(invalid);
+    if verify_bill::is_bill(input.fill_buf().map_err(NodeError::file("read", file))?) {
+        return verify_bill::run(input, &verifier, lists).map_err(invalid);
     }
     let mut readings = Vec::new();
     for bundle in serde_json::Deserializer::from_reader(input).into_iter::<ProofBundle>() {
@@ -150,7 +150,7 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
     }
 }
 
-pub(super) fn name(verifier: &BundleVerifier, hash: &B256) -> String {
+fn name(verifier: &BundleVerifier, hash: &B256) -> String {
     verifier.name(hash).map_or_else(|| hash.to_string(), printable)
 }
 
@@ -200,7 +200,7 @@ fn describe_series(readings: &[&ProvedReading], unit: &str) -> String {
     notes.join(", ")
 }
 
-pub(super) fn line(verifier: &BundleVerifier, reading: &ProvedReading) -> String {
+fn line(verifier: &BundleVerifier, reading: &ProvedReading) -> String {
     let ProvedReading { block, trust_level, .. } = reading;
     let (time, source) = (format_time(reading.time_ms), name(verifier, &reading.source));
     let value = printable(format!("{} {}", reading.text, reading.unit).trim_end());

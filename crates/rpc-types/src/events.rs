@@ -2,7 +2,7 @@
 //!
 //! A page ends at a position in the chain, so its cursor is valid on every node. What repeats among readings is
 //! listed once per page, and each reading is a short array that refers to those lists.
-use crate::{EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel};
+use crate::{AgreementEvent, EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel};
 use alloc::{
     collections::BTreeSet,
     format,
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize, Serializer};
 /// The exponent of the coordinates in a position.
 const DEGREES_EXPONENT: i8 = -7;
 
-/// A kind of event that the precompiles produce. A node returns only the kinds that a client names, so new kinds do not
+/// A kind of event that the chain produces. A node returns only the kinds that a client names, so new kinds do not
 /// affect existing clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -28,6 +28,8 @@ pub enum EventKind {
     Request,
     /// A tombstone of a private stream.
     Erasure,
+    /// A step of an agreement.
+    Agreement,
 }
 
 /// The argument of `pervade_getEvents`. An event must match one value from each list that applies to its kind and is not
@@ -39,7 +41,7 @@ pub struct EventFilter {
     pub kinds: Vec<EventKind>,
     /// The contracts whose logs to return. No other list applies to them.
     pub contract: Vec<Address>,
-    /// The things of readings, firings and requests.
+    /// The things of readings, firings, requests and agreements.
     pub source: Vec<B256>,
     /// The fleets of those things.
     pub fleet: Vec<B256>,
@@ -390,6 +392,8 @@ pub enum EventDetail {
         #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         last_time_ms: U64,
     },
+    /// A step of an agreement.
+    Agreement(AgreementEvent),
     /// A log of a contract.
     Contract {
         /// The contract.

@@ -77,7 +77,7 @@ pub use {
         AttemptFailure, GatewayContact, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection,
         SourceState, SourceStatus, StreamStatus, SubscriptionError, TenantStatus, WaitingDevice,
     },
-    metering::{BillPage, BillProof, ConsumptionPage, ConsumptionSeries, CustomerDevice, MeterBill, PeriodConsumption},
+    metering::{ConsumptionPage, ConsumptionSeries, CustomerDevice, PeriodConsumption},
     observations::{
         GapReason, HistoryFilter, HistoryGap, HistoryStart, ObservationEntry, ObservationPage, ObservedValue,
         RetainedHistory, SourceLog,

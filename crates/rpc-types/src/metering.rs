@@ -1,7 +1,7 @@
-//! The responses about meters: their consumption, their bills, and the proof of a bill.
-use crate::{BundleRequest, HistoryGap, ProofBundle, aggregates::decimal};
+//! The responses about meters and their customers.
+use crate::{HistoryGap, aggregates::decimal};
 use alloc::{string::String, vec::Vec};
-use alloy_primitives::{Address, B256, Bytes, U64, U256, U512};
+use alloy_primitives::{B256, U256, U512};
 use serde::{Deserialize, Serialize};
 
 /// The consumption of some meters. Each meter counts on exactly one page, so the pages add up.
@@ -50,7 +50,7 @@ pub struct PeriodConsumption {
     /// The known increase, in units of `10^exponent`.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub quantity: U256,
-    /// The number of meters for which an increase across an end of the period, or of a bill, was estimated.
+    /// The number of meters for which an increase across an end of the period was estimated.
     pub estimated: u64,
     /// The number of meters whose increase is unknown for a part of the period.
     pub doubtful: u64,
@@ -80,46 +80,6 @@ impl ConsumptionSeries {
     }
 }
 
-/// A page of bills, newest first. It can be empty even if more follow.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct BillPage {
-    /// The bills.
-    pub bills: Vec<MeterBill>,
-    /// The cursor of the next page, or `None` on the last page.
-    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Quantity>"))]
-    pub next: Option<U256>,
-}
-
-/// The bill of one meter for one period.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct MeterBill {
-    /// The number of the total, which all bills of one agreement share.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub measurement: U64,
-    /// The agreement.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
-    pub contract: Address,
-    /// The meter's device.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
-    pub device: B256,
-    /// The start of the period, in Unix milliseconds.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub from_time_ms: U64,
-    /// The end of the period.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub to_time_ms: U64,
-    /// The amount as a decimal number of whole tokens. A negative one is a credit.
-    pub amount: String,
-    /// The symbol that the token reports, or else its address.
-    pub currency: String,
-    /// The basis of the amount: `measured`, `estimated`, `doubtful` or `corrected`.
-    pub quality: String,
-}
-
 /// A device that a customer's credential may read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -130,22 +90,4 @@ pub struct CustomerDevice {
     pub thing: B256,
     /// The ID, if the node knows it.
     pub id: Option<String>,
-}
-
-/// The proof of a bill and its terms. In a file, the bundles with the meter's readings follow it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct BillProof {
-    /// The number of the total.
-    pub measurement: U64,
-    /// The index of the meter in the total's list.
-    pub meter: u32,
-    /// The ABI encoding of the tariff, whose hash is in the terms.
-    pub tariff: Bytes,
-    /// The ABI encoding of the list of meters, whose hash is in the terms.
-    pub meters: Bytes,
-    /// The receipts with the terms, the meter's exchanges, the bill and its correction.
-    pub receipts: ProofBundle,
-    /// The requests for the bundles that must follow. The verifier ignores them.
-    pub readings: Vec<BundleRequest>,
 }

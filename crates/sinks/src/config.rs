@@ -49,7 +49,7 @@ pub struct SinkConfig {
     /// before it [default: earliest]
     #[arg(long, value_name = "BLOCK")]
     pub from_block: Option<StartBlock>,
-    /// Kinds of events to deliver: reading, firing, request and erasure, or none [default: the first three]
+    /// Kinds of events to deliver: reading, firing, request, agreement and erasure, or none [default: the first four]
     #[arg(long, value_name = "KINDS", value_delimiter = ',', help_heading = "Filter")]
     pub events: Option<Vec<String>>,
     /// Also deliver the private readings that the node holds, with their erasures and gaps. It needs an API key with the
@@ -73,10 +73,11 @@ impl fmt::Debug for SinkConfig {
 impl SinkConfig {
     /// Returns the kinds of events to deliver.
     pub(crate) fn kinds(&self) -> Result<Vec<EventKind>, SinkError> {
-        let invalid =
-            |name| SinkError::config(format!("--events: {name} is not reading, firing, request, erasure or none"));
+        let invalid = |name| {
+            SinkError::config(format!("--events: {name} is not reading, firing, request, agreement, erasure or none"))
+        };
         let mut kinds = match &self.events {
-            None => vec![EventKind::Reading, EventKind::Firing, EventKind::Request],
+            None => vec![EventKind::Reading, EventKind::Firing, EventKind::Request, EventKind::Agreement],
             Some(names) => {
                 let names = names.iter().filter(|name| *name != "none");
                 names

@@ -70,6 +70,7 @@ pub(crate) fn format_day(day: u32) -> String {
 pub(crate) enum RecordKind {
     Firing,
     Request,
+    Agreement,
     Contract,
     Erasure,
     Gap,
@@ -98,7 +99,7 @@ impl Event {
     }
 
     /// Returns the key whose events must stay in order: the thing's ID if it has one, or else its identifier, the
-    /// contract, the requester or the trigger.
+    /// contract, the requester, the trigger or the agreement.
     pub(crate) fn key(&self) -> String {
         match (&self.source, &self.body) {
             // The events of a private stream share a key, so that an erasure cannot overtake the readings that it covers.
@@ -111,7 +112,9 @@ impl Event {
             (Some(source), _) => source.id.clone().unwrap_or_else(|| source.thing.to_string()),
             (None, Body::Reading(reading)) => reading.subject.to_string(),
             (None, Body::Record(_, members)) => {
-                let key = ["address", "requester", "triggerId"].iter().find_map(|name| members.get(*name)?.as_str());
+                let key = ["address", "requester", "triggerId", "agreementId"]
+                    .iter()
+                    .find_map(|name| members.get(*name)?.as_str());
                 key.unwrap_or_default().to_owned()
             }
         }
@@ -152,6 +155,7 @@ impl Event {
             Body::Reading(_) => "pervade.reading.v1",
             Body::Record(RecordKind::Firing, _) => "pervade.firing.v1",
             Body::Record(RecordKind::Request, _) => "pervade.request.v1",
+            Body::Record(RecordKind::Agreement, _) => "pervade.agreement.v1",
             Body::Record(RecordKind::Contract, _) => "pervade.contract-event.v1",
             Body::Record(RecordKind::Erasure, _) => "pervade.erasure.v1",
             Body::Record(RecordKind::Gap, _) => "pervade.gap.v1",

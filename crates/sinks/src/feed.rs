@@ -303,6 +303,14 @@ impl Feed {
                 });
                 (RecordKind::Gap, members)
             }
+            EventDetail::Agreement(it) => {
+                let members = json!({
+                    "agreementId": it.agreement.to_string(), "kind": it.kind, "period": it.period,
+                    "supplier": it.supplier, "customer": it.customer, "currency": it.currency, "due": it.due,
+                    "atRisk": it.at_risk, "deadline": it.deadline.map(|time| format_time(time.saturating_mul(1_000))),
+                });
+                (RecordKind::Agreement, members)
+            }
             EventDetail::Contract { address, topics, data } => {
                 let decoded = data.as_ref().and_then(|data| self.contracts.decode(address, &topics, data));
                 let (event, args) = decoded.map(|log| (log.name, log.arguments)).unzip();

@@ -31,7 +31,7 @@ mod export;
 mod feed;
 mod sink;
 
-pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedBill, ProvedReading};
+pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedReading};
 pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
 pub use cursor::{Backlog, Cursor};
 pub use destination::read_cursor;

@@ -1,7 +1,6 @@
 //! What an account can do next in an agreement, with transactions that are ready to sign.
 use super::{
     Agreement,
-    details::percent,
     draft::resolve_account,
     error::{Deadline, Result, invalid},
     names::{TOKEN_GAS_MAX, currency_of, member_of, token_currency},
@@ -11,9 +10,9 @@ use super::{
 use crate::{api::Api, params::Arguments};
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::{SolCall, sol};
-use pervade_billing::money::{Currency, parse_decimal};
+use pervade_billing::money::{Currency, format_percent, parse_percent};
 use pervade_contracts::agreements::{
-    AGREEMENTS_ADDRESS, FULL_SHARE, IAgreements, Offer, Phase, ROLE_ARBITER, ROLE_REFEREE, Statement,
+    AGREEMENTS_ADDRESS, IAgreements, Offer, Phase, ROLE_ARBITER, ROLE_REFEREE, Statement,
 };
 use pervade_rpc_types::{
     ActionKind, ActionRequest, AgreementAction, AgreementStatus, PeriodStage, PreparedTransaction,
@@ -49,7 +48,7 @@ fn unprepared(kind: ActionKind, label: impl Into<String>, is_awaited: bool) -> A
 }
 
 fn money(currency: &Currency, amount: U256) -> String {
-    format!("{} {}", currency.format(amount.saturating_to()), currency.code)
+    currency.show(amount.saturating_to())
 }
 
 /// Returns this node's agent if it belongs to an account's member. Another member's agent could state against it.
@@ -95,7 +94,8 @@ pub(super) fn prepare(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementA
     let (kind, account) = (request.kind, request.account);
     let agreement = match (kind, request.agreement) {
         (ActionKind::SetAgent, _) => {
-            let missing = || invalid("agent: this node has no agent of the account's member; name a key that you trust");
+            let missing =
+                || invalid("agent: this node has no agent of the account's member; name a key that you trust");
             return Ok(set_agent(request.agent.or(own_agent(api, account)?).ok_or_else(missing)?));
         }
         (ActionKind::Consent | ActionKind::Decline, None) => return consent_by_policy(api, &request),
@@ -107,7 +107,8 @@ pub(super) fn prepare(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementA
         return successors::propose(&actor, successor);
     }
     let mut possible = actor.actions()?;
-    possible.retain(|it| it.kind == kind && (it.period.is_none() || request.period.is_none_or(|at| it.period == Some(at))));
+    possible
+        .retain(|it| it.kind == kind && (it.period.is_none() || request.period.is_none_or(|at| it.period == Some(at))));
     let found = match &possible[..] {
         [found] => found.clone(),
         [] if kind == ActionKind::Withdraw => return Err(invalid(format!("{account} has nothing to withdraw"))),
@@ -177,7 +178,8 @@ impl Actor<'_> {
 
     fn on_offer(&self) -> Result<Vec<AgreementAction>> {
         let (offer, account) = (self.offer(), self.account);
-        let decline = |label: &str| action(ActionKind::Decline, label, &IAgreements::declineCall { offer: self.offer() });
+        let decline =
+            |label: &str| action(ActionKind::Decline, label, &IAgreements::declineCall { offer: self.offer() });
         if self.agreement.status() != AgreementStatus::Offered {
             let is_awaited = self.is_party() && self.funded() > 0;
             let cancel = AgreementAction { is_awaited, ..decline("Cancel the expired offer, and free its deposits") };
@@ -243,10 +245,13 @@ impl Actor<'_> {
         let (agreement, number, mut all) = (self.agreement, period + 1, Vec::new());
         let state = &agreement.record(period)?.state;
         let is_overdue = state.hasPassed && period == agreement.state.decided;
-        let proceed =
-            |label: String| action(ActionKind::Proceed, label, &IAgreements::proceedCall { offer: self.offer(), period });
+        let proceed = |label: String| {
+            action(ActionKind::Proceed, label, &IAgreements::proceedCall { offer: self.offer(), period })
+        };
         match agreement.stage(period) {
-            PeriodStage::Open if !state.hasDeadline => all.push(proceed(format!("Start the waiting time of period {number}"))),
+            PeriodStage::Open if !state.hasDeadline => {
+                all.push(proceed(format!("Start the waiting time of period {number}")))
+            }
             PeriodStage::Open if is_overdue => all.push(proceed(format!("Close period {number}"))),
             PeriodStage::Closed if is_overdue => all.push(proceed(format!("Refer period {number} to the arbiter"))),
             PeriodStage::Held => {
@@ -259,11 +264,19 @@ impl Actor<'_> {
                 if state.hasPassed {
                     let (offer, statement) = (self.offer(), self.statement(period)?);
                     let label = format!("Divide the held amount of period {number} by the default share");
-                    all.push(action(ActionKind::Proceed, label, &IAgreements::shareByDefaultCall { offer, period, statement }));
+                    all.push(action(
+                        ActionKind::Proceed,
+                        label,
+                        &IAgreements::shareByDefaultCall { offer, period, statement },
+                    ));
                 }
             }
             PeriodStage::Settled if !self.unpaid(period)?.is_empty() => {
-                all.push(unprepared(ActionKind::RecordPayment, format!("Record the payment of period {number}"), false));
+                all.push(unprepared(
+                    ActionKind::RecordPayment,
+                    format!("Record the payment of period {number}"),
+                    false,
+                ));
             }
             _ => {}
         }
@@ -289,7 +302,8 @@ impl Actor<'_> {
         let left = self.agreement.state.maxPeriods.saturating_sub(self.funded());
         let count = (1..=left).find(|count| u128::try_from(amount).ok() == Some(self.rate() * u128::from(*count)));
         let rate = money(&currency, U256::from(self.rate()));
-        Ok(self.funded() + count.ok_or_else(|| invalid(format!("amount: pay {rate} for each of 1 to {left} periods")))?)
+        Ok(self.funded()
+            + count.ok_or_else(|| invalid(format!("amount: pay {rate} for each of 1 to {left} periods")))?)
     }
 
     fn fund(&self, periods: u16) -> Result<AgreementAction> {
@@ -315,7 +329,7 @@ impl Actor<'_> {
         })?;
         let verb = if self.is_party() { "Propose" } else { "Rule" };
         let payees = if offer.payees == [offer.supplier] { "the supplier gets" } else { "the payees get" };
-        let listed = Vec::from_iter(named.iter().copied().map(percent)).join(", ");
+        let listed = Vec::from_iter(named.iter().copied().map(format_percent)).join(", ");
         let label = format!("{verb} that {payees} {listed} of the held amount of period {}", period + 1);
         let shares = named.into_iter().cycle().take(offer.payees.len()).collect();
         Ok(action(ActionKind::Share, label, &IAgreements::shareCall { offer, period, statement, shares }))
@@ -361,8 +375,7 @@ impl Actor<'_> {
 
 /// Parses a percentage into basis points. The sign is required, because `0.7` could also mean 70%.
 fn parse_share(text: &str) -> Option<u16> {
-    let points = parse_decimal(text.trim().strip_suffix('%')?.trim(), 2).ok()?;
-    u16::try_from(points).ok().filter(|points| *points <= FULL_SHARE)
+    parse_percent(text).ok().filter(|_| text.contains('%'))
 }
 
 #[cfg(test)]
@@ -373,6 +386,5 @@ mod tests {
     fn shares_are_exact_percentages() {
         assert_eq!(["0%", "12.34 %", "100%"].map(parse_share), [Some(0), Some(1_234), Some(10_000)]);
         assert_eq!(["0.7", "100.01%", "-1%", "1.234%"].map(parse_share), [None; 4]);
-        assert!((0..=FULL_SHARE).all(|share| parse_share(&percent(share)) == Some(share)));
     }
 }

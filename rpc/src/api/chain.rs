@@ -1,6 +1,7 @@
 //! The state that all method handlers share.
 use crate::{
     RpcConfig, RpcContext, RpcError, RpcLimits,
+    agreements::AgreementCache,
     block_id::{BlockId, BlockNumber},
     catalog::CatalogHandle,
     clients::Clients,
@@ -45,6 +46,7 @@ pub(crate) struct Api {
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
     pub(crate) tombstones: TombstoneCache,
+    pub(crate) agreements: AgreementCache,
     pub(crate) gateways: Contacts,
     /// The catalog of things, if the explorer is enabled.
     pub(crate) catalog: Option<CatalogHandle>,
@@ -81,7 +83,20 @@ impl Api {
         let namespaces = Namespaces { http: config.http_api.clone(), ws: config.ws_api.clone() };
         let (filters, tips) = (Filters::start(FILTER_IDLE_MAX), RecentTips::default());
         let (tombstones, gateways) = (TombstoneCache::default(), Contacts::default());
-        Self { context, limits, clients, heavy, filters, tips, tombstones, gateways, catalog, namespaces, describe }
+        Self {
+            context,
+            limits,
+            clients,
+            heavy,
+            filters,
+            tips,
+            tombstones,
+            agreements: AgreementCache::default(),
+            gateways,
+            catalog,
+            namespaces,
+            describe,
+        }
     }
 
     pub(crate) fn storage(&self) -> &Storage {

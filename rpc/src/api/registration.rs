@@ -134,6 +134,7 @@ impl Module {
 fn arguments<'a>(params: &'a Params<'_>, max: usize, extensions: &Extensions) -> Result<Arguments<'a>, RpcError> {
     let mut arguments = Arguments::new(params, max)?.with_private_role(has_private_role(extensions));
     arguments.tenancy = extensions.get::<Roles>().and_then(Roles::tenancy);
+    arguments.customer = extensions.get::<Roles>().filter(|roles| roles.is_customer()).copied().map(Box::new);
     Ok(arguments)
 }
 

@@ -58,27 +58,16 @@ fn logs(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     json(&LogPageJson { logs, next: next.map(|cursor| Quantity(cursor.cursor())) })
 }
 
-/// An event and the transaction that emitted it.
-pub(crate) struct Emitted<E> {
-    pub(crate) event: E,
-    pub(crate) block: u64,
-    pub(crate) transaction: usize,
-}
-
 /// Returns all retained events of a contract that have these indexed arguments, newest first.
-pub(crate) fn events<E: SolEvent>(
-    api: &Api,
-    address: Address,
-    indexed: &[Option<B256>],
-) -> Result<Vec<Emitted<E>>, RpcError> {
+pub(crate) fn events<E: SolEvent>(api: &Api, address: Address, indexed: &[Option<B256>]) -> Result<Vec<E>, RpcError> {
     let topics = [Some(E::SIGNATURE_HASH)].iter().chain(indexed).map(|topic| Vec::from_iter(*topic)).collect();
     let query = LogQuery::over_all(LogFilter { addresses: vec![address], topics });
     let (mut found, mut cursor, started) = (Vec::new(), None, Instant::now());
     while started.elapsed() <= api.limits.call_time_max {
-        let next = walk(api, &query, cursor, |block, receipts, (transaction, position, _)| {
+        let next = walk(api, &query, cursor, |_, receipts, (transaction, position, _)| {
             let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
             let event = log.and_then(|log| E::decode_log_data(&log.data).ok());
-            found.extend(event.map(|event| Emitted { event, block: block.number(), transaction }));
+            found.extend(event);
             Ok(true)
         })?;
         let Some(next) = next else { return Ok(found) };

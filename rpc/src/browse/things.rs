@@ -203,7 +203,7 @@ fn page(api: &Api, filter: ThingFilter) -> Result<ThingPage, RpcError> {
 pub(crate) fn instances(api: &Api, fleet: B256) -> Result<BTreeSet<B256>, RpcError> {
     let (view, started) = (api.storage().latest_view(), Instant::now());
     let enrolled = events::<IThings::Enrolled>(api, THINGS_ADDRESS, &[None, Some(fleet)])?;
-    let mut found: BTreeSet<_> = enrolled.iter().map(|it| it.event.thing).collect();
+    let mut found: BTreeSet<_> = enrolled.iter().map(|it| it.thing).collect();
     let mut next = (api.storage().first_block() > 0).then(ContentCursor::default);
     while let Some(from) = next {
         if started.elapsed() > api.limits.call_time_max {

@@ -1,7 +1,8 @@
-//! Finds the events that are logs: trigger firings, request results, erasures and the logs of contracts.
+//! Finds the events that are logs: trigger firings, request results, erasures, agreements and the logs of contracts.
 use super::{BYTES_PER_EVENT, missing_block};
 use crate::{
     RpcError,
+    agreements::{FEED_SIGNATURES, feed_event},
     api::Api,
     private::{decode_log, latest_state},
     things::decode_enum,
@@ -13,6 +14,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrivateStreams::{Committed, Erased},
     IThings::{StatusChanged, Triggered, reportCall},
+    addresses::AGREEMENTS_ADDRESS,
 };
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
@@ -23,7 +25,7 @@ use std::time::{Duration, Instant};
 
 /// The maximum number of blocks whose logs one page covers.
 const RANGE_BLOCKS_MAX: u64 = 65_536;
-/// The maximum number of blocks whose receipts one page reads, for the precompile and for contracts each.
+/// The maximum number of blocks whose receipts one page reads, for each source of logs.
 const CANDIDATES_MAX: usize = 1_024;
 /// The time after which a page ends with the current block.
 const READ_TIME_MAX: Duration = Duration::from_secs(1);
@@ -80,6 +82,10 @@ pub(super) fn candidates(
     let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).chain(commitments).collect();
     let searches = [
         (!signatures.is_empty()).then(|| LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![signatures] }),
+        filter
+            .kinds
+            .contains(&EventKind::Agreement)
+            .then(|| LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics: vec![FEED_SIGNATURES.into()] }),
         (!filter.contract.is_empty()).then(|| LogFilter { addresses: filter.contract.clone(), topics: Vec::new() }),
     ];
     let mut blocks = Vec::new();
@@ -168,6 +174,11 @@ impl LogReader<'_> {
         }
         if is(EventKind::Erasure, Erased::SIGNATURE_HASH) {
             return Ok(Some(erasure(&decode_event(log)?)));
+        }
+        if self.filter.kinds.contains(&EventKind::Agreement)
+            && let Some(event) = feed_event(self.api, log, self.filter)?
+        {
+            return Ok(Some(Decoded { thing: None, detail: EventDetail::Agreement(event), bytes: 0 }));
         }
         Ok(self.filter.contract.contains(&log.address).then(|| {
             let data = Some(log.data.data.clone()).filter(|data| data.len() <= DATA_BYTES_MAX);

@@ -1,35 +1,32 @@
 //! `pervade_getConsumption`, which returns the increases of counters per hour, day or month.
-use super::{
-    PAGE_TIME_MAX, Target,
-    billed::{self, BilledView, Sample},
-    periods::{Interval, boundaries},
-    totals::Total,
-};
+use super::periods::{Interval, boundaries};
 use crate::{
     RpcError,
     api::Api,
     browse::instances,
     observations::{HistoryArguments, Search},
     params::{Arguments, Number64},
-    private::PrivateView,
+    private::{PrivateView, Selection},
 };
 use alloy_primitives::{B256, U256};
 use pervade_evm_ext::mapping;
-use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption, TrustLevel};
+use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption};
 use pervade_semantics::{
     Property, TimeSource, ValueKind,
-    counter::{Counter, Curve, Exchange, Quality, Reading, Series},
+    counter::{Counter, Curve, Quality, Reading, Series},
 };
-use pervade_storage::{Direction, IndexedObservation, ObservationOrder};
+use pervade_storage::{Direction, IndexedObservation, ObservationFilter, ObservationOrder};
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 /// The maximum number of meters per page.
 const METERS_MAX: u64 = 256;
+/// The time after which a page ends with the current meter.
+const PAGE_TIME_MAX: Duration = Duration::from_secs(1);
 /// The number of observations beyond each end of the range that help to judge those inside.
 const MARGIN: usize = 64;
 /// The search for the next readings in the range.
@@ -40,7 +37,7 @@ const INSIDE: Search = Search {
     from_time_ms: None,
     shares: 1,
 };
-/// The longest time between two readings that is not a gap, unless a total says otherwise, in seconds.
+/// The longest time between two readings that is not a gap, in seconds.
 const GAP_SECONDS: u64 = 3_600;
 
 #[derive(Deserialize)]
@@ -71,26 +68,21 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<ConsumptionPa
         return Ok(ConsumptionPage { periods, ..ConsumptionPage::default() });
     }
 
-    let target = Target::new(api, has_private_role, query.source, query.fleet)?;
+    let name = query.source.xor(query.fleet);
+    let name = name.ok_or_else(|| RpcError::argument(0, "either a source or a fleet is required"))?;
+    let names = ObservationFilter { sources: vec![name], ..ObservationFilter::default() };
     let limit = query.limit.map_or(METERS_MAX, |Number64(limit)| limit.clamp(1, METERS_MAX)) as usize;
-    let devices: Vec<_> = match target.device {
+    let devices: Vec<_> = match query.source {
         Some(device) => vec![device],
-        None if target.is_private => {
+        None if Selection::of(api, &names, has_private_role, false)?.is_some() => {
             let view = PrivateView::open(api, has_private_role)?;
-            view.check_reader(target.thing)?;
-            view.store().devices(target.thing, query.cursor, limit + 1)?.iter().map(|device| device.tag).collect()
+            view.check_reader(name)?;
+            view.store().devices(name, query.cursor, limit + 1)?.iter().map(|device| device.tag).collect()
         }
-        None => instances(api, target.thing)?.into_iter().filter(|device| Some(*device) > query.cursor).collect(),
+        None => instances(api, name)?.into_iter().filter(|device| Some(*device) > query.cursor).collect(),
     };
     let (page, property) = (ConsumptionPage { periods, ..ConsumptionPage::default() }, query.property);
-    let mut run = Run { api, has_private_role, started, property, boundaries, times, totals: Vec::new(), page };
-    for measurement in target.totals(api)? {
-        run.check_time()?;
-        let is_relevant = |total: &Total| devices.iter().take(limit).any(|device| total.source(*device).is_some());
-        if let Some(total) = Total::load(api, measurement, &run.times)?.filter(is_relevant) {
-            run.totals.push(BilledView::new(api, measurement, total)?);
-        }
-    }
+    let mut run = Run { api, has_private_role, started, property, boundaries, times, page };
     for (device, count) in devices.iter().zip(1..) {
         run.add(*device)?;
         if count < devices.len() && (count == limit || started.elapsed() > PAGE_TIME_MAX) {
@@ -110,15 +102,13 @@ struct Run<'a> {
     property: Option<B256>,
     boundaries: Vec<u64>,
     times: Range<u64>,
-    /// The totals that touch the range, newest first.
-    totals: Vec<BilledView>,
     page: ConsumptionPage,
 }
 
 /// The readings of one meter with the same property, unit and scale.
 #[derive(Default)]
 struct Register {
-    samples: Vec<Sample>,
+    series: Series,
     /// The number of observations in the range that cannot count.
     unusable: usize,
 }
@@ -126,17 +116,9 @@ struct Register {
 impl Register {
     /// Returns whether only an earlier reading can tell if the first increase is the end of a run of spurious zeros.
     fn rises_from_zero(&self) -> bool {
-        let mut readings = self.samples.iter().map(|sample| sample.reading);
+        let mut readings = self.series.readings.iter();
         readings.clone().min().is_some_and(|first| first.value == 0) && readings.any(|reading| reading.value > 0)
     }
-}
-
-/// The limits of a device's counter, and the time in which it has served as a meter.
-struct Installation {
-    counter: Counter,
-    max_gap: u64,
-    service: Range<u64>,
-    exchanges: Vec<Exchange>,
 }
 
 fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
@@ -222,36 +204,21 @@ impl Run<'_> {
             return Ok(());
         }
         let mut registers = BTreeMap::<_, Register>::new();
-        let insert = |registers: &mut BTreeMap<_, Register>,
-                      IndexedObservation { block, record }: IndexedObservation| {
-            let (time, is_signed) = (record.time_ms / 1_000, record.trust_level == TrustLevel::Device as u8);
+        let insert = |registers: &mut BTreeMap<_, Register>, IndexedObservation { record, .. }: IndexedObservation| {
+            let time = record.time_ms / 1_000;
             let is_usable = record.kind == ValueKind::Number as u8 && record.time_source != TimeSource::Fallback as u8;
             let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
             let register = registers.entry((position, record.unit, record.exponent)).or_default();
             match u64::try_from(record.number) {
-                Ok(value) if is_usable => {
-                    let (reading, mapping) = (Reading { time, value }, record.mapping_id);
-                    register.samples.push(Sample { device: record.source, reading, mapping, is_signed, block });
-                }
-                _ => register.unusable += usize::from(record.source == device && times.contains(&time)),
+                Ok(value) if is_usable => register.series.readings.push(Reading { time, value }),
+                _ => register.unusable += usize::from(times.contains(&time)),
             }
         };
         let mut take = |found| insert(&mut registers, found);
-        let mut wide = times.clone();
-        for view in self.billing(device) {
-            let context = view.context(&times);
-            wide = wide.start.min(context.start)..wide.end.max(context.end);
-            for other in view.total.devices_with(device).into_iter().filter(|other| *other != device) {
-                self.visit(select(other, context.clone()).retained(), &mut take)?;
-            }
-        }
-        for margin in [wide.start..times.start, times.end..wide.end].into_iter().filter(|it| !it.is_empty()) {
-            self.visit(select(device, margin).retained(), &mut take)?;
-        }
-        self.nearest(device, &ids, wide.end * 1_000..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
+        self.nearest(device, &ids, times.end * 1_000..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
         let gaps = self.visit(select(device, times.clone()), &mut take)?;
         self.page.gaps.extend(gaps);
-        let mut before_ms = Some(wide.start * 1_000);
+        let mut before_ms = Some(times.start * 1_000);
         while let Some(end_ms) = before_ms {
             self.check_time()?;
             let earlier = self.nearest(device, &ids, 0..end_ms, Direction::Backward)?;
@@ -261,80 +228,26 @@ impl Run<'_> {
         }
         for ((position, unit, exponent), register) in registers {
             let (property, iri) = (counters[position].id, Some(counters[position].iri.clone()));
-            let (values, rejected) = self.consumption(device, property, &register);
+            let (values, rejected) = self.consumption(&register);
             self.page.add(ConsumptionSeries { property, iri, unit, exponent, meters: 1, rejected, values });
         }
         Ok(())
     }
 
-    /// Returns the totals that bill a device for a part of the range, newest first.
-    fn billing(&self, device: B256) -> impl Iterator<Item = &BilledView> {
-        self.totals.iter().filter(move |view| {
-            view.total.source(device).is_some() && !overlap(&view.total.period(), &self.times).is_empty()
-        })
-    }
-
-    /// Returns what the totals say about a device outside of their periods too. The limits of the newest one prevail.
-    fn installation(&self, device: B256, property: B256) -> Installation {
-        let (mut counter, mut max_gap, mut service) = (Counter::UNLIMITED, GAP_SECONDS, 0..u64::MAX);
-        let mut exchanges = Vec::new();
-        for BilledView { total, .. } in self.totals.iter().rev() {
-            let Some(((meter, _), index)) = total.source(device).zip(total.register(property)) else { continue };
-            (counter, max_gap) = (billed::counter(&total.tariff.registers[index]), total.tariff.maxGapSeconds.into());
-            for (removed, exchange) in total.exchanges_of(meter) {
-                match (removed == device, exchange.successor.device == device) {
-                    (false, false) => continue,
-                    (true, false) => service.end = exchange.time,
-                    (false, true) if service.end == u64::MAX => service.start = exchange.time,
-                    (_, true) => service.end = u64::MAX,
-                }
-                let exchange = Exchange {
-                    time: exchange.time,
-                    last: exchange.last[index],
-                    first: exchange.first[index],
-                    is_pinned: false,
-                };
-                if !exchanges.contains(&exchange) {
-                    exchanges.push(exchange);
-                }
-            }
-        }
-        Installation { counter, max_gap, service, exchanges }
-    }
-
     /// Returns the consumption in each period, and the number of readings that do not count.
-    fn consumption(&self, device: B256, property: B256, register: &Register) -> (Vec<PeriodConsumption>, u64) {
-        let Installation { counter, max_gap, service, exchanges } = self.installation(device, property);
-        let own = register.samples.iter().filter(|it| it.device == device && service.contains(&it.reading.time));
-        let series = Series { readings: own.map(|it| it.reading).collect(), exchanges, is_pinned: false };
-        let ((unbilled, outliers), shown) = (validate(&counter, &series), overlap(&service, &self.times));
-        let billed = self.billing(device).filter_map(|view| {
-            view.curve(device, property, &register.samples)
-                .map(|(curve, accepted)| (view.total.period(), curve, accepted))
-        });
-        let billed = Vec::from_iter(billed);
-        let billed_at = |time: u64| billed.iter().find(|(period, ..)| period.contains(&time));
+    fn consumption(&self, register: &Register) -> (Vec<PeriodConsumption>, u64) {
+        let (curve, outliers) = validate(&Counter::UNLIMITED, &register.series);
         let values = self.boundaries.windows(2).map(|pair| {
-            let (mut rest, mut quantity, mut quality) =
-                (overlap(&(pair[0]..pair[1]), &shown), U256::ZERO, Quality::Measured);
-            while !rest.is_empty() {
-                let ends = billed.iter().flat_map(|(period, ..)| [period.start, period.end]);
-                let end = ends.filter(|end| *end > rest.start).fold(rest.end, u64::min);
-                let curve = billed_at(rest.start).map_or(&unbilled, |(_, curve, _)| curve);
-                let part = curve.consumption(rest.start..end, max_gap);
-                (rest.start, quantity, quality) =
-                    (end, quantity + U256::from(part.quantity), quality.max(part.quality));
+            let times = overlap(&(pair[0]..pair[1]), &self.times);
+            if times.is_empty() {
+                return PeriodConsumption::default();
             }
-            let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(quality == it));
-            PeriodConsumption { quantity, estimated, doubtful }
+            let part = curve.consumption(times, GAP_SECONDS);
+            let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(part.quality == it));
+            PeriodConsumption { quantity: U256::from(part.quantity), estimated, doubtful }
         });
-        let is_rejected = |it: &Reading| {
-            shown.contains(&it.time)
-                && series.exchanges.iter().all(|exchange| exchange.time != it.time)
-                && billed_at(it.time).map_or_else(|| outliers.contains(it), |(.., accepted)| !accepted.contains(it))
-        };
-        let rejected = BTreeSet::from_iter(series.readings.iter().copied().filter(is_rejected));
-        (values.collect(), (register.unusable + rejected.len()) as u64)
+        let rejected = outliers.iter().filter(|it| self.times.contains(&it.time)).count();
+        (values.collect(), (register.unusable + rejected) as u64)
     }
 }
 

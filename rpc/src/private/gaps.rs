@@ -26,7 +26,7 @@ pub(crate) struct TombstoneCache(Mutex<B256Map<Arc<Vec<Tombstone>>>>);
 
 impl TombstoneCache {
     /// Returns at least the first `count` tombstones of a stream, if the state has them.
-    pub(super) fn get(
+    pub(crate) fn get(
         &self,
         state: &mut PrivateState<'_, StateView>,
         stream: B256,

@@ -1,8 +1,7 @@
 //! Derives the schemas of results from the types in `pervade-rpc-types`.
 use pervade_rpc_types::{
-    AggregatePage, BillPage, ConsumptionPage, CustomerDevice, EventPage, GatewayStreams, ObservationPage,
-    PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing, RequestPage, ThingPage,
-    TypedDataDomain,
+    AggregatePage, ConsumptionPage, CustomerDevice, EventPage, GatewayStreams, ObservationPage, PrivateDefinition,
+    PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing, RequestPage, ThingPage, TypedDataDomain,
 };
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
@@ -14,7 +13,12 @@ pub(super) fn schemas() -> Map<String, Value> {
     settings.definitions_path = "/components/schemas".into();
     let mut generator = settings.into_generator();
     generator.subschema_for::<AggregatePage>();
-    generator.subschema_for::<BillPage>();
+    generator.subschema_for::<pervade_rpc_types::ActionRequest>();
+    generator.subschema_for::<pervade_rpc_types::AgreementBill>();
+    generator.subschema_for::<pervade_rpc_types::AgreementDetails>();
+    generator.subschema_for::<pervade_rpc_types::AgreementPage>();
+    generator.subschema_for::<pervade_rpc_types::AgreementQuery>();
+    generator.subschema_for::<pervade_rpc_types::BillQuery>();
     generator.subschema_for::<ConsumptionPage>();
     generator.subschema_for::<CustomerDevice>();
     generator.subschema_for::<EventPage>();

@@ -8,18 +8,16 @@
 //!
 //! Every reading is decoded from a proved receipt, and every name is checked against its hash. The selection is the only
 //! part of a bundle that is not proved. It decides which of the proved readings are returned.
-mod bill;
 mod completeness;
 mod counts;
 mod private;
 mod state;
 
-pub use bill::ProvedBill;
 pub use completeness::Completeness;
 
 use alloy_consensus::{Header, ReceiptEnvelope};
 use alloy_eips::Decodable2718;
-use alloy_primitives::{B256, I256, keccak256, map::B256Map};
+use alloy_primitives::{B256, I256, Log, keccak256, map::B256Map};
 use alloy_trie::{Nibbles, nodes::TrieNode, proof::verify_proof};
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange, ValidatorConfig};
 use pervade_contracts::{ISemantics::Observed, SigningDomain};
@@ -72,16 +70,6 @@ pub enum BundleError {
         expected: u64,
         /// The number of those in the file.
         found: u64,
-    },
-    /// A bill does not follow from the meter's readings.
-    #[error("the bill states the {what} {billed}, but the readings and the tariff give {computed}")]
-    WrongBill {
-        /// The part of the bill that differs.
-        what: &'static str,
-        /// The value on chain.
-        billed: i128,
-        /// The value that follows from the readings.
-        computed: i128,
     },
     /// The parts of the bundle do not fit together.
     #[error("{0}")]
@@ -197,11 +185,6 @@ impl BundleVerifier {
         if has_other_kind || is_private != (bundle.version == PRIVATE_BUNDLE_VERSION) {
             return Err(BundleError::Inconsistent("the file mixes the formats for public and private readings"));
         }
-        if let Some(expected) = self.genesis.as_ref().map(|genesis| genesis.chain.genesis_hash)
-            && expected != bundle.genesis_hash
-        {
-            return Err(BundleError::OtherChain { found: bundle.genesis_hash, expected });
-        }
         if let Some(proof) = &bundle.counts {
             private::require(self.selection.is_none(), "only the first bundle of a file can have counts")?;
             let header = self.anchor(bundle)?.verify(&proof.block, 0)?;
@@ -271,7 +254,31 @@ impl BundleVerifier {
             .transpose()
     }
 
+    /// Verifies the receipts of a bundle on their own, as for the proof of a bill, and returns all of their logs.
+    ///
+    /// # Errors
+    /// Returns an error if a block or a receipt is not part of the trusted chain.
+    pub fn verify_logs(&self, bundle: &ProofBundle) -> Result<Vec<Log>, BundleError> {
+        if bundle.version != PROOF_BUNDLE_VERSION {
+            return Err(BundleError::Version(bundle.version));
+        }
+        let (mut chain, mut logs, mut last) = (self.anchor(bundle)?, Vec::new(), 0);
+        for block in &bundle.blocks {
+            let header = chain.verify(&block.block, last)?;
+            last = header.number;
+            for receipt in &block.receipts {
+                logs.extend_from_slice(receipt_in(&header, receipt)?.logs());
+            }
+        }
+        Ok(logs)
+    }
+
     fn anchor<'a>(&self, bundle: &'a ProofBundle) -> Result<HeaderChain<'a>, BundleError> {
+        if let Some(expected) = self.genesis.as_ref().map(|genesis| genesis.chain.genesis_hash)
+            && expected != bundle.genesis_hash
+        {
+            return Err(BundleError::OtherChain { found: bundle.genesis_hash, expected });
+        }
         let changes = bundle.validator_changes.iter().peekable();
         let Some(trusted_hash) = self.checkpoint else {
             let missing = BundleError::Inconsistent("neither a genesis file nor a checkpoint is trusted");

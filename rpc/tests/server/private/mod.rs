@@ -25,7 +25,9 @@ use pervade_evm_ext::{
     private::{self as state, PrivateState},
 };
 use pervade_private_streams::{Access, Commitment, Definition, DeviceKey, DeviceMessage, Message, Scope, Span, Store};
-use pervade_rpc::{LocalCalls, MessageDates, PrivateProgress, PrivateStreams, RpcConfig};
+use pervade_rpc::{
+    AgreementHost, AgreementRecord, LocalCalls, MessageDates, PrivateProgress, PrivateStreams, RpcConfig,
+};
 use pervade_rpc_types::{PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, PrivateSubmission};
 use pervade_sinks::NodeClient;
 use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
@@ -40,7 +42,6 @@ const DAY_MS: u64 = 86_400_000;
 const START_MS: u64 = DAY as u64 * DAY_MS + DAY_MS / 2;
 const OWNER: u32 = 1;
 const READER: u32 = 2;
-const ARBITER: Address = Address::repeat_byte(0xab);
 /// The credential of a customer who has device 1.
 const CUSTOMER_KEY: &str = "key-of-a-customer";
 /// The same for a tenancy of 23 hours, which starts [`MOVE_IN_MS`] after [`START_MS`].
@@ -112,6 +113,23 @@ impl PrivateStreams for Service {
     }
 }
 
+/// The records of agreements. The node's own store has its own tests.
+#[derive(Default)]
+struct Records(parking_lot::Mutex<std::collections::BTreeMap<(B256, AgreementRecord), Vec<u8>>>);
+
+impl AgreementHost for Records {
+    fn agent(&self) -> Option<Address> {
+        Some(signer().address())
+    }
+    fn put(&self, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<(), String> {
+        self.0.lock().insert((offer, record), bytes.to_vec());
+        Ok(())
+    }
+    fn get(&self, offer: B256, record: AgreementRecord) -> Result<Option<Vec<u8>>, String> {
+        Ok(self.0.lock().get(&(offer, record)).cloned())
+    }
+}
+
 /// An in-process client, as a node gives to its sinks.
 struct Local(LocalCalls);
 
@@ -130,6 +148,7 @@ struct Fixture {
     node: TestNode,
     member: u32,
     service: Arc<Service>,
+    records: Arc<Records>,
     /// The store of the owner, which has every batch.
     origin: Store,
     definition: Definition,
@@ -143,6 +162,10 @@ struct Fixture {
 
 fn reader_key() -> PrivateKeySigner {
     PrivateKeySigner::from_slice(&[2; 32]).unwrap()
+}
+
+fn arbiter_key() -> PrivateKeySigner {
+    PrivateKeySigner::from_slice(&[4; 32]).unwrap()
 }
 
 fn device_key() -> PrivateKeySigner {
@@ -167,15 +190,15 @@ impl Fixture {
     }
 
     async fn start_with(member: u32, is_fleet: bool, config: RpcConfig) -> Self {
-        let (owner, reader) = (signer().address(), reader_key().address());
+        let [owner, reader, arbiter] = [signer(), reader_key(), arbiter_key()].map(|key| key.address());
         let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
         let network = NetworkParams {
             timestamp: START_MS / 1_000,
-            funded: [owner, reader].map(|account| (account, U256::from(10).pow(U256::from(21)))).into(),
+            funded: [owner, reader, arbiter].map(|account| (account, U256::from(10).pow(U256::from(21)))).into(),
             members: vec![
                 MemberConfig::new("owner", owner),
                 MemberConfig::new("reader", reader),
-                MemberConfig::new("arbiter", ARBITER),
+                MemberConfig::new("arbiter", arbiter),
             ],
             precompiles: PrecompileActivations::all_from_genesis(),
             protocol_version: ProtocolVersion::LATEST,
@@ -202,8 +225,12 @@ impl Fixture {
         let mut keys = vec![api_key(PRIVATE_KEY, "read,send,private"), api_key(OTHER_KEY, "read,send,debug")];
         keys.extend(customers);
         let (config, private) = (RpcConfig { keys, explorer: true, ..config }, service.clone());
-        let mut node =
-            TestNode::start_on(spec, StorageOptions::default(), config, |it| it.private = Some(private)).await;
+        let records = Arc::new(Records::default());
+        let mut node = TestNode::start_on(spec, StorageOptions::default(), config, |it| {
+            it.private = Some(private);
+            it.agreements = Some(records.clone());
+        })
+        .await;
         node.url = format!("{}/{PRIVATE_KEY}", node.url);
         node.storage.start_observation_index(1).unwrap();
 
@@ -232,6 +259,7 @@ impl Fixture {
             node,
             member,
             service,
+            records,
             origin,
             stream: definition.stream(),
             definition,

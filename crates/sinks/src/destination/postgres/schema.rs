@@ -114,6 +114,23 @@ const REQUESTS: Table = Table {
         ],
     ],
 };
+const AGREEMENT_EVENTS: Table = Table {
+    name: "agreement_events",
+    columns: &[
+        RECORD,
+        &[
+            required("agreement_id", "bigint"),
+            required("kind", "text"),
+            optional("period", "integer"),
+            optional("supplier", "text"),
+            optional("customer", "text"),
+            optional("currency", "text"),
+            optional("due", "numeric"),
+            optional("at_risk", "numeric"),
+            optional("deadline", TIME),
+        ],
+    ],
+};
 const CONTRACT_EVENTS: Table = Table {
     name: "contract_events",
     columns: &[
@@ -152,11 +169,12 @@ const GAPS: Table = Table {
         ],
     ],
 };
-const TABLES: [Table; 6] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, CONTRACT_EVENTS];
+const TABLES: [Table; 7] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, AGREEMENT_EVENTS, CONTRACT_EVENTS];
 /// The table of each kind of record.
-pub(super) const RECORD_TABLES: [(RecordKind, Table); 5] = [
+pub(super) const RECORD_TABLES: [(RecordKind, Table); 6] = [
     (RecordKind::Firing, FIRINGS),
     (RecordKind::Request, REQUESTS),
+    (RecordKind::Agreement, AGREEMENT_EVENTS),
     (RecordKind::Contract, CONTRACT_EVENTS),
     (RecordKind::Erasure, ERASURES),
     (RecordKind::Gap, GAPS),
@@ -169,6 +187,7 @@ const INDEXES: &str = "
     CREATE INDEX ON {schema}.reading_values (series_id, time);
     CREATE INDEX ON {schema}.firings (time);
     CREATE INDEX ON {schema}.requests (time);
+    CREATE INDEX ON {schema}.agreement_events (agreement_id);
     CREATE INDEX ON {schema}.contract_events (time);
 ";
 /// The view. `{index}` is the end of a reading's ID.

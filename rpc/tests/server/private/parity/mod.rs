@@ -1,4 +1,5 @@
 //! Checks that privacy changes who can see a reading, and nothing else that the book does not list.
+mod agreements;
 mod meters;
 mod model;
 mod mutations;

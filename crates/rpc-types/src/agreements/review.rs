@@ -1,0 +1,148 @@
+//! The review of an offer. See `docs/reference/review.md`.
+use crate::{BillAmounts, BillLine, OfferFile, PreparedTransaction};
+use alloc::{string::String, vec::Vec};
+use alloy_primitives::{Address, B256};
+use serde::{Deserialize, Serialize};
+
+/// The parameter of `pervade_draftAgreement`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct DraftRequest {
+    /// The offer.
+    pub offer: OfferFile,
+    /// The supplier or the customer, who will sign.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
+    pub account: Address,
+    /// The codes of the findings that the account accepts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<String>,
+}
+
+/// The parameter of `pervade_reviewAgreement`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ReviewRequest {
+    /// The agreement.
+    pub agreement: u64,
+    /// The account whose interests the review protects.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
+    pub account: Address,
+    /// The codes of the findings that the account accepts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<String>,
+}
+
+/// What an offer pays, and what speaks against signing it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct AgreementReview {
+    /// The offer's title.
+    pub title: String,
+    /// The currency of all amounts.
+    pub currency: String,
+    /// The parties, times, money, parameters, assumptions and sources, with exact numbers.
+    pub sections: Vec<ReviewSection>,
+    /// What the first item pays in several cases.
+    pub rehearsals: Vec<Rehearsal>,
+    /// The tolerance per period, summed over the items.
+    pub tolerance: String,
+    /// The largest gain from withheld readings that a search has found, for custom terms. It is no bound.
+    pub largest_gain: Option<String>,
+    /// Whom each side must trust, as sentences.
+    pub trust: Vec<String>,
+    /// The mappings of the sources.
+    pub mappings: Vec<ReviewedMapping>,
+    /// The problems, most severe first.
+    pub findings: Vec<ReviewFinding>,
+    /// Whether no finding is an error, and each one that needs an override has it.
+    pub is_approved: bool,
+    /// The transactions that offer or accept. The list is empty unless the review approves.
+    pub transactions: Vec<PreparedTransaction>,
+}
+
+/// A titled table of facts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ReviewSection {
+    /// The heading.
+    pub title: String,
+    /// The rows.
+    pub facts: Vec<ReviewFact>,
+}
+
+/// One fact about an offer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ReviewFact {
+    /// The name.
+    pub label: String,
+    /// The exact value, with its unit.
+    pub value: String,
+}
+
+/// The bill of one period with real or invented readings.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct Rehearsal {
+    /// `recent`, `perfect`, `bad` or `silent`.
+    pub name: String,
+    /// The readings, as a sentence.
+    pub description: String,
+    /// The lines of the bill.
+    pub lines: Vec<BillLine>,
+    /// The amounts, or `None` if the case could not be rehearsed.
+    pub amounts: Option<BillAmounts>,
+    /// The reason why there are no amounts.
+    pub failure: Option<String>,
+}
+
+/// A mapping that a source pins.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ReviewedMapping {
+    /// The mapping's ID.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub id: B256,
+    /// The name, if both the mapping and its model are bundled.
+    pub name: Option<String>,
+    /// The text of any other mapping.
+    pub document: Option<String>,
+    /// The text of that mapping's model.
+    pub model: Option<String>,
+}
+
+/// A reason not to sign.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ReviewFinding {
+    /// The name to list in `overrides`, such as `unknown-mapping`.
+    pub code: String,
+    /// The consequence.
+    pub severity: FindingSeverity,
+    /// The problem, and how to fix it.
+    pub message: String,
+    /// Whether the request has overridden the finding.
+    pub is_overridden: bool,
+}
+
+/// The consequence of a finding.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub enum FindingSeverity {
+    /// The offer cannot work, and no override helps.
+    #[default]
+    Error,
+    /// The review approves only if the request lists the finding's code.
+    Override,
+    /// The finding is for information.
+    Note,
+}

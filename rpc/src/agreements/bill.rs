@@ -1,0 +1,224 @@
+//! `pervade_getAgreementBill`, which returns one item's bill with the readings that explain it.
+use super::{
+    Evaluator,
+    choice::Choice,
+    decided::History,
+    error::Result,
+    evaluator::Billed,
+    names::{currency_of, device_name, property_of},
+    record::terms,
+    review::chart_limits,
+    sources::{Rejections, device_of},
+};
+use crate::{api::Api, params::Arguments};
+use alloy_primitives::I256;
+use pervade_billing::{
+    ItemBill, Period,
+    money::{Currency, format_percent, unit_label},
+    series::{Reading, Series},
+    view,
+};
+use pervade_contracts::agreements::Amount;
+use pervade_rpc_types::{
+    AgreementBill, BillAmounts, BillSeries, LeftOutReadings, PeriodStage, ReadingKind, SeriesGap, SeriesKind,
+    SeriesPoint,
+};
+use pervade_semantics::{Property, ValueKind};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most points of a chart.
+const POINTS_MAX: usize = 1_024;
+/// The most gaps that are shown. They are the longest ones.
+const GAPS_MAX: usize = 256;
+/// The multiple of a source's median interval beyond which a chart shows a gap. The terms have their own rule.
+const GAP_INTERVALS: u64 = 3;
+
+pub(super) fn bill(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementBill> {
+    let Choice { agreement, annex, period, item } =
+        Choice::of(api, arguments, &arguments.required(0)?, |it, index| it.period(index).start < it.now())?;
+    let (terms, currency) = (terms(api, &agreement.offer)?, currency_of(api, &agreement.offer)?);
+    let evaluator = Evaluator::of(api, &agreement, &annex, &terms)?;
+    let (history, times) = (History { agreement: &agreement, evaluator }, agreement.period(period));
+    let (record, stage) = (agreement.record(period)?, agreement.stage(period));
+    if record.decided.is_none() {
+        let as_of = (agreement.now() < times.end).then(|| agreement.time.max(times.start + 1));
+        let billed = history.preview(period, Period { end: as_of.unwrap_or(times.end), ..times }, item)?;
+        return Ok(AgreementBill { end: times.end, as_of, stage, ..show(&evaluator, item, &billed)? });
+    }
+    let decided = history.bills(period)?.items[item].clone();
+    let mut shown = match history.decided(period, item)? {
+        Some(billed) => show(&evaluator, item, &billed)?,
+        None => AgreementBill {
+            notes: vec!["This node does not have the readings of this bill; they may have been erased.".into()],
+            ..without_readings(times, item, &decided, &currency)
+        },
+    };
+    if let Some(&share) = record.settled.as_ref().and_then(|it| it.event.shares.get(decided.payee))
+        && decided.split.held > 0
+    {
+        let (held, code) = (&shown.amounts.held, &currency.code);
+        shown
+            .notes
+            .push(format!("The amount due includes {} of the {held} {code} that were held.", format_percent(share)));
+        let amount = Amount { due: decided.split.due, held: decided.split.held }.with_share(share);
+        (shown.amounts.due, shown.amounts.held) = (currency.format(amount), currency.format(0));
+    }
+    Ok(AgreementBill { stage, ..shown })
+}
+
+fn without_readings(period: Period, item: usize, billed: &ItemBill, currency: &Currency) -> AgreementBill {
+    let (range, held) = (billed.bill.amount, 0_i128.saturating_add_unsigned(billed.split.held));
+    let [least, estimate, most, due, held] =
+        [range.least, range.estimate, range.most, billed.split.due, held].map(|amount| currency.format(amount));
+    AgreementBill {
+        period: period.index as u32,
+        item: item as u32,
+        start: period.start,
+        end: period.end,
+        stage: PeriodStage::Open,
+        currency: currency.code.clone(),
+        lines: view::lines(&billed.bill, currency),
+        amounts: BillAmounts { least, estimate, most, due, held },
+        failure: billed.failure.clone(),
+        ..AgreementBill::default()
+    }
+}
+
+/// Describes the bill of an item for people.
+pub(super) fn show(evaluator: &Evaluator<'_>, item: usize, billed: &Billed) -> Result<AgreementBill> {
+    let (Evaluator { api, offer, annex, has_private_role, .. }, evidence) = (*evaluator, &billed.evidence);
+    let (period, bill) = (evidence.input.period, &evidence.bill);
+    let mut shown = without_readings(period, item, &evidence.item_bill(0), &currency_of(api, offer)?);
+    let end = bill.completed_at.unwrap_or(period.end).max(period.start).min(period.end);
+    for (index, (source, series)) in annex.items[item].sources.iter().zip(&billed.series).enumerate() {
+        let (property, device) = (property_of(api, source)?, device_name(api, has_private_role, source)?);
+        let name = property.as_ref().and_then(|it| it.iri.rsplit(['/', '#', ':']).next()).unwrap_or("unknown property");
+        let (kind, exponent) = property.as_ref().map_or((SeriesKind::Number, 0), |it| (kind_of(it), it.exponent));
+        let inside =
+            Vec::from_iter(series.readings.iter().copied().filter(|it| (period.start..=end).contains(&it.time)));
+        let point = |it: Reading| SeriesPoint { time: it.time, value: format_value(kind, exponent, it.value) };
+        shown.series.push(BillSeries {
+            label: format!("{name} of {device}"),
+            device: device_of(source),
+            kind,
+            unit: property.as_ref().map(|it| unit_label(&it.unit)).unwrap_or_default(),
+            count: inside.iter().filter(|it| it.time > period.start).count() as u64,
+            points: thinned(&inside).into_iter().map(point).collect(),
+            limits: chart_limits(api, offer, annex, item, index),
+            gaps: gaps(&series.readings, period.start, end),
+            left_out: left_out(series, billed.rejected.get(index)),
+        });
+    }
+    if let count @ 1.. = billed.missing_batches {
+        shown.notes.push(format!("This node lacks {count} batches of private readings, which can change the amounts."));
+    }
+    if let count @ 1.. = billed.omitted_batches {
+        shown.notes.push(format!("The arbiter has left out {count} batches of readings that it did not get in time."));
+    }
+    if let seconds @ 1.. = bill.deferred_seconds {
+        shown.notes.push(format!("The last {seconds} seconds will be billed once a later reading covers them."));
+    }
+    Ok(shown)
+}
+
+const fn kind_of(property: &Property) -> SeriesKind {
+    match property.kind {
+        ValueKind::Number if property.is_counter => SeriesKind::Counter,
+        ValueKind::Number => SeriesKind::Number,
+        ValueKind::Bool => SeriesKind::Bool,
+        ValueKind::Text | ValueKind::Bytes => SeriesKind::Text,
+        ValueKind::Position => SeriesKind::Position,
+    }
+}
+
+/// Formats a number at the scale of its property.
+pub(super) fn decimal(value: i128, exponent: i8) -> String {
+    ReadingKind::Number.format(I256::try_from(value).unwrap_or_default(), exponent, &[])
+}
+
+fn format_value(kind: SeriesKind, exponent: i8, value: i128) -> String {
+    match kind {
+        SeriesKind::Number | SeriesKind::Counter | SeriesKind::Bool => decimal(value, exponent),
+        // The terms see only the hash of a text.
+        SeriesKind::Text => format!("{value:#034x}"),
+        SeriesKind::Position => [value >> 64, i128::from(value as i64)].map(|degrees| decimal(degrees, -7)).join(","),
+    }
+}
+
+/// Keeps the first, the lowest, the highest and the last reading of each part of a series, as M4 aggregation does.
+fn thinned(readings: &[Reading]) -> Vec<Reading> {
+    if readings.len() <= POINTS_MAX {
+        return readings.to_vec();
+    }
+    let kept = readings.chunks(readings.len().div_ceil(POINTS_MAX / 4)).flat_map(|part| {
+        let (all, value) = (0..part.len(), |index: &usize| part[*index].value);
+        let indexes = [Some(0), all.clone().min_by_key(value), all.max_by_key(value), Some(part.len() - 1)];
+        BTreeSet::from_iter(indexes.into_iter().flatten()).into_iter().map(move |index| part[index])
+    });
+    kept.collect()
+}
+
+/// Returns the times from `start` to `end` in which a device has skipped numbers, or has paused for unusually long.
+fn gaps(readings: &[Reading], start: u64, end: u64) -> Vec<SeriesGap> {
+    let mut intervals = Vec::from_iter(readings.windows(2).map(|pair| pair[1].time.saturating_sub(pair[0].time)));
+    intervals.sort_unstable();
+    let longest = intervals.get(intervals.len() / 2).map_or(0, |median| GAP_INTERVALS * median.max(&1));
+    let (mut found, mut previous) = (Vec::new(), readings.first().map_or(start, |first| first.time.min(start)));
+    for (time, is_flagged) in readings.iter().map(|it| (it.time, it.has(Reading::AFTER_GAP))).chain([(end, false)]) {
+        let (from, to) = (previous.max(start), time.min(end));
+        if from < to && (is_flagged || time - previous > longest) {
+            found.push(SeriesGap { from, to });
+        }
+        previous = time;
+    }
+    found.sort_by_key(|gap| std::cmp::Reverse(gap.to - gap.from));
+    found.truncate(GAPS_MAX);
+    found.sort_by_key(|gap| gap.from);
+    found
+}
+
+fn left_out(series: &Series, rejected: Option<&BTreeMap<&'static str, Rejections>>) -> Vec<LeftOutReadings> {
+    let rejected = rejected.into_iter().flatten();
+    let mut all = BTreeMap::from_iter(rejected.map(|(reason, found)| ((*reason).to_owned(), found.clone())));
+    for reading in &series.left_out {
+        all.entry(reading.reason.to_string()).or_default().add(reading.time_ms);
+    }
+    all.into_iter().map(|(reason, Rejections { count, times })| LeftOutReadings { reason, count, times }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steady(count: usize, flags: u8) -> Vec<Reading> {
+        (1..=count as u64).map(|index| Reading { time: 10 * index, value: 5, flags }).collect()
+    }
+
+    #[test]
+    fn thinned_series_keeps_its_extremes_and_ends() {
+        assert_eq!(thinned(&steady(POINTS_MAX, 0)).len(), POINTS_MAX);
+        let mut all = steady(POINTS_MAX + 1, 0);
+        (all[101].value, all[102].value) = (250, -200);
+        let kept = thinned(&all);
+        assert!(kept.len() <= POINTS_MAX && kept.is_sorted_by_key(|it| it.time));
+        assert!([0, 101, 102, POINTS_MAX].iter().all(|index| kept.contains(&all[*index])));
+    }
+
+    #[test]
+    fn gaps_are_skipped_numbers_and_long_pauses() {
+        let spans = |all: &[Reading], end| Vec::from_iter(gaps(all, 15, end).iter().map(|gap| (gap.from, gap.to)));
+        let mut all = steady(14, 0);
+        all[1].flags = Reading::AFTER_GAP;
+        all.retain(|it| ![40, 50, 80, 90, 100].contains(&it.time));
+        assert_eq!(spans(&all, 171), [(15, 20), (70, 110), (140, 171)]);
+        assert_eq!(spans(&[], 99), [(15, 99)]);
+        let many = spans(&steady(GAPS_MAX + 2, Reading::AFTER_GAP), 10 * (GAPS_MAX as u64 + 2));
+        assert_eq!((many.len(), many[0]), (GAPS_MAX, (20, 30)));
+    }
+
+    #[test]
+    fn position_keeps_the_sign_of_each_half() {
+        let value = pervade_billing::series::position(-339_249_000, -5);
+        assert_eq!(format_value(SeriesKind::Position, 0, value), "-33.9249000,-0.0000005");
+    }
+}

@@ -1,0 +1,107 @@
+//! The reasons why a node cannot bill an agreement.
+use crate::{RpcError, api::Api};
+use alloy_primitives::B256;
+use pervade_storage::StorageError;
+use std::{collections::BTreeSet, ops::Range, time::Instant};
+
+pub(super) type Result<T, E = AgreementError> = std::result::Result<T, E>;
+
+/// The reason why a node cannot read or bill an agreement. Most name what it has to fetch.
+#[derive(Debug, thiserror::Error)]
+pub enum AgreementError {
+    /// The contract has no such agreement.
+    #[error("agreement {id} does not exist")]
+    Unknown {
+        /// The requested ID.
+        id: u64,
+    },
+    /// The node lacks the annex.
+    #[error("this node does not have the items of the offer yet; retry later, or use the node of a party")]
+    NoAnnex,
+    /// The node neither has the bills of a decided period nor can compute them again.
+    #[error(
+        "this node cannot reproduce the bills that have decided this or an earlier period; use the node of a party"
+    )]
+    NoBills {
+        /// The index of that period.
+        period: u16,
+        /// The root of its bills.
+        root: B256,
+    },
+    /// The private store lacks committed batches that overlap the period.
+    #[error("this node lacks {} batches of the private stream {stream}; see `pervade private status`", batches.len())]
+    NoBatches {
+        /// The stream.
+        stream: B256,
+        /// The first missing batches, in ascending order.
+        batches: Vec<u64>,
+        /// The tags of the devices that are needed.
+        devices: BTreeSet<B256>,
+        /// The Unix seconds that are needed.
+        times: Range<u64>,
+    },
+    /// The node has pruned blocks that it needs, or has not backfilled them yet.
+    #[error(
+        "this needs blocks before {first_block}, which this node lacks; wait for its backfill, or use another node"
+    )]
+    NoHistory {
+        /// The oldest block that the node has.
+        first_block: u64,
+    },
+    /// A document does not match the chain, or a request does not fit the agreement.
+    #[error("{0}")]
+    Invalid(String),
+    /// The work has not ended by its deadline.
+    #[error("reading the agreement takes longer than a call may; retry, or use the node of a party")]
+    Timeout,
+    /// A read has failed.
+    #[error(transparent)]
+    Rpc(#[from] RpcError),
+}
+
+impl From<StorageError> for AgreementError {
+    fn from(error: StorageError) -> Self {
+        match error {
+            StorageError::BlockPruned { first, .. } => Self::NoHistory { first_block: first },
+            error => Self::Rpc(error.into()),
+        }
+    }
+}
+
+impl From<pervade_private_streams::Error> for AgreementError {
+    fn from(error: pervade_private_streams::Error) -> Self {
+        Self::Rpc(error.into())
+    }
+}
+
+impl From<AgreementError> for RpcError {
+    fn from(error: AgreementError) -> Self {
+        match error {
+            AgreementError::Rpc(error) => error,
+            error => Self::Execution { reason: error.to_string() },
+        }
+    }
+}
+
+pub(super) fn invalid(reason: impl ToString) -> AgreementError {
+    AgreementError::Invalid(reason.to_string())
+}
+
+/// Returns the error for a fault of this node.
+pub(super) fn internal(reason: impl ToString) -> AgreementError {
+    RpcError::Internal { reason: reason.to_string() }.into()
+}
+
+/// The time at which work must end, if any.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Deadline(pub(super) Option<Instant>);
+
+impl Deadline {
+    pub(super) fn of_call(api: &Api) -> Self {
+        Self(Instant::now().checked_add(api.limits.call_time_max))
+    }
+
+    pub(super) fn check(self) -> Result<()> {
+        if self.0.is_some_and(|end| Instant::now() >= end) { Err(AgreementError::Timeout) } else { Ok(()) }
+    }
+}

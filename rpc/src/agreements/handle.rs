@@ -1,0 +1,191 @@
+//! The interface of the node's agent.
+use super::{
+    Agreement, Evaluator,
+    basis::Basis,
+    decided::{History, parse_bills},
+    error::{AgreementError, Deadline, Result, internal, invalid},
+    evaluator::Billed,
+    logs::{Lookup, receipts},
+    record::{Head, contract, terms},
+};
+use crate::{AgreementRecord, api::Api};
+use alloy_primitives::{Bytes, U256};
+use alloy_sol_types::{SolCall, SolEvent};
+use pervade_billing::{Period, PeriodBills};
+use pervade_contracts::agreements::{
+    AGREEMENTS_ADDRESS, Annex,
+    IAgreements::{AgentSet, CreditWithdrawn, PolicySet},
+    Offer, Statement,
+};
+use pervade_storage::LogFilter;
+use std::{
+    collections::BTreeSet,
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Instant,
+};
+
+/// The most blocks whose receipts [`Agreements::changes`] reads at a time.
+const CHANGED_BLOCKS_MAX: usize = 1_024;
+/// The most bytes of inputs that are stored with a period's bills. Proofs of the other items need the blocks.
+const INPUTS_BYTES_MAX: usize = 8 << 20;
+
+/// A node's access to agreements, with all roles. Every method blocks, and fails with what the node lacks.
+#[derive(Clone)]
+pub struct Agreements(pub(crate) Arc<Api>);
+
+impl fmt::Debug for Agreements {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Agreements").finish_non_exhaustive()
+    }
+}
+
+/// The choices of [`Agreements::evaluate`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct EvaluationOptions {
+    /// Whether to leave out the private batches that the store lacks, as an arbiter does after its deadline.
+    pub allows_missing: bool,
+    /// Whether to trust the log index, which is faster. The result must not be stated.
+    pub is_preview: bool,
+    /// The time at which to give up.
+    pub deadline: Option<Instant>,
+}
+
+/// The bills of one period.
+#[derive(Debug, Clone)]
+pub struct Evaluation {
+    /// The index of the period.
+    pub period: u16,
+    /// The last block whose readings count.
+    pub block: u64,
+    /// The statement.
+    pub statement: Statement,
+    /// The argument `basis` of `state` and `rule`.
+    pub basis: Bytes,
+    /// Whether each source has all of its neighbors after the period, so that only late readings can change the bills.
+    pub has_all_neighbors: bool,
+    bills: PeriodBills,
+    /// One line for each item, with its evidence as JSON if that is kept.
+    inputs: Vec<u8>,
+}
+
+impl Agreements {
+    /// Returns the agreements that have events after a block, and the last block that was examined.
+    pub fn changes(&self, after_block: u64) -> Result<(BTreeSet<u64>, u64)> {
+        let (storage, mut ids) = (self.0.storage(), BTreeSet::new());
+        let (head, filter) =
+            (storage.head().number(), LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics: vec![] });
+        let without_id = [AgentSet::SIGNATURE_HASH, PolicySet::SIGNATURE_HASH, CreditWithdrawn::SIGNATURE_HASH];
+        let blocks = storage.blocks_with_logs(&filter, after_block + 1, head, CHANGED_BLOCKS_MAX)?;
+        for number in &blocks {
+            for log in receipts(storage, *number)?.iter().flat_map(|receipt| &receipt.logs) {
+                if let [signature, id, ..] = log.topics()
+                    && log.address == AGREEMENTS_ADDRESS
+                    && !without_id.contains(signature)
+                {
+                    ids.insert(U256::from_be_bytes(id.0).saturating_to::<u64>());
+                }
+            }
+        }
+        Ok((ids, blocks.get(CHANGED_BLOCKS_MAX - 1).copied().unwrap_or(head)))
+    }
+
+    /// Calls a view of the contract in the latest state.
+    pub fn view<C: SolCall>(&self, call: &C) -> Result<C::Return> {
+        contract(&self.0, call)
+    }
+
+    /// Returns an offer. It reads at most one block.
+    pub fn offer(&self, id: u64) -> Result<Arc<Offer>> {
+        Ok(Agreement::without_history(&Head::new(&self.0)?, id)?.offer)
+    }
+
+    /// Returns an agreement as of the latest block.
+    pub fn get(&self, id: u64) -> Result<Agreement> {
+        Agreement::load_by(&self.0, id, Deadline(None))
+    }
+
+    /// Returns an agreement's annex, which has been checked against its offer.
+    pub fn annex(&self, agreement: &Agreement) -> Result<Arc<Annex>> {
+        agreement.annex_by(&self.0, true, Deadline(None))
+    }
+
+    /// Verifies a record from a peer, and stores it.
+    pub fn import(&self, agreement: &Agreement, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
+        let verified = match record {
+            AgreementRecord::Items => agreement.parse_annex(bytes).map(|_| bytes.to_vec()).map_err(invalid)?,
+            AgreementRecord::Bills(root) => {
+                let bills = parse_bills(bytes, self.annex(agreement)?.as_ref(), root);
+                let mut bills = bills.ok_or_else(|| invalid("the bills do not have the stated root"))?;
+                // The root does not bind these texts.
+                bills.items.iter_mut().for_each(|item| item.failure = None);
+                bills.to_bytes()
+            }
+            AgreementRecord::Inputs(_) => return Err(invalid("inputs cannot be imported")),
+        };
+        self.put(agreement, record, &verified)
+    }
+
+    /// Bills the first undecided period, up to its closing block or else the block at which the agreement was read.
+    ///
+    /// Before its end, a period counts as the last one.
+    pub fn evaluate(&self, agreement: &Agreement, options: EvaluationOptions) -> Result<Evaluation> {
+        let (annex, terms) = (self.annex(agreement)?, terms(&self.0, &agreement.offer)?);
+        let (period, deadline) = (agreement.state.decided, Deadline(options.deadline));
+        let lookup = if options.is_preview { Lookup::Indexed } else { Lookup::Verified };
+        let evaluator = Evaluator { deadline, lookup, ..Evaluator::of(&self.0, agreement, &annex, &terms)? };
+        let (block, mut times) = (agreement.readings_block(period)?, agreement.period(period));
+        times.is_last |= agreement.time < times.end;
+        let (history, mut basis) =
+            (History { agreement, evaluator }, Basis { block, is_last: times.is_last, omitted: vec![] });
+        loop {
+            match evaluation(&history, period, times, &basis) {
+                Err(AgreementError::NoBatches { stream, batches, .. }) if options.allows_missing => {
+                    basis.omit(stream, &batches);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Stores the bills of an evaluation durably. An agent does so before it states.
+    pub fn store(&self, agreement: &Agreement, evaluation: &Evaluation) -> Result<()> {
+        let root = evaluation.statement.bills;
+        if !evaluation.inputs.trim_ascii().is_empty() {
+            self.put(agreement, AgreementRecord::Inputs(root), &evaluation.inputs)?;
+        }
+        self.put(agreement, AgreementRecord::Bills(root), &evaluation.bills.to_bytes())
+    }
+
+    fn put(&self, agreement: &Agreement, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
+        let host = self.0.context.agreements.as_ref().ok_or_else(|| internal("this node stores no agreements"))?;
+        host.put(agreement.hash, record, bytes).map_err(internal)
+    }
+}
+
+fn evaluation(history: &History<'_>, period: u16, times: Period, basis: &Basis) -> Result<Evaluation> {
+    let (evaluator, used) = (history.evaluator.on(basis), AtomicUsize::new(0));
+    let keep = |index: usize, billed: Billed| {
+        // An erasure would not reach a copy of private readings.
+        let is_kept = evaluator.offer.is_public() && used.load(Ordering::Relaxed) < INPUTS_BYTES_MAX;
+        let input = is_kept.then(|| serde_json::to_vec(&billed.evidence).ok()).flatten();
+        let input = input.filter(|it| used.fetch_add(it.len(), Ordering::Relaxed) + it.len() <= INPUTS_BYTES_MAX);
+        let bill = billed.evidence.item_bill(evaluator.annex.items[index].payee.into());
+        (bill, (input.unwrap_or_default(), billed.has_all_neighbors()))
+    };
+    let (items, (inputs, neighbors)): (Vec<_>, (Vec<Vec<u8>>, Vec<bool>)) =
+        evaluator.items(times, &history.carries(period)?, keep)?.into_iter().unzip();
+    let bills = PeriodBills { end: times.end, items };
+    Ok(Evaluation {
+        period,
+        block: basis.block,
+        statement: bills.statement(evaluator.offer).map_err(invalid)?,
+        basis: basis.to_bytes(),
+        has_all_neighbors: !neighbors.contains(&false),
+        bills,
+        inputs: inputs.join(&b'\n'),
+    })
+}

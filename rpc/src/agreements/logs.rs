@@ -1,0 +1,140 @@
+//! Finds logs, either quickly through the log index, or with a proof that none is missing.
+use super::error::{Deadline, Result, internal};
+use crate::{events::missing_block, receipt_proof::encoded};
+use alloy_consensus::Header;
+use alloy_primitives::{B256, Bloom, BloomInput, Log, U256};
+use alloy_sol_types::SolEvent;
+use alloy_trie::root::ordered_trie_root_with_encoder;
+use pervade_contracts::agreements::AGREEMENTS_ADDRESS;
+use pervade_storage::{LogFilter, Receipt, Storage};
+use std::{ops::RangeInclusive, sync::Arc};
+
+/// The number of blocks that one search in the index returns.
+const PAGE_BLOCKS: usize = 1_024;
+/// The most values of one topic that narrow a search. With more, it is faster to read the blocks.
+const ALTERNATIVES_MAX: usize = 64;
+/// The most blocks that [`recent`] reads. Each payee of a period can record its payment in another one.
+const RECENT_BLOCKS_MAX: usize = 256;
+
+/// An event and its place in the chain.
+#[derive(Debug, Clone)]
+pub struct Logged<E> {
+    /// The event.
+    pub event: E,
+    /// The block number.
+    pub block: u64,
+    /// The index of the transaction in the block.
+    pub transaction: usize,
+}
+
+/// How to find the blocks that have some logs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lookup {
+    /// Trust the log index. That is enough for a preview, and for a result that a hash on chain confirms.
+    Indexed,
+    /// Follow the hash chain of the headers, test their Bloom filters, and check receipts against their roots.
+    Verified,
+}
+
+pub(super) fn header(storage: &Storage, number: u64) -> Result<Header> {
+    Ok(storage.header(number)?.ok_or_else(|| missing_block(storage, number))?)
+}
+
+pub(super) fn receipts(storage: &Storage, number: u64) -> Result<Arc<Vec<Receipt>>> {
+    Ok(storage.receipts(number)?.ok_or_else(|| missing_block(storage, number))?)
+}
+
+impl Lookup {
+    /// Visits each block that can have a matching log in ascending order, until `visit` returns `false`.
+    pub(super) fn blocks(
+        self,
+        storage: &Storage,
+        mut filter: LogFilter,
+        blocks: RangeInclusive<u64>,
+        deadline: Deadline,
+        visit: &mut dyn FnMut(u64, &[Receipt]) -> bool,
+    ) -> Result<()> {
+        filter.topics.iter_mut().filter(|any| any.len() > ALTERNATIVES_MAX).for_each(Vec::clear);
+        if self == Self::Verified {
+            return verified_blocks(storage, &filter, blocks, deadline, visit);
+        }
+        let (mut first, last) = blocks.into_inner();
+        while first <= last {
+            let found = storage.blocks_with_logs(&filter, first, last, PAGE_BLOCKS)?;
+            for &number in &found {
+                deadline.check()?;
+                if !visit(number, &receipts(storage, number)?) {
+                    return Ok(());
+                }
+            }
+            first = found.get(PAGE_BLOCKS - 1).unwrap_or(&last) + 1;
+        }
+        Ok(())
+    }
+}
+
+fn verified_blocks(
+    storage: &Storage,
+    filter: &LogFilter,
+    blocks: RangeInclusive<u64>,
+    deadline: Deadline,
+    visit: &mut dyn FnMut(u64, &[Receipt]) -> bool,
+) -> Result<()> {
+    let bloom_of = |topic: &B256| Bloom::from(BloomInput::Raw(topic.as_slice()));
+    let criteria = filter.topics.iter().filter(|any| !any.is_empty());
+    let criteria: Vec<Vec<Bloom>> = criteria.map(|any| any.iter().map(bloom_of).collect()).collect();
+    let damaged =
+        |number: u64| internal(format!("block {number} does not match its hash; run `pervade datadir check`"));
+    let (last, mut parent) = (*blocks.end(), None);
+    for number in blocks {
+        deadline.check()?;
+        let header = header(storage, number)?;
+        if parent.replace(header.hash_slow()).is_some_and(|hash| hash != header.parent_hash) {
+            return Err(damaged(number - 1));
+        }
+        if criteria.iter().all(|any| any.iter().any(|bits| header.logs_bloom.contains(bits))) {
+            let all = receipts(storage, number)?;
+            let root = ordered_trie_root_with_encoder(&all[..], |receipt, bytes| bytes.extend(encoded(receipt)));
+            if root != header.receipts_root {
+                return Err(damaged(number));
+            }
+            if !visit(number, &all) {
+                return Ok(());
+            }
+        }
+    }
+    if parent.is_some() && parent != storage.block_hash(last)? { Err(damaged(last)) } else { Ok(()) }
+}
+
+pub(super) fn topic(number: u64) -> B256 {
+    U256::from(number).into()
+}
+
+/// Returns the filter for some events of one agreement.
+pub(super) fn filter_for(id: u64, signatures: &[B256]) -> LogFilter {
+    LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics: vec![signatures.to_vec(), vec![topic(id)]] }
+}
+
+/// Decodes an event of the Agreements contract, or returns `None` for any other log.
+pub(super) fn decode<E: SolEvent>(log: &Log) -> Option<E> {
+    let is_match = log.address == AGREEMENTS_ADDRESS && log.topics().first() == Some(&E::SIGNATURE_HASH);
+    is_match.then(|| E::decode_log_data(&log.data).ok()).flatten()
+}
+
+/// Returns the events of one type and agreement in a block.
+pub(super) fn events_in<E: SolEvent>(id: u64, block: u64, receipts: &[Receipt]) -> Vec<Logged<E>> {
+    let logs = receipts.iter().enumerate().flat_map(|(index, it)| it.logs.iter().map(move |log| (index, log)));
+    let own = logs.filter(|(_, log)| log.topics().get(1) == Some(&topic(id)));
+    own.filter_map(|(transaction, log)| Some(Logged { event: decode(log)?, block, transaction })).collect()
+}
+
+/// Returns the latest events of a type that a party can emit without limit, oldest first. With a period, the result can
+/// still have events of other periods.
+pub(super) fn recent<E: SolEvent>(storage: &Storage, id: u64, period: Option<u16>) -> Result<Vec<E>> {
+    let (mut filter, mut found) = (filter_for(id, &[E::SIGNATURE_HASH]), Vec::new());
+    filter.topics.extend(period.map(|period| vec![topic(period.into())]));
+    for number in storage.newest_blocks_with_logs(&filter, 0, u64::MAX, RECENT_BLOCKS_MAX)?.0.into_iter().rev() {
+        found.extend(events_in::<E>(id, number, &receipts(storage, number)?).into_iter().map(|it| it.event));
+    }
+    Ok(found)
+}

@@ -1,0 +1,94 @@
+//! Names for people: of accounts, currencies, devices and properties.
+use super::{error::Result, record::Head, sources::device_of};
+use crate::{api::Api, private::PrivateView};
+use alloy_primitives::Address;
+use alloy_sol_types::sol;
+use pervade_billing::money::Currency;
+use pervade_contracts::{
+    IGovernance,
+    addresses::GOVERNANCE_ADDRESS,
+    agreements::{Offer, Source},
+};
+use pervade_evm_ext::{mapping, things};
+use pervade_rpc_types::NamedAccount;
+use pervade_semantics::Property;
+
+/// The gas of a call to a token, which is another member's code.
+pub(super) const TOKEN_GAS_MAX: u64 = 200_000;
+/// The longest symbol of a token that is shown.
+const SYMBOL_BYTES_MAX: usize = 16;
+/// The most decimals with which one token is still a valid amount.
+const DECIMALS_MAX: u8 = 36;
+
+sol! {
+    function symbol() returns (string);
+    function decimals() returns (uint8);
+}
+
+pub(super) fn currency_of(api: &Api, offer: &Offer) -> Result<Currency> {
+    if !offer.is_on_account() {
+        return token_currency(api, offer.money.token);
+    }
+    let known = std::str::from_utf8(offer.money.currency.as_slice()).ok().and_then(Currency::iso);
+    Ok(known.unwrap_or_else(|| Currency { code: offer.money.currency.to_string(), decimals: 0 }))
+}
+
+/// Returns the currency of an ERC-20 token, or ether for the zero address.
+pub(super) fn token_currency(api: &Api, token: Address) -> Result<Currency> {
+    if token.is_zero() {
+        return Ok(Currency::ether());
+    }
+    let head = Head::new(api)?;
+    let decimals = head.try_call(token, &decimalsCall {}, TOKEN_GAS_MAX)?.filter(|it| *it <= DECIMALS_MAX);
+    let code = head.try_call(token, &symbolCall {}, TOKEN_GAS_MAX)?.and_then(token_name);
+    Ok(Currency { code: code.unwrap_or_else(|| token.to_string()), decimals: decimals.unwrap_or(0) })
+}
+
+/// Returns the name under which a token with this symbol cannot pass for real money.
+fn token_name(symbol: String) -> Option<String> {
+    let is_plain =
+        (1..=SYMBOL_BYTES_MAX).contains(&symbol.len()) && symbol.bytes().all(|it| it.is_ascii_alphanumeric());
+    let upper = symbol.to_ascii_uppercase();
+    let is_taken = ["ETH", "ETHER"].contains(&upper.as_str()) || Currency::iso(&upper).is_some();
+    is_plain.then(|| if is_taken { format!("{symbol} tokens") } else { symbol })
+}
+
+/// Returns the ID of an account's member, or zero.
+pub(super) fn member_of(api: &Api, account: Address) -> Result<u32> {
+    Ok(Head::new(api)?.call(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account })?.memberId)
+}
+
+pub(super) fn named(api: &Api, address: Address) -> Result<NamedAccount> {
+    let member = match member_of(api, address)? {
+        0 => None,
+        id => Some(Head::new(api)?.call(GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: id })?.name),
+    };
+    Ok(NamedAccount { address, member })
+}
+
+/// Returns a source's property as the model of its mapping defines it.
+pub(super) fn property_of(api: &Api, source: &Source) -> Result<Option<Property>> {
+    let stored = mapping(api.spec(), api.storage().latest_view(), source.mappingId)?;
+    Ok(stored.and_then(|it| it.mapping.model().properties().iter().find(|it| it.id == source.property).cloned()))
+}
+
+/// Returns the ID of a source's device, or else its identifier or tag.
+pub(super) fn device_name(api: &Api, has_private_role: bool, source: &Source) -> Result<String> {
+    let (device, view) = (device_of(source), api.storage().latest_view());
+    let private = PrivateView::if_available(api, has_private_role).map(|mut it| it.id_of(device)).transpose()?;
+    let public = things::thing(api.spec(), &view, view.number(), device)?.map(|record| record.id);
+    Ok(private.flatten().or(public).filter(|id| !id.is_empty()).unwrap_or_else(|| device.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_cannot_pass_for_another_currency() {
+        let names = ["EURC", "eur", "Ether", "EUR ", "\u{415}UR", ""].map(|symbol| token_name(symbol.into()));
+        let expected = [Some("EURC"), Some("eur tokens"), Some("Ether tokens"), None, None, None];
+        assert_eq!(names.each_ref().map(Option::as_deref), expected);
+        assert_eq!([0, 1].map(|more| token_name("a".repeat(SYMBOL_BYTES_MAX + more)).is_some()), [true, false]);
+    }
+}

@@ -1,0 +1,323 @@
+//! Reads an agreement from the contract's logs, and checks them against its state.
+use super::{
+    error::{AgreementError, Deadline, Result, internal, invalid},
+    logs::{Logged, Lookup, events_in, filter_for, receipts},
+    public::LEAD_SECONDS_MAX,
+};
+use crate::{AgreementRecord, RpcError, api::Api, block_id::BlockId, browse::events};
+use alloy_consensus::Header;
+use alloy_primitives::{Address, B256, Bytes};
+use alloy_sol_types::{SolCall, SolEvent, SolValue};
+use parking_lot::Mutex;
+use pervade_billing::{Period, PeriodBills, Terms};
+use pervade_contracts::agreements::{
+    AGREEMENTS_ADDRESS, AgreementState, Annex,
+    IAgreements::{self, AnnexPublished, Decided, Offered, Ruled, Settled, StageStarted, Stated, Succeeded},
+    Offer, PeriodState, Phase, Stage, Successor,
+};
+use pervade_evm_ext::{BlockOverrides, CallEnvironment, CallOutcome, CallRequest, StateOverrides};
+use pervade_semantics::MappingCache;
+use pervade_storage::{Receipt, StateReader, StateView};
+use std::{sync::Arc, time::Duration};
+
+/// The size of each cache. That of the offers is enough for 20,000 shipments.
+const CACHE_BYTES_MAX: usize = 32 << 20;
+/// The gas of a view of the chain's own contracts, which does not depend on the operator's limits for clients.
+const VIEW_GAS_MAX: u64 = 16_000_000;
+const VIEW_TIME_MAX: Duration = Duration::from_secs(60);
+
+type Cache<T> = Mutex<MappingCache<T, CACHE_BYTES_MAX>>;
+
+/// Values that never change. Each key includes the hash of a whole offer.
+#[derive(Default)]
+pub(crate) struct AgreementCache {
+    offers: Cache<Arc<Offer>>,
+    /// An invalid annex has the reason instead, so that it is not inflated again.
+    annexes: Cache<Result<Arc<Annex>, String>>,
+    pub(super) bills: Cache<Arc<PeriodBills>>,
+}
+
+/// The latest block and its state.
+pub(super) struct Head<'a> {
+    api: &'a Api,
+    header: Header,
+    view: StateView,
+}
+
+impl<'a> Head<'a> {
+    pub(super) fn new(api: &'a Api) -> Result<Self> {
+        let (header, view) = api.header_and_view(BlockId::LATEST)?;
+        Ok(Self { api, header, view })
+    }
+
+    /// Returns the result of a call, or `None` if it fails.
+    pub(super) fn try_call<C: SolCall>(&self, to: Address, call: &C, gas_max: u64) -> Result<Option<C::Return>> {
+        let environment = CallEnvironment {
+            spec: self.api.spec(),
+            view: &self.view,
+            header: &self.header,
+            block_overrides: BlockOverrides::default(),
+            state_overrides: StateOverrides::default(),
+            gas_max,
+            time_max: VIEW_TIME_MAX,
+        };
+        let request = CallRequest { to: Some(to), input: call.abi_encode().into(), ..CallRequest::default() };
+        Ok(match pervade_evm_ext::call(&environment, &request).map_err(RpcError::from)?.outcome {
+            CallOutcome::Success { output } => C::abi_decode_returns(&output).ok(),
+            _ => None,
+        })
+    }
+
+    /// Calls a view of one of the chain's own contracts.
+    pub(super) fn call<C: SolCall>(&self, to: Address, call: &C) -> Result<C::Return> {
+        self.try_call(to, call, VIEW_GAS_MAX)?.ok_or_else(|| invalid(format!("{} has failed at {to}", C::SIGNATURE)))
+    }
+}
+
+/// Calls a view of the Agreements contract.
+pub(super) fn contract<C: SolCall>(api: &Api, call: &C) -> Result<C::Return> {
+    Head::new(api)?.call(AGREEMENTS_ADDRESS, call)
+}
+
+/// Returns the code of an offer's terms.
+pub(super) fn terms(api: &Api, offer: &Offer) -> Result<Terms> {
+    let view = api.storage().latest_view();
+    if view.account(&offer.terms)?.is_none_or(|account| account.code_hash != offer.termsHash) {
+        return Err(invalid(format!("{} no longer has the code of the terms", offer.terms)));
+    }
+    Ok(Terms::new(view.code(&offer.termsHash)?))
+}
+
+/// Returns the agreements of a customer in the retained blocks, newest first.
+pub(super) fn ids_of_customer(api: &Api, account: Address) -> Result<Vec<u64>> {
+    let offered = events::<Offered>(api, AGREEMENTS_ADDRESS, &[None, None, Some(account.into_word())])?;
+    Ok(offered.iter().map(|event| event.id).collect())
+}
+
+/// An agreement as of one block.
+#[derive(Debug, Clone)]
+pub struct Agreement {
+    /// The ID.
+    pub id: u64,
+    /// The hash of the offer.
+    pub hash: B256,
+    /// The offer.
+    pub offer: Arc<Offer>,
+    /// What the contract stores.
+    pub state: AgreementState,
+    /// The block after which all of this holds.
+    pub block: u64,
+    /// The time of that block in Unix seconds.
+    pub time: u64,
+    /// All periods of the offer, including those that are not funded.
+    pub periods: Vec<PeriodRecord>,
+    /// The successors that are in force, in chain order.
+    pub successors: Vec<Logged<Successor>>,
+}
+
+/// What has happened in one period.
+#[derive(Debug, Clone)]
+pub struct PeriodRecord {
+    /// What the contract stores.
+    pub state: PeriodState,
+    /// The earliest Unix second at which the latest deadline can pass.
+    pub deadline: Option<u64>,
+    /// The statements of the parties in chain order, including void ones.
+    pub stated: Vec<Stated>,
+    /// The statement that has decided the period.
+    pub decided: Option<Logged<Decided>>,
+    /// The final amounts.
+    pub settled: Option<Logged<Settled>>,
+    /// The basis of the arbiter's statement, if that has decided the period.
+    pub ruling_basis: Option<Bytes>,
+}
+
+impl Agreement {
+    pub(super) fn load(api: &Api, id: u64) -> Result<Self> {
+        Self::load_by(api, id, Deadline::of_call(api))
+    }
+
+    pub(super) fn load_by(api: &Api, id: u64, deadline: Deadline) -> Result<Self> {
+        let head = Head::new(api)?;
+        Self::without_history(&head, id)?.with_history(&head, deadline)
+    }
+
+    /// Reads only the offer and the state. The periods and the successors stay empty.
+    pub(super) fn without_history(head: &Head<'_>, id: u64) -> Result<Self> {
+        let state = head.call(AGREEMENTS_ADDRESS, &IAgreements::agreementOfCall { id })?;
+        if state.phase == Phase::None {
+            return Err(AgreementError::Unknown { id });
+        }
+        let (hash, cache) = (state.offerHash, &head.api.agreements.offers);
+        let cached = cache.lock().get(&hash).cloned();
+        let offer = match cached {
+            Some(offer) => offer,
+            None => {
+                let offer = Arc::new(offered(head.api, id, &state)?.event.offer);
+                cache.lock().insert(hash, offer.clone(), offer.as_ref().abi_encoded_size());
+                offer
+            }
+        };
+        let (block, time) = (head.header.number, head.header.timestamp);
+        Ok(Self { id, hash, offer, state, block, time, periods: Vec::new(), successors: Vec::new() })
+    }
+
+    pub(super) fn with_history(mut self, head: &Head<'_>, deadline: Deadline) -> Result<Self> {
+        for period in 0..self.offer.period_count() {
+            let state = head.call(AGREEMENTS_ADDRESS, &IAgreements::periodOfCall { id: self.id, period })?;
+            self.periods.push(PeriodRecord {
+                state,
+                deadline: None,
+                stated: Vec::new(),
+                decided: None,
+                settled: None,
+                ruling_basis: None,
+            });
+        }
+        let signatures = [
+            StageStarted::SIGNATURE_HASH,
+            Stated::SIGNATURE_HASH,
+            Decided::SIGNATURE_HASH,
+            Settled::SIGNATURE_HASH,
+            Succeeded::SIGNATURE_HASH,
+        ];
+        for lookup in [Lookup::Indexed, Lookup::Verified] {
+            let (mut read, blocks) = (self.clone(), self.state.offeredBlock..=self.block);
+            lookup.blocks(
+                head.api.storage(),
+                filter_for(self.id, &signatures),
+                blocks,
+                deadline,
+                &mut |block, all| {
+                    read.apply(block, all);
+                    true
+                },
+            )?;
+            if read.matches_state() {
+                return Ok(read);
+            }
+        }
+        Err(internal(format!("the logs of agreement {} do not match its state", self.id)))
+    }
+
+    fn apply(&mut self, block: u64, receipts: &[Receipt]) {
+        let started = events_in::<StageStarted>(self.id, block, receipts);
+        let stated = events_in::<Stated>(self.id, block, receipts);
+        let decided = events_in::<Decided>(self.id, block, receipts);
+        let settled = events_in::<Settled>(self.id, block, receipts);
+        let ruled = events_in::<Ruled>(self.id, block, receipts);
+        for (period, index) in self.periods.iter_mut().zip(0_u16..) {
+            let ruling = ruled.iter().rfind(|it| it.event.period == index);
+            period.ruling_basis = ruling.map(|it| it.event.basis.clone()).or(period.ruling_basis.take());
+            let latest = started.iter().rfind(|it| it.event.period == index);
+            period.deadline = latest.map(|it| it.event.earliestEnd).or(period.deadline);
+            period.stated.extend(stated.iter().filter(|it| it.event.period == index).map(|it| it.event.clone()));
+            period.decided = decided.iter().find(|it| it.event.period == index).cloned().or(period.decided.take());
+            period.settled = settled.iter().find(|it| it.event.period == index).cloned().or(period.settled.take());
+        }
+        for Logged { event, transaction, .. } in events_in::<Succeeded>(self.id, block, receipts) {
+            self.successors.push(Logged { event: event.successor, block, transaction });
+        }
+    }
+
+    /// Returns whether every log on which a bill depends has been found.
+    fn matches_state(&self) -> bool {
+        self.successors.len() == self.state.successors as usize
+            && self.periods.iter().all(|PeriodRecord { state, decided, settled, .. }| {
+                decided.as_ref().map_or(B256::ZERO, |it| it.event.statement.statement_hash()) == state.statement
+                    && settled.is_some() == (state.stage == Stage::Settled)
+            })
+    }
+
+    /// Returns a period as the terms see it once it has ended. The index must be that of one of the offer's periods.
+    pub fn period(&self, index: u16) -> Period {
+        let boundary = |index: usize| self.offer.timing.boundaries.get(index).copied().unwrap_or_default();
+        let (start, end) = (boundary(index.into()), boundary(usize::from(index) + 1));
+        Period { index: index.into(), start, end, is_last: index >= self.state.periods.saturating_sub(1) }
+    }
+
+    pub(super) fn record(&self, period: u16) -> Result<&PeriodRecord> {
+        let unknown = || invalid(format!("period: the agreement has only {} periods", self.periods.len()));
+        self.periods.get(usize::from(period)).ok_or_else(unknown)
+    }
+
+    /// Returns the last block whose readings count for a period that is not decided.
+    pub(super) fn readings_block(&self, period: u16) -> Result<u64> {
+        Ok(Some(self.record(period)?.state.closedBlock).filter(|block| *block > 0).unwrap_or(self.block))
+    }
+
+    /// Returns the Unix second from which blocks can have readings for the undecided periods.
+    pub fn first_time(&self) -> u64 {
+        let latest = self.periods.iter().rev().find_map(|period| period.decided.as_ref());
+        let start = latest.map_or(self.period(0).start, |it| it.event.statement.billedUntil);
+        start.saturating_sub(u64::from(self.offer.timing.marginSeconds) + LEAD_SECONDS_MAX)
+    }
+
+    /// Returns a record from the node's store.
+    pub(super) fn stored(&self, api: &Api, record: AgreementRecord) -> Result<Option<Vec<u8>>> {
+        api.context.agreements.as_ref().map_or(Ok(None), |host| host.get(self.hash, record).map_err(internal))
+    }
+
+    /// Returns the annex, which has been checked against the offer.
+    pub(super) fn annex(&self, api: &Api, has_private_role: bool) -> Result<Arc<Annex>> {
+        self.annex_by(api, has_private_role, Deadline::of_call(api))
+    }
+
+    pub(super) fn annex_by(&self, api: &Api, has_private_role: bool, deadline: Deadline) -> Result<Arc<Annex>> {
+        if !self.offer.is_public() && !has_private_role {
+            return Err(RpcError::PrivateRoleRequired.into());
+        }
+        if let Some(known) = api.agreements.annexes.lock().get(&self.hash).cloned() {
+            return known.map_err(invalid);
+        }
+        let annex = if self.offer.is_public() {
+            self.parse_annex(&self.published(api, deadline)?)
+        } else {
+            // A damaged record counts as missing, so that the node fetches it again.
+            let stored = self.stored(api, AgreementRecord::Items)?;
+            Ok(stored.and_then(|bytes| self.parse_annex(&bytes).ok()).ok_or(AgreementError::NoAnnex)?)
+        };
+        let size = |it: &Arc<Annex>| it.details.len() + it.items.abi_encoded_size();
+        api.agreements.annexes.lock().insert(self.hash, annex.clone(), annex.as_ref().map_or_else(String::len, size));
+        annex.map_err(invalid)
+    }
+
+    pub(super) fn parse_annex(&self, bytes: &[u8]) -> Result<Arc<Annex>, String> {
+        let annex = Annex::decode(bytes)?;
+        annex.check(&self.offer).map(|()| Arc::new(annex))
+    }
+
+    fn published(&self, api: &Api, deadline: Deadline) -> Result<Vec<u8>> {
+        if self.state.publishedBytes < self.offer.annexBytes {
+            return Err(AgreementError::NoAnnex);
+        }
+        let size = self.offer.annexBytes as usize;
+        for lookup in [Lookup::Indexed, Lookup::Verified] {
+            let (filter, mut bytes) = (filter_for(self.id, &[AnnexPublished::SIGNATURE_HASH]), Vec::new());
+            lookup.blocks(
+                api.storage(),
+                filter,
+                self.state.offeredBlock..=self.block,
+                deadline,
+                &mut |block, all| {
+                    for published in events_in::<AnnexPublished>(self.id, block, all) {
+                        bytes.extend_from_slice(&published.event.part);
+                    }
+                    bytes.len() < size
+                },
+            )?;
+            if bytes.len() == size {
+                return Ok(bytes);
+            }
+        }
+        Err(internal(format!("the logs of agreement {} lack a part of its annex", self.id)))
+    }
+}
+
+/// Returns the log with an agreement's offer.
+pub(super) fn offered(api: &Api, id: u64, state: &AgreementState) -> Result<Logged<Offered>> {
+    let block = state.offeredBlock;
+    let found = events_in::<Offered>(id, block, &receipts(api.storage(), block)?).pop();
+    let missing = || internal(format!("block {block} lacks the offer of agreement {id}; run `pervade datadir check`"));
+    found.filter(|it| it.event.offer.offer_hash() == state.offerHash).ok_or_else(missing)
+}

@@ -1,0 +1,127 @@
+//! Prepares the replacement of a source's key, meter or mapping, and shows it to those who must approve it.
+use super::{
+    actions::{Actor, action},
+    bill::decimal,
+    details::if_known,
+    draft::resolve_source,
+    error::{Result, invalid},
+    logs::recent,
+    names::{device_name, property_of},
+    sources::device_of,
+};
+use crate::{api::Api, private::latest_state};
+use alloy_primitives::{Address, B256, keccak256};
+use alloy_sol_types::SolValue;
+use pervade_billing::money::parse_decimal;
+use pervade_contracts::agreements::{
+    IAgreements::{SuccessorApproved, succeedCall},
+    Source, Stage, Successor,
+};
+use pervade_rpc_types::{ActionKind, AgreementAction, SuccessorRequest};
+use pervade_semantics::{Property, write_rfc3339};
+use std::collections::BTreeSet;
+
+/// The most proposed successors that are shown at a time. They are the latest ones.
+const PENDING_MAX: usize = 16;
+
+pub(super) fn private_owner(api: &Api, thing: B256) -> Result<Option<Address>> {
+    Ok(latest_state(api).stream(thing)?.map(|stream| stream.owner))
+}
+
+/// Returns the source that serves just before a Unix second.
+fn predecessor(actor: &Actor<'_>, item: u32, source: u16, time: u64) -> Result<Source> {
+    let annex = actor.agreement.annex(actor.api, actor.has_private_role)?;
+    let original = annex.items.get(item as usize).and_then(|item| item.sources.get(usize::from(source)));
+    let original = original.ok_or_else(|| invalid("successor: the agreement has no such item or source"))?;
+    let all = actor.agreement.successors.iter().map(|it| &it.event);
+    let latest = all.filter(|it| (it.item, it.source) == (item, source) && it.time < time).max_by_key(|it| it.time);
+    Ok(latest.map_or(original, |it| &it.next).clone())
+}
+
+/// Returns the property of a successor. The terms cannot convert its values, so they must mean the same as before.
+fn same_property(api: &Api, old: &Source, next: &Source) -> Result<Property> {
+    let scale = |it: &Property| (it.kind, it.unit.clone(), it.exponent);
+    let old = property_of(api, old)?.as_ref().map(scale);
+    let next = property_of(api, next)?.filter(|next| Some(scale(next)) == old);
+    next.ok_or_else(|| invalid("successor.to: the property must have the same unit and scale as the old one"))
+}
+
+pub(super) fn propose(actor: &Actor<'_>, request: &SuccessorRequest) -> Result<AgreementAction> {
+    let time = request.from.parse::<jiff::Timestamp>().ok().and_then(|time| u64::try_from(time.as_second()).ok());
+    let time = time.ok_or_else(|| invalid("successor.from: give a time such as 2027-01-15T10:30:00+01:00"))?;
+    let (api, item, source) = (actor.api, request.item, u16::try_from(request.source).unwrap_or(u16::MAX));
+    let (old, mut to) = (predecessor(actor, item, source, time)?, request.to.clone());
+    to.property = to.property.or(property_of(api, &old)?.map(|property| property.iri));
+    let next = resolve_source(api, actor.has_private_role, &to)?;
+    let property = same_property(api, &old, &next)?;
+    let value = |field: &str, text: &str| {
+        let value = parse_decimal(text, -i32::from(property.exponent));
+        let value = value.and_then(|value| i128::try_from(value).map_err(|error| error.to_string()));
+        value.map_err(|reason| invalid(format!("successor.{field}: {reason}")))
+    };
+    let values = match (&request.last_value, &request.first_value) {
+        (Some(last), Some(first)) => Some([value("lastValue", last)?, value("firstValue", first)?]),
+        (None, None) if !property.is_counter || device_of(&old) == device_of(&next) => None,
+        _ => return Err(invalid("successor: the exchange of a meter needs both lastValue and firstValue")),
+    };
+    let [last, first] = values.unwrap_or_default();
+    approve(
+        actor,
+        Successor { item, source, time, next, isCounter: values.is_some(), lastValue: last, firstValue: first },
+    )
+}
+
+/// Returns the approvals that others have asked the account for.
+pub(super) fn pending(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
+    let Actor { api, agreement, account, .. } = *actor;
+    let approvals = recent::<SuccessorApproved>(api.storage(), agreement.id, None)?;
+    let own = approvals.iter().filter(|it| it.account == account).map(|it| &it.successor);
+    let key = |successor: &Successor| keccak256(successor.abi_encode());
+    let mut done = BTreeSet::from_iter(own.chain(agreement.successors.iter().map(|it| &it.event)).map(key));
+    let open = agreement.periods.iter().position(|period| period.state.stage == Stage::Open);
+    let earliest = open.map_or(u64::MAX, |index| agreement.period(index as u16).start);
+    let proposed =
+        approvals.iter().rev().map(|it| &it.successor).filter(|it| it.time > earliest && done.insert(key(it)));
+    let mut actions = Vec::new();
+    for successor in proposed.take(PENDING_MAX) {
+        let is_awaited = actor.is_party() || private_owner(api, successor.next.thing)? == Some(account);
+        if is_awaited || account == agreement.offer.referee {
+            actions.push(AgreementAction { is_awaited, ..approve(actor, successor.clone())? });
+        }
+    }
+    Ok(actions)
+}
+
+/// Returns an approval whose label names everything that changes.
+fn approve(actor: &Actor<'_>, successor: Successor) -> Result<AgreementAction> {
+    let (api, Successor { item, source, time, next, .. }) = (actor.api, &successor);
+    let (device, from) = (device_name(api, actor.has_private_role, next)?, write_rfc3339(time.saturating_mul(1_000)));
+    let place = format!("source {} of item {}", u32::from(*source) + 1, u64::from(*item) + 1);
+    let mut parts = vec![format!("Approve that {device} serves as {place} from {from}")];
+    let (old, property) = (if_known(predecessor(actor, *item, *source, *time))?, property_of(api, next)?);
+    let changes = |differs: fn(&Source, &Source) -> bool| old.as_ref().is_none_or(|old| differs(old, next));
+    if successor.isCounter {
+        let (exponent, unit) = property.as_ref().map_or((0, ""), |it| (it.exponent, it.unit.as_str()));
+        let [last, first] = [successor.lastValue, successor.firstValue].map(|value| decimal(value, exponent));
+        parts.push(format!("the old counter ends at {last} {unit}, and the new one starts at {first} {unit}"));
+    }
+    if changes(|old, next| (old.keyType, &old.key) != (next.keyType, &next.key)) {
+        parts.push(if next.key.is_empty() {
+            "it needs no signature".into()
+        } else {
+            format!("its key is {}", next.key)
+        });
+    }
+    if changes(|old, next| old.minTrustLevel != next.minTrustLevel) {
+        parts.push(format!("its least trust level is {:?}", next.minTrustLevel));
+    }
+    if changes(|old, next| (old.property, old.subject) != (next.property, next.subject)) {
+        let name = property.map_or_else(|| next.property.to_string(), |it| it.iri);
+        let subject = if next.subject.is_zero() { String::new() } else { format!(" of {}", next.subject) };
+        parts.push(format!("its property is {name}{subject}"));
+    }
+    if changes(|old, next| old.mappingId != next.mappingId) {
+        parts.push(format!("its mapping is {}, which can change every value, so check it first", next.mappingId));
+    }
+    Ok(action(ActionKind::Succeed, parts.join("; "), &succeedCall { offer: actor.offer(), successor }))
+}

@@ -1,0 +1,149 @@
+//! The lists, the steps and the events of agreements.
+use super::*;
+use pervade_rpc_types::{ActionKind, AgreementStatus, EventDetail, EventPage};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prepared_steps_take_an_escrow_from_the_offer_to_the_withdrawal() {
+    let (mut market, supplier, customer) = (Market::new(OWNER, FUTURE).await, signer(), reader_key());
+    let id = market.offer(PUBLIC, &[SIGNING], |offer| offer.money.currency = Default::default()).await;
+    let (step, wei) = (|kind: &str| json!({"kind": kind, "agreement": id}), |wei: u64| format!("0.{wei:018}"));
+    let details = market.details(id, &customer).await;
+    assert_eq!(details.next_step, "The offer is waiting for arbiter and reader.");
+    assert_eq!((&details.summary.title[..], &details.summary.waits_for[..]), ("Sums", &[ActionKind::Accept][..]));
+    market.accept(id).await;
+    assert_eq!(market.take(&arbiter_key(), step("consent")).await, "Consent to be the arbiter");
+    // The node's agent belongs to the supplier, so it is not suggested to the customer.
+    assert_eq!(market.details(id, &customer).await.summary.waits_for, [ActionKind::Fund]);
+    let request = json!([{"kind": "setAgent", "account": customer.address()}]);
+    assert!(market.fixture.node.error("pervade_prepareAgreementAction", request).await.1.contains("trust"));
+    market.take(&customer, step("fund")).await;
+    assert_eq!(market.details(id, &customer).await.escrow.unwrap().funded_periods, 2);
+    assert_eq!(market.take(&customer, step("decline")).await, "End the agreement after period 1");
+
+    market.wait_until(61);
+    market.deliver(SIGNING, [0, 1, 3]).await;
+    market.proceed(id, 2).await;
+    market.settle(id).await;
+    let share = json!({"kind": "share", "agreement": id, "shares": ["70%"]});
+    market.take(&supplier, share.clone()).await;
+    let details = market.details(id, &customer).await;
+    assert_eq!(Vec::from_iter(details.periods.iter().map(|it| it.stage)), [PeriodStage::Held, PeriodStage::Canceled]);
+    assert_eq!(details.periods[0].proposed_shares[0].shares, ["70%"]);
+    for (key, expected) in [(&supplier, vec![]), (&customer, vec![id])] {
+        assert_eq!(market.list(json!({"account": key.address(), "waiting": true})).await, expected);
+    }
+    market.take(&customer, share).await;
+    let summary = market.details(id, &customer).await.summary;
+    assert_eq!((summary.status, summary.due), (AgreementStatus::Ended, Some(wei(74))));
+    assert_eq!(market.bill(id, 0).await.amounts.due, wei(74));
+    assert_eq!(
+        market.take(&supplier, step("withdraw")).await,
+        format!("Withdraw {} ether", wei(2 * 10_u64.pow(16) + 74))
+    );
+    assert_eq!(market.details(id, &supplier).await.actions, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lists_find_agreements_by_account_and_device() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    for (path, device) in [(PUBLIC, 1), (PRIVATE, 1), (PRIVATE, SIGNING), (PUBLIC, SIGNING)] {
+        market.offer(path, &[device], |offer| offer.referee = Address::with_last_byte(device as u8)).await;
+    }
+    market.deliver(1, [0]).await;
+    let ([public, tag], stream, referee) = (market.fixture.twins(1), market.fixture.stream, Address::with_last_byte(1));
+    for (filter, expected) in [
+        (json!({"limit": 3}), vec![4, 3, 2, 1]),
+        (json!({"account": referee, "limit": 1}), vec![2, 1]),
+        (json!({"account": referee, "device": stream}), vec![2]),
+        (json!({"account": Address::with_last_byte(2)}), vec![]),
+        (json!({"device": public}), vec![1]),
+        (json!({"device": tag}), vec![2]),
+        (json!({"device": stream}), vec![3, 2]),
+    ] {
+        assert_eq!(market.list(filter.clone()).await, expected, "{filter}");
+    }
+    let changes = market.fixture.node.rpc.agreements.changes(market.get(2).state.offeredBlock).unwrap();
+    assert_eq!(changes, ([3, 4].into(), market.fixture.node.storage.head().number()));
+    market.fixture.use_key(OTHER_KEY);
+    assert!(market.list(json!({"device": tag})).await.is_empty());
+    market.wait_until(11);
+    assert_eq!(market.details(1, &signer()).await.summary.waits_for, [ActionKind::Decline], "the offer has expired");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn successor_counts_once_both_parties_approve_it() {
+    for path in [PUBLIC, PRIVATE] {
+        let mut market = Market::new(OWNER, FUTURE).await;
+        let id = market.agree(path, &[SIGNING], |_| ()).await;
+        market.wait_until(61);
+        market.deliver(SIGNING, 0..=3).await;
+        market.deliver(1, [1, 5]).await;
+        let to = json!({"device": market.fixture.twins(1)[path], "mapping": market.fixture.mapping});
+        let successor = json!({"from": "2100-01-01T01:25:00+01:00", "to": to});
+        market.take(&signer(), json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
+        assert_eq!(market.amounts(id), (6, 0));
+        let label = market.take(&reader_key(), json!({"kind": "succeed", "agreement": id})).await;
+        assert!(label.contains("it needs no signature") && !label.contains("mapping"), "{label}");
+        assert_eq!(market.amounts(id), (1 + 2 + 5, 100));
+    }
+}
+
+/// Takes an open and a confidential agreement through a held amount to a recorded payment.
+async fn paid_agreements() -> Market {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let ids = [market.agree(PUBLIC, &[SIGNING], |_| ()).await, market.agree(PUBLIC, &[SIGNING], confidential).await];
+    market.wait_until(61);
+    market.deliver(SIGNING, [0, 1, 3]).await;
+    for id in ids {
+        market.proceed(id, 2).await;
+        market.settle(id).await;
+        for key in [signer(), reader_key()] {
+            market.take(&key, json!({"kind": "share", "agreement": id, "shares": ["25%"]})).await;
+        }
+        assert!(!market.details(id, &signer()).await.periods[0].is_paid);
+        market.take(&signer(), json!({"kind": "recordPayment", "agreement": id, "reference": "RF18"})).await;
+        let period = market.details(id, &signer()).await.periods.remove(0);
+        assert_eq!((period.is_paid, period.due.as_deref()), (true, Some("0.29")));
+    }
+    market
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_has_each_step_but_no_confidential_amount() {
+    let market = paid_agreements().await;
+    let events = async |id: u64, source: B256| {
+        let (mut found, mut from) = (Vec::new(), U64::ONE);
+        while from <= U64::from(market.fixture.node.storage.head().number()) {
+            let filter = json!({"kinds": ["agreement"], "source": [source], "fromBlock": from});
+            let page: EventPage = market.call("pervade_getEvents", filter).await;
+            for log in page.blocks.into_iter().flat_map(|block| block.logs) {
+                let EventDetail::Agreement(it) = log.detail else { panic!("an event has another kind") };
+                let words = Vec::from_iter([Some(it.kind), it.due, it.at_risk].into_iter().flatten());
+                found.extend((it.agreement == id).then(|| words.join(" ")));
+            }
+            from = page.next_block;
+        }
+        found
+    };
+    let [thing, other] = market.fixture.twins(SIGNING);
+    let expected = ["offered", "started", "waiting 10.00", "closed 10.00", "held 0.04 1.00", "settled 0.29", "paid"];
+    assert_eq!(events(1, thing).await, expected);
+    assert_eq!(events(2, thing).await, expected.map(|it| it.split(' ').next().unwrap()));
+    assert!(events(1, other).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_steps_reach_postgres() {
+    let (server, market) = (crate::private::postgres::Postgres::start(), paid_agreements().await);
+    let url = format!("postgres://test@/postgres?host={}", server.0.path().display());
+    Sink::new(SinkConfig { url, ..SinkConfig::default() }, None)
+        .unwrap()
+        .catch_up(market.fixture.local())
+        .await
+        .unwrap();
+    let rows = server.query(
+        "SELECT agreement_id, period, kind, due, at_risk, currency, deadline - time FROM pervade.agreement_events \
+         WHERE kind IN ('closed', 'settled') ORDER BY id LIMIT 3",
+    );
+    assert_eq!(rows, ["1|0|closed||10.00|EUR|00:00:01", "1|0|settled|0.29||EUR|", "2|0|closed|||EUR|00:00:01"]);
+}

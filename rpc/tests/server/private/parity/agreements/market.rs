@@ -1,0 +1,225 @@
+//! Makes agreements with `SumTerms.sol` between the fixture's members, and plays their agents.
+use super::super::*;
+use pervade_billing::Terms;
+use pervade_contracts::{
+    IThings::{KeyType, TrustLevel},
+    agreements::{AGREEMENTS_ADDRESS, Annex, IAgreements, Item, Money, Offer, SharedStream, Source, Timing},
+};
+use pervade_rpc::{Agreement, AgreementError, Evaluation, EvaluationOptions};
+use pervade_rpc_types::{AgreementAction, AgreementBill, AgreementDetails};
+
+const TERMS: &str = include_str!("../../../../../../tests/contracts/SumTerms.hex");
+/// The start of the year 2100. The stages that a node shows depend on the host's clock unless the chain is ahead of it.
+pub(super) const FUTURE: u64 = 4_102_444_800;
+pub(super) const PUBLIC: usize = 0;
+pub(super) const PRIVATE: usize = 1;
+
+pub(super) struct Market {
+    pub(super) fixture: Fixture,
+    /// The start of two periods of an hour, in Unix seconds.
+    pub(super) start: u64,
+    terms: Address,
+}
+
+impl Market {
+    pub(super) async fn new(member: u32, start: u64) -> Self {
+        let (fixture, code) = (Fixture::with_twins(member).await, hex::decode(TERMS.trim()).unwrap());
+        let receipt = fixture.transact(&signer(), TxKind::Create, U256::ZERO, code).await;
+        let market = Self { fixture, start, terms: receipt["contractAddress"].as_str().unwrap().parse().unwrap() };
+        market.wait_until(0);
+        market
+    }
+
+    pub(super) fn wait_until(&self, minute: u64) {
+        self.fixture.wait(self.start + 60 * minute - self.fixture.now_ms() / 1_000);
+    }
+
+    /// Returns a message whose number is its value, and which is ten minutes later than the previous one.
+    pub(super) fn report(&self, device: u32, value: i64) -> Report {
+        Report::valid(device, value, [(self.start + 600 * value as u64) * 1_000; 2])
+    }
+
+    pub(super) async fn deliver(&mut self, device: u32, values: impl IntoIterator<Item = i64>) {
+        let reports = Vec::from_iter(values.into_iter().map(|value| self.report(device, value)));
+        self.fixture.deliver(&reports).await;
+    }
+
+    pub(super) fn source(&self, path: usize, device: u32) -> Source {
+        let ([thing, tag], signs) = (self.fixture.twins(device), device == SIGNING);
+        Source {
+            thing: [thing, self.fixture.stream][path],
+            device: [B256::ZERO, tag][path],
+            mappingId: self.fixture.mapping,
+            subject: B256::ZERO,
+            property: keccak256("urn:t"),
+            minTrustLevel: if signs { TrustLevel::Device } else { TrustLevel::Gateway },
+            keyType: if signs { KeyType::Secp256k1 } else { KeyType::None },
+            key: if signs { device_public_key().into() } else { Default::default() },
+        }
+    }
+
+    /// Offers an agreement on account with one item for each device, and returns its ID.
+    pub(super) async fn offer(&self, path: usize, devices: &[u32], change: impl FnOnce(&mut Offer)) -> u64 {
+        let item = |device: &u32| Item {
+            name: format!("Household {device}"),
+            payee: 0,
+            lowest: 0,
+            highest: 1_000,
+            tolerance: 0,
+            parameters: Default::default(),
+            sources: vec![self.source(path, *device)],
+        };
+        let (supplier, items) = (signer().address(), Vec::from_iter(devices.iter().map(item)));
+        let shared = SharedStream { stream: self.fixture.stream, device: B256::ZERO };
+        let mut offer = Offer {
+            proposer: supplier,
+            supplier,
+            customer: reader_key().address(),
+            payees: vec![supplier],
+            arbiter: arbiter_key().address(),
+            referee: Address::ZERO,
+            terms: self.terms,
+            termsHash: Terms::from_creation_code(TERMS.trim().parse().unwrap()).unwrap().code_hash(),
+            annexRoot: B256::ZERO,
+            annexBytes: 0,
+            itemCount: items.len() as u32,
+            maxReadings: 100,
+            things: items.iter().filter(|_| path == PUBLIC).map(|item| item.sources[0].thing).collect(),
+            streams: Vec::from_iter((path == PRIVATE).then_some(shared)),
+            isConfidential: false,
+            timing: Timing {
+                expiry: self.fixture.now_ms() / 1_000 + 600,
+                boundaries: vec![self.start, self.start + 3_600, self.start + 7_200],
+                marginSeconds: 3_600,
+                waitingSeconds: 1,
+                responseSeconds: 1,
+                rulingSeconds: 86_400,
+            },
+            money: Money {
+                token: Address::ZERO,
+                currency: (*b"EUR").into(),
+                maxCharge: 1_000 * items.len() as u128,
+                maxCredit: 0,
+                defaultShare: 5_000,
+                arbitrationDeposit: 10_u128.pow(16),
+            },
+        };
+        change(&mut offer);
+        let salt = B256::repeat_byte((!offer.is_public()).into());
+        let annex = Annex { salt, details: json!({"title": "Sums"}).to_string(), items };
+        let (encoded, mut published) = (annex.encode().unwrap(), Vec::new());
+        offer.annexRoot = annex.root();
+        if offer.is_public() {
+            (offer.annexBytes, published) = (encoded.len() as u32, encoded);
+        } else {
+            self.fixture.records.put(offer.offer_hash(), AgreementRecord::Items, &encoded).unwrap();
+        }
+        let value = offer.funding(supplier, 0, 1).value;
+        self.pay(&signer(), value, &IAgreements::proposeCall { offer, periods: 1, annex: published.into() }).await;
+        self.fixture.node.rpc.agreements.view(&IAgreements::agreementCountCall {}).unwrap()
+    }
+
+    pub(super) async fn accept(&self, id: u64) {
+        let offer = self.offer_of(id);
+        let value = offer.funding(offer.customer, 0, 1).value;
+        self.pay(&reader_key(), value, &IAgreements::acceptCall { offer, periods: 1 }).await;
+    }
+
+    /// Like [`Self::offer`], and puts the agreement in force.
+    pub(super) async fn agree(&self, path: usize, devices: &[u32], change: impl FnOnce(&mut Offer)) -> u64 {
+        let id = self.offer(path, devices, change).await;
+        self.accept(id).await;
+        self.send(&arbiter_key(), &IAgreements::consentCall { offer: self.offer_of(id) }).await;
+        id
+    }
+
+    async fn pay(&self, key: &PrivateKeySigner, value: U256, call: &impl SolCall) {
+        self.fixture.transact(key, TxKind::Call(AGREEMENTS_ADDRESS), value, call.abi_encode()).await;
+    }
+
+    pub(super) async fn send(&self, key: &PrivateKeySigner, call: &impl SolCall) {
+        self.pay(key, U256::ZERO, call).await;
+    }
+
+    pub(super) fn get(&self, id: u64) -> Agreement {
+        self.fixture.node.rpc.agreements.get(id).unwrap()
+    }
+
+    pub(super) fn offer_of(&self, id: u64) -> Offer {
+        self.get(id).offer.as_ref().clone()
+    }
+
+    pub(super) fn evaluate(&self, id: u64, options: EvaluationOptions) -> Result<Evaluation, AgreementError> {
+        self.fixture.node.rpc.agreements.evaluate(&self.get(id), options)
+    }
+
+    /// Returns the amounts due and held that an agent would state now.
+    pub(super) fn amounts(&self, id: u64) -> (i128, u128) {
+        let amount = self.evaluate(id, Default::default()).unwrap().statement.amounts.remove(0);
+        (amount.due, amount.held)
+    }
+
+    /// Makes both parties state an evaluation.
+    pub(super) async fn state(&self, id: u64, evaluation: &Evaluation) {
+        let stage = self.get(id).periods[usize::from(evaluation.period)].state.stage;
+        for key in [signer(), reader_key()] {
+            let (Evaluation { period, statement, basis, .. }, offer) = (evaluation.clone(), self.offer_of(id));
+            self.send(&key, &IAgreements::stateCall { offer, period, party: key.address(), stage, statement, basis })
+                .await;
+        }
+    }
+
+    pub(super) async fn settle(&self, id: u64) {
+        self.state(id, &self.evaluate(id, Default::default()).unwrap()).await;
+    }
+
+    /// Starts the waiting time of the first period with one step, closes it with two, and disputes it with three.
+    pub(super) async fn proceed(&self, id: u64, steps: usize) {
+        for _ in 0..steps {
+            self.take(&signer(), json!({"kind": "proceed", "agreement": id, "period": 0})).await;
+            let has_passed = |_| {
+                self.fixture.wait(2);
+                self.get(id).periods[0].state.hasPassed
+            };
+            assert!((0..30).any(has_passed));
+        }
+    }
+
+    /// Prepares a step, sends its transactions, and returns its label.
+    pub(super) async fn take(&self, key: &PrivateKeySigner, mut request: Value) -> String {
+        request["account"] = json!(key.address());
+        let action: AgreementAction = self.call("pervade_prepareAgreementAction", request).await;
+        assert!(!action.transactions.is_empty());
+        for it in action.transactions {
+            self.fixture.transact(key, TxKind::Call(it.to.unwrap()), it.value, it.data.into()).await;
+        }
+        action.label
+    }
+
+    pub(super) async fn call<T: serde::de::DeserializeOwned>(&self, method: &str, query: Value) -> T {
+        serde_json::from_value(self.fixture.node.call(method, json!([query])).await).unwrap()
+    }
+
+    pub(super) async fn bill(&self, id: u64, period: u32) -> AgreementBill {
+        self.call("pervade_getAgreementBill", json!({"agreement": id, "period": period})).await
+    }
+
+    pub(super) async fn details(&self, id: u64, key: &PrivateKeySigner) -> AgreementDetails {
+        self.call("pervade_getAgreement", json!({"agreement": id, "account": key.address()})).await
+    }
+
+    /// Returns the IDs on all pages of a list.
+    pub(super) async fn list(&self, mut filter: Value) -> Vec<u64> {
+        let mut ids = Vec::new();
+        loop {
+            let page: pervade_rpc_types::AgreementPage = self.call("pervade_getAgreements", filter.clone()).await;
+            ids.extend(page.agreements.iter().map(|it| it.id));
+            let Some(next) = page.next else { return ids };
+            filter["cursor"] = json!(next);
+        }
+    }
+}
+
+pub(super) fn confidential(offer: &mut Offer) {
+    (offer.isConfidential, offer.money.maxCharge) = (true, 0);
+}

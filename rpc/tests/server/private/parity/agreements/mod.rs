@@ -1,0 +1,179 @@
+//! A node bills exactly the committed readings of public and private devices, or says what it lacks.
+mod life_cycle;
+mod market;
+mod proofs;
+
+use super::*;
+use market::{FUTURE, Market, PRIVATE, PUBLIC, confidential};
+use pervade_contracts::{IAgreements, IThings};
+use pervade_rpc::{AgreementError, Evaluation, EvaluationOptions};
+use pervade_rpc_types::{PeriodStage, SeriesGap};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_paths_bill_the_same_and_late_readings_change_no_decided_bill() {
+    let mut market = Market::new(READER, FUTURE).await;
+    let ids = [market.agree(PUBLIC, &[SIGNING, 1], |_| ()).await, market.agree(PRIVATE, &[SIGNING, 1], |_| ()).await];
+    market.wait_until(45);
+    market.deliver(SIGNING, [4, 0, 1, 2, 2]).await;
+    market.deliver(1, [1, 2, 2]).await;
+    market.fixture.deliver(&[Report { signature: Signature::Forged, ..market.report(SIGNING, 3) }]).await;
+    for id in ids {
+        let bill = market.bill(id, 0).await;
+        assert_eq!((bill.stage, bill.as_of), (PeriodStage::Running, Some(market.fixture.now_ms() / 1_000)));
+        assert_eq!([bill.amounts.due, bill.amounts.held], ["0.07", "1.00"]);
+        assert_eq!(Vec::from_iter(bill.series[0].points.iter().map(|it| &it.value)), ["0", "1", "2", "4"]);
+        assert_eq!(bill.series[0].gaps, [SeriesGap { from: FUTURE + 1_200, to: FUTURE + 2_400 }]);
+    }
+    let left_out = market.bill(ids[PRIVATE], 0).await.series.remove(0).left_out;
+    assert!(left_out.iter().any(|it| it.reason.contains("signature") && it.times == [FUTURE + 1_800]), "{left_out:?}");
+
+    market.wait_until(125);
+    market.deliver(SIGNING, [3, 5, 6, 7]).await;
+    assert_eq!(ids.map(|id| market.amounts(id)), [(21 + 3, 0); 2]);
+    assert_eq!(market.bill(ids[PUBLIC], 1).await.amounts.due, "0.28", "the preview takes a provisional carry");
+    let evaluations = ids.map(|id| market.evaluate(id, Default::default()).unwrap());
+    // This reading is on chain before the statements are, so only their basis leads to the right carry.
+    market.deliver(1, [5, 8]).await;
+    for (id, evaluation) in ids.into_iter().zip(&evaluations) {
+        assert!(!evaluation.has_all_neighbors);
+        market.state(id, evaluation).await;
+        let bill: Value =
+            market.call("pervade_getAgreementBill", json!({"agreement": id, "period": 0, "item": 1})).await;
+        assert_eq!(
+            json!([bill["stage"], bill["amounts"]["due"], bill["series"][0]["count"]]),
+            json!(["settled", "0.03", 2])
+        );
+        assert_eq!(market.amounts(id), (21 + 7 + 3 + 8, 0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closing_block_fixes_the_readings() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let ids = [market.agree(PUBLIC, &[SIGNING], |_| ()).await, market.agree(PRIVATE, &[SIGNING], |_| ()).await];
+    market.wait_until(101);
+    market.deliver(SIGNING, (0..=10).filter(|value| *value != 3)).await;
+    for id in ids {
+        market.proceed(id, 2).await;
+        assert!(market.evaluate(id, Default::default()).unwrap().has_all_neighbors);
+    }
+    market.deliver(SIGNING, [3]).await;
+    assert_eq!(ids.map(|id| market.amounts(id)), [(18, 100); 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readings_under_a_temporary_key_do_not_count() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let (id, [thing, _]) = (market.agree(PUBLIC, &[SIGNING], |_| ()).await, market.fixture.twins(SIGNING));
+    let rotate = |key: PrivateKeySigner| {
+        let key = key.credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
+        IThings::rotateKeyCall { thing, keyType: IThings::KeyType::Secp256k1, key }
+    };
+    market.wait_until(61);
+    market.fixture.send(&rotate(reader_key())).await;
+    market.fixture.deliver(&[Report { signature: Signature::Forged, ..market.report(SIGNING, 2) }]).await;
+    market.fixture.send(&rotate(device_key())).await;
+    market.deliver(SIGNING, [0, 1, 3]).await;
+    assert_eq!(market.amounts(id), (4, 100));
+    assert!(market.bill(id, 0).await.series[0].left_out[0].reason.contains("key"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_indexes_change_no_statement() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let (id, storage) = (market.agree(PUBLIC, &[1], |_| ()).await, market.fixture.node.storage.clone());
+    market.wait_until(121);
+    market.deliver(1, [1, 2, 7]).await;
+    market.settle(id).await;
+    let unread = market.agree(PUBLIC, &[1], |_| ()).await;
+    storage.clear_observations().unwrap();
+    (1..=storage.head().number()).for_each(|number| storage.corrupt_log_index(number).unwrap());
+    let preview = market.evaluate(unread, EvaluationOptions { is_preview: true, ..Default::default() }).unwrap();
+    assert_eq!(preview.statement.amounts[0].due, 0, "the index has lost the readings");
+    assert_eq!([id, unread].map(|id| market.amounts(id)), [(3 + 7, 0), (3, 0)]);
+    assert_eq!(market.bill(id, 0).await.amounts.due, "0.03");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_abstains_without_history_or_time() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    market.wait_until(61);
+    market.deliver(1, [1, 2]).await;
+    let (id, storage) = (market.agree(PUBLIC, &[1], |_| ()).await, market.fixture.node.storage.clone());
+    let late = EvaluationOptions { deadline: Some(std::time::Instant::now()), ..Default::default() };
+    assert!(matches!(market.evaluate(id, late), Err(AgreementError::Timeout)));
+    let evaluation = market.evaluate(id, Default::default()).unwrap();
+    market.fixture.node.rpc.agreements.store(&market.get(id), &evaluation).unwrap();
+    market.state(id, &evaluation).await;
+
+    // A node keeps at least the blocks that `BLOCKHASH` can reach.
+    (0..256).for_each(|_| market.fixture.wait(1));
+    let offered = market.get(id).state.offeredBlock;
+    storage.prune_history(1).unwrap();
+    storage.prune_blocks(storage.head().number() + 1 - offered).unwrap();
+    let result = market.evaluate(id, Default::default());
+    assert!(matches!(result, Err(AgreementError::NoHistory { first_block }) if first_block <= offered), "{result:?}");
+    assert_eq!(market.bill(id, 0).await.series[0].count, 2, "the stored inputs outlast the blocks");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_arbiter_leaves_out_a_batch_and_others_reproduce_its_ruling() {
+    let mut market = Market::new(READER, FUTURE).await;
+    let id = market.agree(PRIVATE, &[1], |_| ()).await;
+    market.wait_until(121);
+    market.fixture.withheld.insert(2);
+    for value in [1, 2, 4] {
+        market.deliver(1, [value]).await;
+    }
+    let result = market.evaluate(id, Default::default());
+    assert!(matches!(&result, Err(AgreementError::NoBatches { batches, .. }) if *batches == [2]), "{result:?}");
+    assert!(market.bill(id, 0).await.notes[0].contains("lacks 1"));
+
+    market.proceed(id, 3).await;
+    let Evaluation { period, statement, basis, .. } =
+        market.evaluate(id, EvaluationOptions { allows_missing: true, ..Default::default() }).unwrap();
+    let (offer, arbiter) = (market.offer_of(id), arbiter_key().address());
+    market.fixture.withheld.clear();
+    market.send(&arbiter_key(), &IAgreements::ruleCall { offer, period, arbiter, statement, basis }).await;
+    let bill = market.bill(id, 0).await;
+    assert!(bill.amounts.due == "0.05" && bill.notes[0].contains("arbiter"), "{bill:?}");
+    assert_eq!(market.amounts(id), (5, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bills_from_a_peer_count_only_with_the_stated_root() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let (id, node) = (market.agree(PRIVATE, &[1], |_| ()).await, market.fixture.node.rpc.agreements.clone());
+    market.wait_until(121);
+    let mut records = Vec::new();
+    for value in [1, 2] {
+        market.deliver(1, [value]).await;
+        let (agreement, mut evaluation) = (market.get(id), market.evaluate(id, Default::default()).unwrap());
+        node.store(&agreement, &evaluation).unwrap();
+        let (host, root) = (&market.fixture.records, evaluation.statement.bills);
+        assert_eq!(host.get(agreement.hash, AgreementRecord::Inputs(root)), Ok(None), "private readings stay erasable");
+        evaluation.basis = Default::default();
+        records.push((evaluation, host.0.lock().remove(&(agreement.hash, AgreementRecord::Bills(root))).unwrap()));
+    }
+    market.state(id, &records[0].0).await;
+    let Err(AgreementError::NoBills { period: 0, root }) = market.evaluate(id, Default::default()) else {
+        panic!("nothing tells which readings the first period had");
+    };
+    assert!(node.import(&market.get(id), AgreementRecord::Bills(root), &records[1].1).is_err());
+    node.import(&market.get(id), AgreementRecord::Bills(root), &records[0].1).unwrap();
+    assert_eq!(market.amounts(id), (1, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offer_cannot_read_a_private_device_that_it_does_not_share() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let [own, other] = DEVICES.map(|device| market.fixture.tag(device));
+    let ids = [
+        market.agree(PRIVATE, &[1], |offer| offer.streams[0].device = own).await,
+        market.agree(PRIVATE, &[1], |offer| offer.streams[0].device = other).await,
+        market.agree(PRIVATE, &[1], |offer| offer.streams.clear()).await,
+    ];
+    market.wait_until(61);
+    market.deliver(1, [4]).await;
+    assert_eq!(ids.map(|id| market.amounts(id).0), [4, 0, 0]);
+}
