@@ -160,6 +160,7 @@ fn genesis(
         base_fee: BaseFeeRule::GENERATED,
         precompiles: PrecompileActivations::all_from_genesis(),
         create2_deployer: true,
+        ignores_halts: true,
         ..NetworkParams::new(params::DEV_CHAIN_ID, validators)
     };
     Ok(ChainSpec::from_genesis(ChainSpec::new_network(network), None)?)

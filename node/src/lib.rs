@@ -27,6 +27,7 @@
 //! binary and its commands are in `pervade-cli`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+pub mod agreements;
 pub mod blobs;
 pub mod bootstrap;
 mod chain_time;
@@ -51,6 +52,8 @@ pub mod recovery;
 mod relay;
 pub mod reload;
 pub mod reserve;
+mod role;
+mod sender;
 pub mod service;
 pub mod shutdown;
 pub mod signer;

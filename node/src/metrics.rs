@@ -140,6 +140,7 @@ fn describe() {
     describe_metrics();
     crate::sinks::describe_metrics();
     crate::private::describe_metrics();
+    crate::agreements::describe_metrics();
     describe_counter!("pervade_corrupt_reads_total", "Reads that failed a checksum, by store");
     describe_gauge!("pervade_uptime_seconds", "Time since this node started");
     describe_gauge!("pervade_disk_free_bytes", "Available space on the file system of the data directory");

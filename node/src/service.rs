@@ -6,6 +6,7 @@
 //!                │                    │ heads                  │
 //!                └────────────────────┴────────────────────────┘
 //! ```
+pub use crate::role::Role;
 use crate::{
     NodeError, blobs, chain_time,
     cluster::{Cluster, ClusterSettings, member_peers},
@@ -16,7 +17,6 @@ use crate::{
     ledger::Ledger,
     metrics::{self, MetricsSource},
     observer::{Observer, ObserverThread},
-    pacing::Pacing,
     private::{PrivateSetup, RunningPrivate},
     producer::Producer,
     relay::Relay,
@@ -24,10 +24,9 @@ use crate::{
     reserve,
     shutdown::Shutdown,
     sinks::{self, SinkPositions},
-    time_travel::{Controls, TimeTravel},
+    time_travel::Controls,
     upgrades,
 };
-use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use pervade_chainspec::ChainSpec;
@@ -61,40 +60,6 @@ const OBSERVED_CAPACITY: usize = 64;
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 /// The further time for which a shutdown waits until nothing uses the database.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// The role of a node on its chain.
-#[derive(Debug, Clone)]
-pub enum Role {
-    /// A development node, which produces all blocks without consensus.
-    Producer {
-        /// The validator's account.
-        account: Address,
-        /// The block timing.
-        pacing: Pacing,
-        /// The accounts that the node signs transactions for.
-        accounts: Vec<PrivateKeySigner>,
-        /// The snapshots and the sockets, which outlive a restart.
-        travel: Arc<TimeTravel>,
-    },
-    /// A validator or follower in a network that runs consensus.
-    Member {
-        /// The validator's consensus key, or `None` for a follower.
-        key: Option<PrivateKeySigner>,
-    },
-    /// A node that only serves stored blocks, because the chain has no validators.
-    ReadOnly,
-}
-
-impl Role {
-    /// Returns the role's name for logging.
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Producer { .. } | Self::Member { key: Some(_) } => "validator",
-            Self::Member { key: None } => "follower",
-            Self::ReadOnly => "read-only",
-        }
-    }
-}
 
 /// An open data directory.
 pub struct OpenedChain {
@@ -170,7 +135,7 @@ impl Node {
         let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), config.history.sinks)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
-        let private = PrivateSetup::open(config, &spec, &datadir)?;
+        let private = PrivateSetup::open(config, &spec, &datadir, &storage, &role)?;
         let is_networked = matches!(role, Role::Member { .. });
         let network = || -> Result<NetworkConfig, NodeError> {
             Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })
@@ -234,6 +199,7 @@ impl Node {
             gateway: gateway.is_some().then(|| Arc::new(GatewayStatusView(status.clone())) as Arc<dyn GatewayView>),
             sinks: spec.pervade().is_some().then(|| positions.clone() as Arc<dyn SinkRegistry>),
             private: private.as_ref().map(|private| private.service.clone() as Arc<dyn PrivateStreams>),
+            agreements: private.as_ref().map(|private| private.agreement_host()),
             accounts: match &role {
                 Role::Producer { accounts, .. } => accounts.clone(),
                 Role::Member { .. } | Role::ReadOnly => Vec::from_iter(unlocked),
@@ -282,9 +248,8 @@ impl Node {
             (_, None) => (None, None, None),
         };
         // Start these last, so that a failed startup leaves no thread behind.
-        let private = private
-            .map(|private| private.start(private_requests, rpc.local.clone(), pool.clone(), &shutdown))
-            .transpose()?;
+        let private =
+            private.map(|private| private.start(private_requests, &rpc, pool.clone(), &shutdown)).transpose()?;
         let observer = match Observer::is_supported(&spec) {
             true => {
                 Some(ObserverThread::start(spec, storage.clone(), config.network.backfill, observed, shutdown.clone())?)

@@ -55,6 +55,9 @@ pub(crate) struct Store {
     pub(crate) undelivered_block: AtomicU64,
     /// The number of blocks by which sinks may extend the retention window.
     pub(crate) undelivered_blocks_max: AtomicU64,
+    /// The first block that an open agreement needs, and the number of blocks by which it may delay pruning.
+    pub(crate) evidence_block: AtomicU64,
+    pub(crate) evidence_blocks_max: AtomicU64,
     /// A sequence lock that is odd while an unwind is in progress.
     pub(crate) unwinds: AtomicU64,
     pub(crate) codes: Mutex<LruMap<B256, Bytes, ByLength>>,
@@ -115,6 +118,8 @@ impl Store {
             held_block: AtomicU64::new(u64::MAX),
             undelivered_block: AtomicU64::new(u64::MAX),
             undelivered_blocks_max: AtomicU64::new(0),
+            evidence_block: AtomicU64::new(u64::MAX),
+            evidence_blocks_max: AtomicU64::new(0),
             unwinds: AtomicU64::new(0),
             codes: Mutex::new(LruMap::new(ByLength::new(CODES_CACHED_MAX))),
         }

@@ -43,7 +43,9 @@ pub(crate) fn prune_except_latest(
     let next = store.tip().head.number().saturating_add(1);
     let expired = next.saturating_sub(kept).min(store.first_state.load(Ordering::SeqCst).saturating_sub(ANCESTORS));
     let overdue = expired.saturating_sub(store.undelivered_blocks_max.load(Ordering::SeqCst));
+    let abandoned = expired.saturating_sub(store.evidence_blocks_max.load(Ordering::SeqCst));
     let end = expired
+        .min(store.evidence_block.load(Ordering::SeqCst).max(abandoned))
         .min(store.undelivered_block.load(Ordering::SeqCst).max(overdue))
         .min(store.held_block.load(Ordering::SeqCst))
         // Without an observation index, `next` is zero and the subtraction wraps around to no limit.

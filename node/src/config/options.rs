@@ -61,6 +61,8 @@ section! {
         /// Number of blocks beyond --history.chain that are kept for sinks that have not delivered them [default:
         /// 1000000]
         sinks: u64 ["history.sinks", "PERVADE_HISTORY_SINKS", "N"] = 1_000_000;
+        /// Number of blocks beyond --history.chain that are kept for open agreements [default: 40000000]
+        agreements: u64 ["history.agreements", "PERVADE_HISTORY_AGREEMENTS", "N"] = 40_000_000;
     }
     optional {
         /// Number of recent blocks to keep with --gcmode full. Older blocks are pruned with their transactions,
@@ -117,13 +119,16 @@ section! {
     /// The node's part in private streams.
     PrivateOptions => PrivateSettings (dev)
     switches {
-        /// Endorse the facts of the member's private triggers, and state the outcomes of its measurements [default: true]
+        /// Endorse the facts of the member's private triggers [default: true]
         endorse ["private.endorse", "PERVADE_PRIVATE_ENDORSE"] = true;
     }
     values {
         /// IDs of the other members whose streams the node stores if they name its member as a reader, or * for all
         /// [default: none]
         owners: List ["private.owners", "PERVADE_PRIVATE_OWNERS", "IDS"] = List::default();
+        /// Accounts outside the node's member whose public agreements it settles if they name it as their agent
+        /// [default: none]
+        clients: List ["private.clients", "PERVADE_PRIVATE_CLIENTS", "ACCOUNTS"] = List::default();
         /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
         /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the

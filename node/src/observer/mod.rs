@@ -115,9 +115,14 @@ impl Observer {
     /// # Errors
     /// Returns an error if a block cannot be read or a write fails.
     pub fn advance_backfill(&mut self) -> Result<bool, NodeError> {
+        let first = self.storage.first_block();
         let Some(number) = self.storage.next_backfilled_block() else { return Ok(false) };
         let records = self.decode(number)?;
-        self.storage.put_backfilled_observations(number, &records)?;
+        match self.storage.put_backfilled_observations(number, &records) {
+            // An agreement has started another backfill, so the indexing starts over at the new first block.
+            Err(StorageError::Inconsistent { .. }) if self.storage.first_block() != first => return Ok(true),
+            result => result?,
+        }
         if self.storage.next_backfilled_block().is_none() {
             tracing::info!(blocks = number, "added the backfilled blocks to the observation index");
         }

@@ -283,8 +283,10 @@ impl Fetcher {
         let stream = job.stream;
         for node in &self.sources(job) {
             let mut rest = lacking.as_slice();
+            // A slow owner must not keep an arbiter from asking the customer.
+            let mut must_ask = job.reader_nodes.contains(node);
             // A response can end early. The node is asked for the rest as long as it delivers.
-            while !rest.is_empty() && started.elapsed() < JOB_TIME_TARGET {
+            while !rest.is_empty() && (std::mem::take(&mut must_ask) || started.elapsed() < JOB_TIME_TARGET) {
                 let batches = rest.iter().map(|commitment| commitment.number).collect();
                 let items = self.items(*node, &Request::Batches { stream, scope: scope.clone(), batches }, transport);
                 let mut has_delivered = false;

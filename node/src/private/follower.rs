@@ -4,7 +4,6 @@ use super::{
     chain::{Head, Members},
     erasures::Erasures,
     fetch::{Fetched, Job},
-    risks::Risks,
     service::{PrivateService, Report},
     stream::{Context, FollowedStream},
 };
@@ -12,7 +11,7 @@ use alloy_primitives::{B256, Bloom, BloomInput};
 use alloy_sol_types::SolEvent;
 use metrics::gauge;
 use pervade_chainspec::NodeId;
-use pervade_contracts::{IMeasurements::MeasurementApproved, IPrivateStreams::ReaderSet};
+use pervade_contracts::{IPrivateStreams::ReaderSet, ISettlement::HoldSet};
 use pervade_rpc::PrivateProgress;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,7 +35,6 @@ pub(super) struct Follower {
     service: Arc<PrivateService>,
     member: Option<u32>,
     members: Members,
-    pub(super) risks: Risks,
     /// The last block whose streams have been listed.
     block: Option<u64>,
     streams: BTreeMap<B256, FollowedStream>,
@@ -66,7 +64,6 @@ impl Follower {
             service,
             member: None,
             members: Members::default(),
-            risks: Risks::default(),
             block: None,
             streams: BTreeMap::new(),
             others: Vec::new(),
@@ -112,6 +109,13 @@ impl Follower {
         now: Instant,
         jobs: &mut Vec<Job>,
     ) -> Result<Option<PrivateError>> {
+        for id in std::mem::take(&mut self.service.needs.lock().new_streams) {
+            // The stream may have been ignored because of its owner, so it is listed again.
+            if !self.streams.get(&id).is_some_and(FollowedStream::is_readable) {
+                self.others.extend(self.streams.remove(&id).map(|_| id));
+                self.block = None;
+            }
+        }
         if self.block != Some(head.number) {
             self.list_streams(head, now)?;
         }
@@ -137,7 +141,6 @@ impl Follower {
             for stream in self.streams.values_mut() {
                 problem = stream.give_up(&mut context, service.settings.challenge_delay.0).err().or(problem);
             }
-            self.member.map(|member| self.risks.step(context.head, member)).transpose()?;
         }
         if !self.streams.values().any(FollowedStream::is_waiting) {
             self.fetch_problem = None;
@@ -165,10 +168,11 @@ impl Follower {
                 continue;
             };
             let (settings, owner) = (&self.service.settings, info.member);
-            let reader = member.filter(|member| *member == owner || settings.accepts_owner(owner));
+            let is_billed = self.service.needs.lock().streams.contains(&id);
+            let reader = member.filter(|member| *member == owner || is_billed || settings.accepts_owner(owner));
             let is_declined = reader.is_none() && readers.iter().any(|grant| Some(grant.member) == member);
             if is_declined && self.declined.insert(owner) {
-                tracing::warn!(owner, stream = %id, "ignoring a private stream; add its owner to --private.owners to read it");
+                tracing::warn!(owner, stream = %id, "ignoring a private stream; unless an agreement bills it, add its owner to --private.owners");
             }
             match FollowedStream::new(id, info, readers, reader, settings.retry_interval.0, now) {
                 // A former reader must still apply tombstones.
@@ -190,7 +194,7 @@ impl Follower {
         let is_match = |bloom: Bloom| {
             let has = |topic: B256| bloom.contains_input(BloomInput::Raw(&topic.0));
             has(B256::left_padding_from(&member.to_be_bytes()))
-                && (has(ReaderSet::SIGNATURE_HASH) || has(MeasurementApproved::SIGNATURE_HASH))
+                && (has(ReaderSet::SIGNATURE_HASH) || has(HoldSet::SIGNATURE_HASH))
         };
         for number in last + 1..=head {
             let bloom = self.service.storage.header(number)?.map(|header| header.logs_bloom);
@@ -297,7 +301,8 @@ impl Follower {
         let mut seen = BTreeSet::new();
         let members = waiting.chain(self.streams.values().flat_map(FollowedStream::partners));
         let nodes = members.filter(|member| seen.insert(*member)).flat_map(|member| self.members.nodes_of(member));
-        nodes.filter(|node| Some(*node) != self.service.identity.node).collect()
+        let (mut listed, needed) = (BTreeSet::new(), self.service.needs.lock().nodes.clone());
+        nodes.chain(needed).filter(|node| Some(*node) != self.service.identity.node && listed.insert(*node)).collect()
     }
 
     pub(super) fn is_erasing(&self) -> bool {

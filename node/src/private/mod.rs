@@ -6,7 +6,7 @@
 //!   state ────┤            ▼                    └─┬───┬─┘
 //!             │          peers ◄──── server ◄─────┘   │
 //!             └─► agent ◄─────────────────────────────┘
-//!                   └──► transactions: state, endorse, refute, claim, challenge, erase
+//!                   └──► transactions: endorse, refute, claim, challenge, erase
 //! ```
 //!
 //! # Invariants
@@ -22,10 +22,10 @@ mod agent;
 mod backlog;
 mod chain;
 mod erasures;
+mod evidence;
 mod fetch;
 mod follower;
 mod ranges;
-mod risks;
 mod server;
 mod service;
 mod settle;
@@ -36,7 +36,8 @@ mod tests;
 mod wire;
 
 pub(crate) use absences::describe_absences;
-pub(crate) use start::{PrivateSetup, RunningPrivate};
+pub(crate) use start::{PrivateSetup, RunningPrivate, Threads};
+pub(crate) use wire::append_item;
 pub use wire::{Request, decode_response};
 
 use metrics::{describe_counter, describe_gauge};
@@ -69,7 +70,6 @@ pub(crate) fn describe_metrics() {
     describe_gauge!("pervade_private_missing_seconds", "Age of the oldest missing batch that is not disputed");
     describe_gauge!("pervade_private_store_bytes", "Size of the private store");
     describe_gauge!("pervade_private_failing", "Whether the node cannot update the private store or send transactions");
-    describe_gauge!("pervade_agreements_at_risk", "Measurements in which the member's funds are at risk, by reason");
     describe_counter!("pervade_private_fetches_total", "Batches requested from a peer, by outcome");
     describe_counter!("pervade_private_served_bytes_total", "Bytes of private data sent to peers");
     describe_counter!("pervade_private_transactions_total", "Transactions for private streams, by function");

@@ -4,6 +4,7 @@ use super::{
     admission::{Admission, admitted},
     agent::disclosures,
     chain::{Head, Identity, registered_definition, tag},
+    evidence::Needs,
     settle::{record_tombstones, settle_staged},
     stream::StreamReport,
 };
@@ -44,6 +45,7 @@ pub(crate) struct PrivateService {
     pub(super) identity: Identity,
     pub(super) settings: PrivateSettings,
     pub(super) progress: watch::Sender<Arc<PrivateProgress>>,
+    pub(super) needs: Mutex<Needs>,
     report: Mutex<Arc<Report>>,
     agent_problem: Mutex<Option<String>>,
     admissions: Mutex<BTreeMap<B256, Admission>>,
@@ -66,6 +68,7 @@ impl PrivateService {
             identity,
             settings,
             progress,
+            needs: Mutex::default(),
             report: Mutex::default(),
             agent_problem: Mutex::default(),
             admissions: Mutex::default(),

@@ -1,6 +1,6 @@
-//! Starts and stops the threads for private streams.
+//! Starts and stops the threads for private streams and agreements.
 use super::{
-    agent::{Agent, Sender, Statements},
+    agent::Agent,
     chain::Identity,
     fetch::{Fetched, Fetcher, Transport},
     follower::Follower,
@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     NodeError,
+    agreements::{AgentSetup, Context, RecordRequest},
     cluster::{Cluster, HEAD_AGE_SECONDS_MAX, LocalView},
     config::{NodeConfig, PrivateSettings},
     datadir::DataDir,
@@ -17,6 +18,8 @@ use crate::{
     keys::{read_keystore, read_password},
     ledger::Ledger,
     pacing::unix_seconds,
+    sender::Sender,
+    service::Role,
     shutdown::Shutdown,
 };
 use bytes::Bytes;
@@ -26,8 +29,8 @@ use pervade_chainspec::{ChainSpec, NodeId};
 use pervade_client::{Account, Secp256k1Key};
 use pervade_p2p::{EventQueue, InboundRequest, NetworkEvent, NetworkHandle, PeerId, Protocol, RequestError};
 use pervade_private_streams::Store;
-use pervade_rpc::{ClusterView, LocalCalls};
-use pervade_storage::ExecutedBlock;
+use pervade_rpc::{AgreementHost, ClusterView, RpcHandle};
+use pervade_storage::{ExecutedBlock, Storage};
 use pervade_txpool::TxPool;
 use std::{
     collections::BTreeMap,
@@ -50,12 +53,11 @@ const REQUEST_SPACING: Duration = Duration::from_millis(25);
 const EVENTS_MAX: usize = 16;
 /// The longest time between two rounds of the agent, which has deadlines even if no block arrives.
 const AGENT_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The longest time between two steps of the work on statements.
-const STATEMENTS_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The private store and the agent's key, which are opened before anything else starts.
 pub(crate) struct PrivateSetup {
     store: Store,
+    agreements: AgentSetup,
     settings: PrivateSettings,
     account: Option<Account<Secp256k1Key>>,
 }
@@ -65,7 +67,13 @@ impl PrivateSetup {
     ///
     /// # Errors
     /// Returns an error if the keystore cannot be opened.
-    pub(crate) fn open(config: &NodeConfig, spec: &ChainSpec, datadir: &DataDir) -> Result<Option<Self>, NodeError> {
+    pub(crate) fn open(
+        config: &NodeConfig,
+        spec: &ChainSpec,
+        datadir: &DataDir,
+        storage: &Storage,
+        role: &Role,
+    ) -> Result<Option<Self>, NodeError> {
         if spec.pervade().is_none() {
             return Ok(None);
         }
@@ -76,12 +84,14 @@ impl PrivateSetup {
         };
         let account = key.map(|key| Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())).transpose()?;
         settings.member = settings.member.or(config.dev.enabled.then_some(dev::MEMBER_ID));
+        let agreements = AgentSetup::new(config, datadir, storage, role, account.clone(), spec.chain_id())?;
         match Store::open(&datadir.private()) {
-            Ok(store) => Ok(Some(Self { store, settings, account })),
+            Ok(store) => Ok(Some(Self { store, agreements, settings, account })),
             // Private streams must not keep a validator from running.
             Err(error) => {
                 tracing::error!(%error, "failed to open the private store; running without private streams");
                 gauge!("pervade_private_failing").set(1);
+                gauge!("pervade_agreements_failing").set(1);
                 Ok(None)
             }
         }
@@ -102,6 +112,7 @@ impl PrivateSetup {
         let (spec, storage) = (ledger.spec().clone(), ledger.storage().clone());
         AttachedPrivate {
             service: Arc::new(PrivateService::new(spec, storage, self.store, identity, self.settings)),
+            agreements: self.agreements,
             account: self.account,
             network: cluster.map(|cluster| cluster.network.clone()),
             sync: SyncState { ledger: ledger.clone(), view: cluster.map(|cluster| cluster.view.clone()) },
@@ -114,6 +125,7 @@ impl PrivateSetup {
 pub(crate) struct AttachedPrivate {
     /// The service for JSON-RPC clients.
     pub(crate) service: Arc<PrivateService>,
+    agreements: AgentSetup,
     account: Option<Account<Secp256k1Key>>,
     network: Option<NetworkHandle>,
     sync: SyncState,
@@ -121,6 +133,10 @@ pub(crate) struct AttachedPrivate {
 }
 
 impl AttachedPrivate {
+    pub(crate) fn agreement_host(&self) -> Arc<dyn AgreementHost> {
+        self.agreements.records.clone()
+    }
+
     /// Starts the follower, the server if there is a network, and the agent if there is a key.
     ///
     /// # Errors
@@ -128,7 +144,7 @@ impl AttachedPrivate {
     pub(crate) fn start(
         self,
         requests: Option<EventQueue>,
-        calls: LocalCalls,
+        rpc: &RpcHandle,
         pool: TxPool,
         shutdown: &Shutdown,
     ) -> Result<RunningPrivate, NodeError> {
@@ -143,16 +159,15 @@ impl AttachedPrivate {
         let (events, receiver) = mpsc::sync_channel(EVENTS_MAX);
         tokio::spawn(announce_heads(self.heads, events.clone(), shutdown.clone()));
         let mut threads = vec![shared.spawn("private", move |shared| shared.follow(&events, receiver))?];
+        let nonce_lock = Arc::default();
+        let agent = self.agreements.connect(shared.sync.ledger.clone(), shared.clone(), rpc, &pool, &nonce_lock);
+        let agreements = agent.context.clone();
+        threads.push(shared.spawn("agreements", move |_| agent.run())?);
         if let Some(requests) = requests {
-            threads.push(shared.spawn("private-server", move |shared| shared.serve(requests))?);
+            threads.push(shared.spawn("private-server", move |shared| shared.serve(requests, &agreements))?);
         }
         if let Some(account) = self.account {
-            // Statements have a thread of their own, so that no flood of triggers or challenges delays them.
-            let nonce_lock = Arc::new(tokio::sync::Mutex::new(()));
-            let sender =
-                Sender::new(account.clone(), nonce_lock.clone(), calls.clone(), pool.clone(), &shared.service.settings);
-            threads.push(shared.spawn("private-state", move |shared| shared.state_outcomes(sender))?);
-            let sender = Sender::new(account, nonce_lock, calls, pool, &shared.service.settings);
+            let sender = Sender::new(account, nonce_lock, rpc.local.clone(), pool, &shared.service.settings);
             threads.push(shared.spawn("private-agent", move |shared| shared.act(sender))?);
         }
         Ok(RunningPrivate { threads })
@@ -223,26 +238,25 @@ async fn announce_heads(
 
 /// The parts that every thread uses.
 #[derive(Clone)]
-struct Threads {
-    service: Arc<PrivateService>,
+pub(crate) struct Threads {
+    pub(super) service: Arc<PrivateService>,
     sync: SyncState,
-    runtime: Handle,
-    shutdown: Shutdown,
+    pub(crate) runtime: Handle,
+    pub(crate) shutdown: Shutdown,
     peers: Arc<Peers>,
-    /// The problems of the two threads that send transactions.
+    /// The problems of the thread that sends transactions.
     sending: Arc<Mutex<SendingProblems>>,
 }
 
 #[derive(Default)]
 struct SendingProblems {
     panic: Option<String>,
-    statements: Option<String>,
     agent: Option<String>,
 }
 
 impl SendingProblems {
     fn first(&self) -> Option<String> {
-        [&self.panic, &self.statements, &self.agent].into_iter().find_map(Clone::clone)
+        [&self.panic, &self.agent].into_iter().find_map(Clone::clone)
     }
 }
 
@@ -264,7 +278,7 @@ impl Threads {
     }
 
     /// Waits for a future, or returns `None` on shutdown.
-    fn wait<T>(&self, future: impl Future<Output = T>) -> Option<T> {
+    pub(crate) fn wait<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         self.runtime.block_on(async {
             tokio::select! {
                 biased;
@@ -272,6 +286,15 @@ impl Threads {
                 output = future => Some(output),
             }
         })
+    }
+
+    /// Returns whether the node has caught up with the chain, so that it may act on its state.
+    pub(crate) fn is_able(&self) -> bool {
+        self.service.report().has_caught_up && !self.sync.is_behind()
+    }
+
+    pub(crate) fn network(&self) -> Option<&NetworkHandle> {
+        self.peers.network.as_ref()
     }
 
     fn follow(&self, events: &mpsc::SyncSender<Event>, receiver: mpsc::Receiver<Event>) {
@@ -299,7 +322,7 @@ impl Threads {
         });
     }
 
-    fn serve(&self, mut queue: EventQueue) {
+    fn serve(&self, mut queue: EventQueue, agreements: &Context) {
         let requests = std::iter::from_fn(|| match self.wait(queue.recv())?? {
             NetworkEvent::Request(request) => Some(request),
             _ => None,
@@ -309,12 +332,18 @@ impl Threads {
             let members = self.service.head().and_then(|head| head.members()).unwrap_or_default();
             Some((members.listing(node_id(request.peer)?), request))
         });
-        server::dispatch(listed, &|request| self.respond(request));
+        server::dispatch(listed, &|request| match node_id(request.peer).zip(RecordRequest::decode(&request.data)) {
+            Some((node, record)) if self.is_able() => {
+                // The peer sees a failure, and retries.
+                let _ = request.responder.respond(agreements.respond(node, &record).into());
+            }
+            _ => self.respond(request),
+        });
     }
 
     fn respond(&self, InboundRequest { peer, data, responder, .. }: InboundRequest) {
         let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { return };
-        let is_able = self.service.report().has_caught_up && !self.sync.is_behind() && !self.shutdown.is_triggered();
+        let is_able = self.is_able() && !self.shutdown.is_triggered();
         match server::respond(&self.service, is_able, node, &request) {
             // Without a response, the peer's request fails.
             Ok(None) => {}
@@ -327,42 +356,10 @@ impl Threads {
         }
     }
 
-    fn state_outcomes(&self, mut sender: Sender) {
-        let fetcher = &Fetcher::new(self.service.clone());
-        // The queue holds at most the tasks in flight.
-        let (mut statements, (finished, receiver)) = (Statements::new(self.service.clone()), mpsc::channel());
-        let finished = &finished;
-        thread::scope(|scope| {
-            while !self.shutdown.is_triggered() {
-                if self.service.report().has_caught_up && !self.sync.is_behind() {
-                    sender.forget_included();
-                    let stepped = statements.step(Instant::now());
-                    let problem = stepped.as_ref().err().filter(|error| !error.is_outdated()).map(ToString::to_string);
-                    for task in stepped.unwrap_or_default() {
-                        scope.spawn(move || {
-                            let started = Instant::now();
-                            drop(finished.send((task.run(&self.service, fetcher, self), started.elapsed())));
-                        });
-                    }
-                    let time = self.service.storage.head().header().timestamp;
-                    let failure = self.wait(sender.send(statements.actions(), time)).flatten();
-                    let mut sending = self.sending.lock();
-                    sending.statements = problem.or_else(|| statements.problem()).or(failure);
-                    self.service.set_agent_problem(sending.first());
-                } else {
-                    statements.pause();
-                }
-                for (task, took) in receiver.recv_timeout(STATEMENTS_PAUSE_MAX).into_iter().chain(receiver.try_iter()) {
-                    statements.on_finished(task, took, Instant::now());
-                }
-            }
-        });
-    }
-
     fn act(&self, mut sender: Sender) {
         let (mut agent, mut progress) = (Agent::new(self.service.clone()), self.service.progress.subscribe());
         while !self.shutdown.is_triggered() {
-            let is_able = self.service.report().has_caught_up && !self.sync.is_behind();
+            let is_able = self.is_able();
             if is_able {
                 // This comes first, so that the state includes the transactions that have left the pool.
                 sender.forget_included();

@@ -10,6 +10,7 @@
 //! ```
 //!
 //! A response may end before the last item. It does not say why an item is not available.
+//! Kind 8 is a [`crate::agreements::RecordRequest`].
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::limits::{PRIVATE_REQUEST_BYTES_MAX, PRIVATE_RESPONSE_BYTES_MAX};
@@ -100,7 +101,7 @@ impl Request {
 }
 
 /// Appends an item to a response.
-pub(super) fn append_item(response: &mut Vec<u8>, item: Option<&[u8]>) {
+pub(crate) fn append_item(response: &mut Vec<u8>, item: Option<&[u8]>) {
     let length = item.and_then(|item| u32::try_from(item.len()).ok());
     response.extend(length.unwrap_or(UNAVAILABLE).to_be_bytes());
     response.extend(length.and(item).unwrap_or_default());

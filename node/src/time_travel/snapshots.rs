@@ -67,7 +67,14 @@ impl Snapshots {
 /// Returns the directories that depend on the chain. The user may keep other files beside them.
 fn stores(root: &Path) -> Vec<PathBuf> {
     let datadir = DataDir::new(root);
-    vec![datadir.database(), datadir.txpool(), datadir.private(), datadir.gateway(), datadir.sinks()]
+    vec![
+        datadir.database(),
+        datadir.txpool(),
+        datadir.private(),
+        datadir.agreements(),
+        datadir.gateway(),
+        datadir.sinks(),
+    ]
 }
 
 fn replace_stores(from: &Path, to: &Path) -> io::Result<()> {

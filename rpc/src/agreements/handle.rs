@@ -5,21 +5,15 @@ use super::{
     decided::{History, parse_bills},
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::Billed,
-    logs::{Lookup, receipts},
+    logs::Lookup,
     record::{Head, contract, terms},
 };
 use crate::{AgreementRecord, api::Api};
-use alloy_primitives::{Bytes, U256};
-use alloy_sol_types::{SolCall, SolEvent};
+use alloy_primitives::Bytes;
+use alloy_sol_types::SolCall;
 use pervade_billing::{Period, PeriodBills};
-use pervade_contracts::agreements::{
-    AGREEMENTS_ADDRESS, Annex,
-    IAgreements::{AgentSet, CreditWithdrawn, PolicySet},
-    Offer, Statement,
-};
-use pervade_storage::LogFilter;
+use pervade_contracts::agreements::{Annex, Offer, Statement};
 use std::{
-    collections::BTreeSet,
     fmt,
     sync::{
         Arc,
@@ -28,8 +22,6 @@ use std::{
     time::Instant,
 };
 
-/// The most blocks whose receipts [`Agreements::changes`] reads at a time.
-const CHANGED_BLOCKS_MAX: usize = 1_024;
 /// The most bytes of inputs that are stored with a period's bills. Proofs of the other items need the blocks.
 const INPUTS_BYTES_MAX: usize = 8 << 20;
 
@@ -73,26 +65,6 @@ pub struct Evaluation {
 }
 
 impl Agreements {
-    /// Returns the agreements that have events after a block, and the last block that was examined.
-    pub fn changes(&self, after_block: u64) -> Result<(BTreeSet<u64>, u64)> {
-        let (storage, mut ids) = (self.0.storage(), BTreeSet::new());
-        let (head, filter) =
-            (storage.head().number(), LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics: vec![] });
-        let without_id = [AgentSet::SIGNATURE_HASH, PolicySet::SIGNATURE_HASH, CreditWithdrawn::SIGNATURE_HASH];
-        let blocks = storage.blocks_with_logs(&filter, after_block + 1, head, CHANGED_BLOCKS_MAX)?;
-        for number in &blocks {
-            for log in receipts(storage, *number)?.iter().flat_map(|receipt| &receipt.logs) {
-                if let [signature, id, ..] = log.topics()
-                    && log.address == AGREEMENTS_ADDRESS
-                    && !without_id.contains(signature)
-                {
-                    ids.insert(U256::from_be_bytes(id.0).saturating_to::<u64>());
-                }
-            }
-        }
-        Ok((ids, blocks.get(CHANGED_BLOCKS_MAX - 1).copied().unwrap_or(head)))
-    }
-
     /// Calls a view of the contract in the latest state.
     pub fn view<C: SolCall>(&self, call: &C) -> Result<C::Return> {
         contract(&self.0, call)

@@ -34,6 +34,12 @@ impl Storage {
         self.store().undelivered_blocks_max.store(blocks_max, Ordering::SeqCst);
         self.store().undelivered_block.store(first.unwrap_or(u64::MAX), Ordering::SeqCst);
     }
+
+    /// Works like [`Self::hold_undelivered_blocks`], for the blocks that open agreements need.
+    pub fn hold_evidence_blocks(&self, first: u64, blocks_max: u64) {
+        self.store().evidence_blocks_max.store(blocks_max, Ordering::SeqCst);
+        self.store().evidence_block.store(first, Ordering::SeqCst);
+    }
 }
 
 impl Drop for HeldState {

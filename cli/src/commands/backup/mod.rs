@@ -3,7 +3,7 @@
 //! ```text
 //! BACKUP/manifest.json   the chain, its rules, its head, and the hash of every file; written last
 //! BACKUP/node/           the directory of the settings and keys
-//! BACKUP/data/           the private store, the sinks' cursors, accepted recoveries, and any node key
+//! BACKUP/data/           the private store, agreements, the sinks' cursors, accepted recoveries, and any node key
 //! ```
 //!
 //! A backup never has a sign state, with which a validator could sign twice, or the embedded gateway's journal, which
@@ -124,6 +124,7 @@ fn write(dir: &Path, datadir: &DataDir, backup: &Path, head: u64) -> Result<Mani
     }
     copy_tree(&datadir.recoveries(), &copy.recoveries(), datadir.root())?;
     copy_tree(&datadir.sinks(), &copy.sinks(), datadir.root())?;
+    copy_tree(&datadir.agreements(), &copy.agreements(), datadir.root())?;
     if datadir.private().exists() {
         Store::backup(&datadir.private(), &copy.private()).map_err(|error| invalid(error.to_string()))?;
     }

@@ -2,18 +2,12 @@
 //!
 //! Each round derives the due [`Action`]s from the state and the store alone. An action that is lost, reverts or is
 //! preempted by another node of the member therefore needs no special handling: the next round finds it again, or not.
-mod agenda;
-mod budget;
 mod challenges;
 mod evaluation;
 mod policy;
 mod scan;
-mod sender;
-mod statements;
 
 pub(super) use evaluation::disclosures;
-pub(super) use sender::Sender;
-pub(super) use statements::Statements;
 
 use super::{
     PrivateError, Result,
@@ -21,16 +15,16 @@ use super::{
     service::PrivateService,
     stream::StreamReport,
 };
+use crate::sender::{Action, Priority, Subject};
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
-use budget::Priority;
 use challenges::{Committed, Situation, Step};
 use evaluation::Evaluation;
 use pervade_chainspec::Rules;
 use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
 use pervade_evm_ext::private::{Claim, PrivateTrigger};
 use pervade_private_streams::Scope;
-use policy::{Action, ClaimStep, Schedule, Subject};
+use policy::{ClaimStep, Schedule};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -40,7 +34,7 @@ use std::{
 /// The number of seconds by which the next block's time may be behind this host's clock without making a call revert.
 const CLOCK_MARGIN_SECONDS: u64 = 1;
 
-/// The agent's caches. It only decides, and the [`Sender`] sends.
+/// The agent's caches. It only decides, and the sender sends.
 pub(super) struct Agent {
     service: Arc<PrivateService>,
     streams: BTreeMap<B256, StreamDuties>,

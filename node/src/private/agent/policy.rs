@@ -1,41 +1,6 @@
 //! The agent's decisions, as pure functions. Times without a unit are Unix seconds.
-use super::budget::Priority;
-use alloy_primitives::{B256, Bytes, U256};
-use alloy_sol_types::SolCall;
 use pervade_evm_ext::private::Claim;
 use std::time::Duration;
-
-/// The thing that a transaction is about. The agent has at most one transaction in flight for each.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::private) enum Subject {
-    Statement { measurement: u64 },
-    Endorsement { trigger: U256 },
-    Claim { trigger: U256 },
-    Refutation { trigger: U256, batch: u64 },
-    Challenge { stream: B256, batch: u64 },
-    Erasure { stream: B256, erasure: u64 },
-    Retention { stream: B256 },
-}
-
-/// A call of the Things precompile that the agent wants to make.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::private) struct Action {
-    pub(in crate::private) subject: Subject,
-    /// The other member that the call concerns, whose share of the budget it uses.
-    pub(in crate::private) party: u32,
-    pub(in crate::private) priority: Priority,
-    /// The wei that the call pays to its sender. The budget does not apply if that covers its gas.
-    pub(in crate::private) refund: u128,
-    pub(in crate::private) function: &'static str,
-    pub(in crate::private) input: Bytes,
-}
-
-impl Action {
-    pub(super) fn new<C: SolCall>(subject: Subject, party: u32, priority: Priority, call: &C) -> Self {
-        let function = C::SIGNATURE.split('(').next().unwrap_or_default();
-        Self { subject, party, priority, refund: 0, function, input: call.abi_encode().into() }
-    }
-}
 
 /// The times of a trigger.
 #[derive(Debug, Clone, Copy)]

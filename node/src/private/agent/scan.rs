@@ -7,7 +7,6 @@ use crate::private::{
 use alloy_primitives::B256;
 use pervade_contracts::private::{BatchHeader, MessageRef};
 use pervade_private_streams::{Access, DeviceQuery, Message, Scope, Store, StoredMessage};
-use pervade_rpc::Mappings;
 use std::{collections::BTreeSet, ops::Range};
 
 /// The maximum number of batches that [`DeviceScan::advance`] examines, so that a long period delays no other work.
@@ -55,11 +54,6 @@ impl DeviceScan {
         Ok(Self { stream, devices, times, next, gaps: Ranges::default(), revision: None })
     }
 
-    /// Returns the number of batches up to `batches` that have not been examined.
-    pub(super) const fn remaining(&self, batches: u64) -> u64 {
-        batches.saturating_add(1).saturating_sub(self.next)
-    }
-
     /// Returns whether all batches up to `batches` have been examined.
     pub(super) const fn has_examined(&self, batches: u64) -> bool {
         self.next > batches
@@ -90,56 +84,6 @@ impl DeviceScan {
             }
             Ok(())
         })
-    }
-
-    /// Like [`Self::advance`], but with one search for each device instead of each batch. It leaves out the messages from
-    /// outside the period, so that all nodes visit the same ones whatever else they hold.
-    pub(super) fn advance_within_period(
-        &mut self,
-        head: &mut Head<'_>,
-        store: &Store,
-        batches: u64,
-        revision: u64,
-        visit: &mut dyn FnMut(B256, &BatchHeader, MessageRef<'_>),
-    ) -> Result<()> {
-        let times_ms = self.times.start.saturating_mul(1_000)..=self.times.end.saturating_mul(1_000).saturating_sub(1);
-        self.examine(head, store, batches, revision, &mut |scan, head, stored| {
-            let mut mappings = Mappings::default();
-            for (run, device) in stored
-                .chunk_by(|batch, next| batch.number + 1 == next.number)
-                .flat_map(|run| scan.devices.iter().map(move |device| (run, *device)))
-            {
-                let batches = run[0].number..=run[run.len() - 1].number;
-                let query = DeviceQuery { batches, times_ms: times_ms.clone(), ..DeviceQuery::new(device) };
-                scan.read(store, query, &mut |found| {
-                    if let Ok(index) = run.binary_search_by_key(&found.position.batch, |batch| batch.number)
-                        && !mappings.is_misdated(&mut head.state, found)?
-                    {
-                        visit(device, &run[index], borrowed(&found.message));
-                    }
-                    Ok(())
-                })?;
-            }
-            Ok(())
-        })
-    }
-
-    /// Visits a batch that is not in the store, given all of its messages within the period.
-    pub(super) fn fill_gap(
-        &mut self,
-        head: &mut Head<'_>,
-        number: u64,
-        messages: &[StoredMessage],
-        visit: &mut dyn FnMut(B256, &BatchHeader, MessageRef<'_>),
-    ) -> Result<()> {
-        let (batch, mut mappings) = (head.batch(self.stream, number)?, Mappings::default());
-        for found in messages.iter().filter(|found| self.devices.contains(&found.position.device)) {
-            if !mappings.is_misdated(&mut head.state, found)? {
-                visit(found.position.device, &batch, borrowed(&found.message));
-            }
-        }
-        self.gaps.remove(number);
-        Ok(())
     }
 
     /// Passes the batches that have become readable to `read`, in ascending order. If that fails, they come again.

@@ -1,14 +1,11 @@
 //! Tests the agent's actions by executing them on the chain.
 use super::{
-    network::{AUDITOR, Calls, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings},
+    network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings},
     replication::files_contain,
 };
 use crate::{
     config::PrivateSettings,
-    private::{
-        Request,
-        agent::{Agent, Statements},
-    },
+    private::{Request, agent::Agent},
 };
 use alloy_primitives::{B256, I256, U256, hex, keccak256};
 use alloy_signer::SignerSync;
@@ -37,30 +34,12 @@ const EXPIRY: u64 = START + 6_000;
 /// A node with its agent.
 pub(super) struct Party {
     pub(super) node: TestNode,
-    pub(super) statements: Statements,
     agent: Agent,
 }
 
 impl Party {
     pub(super) fn new(node: TestNode) -> Self {
-        Self { agent: Agent::new(node.service.clone()), statements: Statements::new(node.service.clone()), node }
-    }
-
-    /// Works on the statements until nothing is left to do at this time, and returns the number that are ready.
-    pub(super) fn assess(&mut self, network: &Network, online: &[&TestNode]) -> usize {
-        let Self { node, statements, .. } = self;
-        let id = node.id;
-        let respond = |peer: pervade_chainspec::NodeId, request: &Request| {
-            online.iter().find(|online| online.id == peer).map(|peer| peer.respond(id, request))
-        };
-        let mut tasks = statements.step(network.instant()).unwrap();
-        while let Some(task) = tasks.pop() {
-            let task = task.run(&node.service, &node.fetcher, &Calls(&respond));
-            statements.on_finished(task, std::time::Duration::ZERO, network.instant());
-            tasks.extend(statements.step(network.instant()).unwrap());
-        }
-        assert_eq!(statements.problem(), None);
-        statements.actions().len()
+        Self { agent: Agent::new(node.service.clone()), node }
     }
 
     /// Runs a round, executes its actions, and returns the names of their functions.
@@ -68,8 +47,6 @@ impl Party {
         network.sync(&self.node, online);
         let (actions, problem) = self.agent.decide(network.time.get(), network.instant());
         assert!(problem.is_none(), "{problem:?}");
-        self.assess(network, online);
-        let actions = [self.statements.actions(), actions].concat();
         for action in &actions {
             network.transact(self.node.member, THINGS_ADDRESS, U256::ZERO, action.input.to_vec());
         }

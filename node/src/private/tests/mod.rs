@@ -6,4 +6,3 @@ mod enrollment;
 mod network;
 mod replication;
 mod restore;
-mod statements;

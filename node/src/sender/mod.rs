@@ -1,12 +1,14 @@
-//! Turns the agent's actions into transactions.
-use super::{
-    budget::{Budget, Priority},
-    policy::{Action, Subject},
-};
+//! Turns the node's actions for agreements and private streams into transactions.
+mod action;
+mod budget;
+
+pub(crate) use action::{Action, Subject};
+pub(crate) use budget::Priority;
+
 use crate::{config::PrivateSettings, pacing::unix_seconds};
 use alloy_primitives::{B256, TxKind, U64, U256};
+use budget::Budget;
 use metrics::counter;
-use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_client::{
     Account, Call, ClientError, Fees, PricingPolicy, RpcClient, Secp256k1Key, TransactionSender, rpc::decode_response,
 };
@@ -54,7 +56,7 @@ struct Attempts {
 }
 
 /// Signs and submits actions within a gas budget, with a growing pause for those that do not take effect.
-pub(in crate::private) struct Sender {
+pub(crate) struct Sender {
     account: Account<Secp256k1Key>,
     /// The lock under which the senders that share the account take a nonce.
     nonce_lock: Arc<Mutex<()>>,
@@ -70,7 +72,7 @@ pub(in crate::private) struct Sender {
 }
 
 impl Sender {
-    pub(in crate::private) fn new(
+    pub(crate) fn new(
         account: Account<Secp256k1Key>,
         nonce_lock: Arc<Mutex<()>>,
         calls: LocalCalls,
@@ -91,13 +93,13 @@ impl Sender {
     }
 
     /// Forgets the transactions that have been included, replaced or evicted.
-    pub(in crate::private) fn forget_included(&mut self) {
+    pub(crate) fn forget_included(&mut self) {
         self.pending.retain(|_, pending| self.pool.get(&pending.hash).is_some());
     }
 
     /// Sends the actions that are neither in flight nor paused, and returns a problem that the operator must solve.
     /// `head_time` is the timestamp of the latest block.
-    pub(in crate::private) async fn send(&mut self, actions: Vec<Action>, head_time: u64) -> Option<String> {
+    pub(crate) async fn send(&mut self, actions: Vec<Action>, head_time: u64) -> Option<String> {
         let wanted: BTreeMap<_, _> = actions.iter().map(|action| (action.subject, &action.input)).collect();
         self.attempts.retain(|subject, attempts| wanted.get(subject) == Some(&&attempts.input));
         let stuck = self.replace_underpriced().await.err().map(|error| error.to_string());
@@ -115,7 +117,7 @@ impl Sender {
                 Ok(obstacle) => obstacle,
                 // The state has changed since the decision, which is normal.
                 Err(ClientError::Rpc { code: REVERTED, message, .. }) if count == 0 => {
-                    tracing::debug!(function = action.function, %message, "call for a private stream would revert");
+                    tracing::debug!(function = action.function, %message, "the agent's call would revert");
                     None
                 }
                 Err(error) => Some(format!("{}: {error}", action.function)),
@@ -132,14 +134,15 @@ impl Sender {
     async fn submit(&mut self, action: &Action, time: u64) -> Result<Option<String>, ClientError> {
         let (sender, from) = (TransactionSender::new(&self.node, PRICING), self.account.address());
         let mut call =
-            Call { to: TxKind::Call(THINGS_ADDRESS), value: U256::ZERO, input: action.input.clone(), gas_limit: 0 };
+            Call { to: TxKind::Call(action.to), value: U256::ZERO, input: action.input.clone(), gas_limit: 0 };
         call.gas_limit = sender.gas_limit(from, &call, Some(time)).await?;
         // The margins are rarely used, so only the estimate counts.
         let gas = call.gas_limit.saturating_sub(PRICING.gas_margin) / 2;
+        call.gas_limit = action.gas_limit.map_or(call.gas_limit, |limit| limit.max(gas));
         let (key, now) = ((action.party, matches!(action.subject, Subject::Endorsement { .. })), Instant::now());
         let budget = self.budgets.entry(key).or_insert_with(|| Budget::new(self.gas_per_hour, now));
         let fees = capped(sender.suggested_fees().await?);
-        let priority = priority_at(action, gas, fees);
+        let priority = action.priority;
         if !budget.allows(priority, gas, now) {
             return Ok(Some(format!(
                 "the gas budget for member {} is used up; raise --private.gas-budget",
@@ -163,7 +166,7 @@ impl Sender {
         budget.spend(priority, gas);
         self.pending.insert(action.subject, Pending { hash: signed.hash, call, nonce, fees });
         counter!("pervade_private_transactions_total", "function" => action.function).increment(1);
-        tracing::debug!(function = action.function, transaction = %signed.hash, "sent a transaction for a private stream");
+        tracing::debug!(function = action.function, transaction = %signed.hash, "the agent sent a transaction");
         Ok(None)
     }
 
@@ -192,16 +195,10 @@ fn capped(fees: Fees) -> Fees {
     }
 }
 
-/// Returns the priority of an action. Only a dynamic base fee can make a ruling cost more than its refund.
-fn priority_at(action: &Action, gas: u64, fees: Fees) -> Priority {
-    let is_refunded = fees.max_fee_per_gas.saturating_mul(u128::from(gas)) <= action.refund;
-    if is_refunded && matches!(action.subject, Subject::Statement { .. }) { Priority::Defense } else { action.priority }
-}
-
 /// Returns the balance in wei below which a transaction is not sent.
 fn reserve_for(subject: Subject, fees: Fees) -> u128 {
     match subject {
-        Subject::Statement { .. } => 0,
+        Subject::Statement { .. } | Subject::Ruling { .. } | Subject::Stage { .. } => 0,
         _ => fees.max_fee_per_gas.saturating_mul(u128::from(STATEMENT_RESERVE_GAS)),
     }
 }
@@ -223,20 +220,10 @@ fn transport(method: &'static str, error: &serde_json::Error) -> ClientError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pervade_contracts::ITotals::submitTotalsCall;
-
-    #[test]
-    fn a_ruling_needs_no_budget_while_its_refund_covers_it() {
-        let call = submitTotalsCall { measurement: 1, totals: Vec::new() };
-        let ruling =
-            Action { refund: 1_500, ..Action::new(Subject::Statement { measurement: 1 }, 7, Priority::Outcome, &call) };
-        let priorities = [100, 101].map(|gas| priority_at(&ruling, gas, PRICING.fees(7, 1)));
-        assert_eq!(priorities, [Priority::Defense, Priority::Outcome]);
-    }
 
     #[test]
     fn only_statements_use_the_last_funds() {
-        let subjects = [Subject::Statement { measurement: 1 }, Subject::Refutation { trigger: U256::ONE, batch: 1 }];
+        let subjects = [Subject::Stage { agreement: 1, period: 0 }, Subject::Retention { stream: B256::ZERO }];
         assert_eq!(subjects.map(|subject| reserve_for(subject, PRICING.fees(7, 1))), [0, 750_000_000]);
     }
 

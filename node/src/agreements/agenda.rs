@@ -1,0 +1,302 @@
+//! Follows the chain's logs and the clock, and queues the agreements that need a turn. It never runs terms.
+use super::{
+    Context, Result,
+    case::{Memory, Plan, Planned, Task},
+    turns::{Cause, Pair, Turn, Turns, Work},
+};
+use crate::sender::Subject;
+use alloy_primitives::{Address, B256, BloomInput, Log, U256};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::{
+    ValidatorConfig,
+    params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
+};
+use pervade_contracts::{
+    IPrivateStreams::Committed,
+    agreements::{
+        AGREEMENTS_ADDRESS,
+        IAgreements::{AgentSet, Ruled, Stated, agreementCountCall, agreementOfCall},
+        Phase,
+    },
+};
+use pervade_rpc::AgreementError;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
+    ops::Range,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// The most blocks that one step reads, and the most agreements that it admits from the logs and from the state.
+const STEP_ITEMS_MAX: usize = 256;
+
+/// An agreement in which the node has a part.
+struct Entry {
+    pair: Pair,
+    plan: Plan,
+    /// The memory, unless a task has it.
+    memory: Option<Box<Memory>>,
+    /// Whether a step or a deadline calls for a turn.
+    is_due: bool,
+    has_new_readings: bool,
+    /// The block of each account's latest ruling or statement. It outdates a call that was planned earlier.
+    spoken: BTreeMap<Subject, u64>,
+}
+
+/// Everything besides an offer that determines whether the node has a part in it.
+#[derive(Default, PartialEq)]
+struct Standing {
+    member: Option<u32>,
+    validators: Vec<ValidatorConfig>,
+    is_validator: bool,
+}
+
+/// The open agreements of a node.
+pub(super) struct Agenda {
+    context: Arc<Context>,
+    can_backfill: bool,
+    /// The last block whose logs have been read.
+    block: u64,
+    standing: Option<Standing>,
+    /// The IDs that have not been checked since the standing changed.
+    unscanned: Range<u64>,
+    /// The IDs without an entry that a log has named.
+    mentioned: BTreeSet<u64>,
+    /// The agreements whose offers cannot be read yet, with the reason.
+    unreadable: BTreeMap<u64, String>,
+    entries: BTreeMap<u64, Entry>,
+    /// The agreements that wait for the next reading of each thing or stream.
+    watchers: BTreeSet<(B256, u64)>,
+    /// The agreements whose plans have calls.
+    calling: BTreeSet<u64>,
+    turns: Turns,
+}
+
+impl Agenda {
+    pub(super) fn new(context: Arc<Context>, block: u64, can_backfill: bool) -> Self {
+        let (standing, unscanned, mentioned, unreadable, entries, watchers, calling, turns) = Default::default();
+        Self {
+            context,
+            can_backfill,
+            block,
+            standing,
+            unscanned,
+            mentioned,
+            unreadable,
+            entries,
+            watchers,
+            calling,
+            turns,
+        }
+    }
+
+    pub(super) fn plans(&self) -> impl ExactSizeIterator<Item = &Plan> {
+        self.entries.values().map(|entry| &entry.plan)
+    }
+
+    /// Returns whether agreements are waiting to be admitted.
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.unscanned.is_empty() || !self.mentioned.is_empty()
+    }
+
+    /// Returns the oldest block that the agent may still need.
+    pub(super) fn first_block(&self) -> u64 {
+        let is_known = self.standing.is_some() && !self.has_backlog();
+        self.plans().map(|plan| plan.first_block).fold(if is_known { self.block } else { 0 }, u64::min)
+    }
+
+    pub(super) fn problem(&self) -> Option<String> {
+        self.unreadable.first_key_value().map(|(id, reason)| format!("agreement {id}: {reason}"))
+    }
+
+    /// Reads new logs and admits agreements. Returns whether it has reached the head.
+    pub(super) fn follow(&mut self) -> Result<bool> {
+        let storage = self.context.ledger.storage().clone();
+        let head = storage.head().number();
+        for number in (self.block + 1..=head).take(STEP_ITEMS_MAX) {
+            self.block = number;
+            // The state shows whatever an unreadable block has changed.
+            self.read_block(number).inspect_err(|_| self.standing = None)?;
+        }
+        for _ in 0..STEP_ITEMS_MAX {
+            let (mentioned, scanned) = (self.mentioned.pop_first(), self.unscanned.next_back());
+            for id in mentioned.into_iter().chain(scanned) {
+                match self.admit(id, Some(id) == mentioned) {
+                    Ok(()) => self.unreadable.remove(&id),
+                    Err(error) => self.unreadable.insert(id, error.to_string()),
+                };
+            }
+        }
+        Ok(self.block >= head)
+    }
+
+    fn read_block(&mut self, number: u64) -> Result<()> {
+        let storage = self.context.ledger.storage().clone();
+        let missing = || AgreementError::NoHistory { first_block: storage.first_block() };
+        let bloom = storage.header(number)?.ok_or_else(missing)?.logs_bloom;
+        if !self.watchers.is_empty() || bloom.contains_input(BloomInput::Raw(AGREEMENTS_ADDRESS.as_slice())) {
+            let receipts = storage.receipts(number)?.ok_or_else(missing)?;
+            receipts.iter().flat_map(|receipt| &receipt.logs).try_for_each(|log| self.read_log(log))?;
+        }
+        Ok(())
+    }
+
+    fn read_log(&mut self, log: &Log) -> Result<()> {
+        let &[kind, name, ref rest @ ..] = log.topics() else { return Ok(()) };
+        if log.address == SEMANTICS_ADDRESS || log.address == THINGS_ADDRESS {
+            let is_batch = || Committed::decode_log_data(&log.data).is_ok_and(|event| event.batch > 0);
+            if log.address == SEMANTICS_ADDRESS || (kind == Committed::SIGNATURE_HASH && is_batch()) {
+                for (_, id) in self.watchers.range((name, 0)..=(name, u64::MAX)) {
+                    self.entries.entry(*id).and_modify(|entry| entry.has_new_readings = true);
+                }
+            }
+        } else if log.address == AGREEMENTS_ADDRESS && kind == AgentSet::SIGNATURE_HASH {
+            if self.context.serves(Address::from_word(name))? {
+                self.standing = None;
+            }
+        } else if let (AGREEMENTS_ADDRESS, Ok(agreement)) = (log.address, u64::try_from(U256::from_be_bytes(name.0))) {
+            let Some(entry) = self.entries.get_mut(&agreement) else {
+                self.mentioned.insert(agreement);
+                return Ok(());
+            };
+            let account = rest.last().copied().map(Address::from_word).unwrap_or_default();
+            if kind == Stated::SIGNATURE_HASH {
+                entry.spoken.insert(Subject::Statement { agreement, account }, self.block);
+            } else if kind == Ruled::SIGNATURE_HASH {
+                entry.spoken.insert(Subject::Ruling { agreement, account }, self.block);
+            }
+            entry.is_due = true;
+            entry.queue(agreement, &mut self.turns, 0);
+        }
+        Ok(())
+    }
+
+    /// Adds an agreement if the node has a part in it. One that is over matters only if it has ended just now.
+    fn admit(&mut self, id: u64, is_news: bool) -> Result<()> {
+        if self.entries.contains_key(&id) {
+            return Ok(());
+        }
+        let (context, state) = (&self.context, self.context.agreements.view(&agreementOfCall { id })?);
+        let arbitrates = !state.hasNamedArbiter && self.standing.as_ref().is_some_and(|it| it.is_validator);
+        let may_serve = arbitrates || context.private.member().is_some() || !context.clients.0.is_empty();
+        let is_relevant =
+            matches!(state.phase, Phase::Offered | Phase::Active) || (is_news && state.phase != Phase::None);
+        if !may_serve || !is_relevant {
+            return Ok(());
+        }
+        if state.offeredBlock < context.ledger.storage().first_block() {
+            // A node that prunes has kept the offers in which it had a part.
+            if state.phase != Phase::Active || !(self.can_backfill || arbitrates) {
+                return Ok(());
+            }
+            context.want_block(state.offeredBlock);
+        }
+        let (offer, mut has_part) = (context.agreements.offer(id)?, arbitrates);
+        for account in [offer.supplier, offer.customer, offer.arbiter, offer.referee] {
+            has_part = has_part || context.serves(account)?;
+        }
+        if has_part {
+            let member = |account| context.member_of(account).map(Option::unwrap_or_default);
+            let pair = Pair { supplier: member(offer.supplier)?, customer: member(offer.customer)? };
+            let (plan, memory, spoken) = (Plan::default(), Some(Box::default()), BTreeMap::new());
+            let entry = Entry { pair, plan, memory, is_due: true, has_new_readings: false, spoken };
+            self.entries.entry(id).or_insert(entry).queue(id, &mut self.turns, 0);
+        }
+        Ok(())
+    }
+
+    /// Queues the agreements whose time has come, and starts over if the node's standing has changed.
+    pub(super) fn tick(&mut self, now: u64) -> Result<()> {
+        let (member, validators) = (self.context.private.member(), self.context.validators()?);
+        if self.standing.as_ref().is_none_or(|known| known.member != member || known.validators != validators) {
+            let is_validator = !self.context.speakers(validators.iter().map(|it| it.account))?.is_empty();
+            self.unscanned = 1..self.context.agreements.view(&agreementCountCall {})? + 1;
+            self.standing = Some(Standing { member, validators, is_validator });
+            for entry in self.entries.values_mut() {
+                // The contract counts the rulings of a new validator set only when one of them is repeated.
+                entry.spoken.retain(|subject, _| !matches!(subject, Subject::Ruling { .. }));
+                (entry.is_due, entry.has_new_readings) = (true, true);
+            }
+        }
+        self.mentioned.extend(self.unreadable.keys().rev().take(STEP_ITEMS_MAX));
+        self.entries.iter_mut().for_each(|(id, entry)| entry.queue(*id, &mut self.turns, now));
+        Ok(())
+    }
+
+    /// Returns a task for which a thread is free.
+    pub(super) fn next_task(&mut self, now: Instant) -> Option<Task> {
+        loop {
+            let turn = self.turns.start(now)?;
+            if let Some(entry) = self.entries.get_mut(&turn.id)
+                && entry.work() == turn.work
+                && (entry.is_due || entry.has_new_readings)
+                && let Some(memory) = entry.memory.take()
+            {
+                entry.is_due = false;
+                let (has_new_readings, spoken) = (take(&mut entry.has_new_readings), entry.spoken.clone());
+                return Some(Task { turn, memory, has_new_readings, spoken });
+            }
+            // Another turn has done the work.
+            self.turns.finish(turn, Duration::ZERO, now);
+        }
+    }
+
+    /// Adopts the plan of a task that has run for the time `took`.
+    pub(super) fn finish(&mut self, task: Task, plan: Plan, took: Duration) {
+        let id = task.turn.id;
+        self.turns.finish(task.turn, took, Instant::now());
+        let Some(mut entry) = self.entries.remove(&id) else { return };
+        for name in entry.plan.watched.difference(&plan.watched) {
+            self.watchers.remove(&(*name, id));
+        }
+        for name in plan.watched.difference(&entry.plan.watched) {
+            self.watchers.insert((*name, id));
+            // No one was watching while the task ran.
+            entry.has_new_readings = true;
+        }
+        self.calling.remove(&id);
+        if !plan.is_over {
+            self.calling.extend((!plan.calls.is_empty()).then_some(id));
+            plan.exposure.announce(id, &entry.plan.exposure);
+            entry.has_new_readings |= plan.has_unread;
+            (entry.plan, entry.memory) = (plan, Some(task.memory));
+            self.entries.entry(id).or_insert(entry).queue(id, &mut self.turns, 0);
+        }
+    }
+
+    /// Returns the calls to send. The pairs take turns.
+    pub(super) fn calls(&self) -> Vec<&Planned> {
+        let (mut counts, mut calls) = (BTreeMap::<Pair, usize>::new(), Vec::new());
+        for entry in self.calling.iter().filter_map(|id| self.entries.get(id)) {
+            let count = counts.entry(entry.pair).or_default();
+            // A statement can make the deadline unnecessary, so it goes first.
+            for call in entry.plan.calls.iter().rev() {
+                if entry.spoken.get(&call.action.subject).is_none_or(|block| *block <= entry.plan.block) {
+                    *count += 1;
+                    calls.push((*count, call));
+                }
+            }
+        }
+        calls.sort_by_key(|(turn, _)| *turn);
+        calls.into_iter().map(|(_, call)| call).collect()
+    }
+}
+
+impl Entry {
+    fn work(&self) -> Work {
+        self.plan.work.unwrap_or(Work::Quick)
+    }
+
+    /// Asks for a turn if one is due at the Unix second `now`, unless a task is running.
+    fn queue(&mut self, id: u64, turns: &mut Turns, now: u64) {
+        if self.memory.is_none() {
+            return;
+        }
+        self.is_due |= self.plan.wake.is_some_and(|wake| wake <= now);
+        if self.is_due || (self.has_new_readings && self.plan.watch_from <= now) {
+            let cause = if self.is_due { Cause::Step } else { Cause::Readings };
+            turns.push(Turn { id, pair: self.pair, work: self.work(), cause });
+        }
+    }
+}

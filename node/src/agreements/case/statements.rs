@@ -1,0 +1,223 @@
+//! Bills the first undecided period, and plans the statements of parties and arbiters.
+use super::Case;
+use crate::{
+    agreements::{
+        Result,
+        context::Speaker,
+        policy::{OpenPeriod, Summary},
+        risks::Risk,
+    },
+    sender::{Priority, Subject},
+};
+use alloy_primitives::Bytes;
+use metrics::counter;
+use pervade_billing::templates;
+use pervade_contracts::agreements::{
+    IAgreements::{ruleCall, stateCall, statementOfCall},
+    Offer, Stage, Statement,
+};
+use pervade_rpc::{Agreement, AgreementError, Evaluation, EvaluationOptions, PeriodRecord};
+use std::time::{Duration, Instant};
+
+/// The time for the first attempt to bill a period. After a timeout, the next attempt gets eight times as much.
+const FIRST_TIME_LIMIT: Duration = Duration::from_secs(2);
+/// The most times per response time that new readings make the agent bill a period that it has already stated.
+const RECHECKS_PER_RESPONSE_TIME: u64 = 60;
+
+/// Everything but the readings on which the bills of a period depend.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Conditions {
+    period: u16,
+    periods: u16,
+    closed_block: u64,
+    successors: usize,
+    has_ended: bool,
+}
+
+/// The part of an evaluation that stays in memory.
+#[derive(Clone)]
+struct Computed {
+    statement: Statement,
+    basis: Bytes,
+    has_all_neighbors: bool,
+    /// Whether the readings are verified and the bills are stored, so that it can be stated.
+    is_stored: bool,
+}
+
+impl From<&Evaluation> for Computed {
+    fn from(evaluation: &Evaluation) -> Self {
+        let (statement, basis) = (evaluation.statement.clone(), evaluation.basis.clone());
+        Self { statement, basis, has_all_neighbors: evaluation.has_all_neighbors, is_stored: false }
+    }
+}
+
+/// The progress of billing one agreement.
+#[derive(Default)]
+pub(super) struct Billing {
+    conditions: Option<Conditions>,
+    computed: Option<Computed>,
+    /// Whether readings have arrived since the last evaluation began.
+    pub(super) is_stale: bool,
+    /// The agreement as of an evaluation that lacks batches. A retry at the head could always lack the newest one.
+    snapshot: Option<Agreement>,
+    /// The number of batches that it lacks, and the time since which that number has not changed.
+    lacking: Option<(usize, Instant)>,
+    timeouts: u32,
+}
+
+impl Billing {
+    pub(super) const fn is_slow(&self) -> bool {
+        self.timeouts > 0
+    }
+}
+
+impl Case<'_> {
+    pub(super) fn state_open(&mut self, record: &PeriodRecord, parties: &[Speaker]) -> Result<()> {
+        if parties.is_empty() {
+            return Ok(());
+        }
+        let (agreements, agreement) = (&self.context.agreements, self.agreement);
+        let (id, offer, period) = (agreement.id, &*agreement.offer, agreement.period(agreement.state.decided));
+        let (has_ended, response) = (agreement.time >= period.end, u64::from(offer.timing.responseSeconds));
+        if !has_ended {
+            self.plan.wake_at(period.end.max(self.now + 1));
+            let can_end_early = templates::by_code_hash(offer.termsHash).is_none_or(|it| it.name == "cold-chain");
+            if !can_end_early || !self.has_come(period.start) {
+                return Ok(());
+            }
+        }
+        let has_waited = self.has_come(period.end + response);
+        let annex = agreements.annex(agreement)?;
+        let sources = annex.items.iter().flat_map(|item| &item.sources);
+        let sources = sources.chain(agreement.successors.iter().map(|it| &it.event.next));
+        self.plan.watched = sources.map(|source| source.thing).collect();
+        self.plan.watch_from = self.now + 1;
+        for (index, speaker) in parties.iter().enumerate() {
+            let other = if speaker.account == offer.supplier { offer.customer } else { offer.supplier };
+            let others = agreements.view(&statementOfCall { id, party: other })?.statement;
+            let vote = agreements.view(&statementOfCall { id, party: speaker.account })?;
+            let latest = record.stated.iter().rfind(|stated| stated.account == speaker.account);
+            let is_held = latest.is_some_and(|stated| stated.statement.isHeld);
+            let own = (!vote.statement.is_zero()).then_some(Summary { hash: vote.statement, is_held });
+            if own.is_some() {
+                self.plan.watch_from = self.now + response.div_ceil(RECHECKS_PER_RESPONSE_TIME);
+            }
+            let should_state = |it: &Computed| {
+                let computed = Summary { hash: it.statement.statement_hash(), is_held: it.statement.isHeld };
+                let (is_complete, has_all_neighbors) = (it.statement.isComplete, it.has_all_neighbors);
+                let remaining = vote.remaining;
+                OpenPeriod { computed, is_complete, has_all_neighbors, has_ended, has_waited, own, others, remaining }
+                    .should_state()
+            };
+            let computed = self.compute(record, &should_state, false)?;
+            if index == 0 && own.is_some() && computed.statement.isHeld {
+                self.plan.exposure.hold(Risk::Readings, offer, &computed.statement);
+            }
+            if should_state(&computed) {
+                self.state(*speaker, Stage::Open, computed)?;
+            }
+        }
+        self.plan.has_unread = self.task.memory.billing.is_stale;
+        Ok(())
+    }
+
+    pub(super) fn state_closed(
+        &mut self,
+        record: &PeriodRecord,
+        parties: &[Speaker],
+        arbiters: &[Speaker],
+    ) -> Result<()> {
+        let (agreement, period) = (self.agreement, self.agreement.state.decided);
+        for speaker in arbiters {
+            let subject = Subject::Ruling { agreement: agreement.id, account: speaker.account };
+            if self.task.spoken.get(&subject).is_none_or(|block| *block <= record.state.closedBlock) {
+                let Computed { statement, basis, .. } = self.compute(record, &|_| true, record.state.hasPassed)?;
+                let (offer, arbiter) = (Offer::clone(&agreement.offer), speaker.account);
+                // The parties' deposits have paid for this call.
+                self.call(
+                    *speaker,
+                    subject,
+                    Priority::Defense,
+                    &ruleCall { offer, period, arbiter, statement, basis },
+                )?;
+            }
+        }
+        for speaker in parties {
+            let vote = self.context.agreements.view(&statementOfCall { id: agreement.id, party: speaker.account })?;
+            if vote.remaining > 0 {
+                let computed = self.compute(record, &|_| true, false)?;
+                self.state(*speaker, Stage::Closed, computed)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn state(&mut self, speaker: Speaker, stage: Stage, Computed { statement, basis, .. }: Computed) -> Result<()> {
+        let (offer, period, party) =
+            (Offer::clone(&self.agreement.offer), self.agreement.state.decided, speaker.account);
+        let subject = Subject::Statement { agreement: self.agreement.id, account: party };
+        self.call(speaker, subject, Priority::Defense, &stateCall { offer, period, party, stage, statement, basis })
+    }
+
+    /// Returns the statement on the current readings. If `should_state` accepts it, its bills are stored.
+    fn compute(
+        &mut self,
+        record: &PeriodRecord,
+        should_state: &dyn Fn(&Computed) -> bool,
+        may_give_up: bool,
+    ) -> Result<Computed> {
+        let (agreement, billing) = (self.agreement, &mut self.task.memory.billing);
+        let (period, periods, closed_block) =
+            (agreement.state.decided, agreement.state.periods, record.state.closedBlock);
+        let (successors, has_ended) = (agreement.successors.len(), agreement.time >= agreement.period(period).end);
+        let conditions = Some(Conditions { period, periods, closed_block, successors, has_ended });
+        if billing.conditions != conditions {
+            *billing = Billing { conditions, timeouts: billing.timeouts, ..Billing::default() };
+        }
+        let known = billing.computed.take().filter(|_| closed_block > 0 || !billing.is_stale);
+        let is_preview = closed_block == 0 && known.is_none();
+        if let Some(known) = known.filter(|known| known.is_stored || !should_state(known)) {
+            return Ok(billing.computed.insert(known).clone());
+        }
+        billing.is_stale &= billing.snapshot.is_some();
+        let snapshot = billing.snapshot.take().unwrap_or_else(|| agreement.clone());
+        // A preview finds public readings through the log index, which is much faster than verifying every header.
+        let is_preview = is_preview && agreement.offer.streams.is_empty();
+        let mut result = self.evaluate(&snapshot, EvaluationOptions { is_preview, ..EvaluationOptions::default() });
+        if is_preview && result.as_ref().is_ok_and(|preview| should_state(&preview.into())) {
+            result = self.evaluate(&snapshot, EvaluationOptions::default());
+        }
+        if let Err(AgreementError::NoBatches { stream, batches, .. }) = &result {
+            let billing = &mut self.task.memory.billing;
+            let unchanged = billing.lacking.filter(|(count, _)| *count == batches.len());
+            let (_, since) = *billing.lacking.insert(unchanged.unwrap_or_else(|| (batches.len(), Instant::now())));
+            billing.snapshot = Some(snapshot.clone());
+            // The deadline can have passed during an outage of this node, so the node must also have tried itself.
+            let (private, time) =
+                (&self.context.private, Duration::from_secs(agreement.offer.timing.responseSeconds.into()));
+            let has_tried = |id| private.has_tried(id, if id == *stream { batches } else { &[] }, closed_block, time);
+            if may_give_up && since.elapsed() >= time && self.streams().into_iter().all(has_tried) {
+                tracing::warn!(agreement = agreement.id, %stream, "ruling without the batches that no node has delivered");
+                result = self.evaluate(&snapshot, EvaluationOptions { allows_missing: true, ..Default::default() });
+            }
+        }
+        let evaluation = result?;
+        let mut computed = Computed::from(&evaluation);
+        if should_state(&computed) {
+            self.context.agreements.store(&snapshot, &evaluation)?;
+            computed.is_stored = true;
+        }
+        Ok(self.task.memory.billing.computed.insert(computed).clone())
+    }
+
+    fn evaluate(&mut self, agreement: &Agreement, options: EvaluationOptions) -> Result<Evaluation> {
+        let (timeouts, started) = (&mut self.task.memory.billing.timeouts, Instant::now());
+        let deadline = started.checked_add(FIRST_TIME_LIMIT.saturating_mul(8_u32.saturating_pow(*timeouts)));
+        counter!("pervade_agreements_evaluations_total").increment(1);
+        let result = self.context.agreements.evaluate(agreement, EvaluationOptions { deadline, ..options });
+        // The last call of the terms can run past the deadline without an error.
+        let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
+        *timeouts = timeouts.saturating_add(is_late.into());
+        result
+    }
+}

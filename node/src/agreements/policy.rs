@@ -1,0 +1,97 @@
+//! When a party states an open period, as a pure function.
+use alloy_primitives::B256;
+
+/// What the decision needs to know of a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Summary {
+    pub(super) hash: B256,
+    pub(super) is_held: bool,
+}
+
+/// An open period, as one party's agent sees it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OpenPeriod {
+    /// The statement that follows from the current readings.
+    pub(super) computed: Summary,
+    pub(super) is_complete: bool,
+    pub(super) has_all_neighbors: bool,
+    pub(super) has_ended: bool,
+    /// Whether one response time has passed since the end.
+    pub(super) has_waited: bool,
+    /// The party's statement on chain.
+    pub(super) own: Option<Summary>,
+    /// The hash of the other party's statement, or zero.
+    pub(super) others: B256,
+    /// The number of statements that the contract still accepts.
+    pub(super) remaining: u8,
+}
+
+impl OpenPeriod {
+    pub(super) fn should_state(&self) -> bool {
+        let Summary { hash, is_held } = self.computed;
+        let is_stable = (self.is_complete && !is_held) || (self.has_ended && self.has_all_neighbors);
+        let is_due = is_stable || (self.has_ended && self.has_waited);
+        // The last statement is kept for one that can settle the period.
+        let is_allowed = self.remaining > u8::from(is_held);
+        let is_useful = self.own.is_none_or(|own| {
+            // Two agents that have stated at different blocks meet at a bill that no further neighbor changes.
+            let can_settle = !is_held && (own.is_held || (is_stable && !self.others.is_zero()));
+            own.hash != hash && (hash == self.others || can_settle)
+        });
+        is_due && is_allowed && is_useful
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn summary(number: u8, is_held: bool) -> Summary {
+        Summary { hash: B256::with_last_byte(number), is_held }
+    }
+
+    const ENDED: OpenPeriod = OpenPeriod {
+        computed: summary(1, false),
+        is_complete: false,
+        has_all_neighbors: false,
+        has_ended: true,
+        has_waited: false,
+        own: None,
+        others: B256::ZERO,
+        remaining: 3,
+    };
+
+    #[test]
+    fn waits_for_the_neighbors_or_one_response_time_whatever_the_other_party_states() {
+        assert!(!OpenPeriod { others: ENDED.computed.hash, ..ENDED }.should_state());
+        assert!(OpenPeriod { has_all_neighbors: true, ..ENDED }.should_state());
+        assert!(OpenPeriod { has_waited: true, ..ENDED }.should_state());
+    }
+
+    #[test]
+    fn ends_early_only_with_a_complete_bill_that_holds_nothing() {
+        let running = OpenPeriod { has_ended: false, has_all_neighbors: true, ..ENDED };
+        assert!(!running.should_state());
+        assert!(OpenPeriod { is_complete: true, ..running }.should_state());
+        assert!(!OpenPeriod { is_complete: true, computed: summary(1, true), ..running }.should_state());
+    }
+
+    #[test]
+    fn states_again_only_to_release_or_to_meet_the_other_party() {
+        let stated = OpenPeriod { has_waited: true, own: Some(summary(2, false)), remaining: 2, ..ENDED };
+        let unequal = OpenPeriod { others: B256::with_last_byte(3), ..stated };
+        assert!(!stated.should_state() && !unequal.should_state());
+        assert!(OpenPeriod { own: Some(summary(2, true)), ..stated }.should_state());
+        assert!(OpenPeriod { others: stated.computed.hash, ..stated }.should_state());
+        assert!(OpenPeriod { has_all_neighbors: true, ..unequal }.should_state());
+        assert!(!OpenPeriod { has_all_neighbors: true, own: Some(stated.computed), ..unequal }.should_state());
+    }
+
+    #[test]
+    fn an_advance_never_takes_the_last_statement() {
+        let states = |is_held, remaining| {
+            OpenPeriod { has_waited: true, computed: summary(1, is_held), remaining, ..ENDED }.should_state()
+        };
+        assert_eq!([states(true, 2), states(true, 1), states(false, 1), states(false, 0)], [true, false, true, false]);
+    }
+}

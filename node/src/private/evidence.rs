@@ -1,0 +1,56 @@
+//! What the agent of agreements needs from private streams: their batches, and the connections to other members.
+use super::{Result, fetch::Transport, start::Threads};
+use alloy_primitives::B256;
+use bytes::Bytes;
+use pervade_chainspec::NodeId;
+use std::{collections::BTreeSet, time::Duration};
+
+/// What agreements have asked of the follower since the node started.
+#[derive(Default)]
+pub(super) struct Needs {
+    /// The streams to read whatever `--private.owners` says, because the member has agreed to bill them.
+    pub(super) streams: BTreeSet<B256>,
+    /// Those of them that the follower has not seen yet.
+    pub(super) new_streams: Vec<B256>,
+    pub(super) nodes: BTreeSet<NodeId>,
+}
+
+impl Threads {
+    pub(crate) fn member(&self) -> Option<u32> {
+        self.service.progress.borrow().member
+    }
+
+    /// Returns whether the follower has determined the node's member.
+    pub(crate) fn has_started(&self) -> bool {
+        let progress = self.service.progress.borrow();
+        progress.is_synced || progress.block > 0
+    }
+
+    pub(crate) fn require_streams(&self, streams: BTreeSet<B256>) {
+        let needs = &mut *self.service.needs.lock();
+        needs.new_streams.extend(streams.into_iter().filter(|stream| needs.streams.insert(*stream)));
+    }
+
+    pub(crate) fn stay_connected(&self, nodes: &[NodeId]) {
+        self.service.needs.lock().nodes.extend(nodes);
+    }
+
+    /// Sends a request to another node, and blocks until it has a response or has failed.
+    pub(crate) fn ask(&self, node: NodeId, request: Bytes) -> Option<Bytes> {
+        (Some(node) != self.service.identity.node).then(|| self.request(node, request).ok()).flatten()
+    }
+
+    /// Returns whether the node has been able to fetch a stream for `time`, and has asked in vain for `batches` and for
+    /// all others up to a block that it lacks. A full quota or disk is the node's own fault, and does not count.
+    pub(crate) fn has_tried(&self, id: B256, batches: &[u64], block: u64, time: Duration) -> bool {
+        let check = || -> Result<bool> {
+            let (report, mut head) = (self.service.report(), self.service.head()?);
+            let Some(stream) = report.streams.get(&id) else { return Ok(head.state.stream(id)?.is_none()) };
+            let untried = batches.iter().copied().chain(stream.missing.iter()).find(|it| !stream.failed.contains(*it));
+            let untried = untried.map(|batch| head.batch(id, batch)).transpose()?;
+            let is_able = report.problem.is_none() && stream.since.elapsed() >= time;
+            Ok(is_able && untried.is_none_or(|batch| batch.blockNumber > block))
+        };
+        check().unwrap_or(false)
+    }
+}

@@ -1,0 +1,32 @@
+//! The node's side of agreements: its agent's account, and the records that are not on chain.
+use alloy_primitives::{Address, B256};
+
+/// A document of one agreement that a node keeps outside the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AgreementRecord {
+    /// The unpublished items with their salt, and the amounts of a confidential offer.
+    Items,
+    /// The bills with this Merkle root. They contain the carries, but no readings.
+    Bills(B256),
+    /// The inputs of the bills with this root, which contain the readings. They are never sent to a peer.
+    Inputs(B256),
+}
+
+/// The store and the agent of a node. An error is a message for the client.
+///
+/// Records belong to the hash of a whole offer. Another member therefore cannot get them with an offer of its own that
+/// repeats their root. The methods for records block on the disk.
+pub trait AgreementHost: Send + Sync {
+    /// Returns the account with which this node makes statements, if it has one.
+    fn agent(&self) -> Option<Address>;
+    /// Stores a record durably, before or after the offer is on chain. The caller has verified it.
+    ///
+    /// # Errors
+    /// Returns an error if the record cannot be written.
+    fn put(&self, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<(), String>;
+    /// Returns a stored record. The node fetches the items of its member's offers in the background.
+    ///
+    /// # Errors
+    /// Returns an error if the record cannot be read.
+    fn get(&self, offer: B256, record: AgreementRecord) -> Result<Option<Vec<u8>>, String>;
+}
