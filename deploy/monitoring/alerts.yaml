@@ -234,6 +234,14 @@ groups:
           summary: "{{ $labels.instance }} has lacked a batch of a private stream for more than 10 minutes"
           description: "No peer delivers it, or the node is fetching older batches. `pervade_privateStatus` names the stream."
           runbook: docs/reference/private-node.md
+      - alert: PervadePrivateReplicasMissing
+        expr: pervade_private_missing_replicas > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot copy new private batches to its member's other nodes"
+          description: "Publishing continues, but losing this node would lose readings."
+          runbook: docs/how-to/second-node.md
       - alert: PervadePrivateFailing
         expr: pervade_private_failing == 1
         for: 5m

@@ -211,6 +211,14 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 2m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 60m, exp_samples: [{ labels: '{alertname="PervadeCorruptData", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: private batches without a second copy
+    interval: 1m
+    input_series:
+      - { series: 'pervade_private_missing_replicas{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadePrivateReplicasMissing", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a failing private store or agent
     interval: 1m
     input_series:

@@ -131,6 +131,9 @@ section! {
         clients: List ["private.clients", "PERVADE_PRIVATE_CLIENTS", "ACCOUNTS"] = List::default();
         /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
+        /// Number of the member's other nodes, if it lists that many, that store a batch before a gateway commits it
+        /// [default: 1]
+        replicas: usize ["private.replicas", "PERVADE_PRIVATE_REPLICAS", "N"] = 1;
         /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the
         /// owner's endorsement before it claims a silence [default: 5m]
         challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);
@@ -166,7 +169,7 @@ section! {
     }
     values {
         /// Initial sync of a new data directory: download a snapshot (snap), execute all blocks (full), or use a
-        /// snapshot if the chain has more than 50,000 blocks and the node is neither an archive node nor a gateway
+        /// snapshot if the chain has more than 50,000 blocks and the node is not an archive node
         /// (auto) [default: auto]
         syncmode: SyncMode ["syncmode", "PERVADE_SYNCMODE", "MODE"] = SyncMode::Auto;
         /// Listen address for peer-to-peer connections [default: 0.0.0.0]

@@ -5,6 +5,7 @@ use super::{
     agent::disclosures,
     chain::{Head, Identity, registered_definition, tag},
     evidence::Needs,
+    replicas::Replicas,
     settle::{record_tombstones, settle_staged},
     stream::StreamReport,
 };
@@ -46,6 +47,7 @@ pub(crate) struct PrivateService {
     pub(super) settings: PrivateSettings,
     pub(super) progress: watch::Sender<Arc<PrivateProgress>>,
     pub(super) needs: Mutex<Needs>,
+    pub(super) replicas: Replicas,
     report: Mutex<Arc<Report>>,
     agent_problem: Mutex<Option<String>>,
     admissions: Mutex<BTreeMap<B256, Admission>>,
@@ -69,6 +71,7 @@ impl PrivateService {
             settings,
             progress,
             needs: Mutex::default(),
+            replicas: Replicas::default(),
             report: Mutex::default(),
             agent_problem: Mutex::default(),
             admissions: Mutex::default(),
@@ -322,6 +325,9 @@ impl PrivateStreams for PrivateService {
             let dates = MessageDates::of(&mut head.state, &messages)?;
             let header =
                 self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| dates.date(it))?;
+            let siblings =
+                head.members()?.nodes_of(stream.member).filter(|it| Some(*it) != self.identity.node).collect();
+            self.replicas.copy(siblings, self.settings.replicas, id, &header);
             let (first_ms, last_ms) = (U64::from(header.first_ms), U64::from(header.last_ms));
             let header = PrivateBatchHeader { root: header.root, count: header.count, first_ms, last_ms };
             Ok(PrivateStaging { header, not_enrolled })

@@ -4,7 +4,7 @@ use super::{
     chain::Identity,
     fetch::{Fetched, Fetcher, Transport},
     follower::Follower,
-    server,
+    replicas, server,
     service::PrivateService,
     wire::Request,
 };
@@ -323,6 +323,8 @@ impl Threads {
     }
 
     fn serve(&self, mut queue: EventQueue, agreements: &Context) {
+        let transport: Arc<dyn Transport + Send> = Arc::new(self.clone());
+        self.service.replicas.connect(&transport);
         let requests = std::iter::from_fn(|| match self.wait(queue.recv())?? {
             NetworkEvent::Request(request) => Some(request),
             _ => None,
@@ -330,7 +332,7 @@ impl Threads {
         // A member can list another's node, but cannot make the other list its own.
         let listed = requests.filter_map(|request| {
             let members = self.service.head().and_then(|head| head.members()).unwrap_or_default();
-            Some((members.listing(node_id(request.peer)?), request))
+            Some((replicas::queue_of(members.listing(node_id(request.peer)?), &request.data), request))
         });
         server::dispatch(listed, &|request| match node_id(request.peer).zip(RecordRequest::decode(&request.data)) {
             Some((node, record)) if self.is_able() => {
@@ -342,6 +344,10 @@ impl Threads {
     }
 
     fn respond(&self, InboundRequest { peer, data, responder, .. }: InboundRequest) {
+        if let Some(node) = node_id(peer).filter(|_| replicas::handles(&data)) {
+            let _ = responder.respond(replicas::respond(&self.service, self, node, &data));
+            return;
+        }
         let (Some(node), Some(request)) = (node_id(peer), Request::decode(&data)) else { return };
         let is_able = self.is_able() && !self.shutdown.is_triggered();
         match server::respond(&self.service, is_able, node, &request) {

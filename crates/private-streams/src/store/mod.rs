@@ -24,6 +24,7 @@ mod keys;
 mod pages;
 mod part;
 mod query;
+mod replicas;
 mod segment;
 mod staging;
 mod stream;

@@ -4,5 +4,6 @@ mod absences;
 mod agent;
 mod enrollment;
 mod network;
+mod replicas;
 mod replication;
 mod restore;
