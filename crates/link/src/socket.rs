@@ -10,6 +10,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::{io, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
+    sync::watch,
     time::timeout,
 };
 use tokio_tungstenite::{
@@ -23,6 +24,10 @@ pub const PROTOCOL: &str = "pervade-gateway.1";
 pub const KEEPALIVE: Duration = Duration::from_secs(25);
 /// The time without data after which either side closes the link.
 pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The time for which a gateway that has another node waits for any data after a ping.
+const FAILOVER_SILENCE: Duration = Duration::from_secs(8);
+/// The pauses before the first keepalives that such a gateway sends after a message, which may still await its reply.
+const FAILOVER_KEEPALIVES: [Duration; 2] = [Duration::from_secs(4); 2];
 /// The maximum size of a part before compression.
 const PART_BYTES_MAX: usize = 16 << 10;
 /// The maximum size of a WebSocket message, which leaves space for a part that compression has enlarged.
@@ -76,19 +81,51 @@ pub fn socket_config() -> WebSocketConfig {
 /// Returns an error if the connection ends, stays silent or carries invalid data.
 pub async fn pump<Out: Wire, In: Wire>(
     socket: WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
-    Channel { sender, mut receiver }: Channel<In, Out>,
+    channel: Channel<In, Out>,
     bytes_max: usize,
     meter: &impl Meter,
 ) -> io::Result<()> {
+    pump_with_failover(socket, channel, bytes_max, meter, false).await
+}
+
+/// Like [`pump`]. With `has_other_node`, a ping precedes each part, so that a silent node is given up within seconds,
+/// while a long upload over a slow link keeps getting answers.
+///
+/// # Errors
+/// Returns the same errors as [`pump`].
+pub async fn pump_with_failover<Out: Wire, In: Wire>(
+    socket: WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    Channel { sender, mut receiver }: Channel<In, Out>,
+    bytes_max: usize,
+    meter: &impl Meter,
+    has_other_node: bool,
+) -> io::Result<()> {
+    let (is_pinged, mut changes) = watch::channel(false);
+    let set_pinged = |value: bool| is_pinged.send_if_modified(|known| std::mem::replace(known, value) != value);
+    let unanswered = async {
+        while changes.wait_for(|is_pinged| *is_pinged).await.is_ok() {
+            if timeout(FAILOVER_SILENCE, changes.changed()).await.is_err() {
+                break;
+            }
+        }
+    };
     let (mut sink, mut source) = socket.split();
     let write = async {
-        let mut encoder = Encoder::new();
-        while let Some(message) = timeout(KEEPALIVE, receiver.recv()).await.unwrap_or(Some(Out::KEEPALIVE)) {
+        let (mut encoder, mut keepalives) = (Encoder::new(), 0);
+        loop {
+            let pause = FAILOVER_KEEPALIVES.get(keepalives).copied().filter(|_| has_other_node).unwrap_or(KEEPALIVE);
+            let next = timeout(pause, receiver.recv()).await;
+            keepalives = if next.is_ok() { 0 } else { keepalives + 1 };
+            let Some(message) = next.unwrap_or(Some(Out::KEEPALIVE)) else { break };
             let (json, flags) = (serde_json::to_vec(&message)?, if message.is_private() { 0 } else { COMPRESSED });
             drop(message);
             let mut parts = json.chunks(PART_BYTES_MAX).peekable();
             while let Some(part) = parts.next() {
                 let frame = encoder.frame(part, if parts.peek().is_none() { flags | LAST } else { flags })?;
+                if has_other_node {
+                    set_pinged(true);
+                    sink.feed(Message::Ping(Default::default())).await.map_err(io::Error::other)?;
+                }
                 sink.send(Message::binary(frame)).await.map_err(io::Error::other)?;
                 meter.sent(part.len());
             }
@@ -100,6 +137,7 @@ pub async fn pump<Out: Wire, In: Wire>(
         loop {
             let next = timeout(SILENCE_MAX, source.next()).await;
             let next = next.map_err(|_| io::Error::other(format!("no data for {} seconds", SILENCE_MAX.as_secs())))?;
+            set_pinged(false);
             let frame = match next.transpose().map_err(io::Error::other)? {
                 Some(Message::Binary(frame)) => frame,
                 Some(Message::Ping(_) | Message::Pong(_)) => continue,
@@ -117,6 +155,7 @@ pub async fn pump<Out: Wire, In: Wire>(
     tokio::select! {
         ended = write => ended,
         ended = read => ended,
+        () = unanswered => Err(io::Error::other("the node does not answer a ping")),
     }
 }
 
@@ -208,6 +247,28 @@ mod tests {
             let mut push = || decoder.push(&encoder.frame(&vec![0; bytes], COMPRESSED).unwrap(), &Unmetered).is_ok();
             assert_eq!(push() && push(), fits, "{bytes} {bytes_max}");
         }
+    }
+
+    #[tokio::test]
+    async fn slow_only_a_gateway_with_another_node_gives_up_a_silent_one_early() {
+        let outlasts_the_limit = async |has_other_node: bool, is_answering: bool| {
+            let ((near, far), (gateway, node)) = (tokio::io::duplex(1_024), channel(1));
+            let near = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
+            let mut far = WebSocketStream::from_raw_socket(far, Role::Server, None).await;
+            gateway.sender.send(ToNode::KEEPALIVE).await.unwrap();
+            tokio::select! {
+                biased;
+                () = async { while far.next().await.is_some() {} }, if is_answering => false,
+                _ = pump_with_failover(near, node, 0, &Unmetered, has_other_node) => false,
+                () = tokio::time::sleep(FAILOVER_SILENCE + Duration::from_secs(2)) => true,
+            }
+        };
+        let outcomes = tokio::join!(
+            outlasts_the_limit(true, false),
+            outlasts_the_limit(true, true),
+            outlasts_the_limit(false, false)
+        );
+        assert_eq!(outcomes, (false, true, true));
     }
 
     #[tokio::test]

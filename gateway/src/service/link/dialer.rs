@@ -19,7 +19,9 @@ use hyper_util::client::legacy::connect::{HttpConnector, proxy::Tunnel};
 use jiff::fmt::rfc2822::DateTimeParser;
 use parking_lot::Mutex;
 use pervade_client::rpc::redact_url;
-use pervade_link::{GATEWAY_QUEUE_MAX, GatewayEnd, PROTOCOL, ToGateway, Unmetered, channel, pump, socket_config};
+use pervade_link::{
+    GATEWAY_QUEUE_MAX, GatewayEnd, PROTOCOL, ToGateway, Unmetered, channel, pump_with_failover, socket_config,
+};
 use pervade_tls::Trust;
 use rustls::pki_types::ServerName;
 use std::{
@@ -115,9 +117,11 @@ impl NodeConnector for NodeDialer {
                 Ok(socket) => {
                     tracing::info!(node, "connected to node");
                     let (local, remote) = channel(GATEWAY_QUEUE_MAX);
-                    let closing = remote.sender.clone();
+                    let (closing, has_other) = (remote.sender.clone(), self.nodes.len() > 1);
                     tokio::spawn(async move {
-                        if let Err(error) = pump(socket, remote, NODE_MESSAGE_BYTES_MAX, &Unmetered).await {
+                        if let Err(error) =
+                            pump_with_failover(socket, remote, NODE_MESSAGE_BYTES_MAX, &Unmetered, has_other).await
+                        {
                             // The gateway may have dropped the connection already.
                             let _ = closing.send(ToGateway::Closed(format!("{node}: {error}"))).await;
                         }
