@@ -2,7 +2,10 @@
 //!
 //! A sink reports its position. The node derives the lag from it, so that it also shows for a sink that has died, and
 //! delays pruning there. Positions are stored, because the node can restart while a sink is down.
-use crate::{NodeError, datadir::write_atomically, shutdown::Shutdown};
+use crate::{
+    NodeError, cluster::Cluster, config::NodeConfig, datadir::write_atomically, ledger::Ledger, shutdown::Shutdown,
+    snapshot::Backfill,
+};
 use alloy_primitives::{B256, U64};
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
@@ -152,6 +155,19 @@ pub(crate) fn describe_metrics() {
     describe_gauge!("pervade_sink_lag_seconds", "Time from the first block that a sink has not delivered to the head");
     describe_gauge!("pervade_sink_failing", "Whether a sink cannot deliver");
     describe_gauge!("pervade_sink_pruned", "Whether the node has pruned blocks that a sink has not delivered");
+}
+
+/// Starts fetching the blocks that sinks lack, unless the operator has chosen which blocks the node has.
+pub(crate) fn backfill(
+    config: &NodeConfig,
+    ledger: &Ledger,
+    cluster: Option<&Cluster>,
+    sinks: Arc<SinkPositions>,
+    shutdown: &Shutdown,
+) {
+    if let Some(cluster) = cluster.filter(|_| config.network.backfill.is_none() && config.history.chain.is_none()) {
+        tokio::spawn(Backfill::for_sinks(ledger.clone(), cluster.network.clone(), sinks, shutdown.clone()));
+    }
 }
 
 fn set_gauges(name: &str, lag_blocks: u64, lag_seconds: u64, problem: Option<SinkProblem>) {

@@ -109,7 +109,7 @@ fn plan(
         (_, RestoreStatus::Chain) | (SyncMode::Full, _) => None,
         (SyncMode::Snap, _) | (_, RestoreStatus::Snapshot(_)) => Some(SnapshotPlan { number: 1, timeouts: None }),
         (SyncMode::Auto, RestoreStatus::Empty) => {
-            let needs_history = config.store.gcmode == GcMode::Archive || config.gateway.is_enabled();
+            let needs_history = config.store.gcmode == GcMode::Archive;
             let is_young = unix_seconds().saturating_sub(spec.genesis_header().timestamp) < YOUNG_CHAIN_S;
             let network = &config.network;
             let knows_peers =
@@ -152,7 +152,7 @@ mod tests {
         assert!(!is_planned(|_| {}, young, nothing));
         assert!(!is_planned(|options| options.network.trusted_peers = None, old, nothing));
         assert!(!is_planned(|options| options.store.gcmode = Some(GcMode::Archive), old, nothing));
-        assert!(!is_planned(|options| options.gateway.config = Some("gateway.toml".into()), old, nothing));
+        assert!(is_planned(|options| options.gateway.config = Some("gateway.toml".into()), old, nothing));
     }
 
     #[test]

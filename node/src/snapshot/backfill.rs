@@ -20,12 +20,14 @@ use crate::{
 use pervade_chainspec::{encode_validator_set, validator_set_hash};
 use pervade_evm_ext::governance::validator_set;
 use pervade_p2p::{NetworkHandle, Offense, PeerId, Protocol};
+use pervade_rpc::SinkRegistry;
 use pervade_storage::StorageError;
 use std::{
     collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// The delay before each request. Peers allow 50 requests per second.
 const REQUEST_PAUSE: Duration = Duration::from_millis(25);
@@ -86,6 +88,16 @@ impl Backfill {
             result = self.fill() => if let Err(error) = result {
                 tracing::error!(%error, "backfill failed");
             }
+        }
+    }
+
+    /// Downloads the missing blocks that sinks have yet to deliver, as after a restore, until the node shuts down.
+    pub async fn for_sinks(ledger: Ledger, network: NetworkHandle, sinks: Arc<dyn SinkRegistry>, shutdown: Shutdown) {
+        while timeout(RETRY_AFTER, shutdown.triggered()).await.is_err() {
+            let Some(oldest) = sinks.statuses().iter().filter_map(|sink| sink.next_block).min() else { continue };
+            // A sink can also skip the blocks, so its position is read again from time to time.
+            let backfill = Self::new(ledger.clone(), network.clone(), oldest.to());
+            let _ = timeout(2 * WARNING_INTERVAL, backfill.run(shutdown.clone())).await;
         }
     }
 
