@@ -28,10 +28,14 @@ struct Block {
 /// # Errors
 /// Returns an error if the node does not respond or does not have the block.
 pub fn run(args: &CheckpointArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.remote.rpc);
-    let tag = args.number.map_or(json!("latest"), |number| json!(U64::from(number)));
-    let block: Option<Block> = super::block_on(node.call("eth_getBlockByNumber", json!([tag, false])))??;
-    let Block { number, hash } = block.ok_or_else(|| node.error("it does not have this block yet".into()))?;
-    println!("{}", Checkpoint { number: number.to(), hash });
+    println!("{}", super::block_on(fetch(&Remote::new(&args.remote.rpc), args.number))??);
     Ok(())
+}
+
+/// Returns a block of a node, or its latest one.
+pub(super) async fn fetch(node: &Remote, number: Option<u64>) -> Result<Checkpoint, NodeError> {
+    let tag = number.map_or(json!("latest"), |number| json!(U64::from(number)));
+    let block: Option<Block> = node.call("eth_getBlockByNumber", json!([tag, false])).await?;
+    let Block { number, hash } = block.ok_or_else(|| node.error("it does not have this block yet".into()))?;
+    Ok(Checkpoint { number: number.to(), hash })
 }

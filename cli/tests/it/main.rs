@@ -15,5 +15,6 @@ mod operations;
 mod other_rules;
 mod process;
 mod recovery;
+mod second_node;
 mod testnet;
 mod validator_changes;

@@ -9,7 +9,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 const START: &str = "--config node.toml --metrics 127.0.0.1:0 --rpc.auth=false";
 
 /// Founds a network whose members have these names and directories.
-fn found<const N: usize>(dir: &Path, names: [&str; N]) {
+pub fn found<const N: usize>(dir: &Path, names: [&str; N]) {
     for (name, port) in names.into_iter().zip(free_ports::<N>()) {
         succeed(dir, &format!("member init {name} --host 127.0.0.1 --port {port} --dir {name}"));
     }

@@ -5,10 +5,13 @@
 //!                                    └── later ──► validators: member admit, member trust, propose-validator
 //! ```
 mod member_file;
+mod second_node;
 mod settings;
 
 pub use member_file::MemberFile;
 pub(crate) use member_file::{FOUNDERS_FIELD, MEMBER_FILE_SUFFIX};
+pub use second_node::SecondNodeArgs;
+pub(super) use second_node::second_node;
 
 use super::{genesis::GenesisFile, print_field};
 use crate::{

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     account::{Account, AccountArgs},
-    commands::founding::{self, InitArgs, JoinArgs, MemberFile, TrustArgs},
+    commands::founding::{self, InitArgs, JoinArgs, MemberFile, SecondNodeArgs, TrustArgs},
     node_dir::NodeDir,
     remote::{Remote, RemoteArgs},
 };
@@ -36,6 +36,8 @@ pub enum MemberCommand {
     Activate(ActivateArgs),
     /// Add another validator's node to the trusted peers in this node's settings, or update its address
     Trust(TrustArgs),
+    /// As a member's admin, prepare and list a second node, which holds every private batch too
+    SecondNode(SecondNodeArgs),
     /// List the members with their accounts and nodes
     List(RemoteArgs),
     /// Propose admitting a member. For an existing name, it replaces the admin and permissions, adds to the nodes, and
@@ -168,6 +170,7 @@ pub fn run(command: MemberCommand) -> Result<(), NodeError> {
             MemberCommand::Join(args) => founding::join(&args),
             MemberCommand::Activate(args) => Box::pin(activate(&args)).await,
             MemberCommand::Trust(args) => founding::trust(&args),
+            MemberCommand::SecondNode(args) => Box::pin(founding::second_node(args)).await,
             MemberCommand::List(args) => list(&Remote::new(&args.rpc)).await,
             MemberCommand::Admit(AdmitArgs { name, admin, nodes, permissions, proposal }) => {
                 let (name, admin, nodes) = match admin {

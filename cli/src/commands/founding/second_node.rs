@@ -1,0 +1,91 @@
+//! `pervade member second-node`, which prepares and lists another node of a member.
+use super::{AGENT_KEY, TrustArgs, own_file, print_field, require_unconfigured, trust};
+use crate::{
+    account::{Account, AccountArgs},
+    commands::{checkpoint, governance::node_id},
+    node_dir::NodeDir,
+    testnet::{API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE, check_host, multiaddress},
+};
+use alloy_primitives::U256;
+use alloy_sol_types::SolCall;
+use clap::Args;
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::IGovernance;
+use pervade_node::NodeError;
+use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
+use std::{fs, path::PathBuf};
+use toml::{Table, Value};
+
+/// The settings that the second node takes from the first. A validator, a gateway and a sink must run only once.
+const SHARED_SETTINGS: [&str; 11] =
+    ["datadir", "metrics", "ipcpath", "addr", "trusted-peers", "closed", "history", "private", "http", "ws", "rpc"];
+const SHARED_MACHINE: &str = "the gateway runs in the first node, so losing that machine also loses the readings in its \
+                              journal; run `pervade-gateway` on a third one, with both nodes as --rpc";
+
+/// Arguments of `pervade member second-node`.
+#[derive(Debug, Args)]
+pub struct SecondNodeArgs {
+    /// New directory for the second node's settings and keys
+    #[arg(value_name = "OUT")]
+    pub out: PathBuf,
+    /// Host name or IP address at which the other nodes reach the second node
+    #[arg(long, value_name = "HOST")]
+    pub host: String,
+    /// Peer-to-peer port of the second node
+    #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    pub port: u16,
+    /// The directory of the first node.
+    #[command(flatten)]
+    pub node: NodeDir,
+    /// The member's admin.
+    #[command(flatten)]
+    pub admin: AccountArgs,
+}
+
+/// Writes the directory, lists its node on chain, and makes the two nodes trust each other.
+pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(), NodeError> {
+    let SecondNodeArgs { out, host, port, node: first, admin } = args;
+    let (second, own) = (NodeDir { dir: out }, own_file(&first)?);
+    check_host(&host)?;
+    require_unconfigured(&second)?;
+    let read = |name: &str| fs::read(first.dir.join(name)).map_err(NodeError::file("read", &first.dir.join(name)));
+    let invalid = |reason: String| NodeError::ConfigFile { file: first.dir.join(CONFIG_FILE), reason };
+    let mut settings: Table =
+        toml::from_str(&String::from_utf8_lossy(&read(CONFIG_FILE)?)).map_err(|error| invalid(error.to_string()))?;
+    let (has_gateway, admin) = (settings.contains_key("gateway"), Account::open(&admin).await?);
+
+    second.create_dir(&second.dir)?;
+    // An account has one agent, so both nodes need its key to state bills.
+    for name in [AGENT_KEY, [GENESIS_FILE, API_KEYS_FILE]].concat() {
+        second.write(name, &read(name)?)?;
+    }
+    let peer = load_or_create_node_key(&second.dir.join(NODE_KEY_FILE))?.public().to_peer_id().to_string();
+    let call = IGovernance::addNodeCall { node: node_id(&peer).map_err(invalid)?.0 };
+    let block = checkpoint::fetch(&admin.node, None).await?;
+    admin.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+
+    settings.retain(|name, _| SHARED_SETTINGS.contains(&name));
+    let files =
+        [("chain", GENESIS_FILE.to_owned()), ("nodekey", NODE_KEY_FILE.to_owned()), ("checkpoint", block.to_string())];
+    settings.extend(files.map(|(name, value)| (name.to_owned(), Value::String(value))));
+    settings.insert("port".into(), Value::Integer(port.into()));
+    append(settings.get_mut("trusted-peers"), own.address());
+    append(settings.get_mut("http").and_then(|http| http.get_mut("vhosts")), &host);
+    second.write(CONFIG_FILE, settings.to_string().as_bytes())?;
+    trust(&TrustArgs { peer: multiaddress(&host, port, &peer), node: first })?;
+    print_field(
+        "then",
+        &format!("move {}, which is secret, to {host}, and start the node there", second.dir.display()),
+    );
+    if has_gateway {
+        print_field("warning", SHARED_MACHINE);
+    }
+    Ok(())
+}
+
+fn append(list: Option<&mut Value>, entry: &str) {
+    if let Some(Value::Array(entries)) = list {
+        entries.push(entry.into());
+    }
+}
