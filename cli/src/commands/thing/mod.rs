@@ -7,6 +7,7 @@ pub(super) mod description;
 mod device_list;
 mod enrollment;
 pub mod fleet;
+mod handover;
 mod history;
 mod merge;
 mod meter_keys;

@@ -45,9 +45,9 @@ pub struct PrivateArgs {
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long, requires = "private")]
     pub allow_plain_http: bool,
-    /// Change the gateways of a private stream. This confirms that its devices are not sending, and that no broker or
+    /// Replace the gateways in one step. This confirms that the devices are not sending, and that no broker or
     /// gateway has a backlog. Let them resume once all new gateways have subscribed
-    #[arg(long, requires = "private")]
+    #[arg(long)]
     pub devices_paused: bool,
     /// Replace a definition that is lost, because it changed after the node's backup. The stream keeps its readings,
     /// readers and the device keys of the backup. Repeat later keys and all other options, except `--admit`

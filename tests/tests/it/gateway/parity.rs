@@ -202,6 +202,10 @@ async fn remove_private_gateway(testbed: &CliTestbed, model: &str, remaining: &G
     for command in [&remove, &add, &format!("gateway replace {other} {one}")] {
         assert!(testbed.run(command).unwrap_err().to_string().contains("in transit"), "{command}");
     }
+    let public = format!("fleet add urn:public:{{{{N}}}} --mqtt BROKER/public/{{{{N}}}} --no-check {model}");
+    let replace = format!("{public} --gateway {}", gateway_key(2).address());
+    assert!(testbed.run(&replace).unwrap_err().to_string().contains("in transit"));
+    testbed.run(&format!("{replace} --gateway {one}"))?;
     assert!(testbed.run(&format!("{remove} --devices-paused"))?.contains("may keep queuing"));
     let url = format!("http://127.0.0.1:{}/metrics", remaining.metrics_port());
     let is_reported = async || Ok(reqwest::get(&url).await?.text().await?.contains(r#"outcome="loss-warning"} 1"#));
