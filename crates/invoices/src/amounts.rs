@@ -1,0 +1,181 @@
+//! The arithmetic of an invoice.
+use crate::{Charge, GROUPS_MAX, Invoice, text::plain};
+use num_bigint::BigInt;
+use num_traits::{Signed, Zero};
+use std::collections::BTreeMap;
+
+/// The decimal places of a bill's quantities.
+const BILL_DECIMALS: u32 = 18;
+/// The decimal places of an invoice's quantities, as France limits them.
+const QUANTITY_DECIMALS: u32 = 4;
+/// The decimal places of prices, as France limits them.
+const PRICE_DECIMALS_MAX: u32 = 6;
+/// 100% in basis points.
+const WHOLE: u32 = 10_000;
+
+/// A unit in which something is sold.
+#[derive(Clone, Copy)]
+pub(crate) struct SalesUnit {
+    ucum: &'static str,
+    /// The code in UN/ECE Recommendation 20.
+    pub code: &'static str,
+    pub label: &'static str,
+}
+
+const fn unit(ucum: &'static str, code: &'static str, label: &'static str) -> SalesUnit {
+    SalesUnit { ucum, code, label }
+}
+
+const PIECE: SalesUnit = unit("1", "C62", "");
+/// A charge in any other unit, such as a temperature, is a lump sum.
+const UNITS: [SalesUnit; 15] = [
+    PIECE,
+    unit("W.h", "WHR", "Wh"),
+    unit("kW.h", "KWH", "kWh"),
+    unit("MW.h", "MWH", "MWh"),
+    unit("kW", "KWT", "kW"),
+    unit("GJ", "GV", "GJ"),
+    unit("m3", "MTQ", "m³"),
+    unit("L", "LTR", "L"),
+    unit("kg", "KGM", "kg"),
+    unit("t", "TNE", "t"),
+    unit("km", "KMT", "km"),
+    unit("s", "SEC", "s"),
+    unit("min", "MIN", "min"),
+    unit("h", "HUR", "h"),
+    unit("d", "DAY", "d"),
+];
+
+/// A line with its numbers as decimal text.
+pub(crate) struct InvoiceLine {
+    pub label: String,
+    pub quantity: String,
+    pub unit: SalesUnit,
+    pub price: String,
+    pub net: String,
+}
+
+/// The lines and totals as decimal text. Those of a credit note have the opposite sign of the bill.
+pub(crate) struct Amounts {
+    pub is_credit_note: bool,
+    pub lines: Vec<InvoiceLine>,
+    pub vat_percent: String,
+    pub net: String,
+    pub vat: String,
+    pub gross: String,
+    pub prepaid: String,
+    pub payable: String,
+}
+
+impl Amounts {
+    pub(crate) fn of(invoice: &Invoice) -> Self {
+        let digits = u32::from(invoice.currency_decimals.min(2));
+        let is_credit_note = invoice.settled.is_negative();
+        let rate = u32::from(invoice.vat_basis_points);
+        let cents = |amount: &BigInt| {
+            let cents = divide(amount * ten(digits), &ten(invoice.decimals.into()));
+            if is_credit_note { -cents } else { cents }
+        };
+        let included = BigInt::from(if invoice.includes_vat { WHOLE + rate } else { WHOLE });
+
+        // Rounding the running sum makes the lines add up.
+        let (mut sum, mut net, mut lines) = (BigInt::zero(), BigInt::zero(), Vec::new());
+        for charge in grouped(invoice) {
+            sum += &charge.amount;
+            let amount = divide(cents(&sum) * WHOLE, &included) - &net;
+            net += &amount;
+            if !amount.is_zero() {
+                push_lines(&mut lines, &charge, &amount, digits);
+            }
+        }
+        if lines.is_empty() {
+            lines.push(lump_sum("No charge".into(), &net, digits));
+        }
+
+        let settled = cents(&invoice.settled);
+        let vat = if invoice.includes_vat { &settled - &net } else { divide(&net * rate, &WHOLE.into()) };
+        let (gross, prepaid) = (&net + &vat, if invoice.is_prepaid { settled } else { BigInt::zero() });
+        Self {
+            is_credit_note,
+            lines,
+            vat_percent: shortest(&rate.into(), 2),
+            net: fixed(&net, digits),
+            vat: fixed(&vat, digits),
+            gross: fixed(&gross, digits),
+            prepaid: fixed(&prepaid, digits),
+            payable: fixed(&(gross - prepaid), digits),
+        }
+    }
+}
+
+/// Returns one charge per label and unit, in their first order, and one for the difference to the settled amount.
+fn grouped(invoice: &Invoice) -> Vec<Charge> {
+    let (mut groups, mut positions) = (Vec::<Charge>::new(), BTreeMap::<(&str, &str), usize>::new());
+    let (mut further, mut rest) = (BigInt::zero(), invoice.settled.clone());
+    for charge in &invoice.charges {
+        rest -= &charge.amount;
+        let key = (charge.label.as_str(), charge.unit.as_str());
+        if let Some(position) = positions.get(&key) {
+            groups[*position].quantity += &charge.quantity;
+            groups[*position].amount += &charge.amount;
+        } else if groups.len() < GROUPS_MAX {
+            positions.insert(key, groups.len());
+            groups.push(charge.clone());
+        } else {
+            further += &charge.amount;
+        }
+    }
+    for (label, amount) in [("Further charges", further), ("Adjustment to the settled amount", rest)] {
+        groups.push(Charge { label: label.into(), quantity: ten(BILL_DECIMALS), unit: PIECE.ucum.into(), amount });
+    }
+    groups
+}
+
+/// Appends a charge with the shortest price that gives its amount. If there is none, a second line has the remainder.
+fn push_lines(lines: &mut Vec<InvoiceLine>, charge: &Charge, net: &BigInt, digits: u32) {
+    let label = Some(plain(&charge.label)).filter(|label| !label.is_empty()).unwrap_or_else(|| "Charge".into());
+    let size = divide(charge.quantity.abs(), &ten(BILL_DECIMALS - QUANTITY_DECIMALS));
+    let Some(unit) = UNITS.into_iter().find(|unit| unit.ucum == charge.unit && !size.is_zero()) else {
+        return lines.push(lump_sum(label, net, digits));
+    };
+    let quantity = size * net.signum();
+    for decimals in digits..=PRICE_DECIMALS_MAX {
+        let scale = ten(QUANTITY_DECIMALS + decimals - digits);
+        let price = divide(net.abs() * &scale, &quantity.abs());
+        let product = divide(&quantity * &price, &scale);
+        if product == *net || decimals == PRICE_DECIMALS_MAX {
+            let remainder = lump_sum(format!("{label}: rounding of the price"), &(net - &product), digits);
+            let (quantity, price) = (shortest(&quantity, QUANTITY_DECIMALS), fixed(&price, decimals));
+            lines.push(InvoiceLine { label, quantity, unit, price, net: fixed(&product, digits) });
+            return lines.extend((product != *net).then_some(remainder));
+        }
+    }
+}
+
+fn lump_sum(label: String, net: &BigInt, digits: u32) -> InvoiceLine {
+    let quantity = if net.is_negative() { "-1" } else { "1" }.into();
+    InvoiceLine { label, quantity, unit: PIECE, price: fixed(&net.abs(), digits), net: fixed(net, digits) }
+}
+
+fn ten(exponent: u32) -> BigInt {
+    BigInt::from(10).pow(exponent)
+}
+
+/// Divides by a positive number, and rounds a half away from zero.
+fn divide(dividend: BigInt, divisor: &BigInt) -> BigInt {
+    (dividend.abs() * 2u8 + divisor) / (divisor * 2u8) * dividend.signum()
+}
+
+fn fixed(number: &BigInt, decimals: u32) -> String {
+    let places = decimals as usize;
+    let mut text = format!("{:0>1$}", number.abs().to_string(), places + 1);
+    if places > 0 {
+        text.insert(text.len() - places, '.');
+    }
+    if number.is_negative() { format!("-{text}") } else { text }
+}
+
+/// Formats a number with at least one decimal place, and drops trailing zeros.
+fn shortest(number: &BigInt, decimals: u32) -> String {
+    fixed(number, decimals).trim_end_matches('0').trim_end_matches('.').to_owned()
+}
