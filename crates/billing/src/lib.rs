@@ -21,9 +21,15 @@ mod call;
 pub mod csv;
 mod evidence;
 mod json;
+pub mod money;
+pub mod offer;
+pub mod parameters;
+pub mod proof;
+pub mod review;
 mod sandbox;
 mod statement;
 pub mod templates;
+pub mod view;
 
 pub use bill::{Bill, Carry, Limits, Line, Range, Remainder, Split};
 pub use call::{Input, LINES_MAX, Period, TEXT_BYTES_MAX};

@@ -1,0 +1,133 @@
+//! What drafting and reviewing read from a node.
+use super::OfferError;
+use crate::series::{Series, Window};
+use alloy_primitives::{Address, B256, Bytes};
+use pervade_contracts::{
+    IThings::{KeyType, TrustLevel},
+    agreements::{Offer, Source},
+};
+use pervade_semantics::{
+    Property, SemanticModel,
+    json::{self, DocumentValue},
+    limits::DOCUMENT_DEPTH_MAX,
+};
+use std::{collections::BTreeMap, rc::Rc, sync::LazyLock};
+
+/// The latest state, as far as the client may read it. Each method returns [`OfferError::Chain`] if a read fails.
+pub trait Chain {
+    /// Returns the time in Unix seconds.
+    fn now(&self) -> u64;
+    /// Fails if the work has taken too long.
+    fn check_time(&self) -> Result<(), OfferError>;
+    /// Returns the account for an address or a member's name.
+    fn account(&self, name: &str) -> Result<Option<Address>, OfferError>;
+    /// Returns the unique name of an account's member.
+    fn member(&self, account: Address) -> Result<Option<String>, OfferError>;
+    /// Returns the device with an ID or a 32-byte identifier.
+    fn find(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>, OfferError>;
+    /// Returns the device of a source.
+    fn device(&self, source: &Source) -> Result<Option<Device>, OfferError>;
+    /// Returns a mapping.
+    fn mapping(&self, id: B256) -> Result<Option<Rc<MappingDocument>>, OfferError>;
+    /// Returns the latest values of a device, newest first.
+    fn reports(&self, device: &Device) -> Result<Vec<Report>, OfferError>;
+    /// Returns the series of some of an offer's sources, which are empty where the client may not read them.
+    fn history(&self, offer: &Offer, sources: &[Source], window: Window) -> Result<Vec<Series>, OfferError>;
+}
+
+/// A thing, or a device of a fleet.
+#[derive(Debug, Clone)]
+pub struct Device {
+    /// The public thing or the private stream.
+    pub thing: B256,
+    /// The tag in a private fleet, or zero.
+    pub tag: B256,
+    /// The public fleet.
+    pub fleet: Option<B256>,
+    /// The ID. It is `None` for a private device that the client may not read, whose key is then unknown too.
+    pub id: Option<String>,
+    /// Whether the readings are off chain.
+    pub is_private: bool,
+    /// The owner.
+    pub owner: Address,
+    /// The gateways that attest to unsigned messages.
+    pub gateways: Vec<Address>,
+    /// The least trust that the thing accepts.
+    pub trust: TrustLevel,
+    /// The type of the key.
+    pub key_type: KeyType,
+    /// The key, or nothing.
+    pub key: Bytes,
+    /// The mappings that the description names.
+    pub mappings: Vec<B256>,
+}
+
+/// The origin of a value that a device has reported.
+#[derive(Debug, Clone, Copy)]
+pub struct Report {
+    /// The mapping's ID.
+    pub mapping: B256,
+    /// The subject's ID.
+    pub subject: B256,
+    /// The property's ID.
+    pub property: B256,
+}
+
+/// A mapping with the properties of its model.
+#[derive(Debug, Clone)]
+pub struct MappingDocument {
+    /// The text as it is on chain.
+    pub(crate) text: String,
+    pub(crate) properties: Vec<Property>,
+    /// The name, if both the mapping and its model are bundled.
+    pub(crate) name: Option<&'static str>,
+    /// The rules by the IRI of their property.
+    rules: BTreeMap<String, Vec<DocumentValue>>,
+}
+
+/// The name, the text and the model of each bundled mapping.
+const FILES: &[[&str; 3]] = include!(concat!(env!("OUT_DIR"), "/mappings.rs"));
+
+/// The names and models of the bundled mappings, by their text without formatting.
+static BUNDLED: LazyLock<BTreeMap<String, [&str; 2]>> = LazyLock::new(|| {
+    let compact = |text: &str| json::parse(text.as_bytes(), DOCUMENT_DEPTH_MAX).ok().map(|it| json::write(&it));
+    FILES.iter().filter_map(|&[name, text, model]| Some((compact(text)?, [name, model]))).collect()
+});
+
+impl MappingDocument {
+    /// Analyzes a mapping with the chain's own parser, so that no text can mean something else here.
+    pub fn new(program: &[u8], properties: Vec<Property>) -> Self {
+        let (document, mut rules) = (json::parse(program, DOCUMENT_DEPTH_MAX).ok(), BTreeMap::<_, Vec<_>>::new());
+        // Anyone can define a model with a bundled IRI, but with another scale or a range that drops readings.
+        let is_same =
+            |model: &str| SemanticModel::parse(model.as_bytes()).is_ok_and(|it| it.properties() == properties);
+        let bundled = document.as_ref().and_then(|it| BUNDLED.get(&json::write(it)));
+        let name = bundled.filter(|[_, model]| is_same(model)).map(|[name, _]| *name);
+        let mut pending = Vec::from_iter(&document);
+        while let Some(value) = pending.pop() {
+            if let Some(iri) = value.get("property").and_then(DocumentValue::as_text) {
+                rules.entry(iri.to_owned()).or_default().push(value.clone());
+            } else if let DocumentValue::Object(members) = value {
+                pending.extend(members.values());
+            } else {
+                pending.extend(value.as_array().unwrap_or_default());
+            }
+        }
+        Self { text: String::from_utf8_lossy(program).into_owned(), properties, name, rules }
+    }
+
+    /// Returns whether any rule yields a property.
+    pub(crate) fn reads(&self, property: &Property) -> bool {
+        self.rules.contains_key(&property.iri)
+    }
+
+    /// Returns whether a rule can yield a text. Only a rule that translates codes excludes any.
+    pub(crate) fn can_yield(&self, property: &Property, text: &str) -> bool {
+        self.rules.get(&property.iri).into_iter().flatten().any(|rule| match rule.get("enum") {
+            Some(DocumentValue::Object(codes)) => {
+                codes.values().chain(rule.get("otherwise")).any(|it| it.as_text() == Some(text))
+            }
+            _ => true,
+        })
+    }
+}

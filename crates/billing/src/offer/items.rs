@@ -1,0 +1,125 @@
+//! The part of drafting that needs no node: periods, parameters, and the default limits of an item.
+use super::{
+    At, OfferError,
+    calendar::{self, DAY, HOUR, parse_time},
+    duration, invalid,
+};
+use crate::{
+    LIMITS, Limits, Terms,
+    money::{Currency, parse_percent},
+    parameters::{Scales, Schema, TemplateKind},
+    review::cases::{Cases, Timer, fraction},
+};
+use alloy_primitives::Bytes;
+use jiff::tz::TimeZone;
+use pervade_contracts::agreements::PERIODS_MAX;
+use pervade_rpc_types::{OfferFile, OfferItem, OfferSource};
+use pervade_semantics::{Property, ValueKind};
+
+const DEFAULT_TOLERANCE: &str = "0.5%";
+/// A counter's neighbors survive an outage over a long weekend.
+const COUNTER_MARGIN: u64 = 4 * DAY;
+
+/// What all items of an offer file share.
+pub(super) struct Plan<'a> {
+    pub file: &'a OfferFile,
+    pub zone: TimeZone,
+    /// At least two ascending times.
+    pub boundaries: Vec<u64>,
+    terms: &'a Terms,
+    schema: &'a Schema,
+    currency: &'a Currency,
+}
+
+/// An item without its sources and its payee.
+#[derive(Clone)]
+pub(super) struct ItemTerms {
+    pub parameters: Bytes,
+    pub limits: Limits,
+    /// The readings to expect per period.
+    pub readings: u64,
+    /// The seconds in which neighbors count.
+    pub margin: u32,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn new(
+        file: &'a OfferFile,
+        terms: &'a Terms,
+        schema: &'a Schema,
+        currency: &'a Currency,
+        now: u64,
+    ) -> Result<Self, OfferError> {
+        let zone = calendar::time_zone(file.time_zone.as_deref()).at("timeZone")?;
+        let start = parse_time(file.start.as_deref().unwrap_or("now"), &zone, now).at("start")?;
+        let count = file.periods.unwrap_or(1);
+        if !(1..=PERIODS_MAX).contains(&(count as usize)) {
+            return Err(invalid("periods", format!("use 1 to {PERIODS_MAX}")));
+        }
+        let boundaries = calendar::boundaries(start, &file.period, count, &zone).at("period")?;
+        Ok(Self { file, zone, boundaries, terms, schema, currency })
+    }
+
+    pub(super) fn sources_of(&self, item: &OfferItem) -> Result<Vec<OfferSource>, OfferError> {
+        let sources = if item.sources.is_empty() { &self.file.sources } else { &item.sources };
+        if sources.len() > LIMITS.sources_max {
+            return Err(invalid("sources", format!("an item has at most {} sources", LIMITS.sources_max)));
+        }
+        Ok(sources.clone())
+    }
+
+    /// Returns whether a template would take a property as the source at an index.
+    pub(super) fn suits(&self, index: usize, it: &Property) -> bool {
+        match self.schema.kind {
+            Some(TemplateKind::ColdChain) if index == 0 => matches!(it.kind, ValueKind::Position | ValueKind::Text),
+            Some(TemplateKind::ColdChain) => it.unit == "Cel",
+            Some(TemplateKind::Availability) => it.kind == ValueKind::Text,
+            Some(TemplateKind::Metered) if index > 0 => it.kind == ValueKind::Number,
+            Some(TemplateKind::Metered | TemplateKind::IndexInsurance) => it.is_counter,
+            None => true,
+        }
+    }
+
+    pub(super) fn item(
+        &self,
+        item: &OfferItem,
+        sources: &[Property],
+        timer: Timer<'_>,
+    ) -> Result<ItemTerms, OfferError> {
+        let Self { file, terms, schema, currency, .. } = *self;
+        let (scales, mut given) = (Scales { currency, zone: &self.zone, sources }, file.parameters.clone());
+        given.extend(item.parameters.clone());
+        let raw = schema.parse(given, scales, self.boundaries[0]..=self.boundaries[self.boundaries.len() - 1])?;
+        let parameters = schema.encode(&raw)?;
+        let cases = Cases::new(terms, schema, &parameters, scales, &self.boundaries, timer)?;
+
+        let amount =
+            |field: &str, text: &Option<String>| text.as_deref().map(|it| currency.parse(it)).transpose().at(field);
+        let (lowest, highest) = (amount("lowest", &file.lowest)?, amount("highest", &file.highest)?);
+        let (possible, invented) = (cases.possible()?, cases.invent(&[])?);
+        if highest.is_none() && schema.kind.is_none() && !invented.is_within(&possible) {
+            return Err(invalid("highest", "the bill of a silent period does not bound these terms; give an amount"));
+        }
+        let (lowest, highest) = (lowest.unwrap_or((*possible.start()).min(0)), highest.unwrap_or(*possible.end()));
+        if lowest > highest {
+            return Err(invalid("lowest", format!("it is above the highest amount, {}", currency.show(highest))));
+        }
+        let tolerance = match file.tolerance.as_deref().unwrap_or(DEFAULT_TOLERANCE) {
+            share if share.ends_with('%') => {
+                fraction(invented.price(lowest..=highest), parse_percent(share).at("tolerance")?)
+            }
+            amount => currency.parse(amount).at("tolerance")?,
+        };
+        if tolerance < 0 {
+            return Err(invalid("tolerance", "it must not be negative"));
+        }
+        let has_counter = schema.kind == Some(TemplateKind::Metered) || sources.iter().any(|it| it.is_counter);
+        let margin = cases.longest_step().saturating_mul(4).max(if has_counter { COUNTER_MARGIN } else { HOUR });
+        Ok(ItemTerms {
+            limits: Limits { lowest, highest, tolerance },
+            readings: file.max_readings.unwrap_or(cases.expected_readings()),
+            margin: duration("margin", file.margin.as_deref(), margin)?,
+            parameters,
+        })
+    }
+}

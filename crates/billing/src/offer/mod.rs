@@ -1,0 +1,352 @@
+//! Turns an offer file into an offer and its annex. `docs/reference/offer-files.md` describes the file.
+pub mod calendar;
+mod chain;
+mod items;
+mod offline;
+mod sources;
+
+pub use chain::{Chain, Device, MappingDocument, Report};
+pub use offline::{OfflineItem, bill_csv};
+pub use sources::resolve_source;
+pub(crate) use sources::{last_segment, properties_of};
+
+use crate::{
+    Terms,
+    money::{Currency, parse_percent},
+    parameters::{Schema, is_check},
+    templates,
+    view::visible,
+};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes};
+use calendar::{DAY, HOUR, parse_duration, parse_time};
+use items::{ItemTerms, Plan};
+use jiff::tz::TimeZone;
+use pervade_contracts::agreements::{
+    Annex, FULL_SHARE, ITEMS_MAX, Item, Money, Offer, PAYEES_MAX, STREAMS_MAX, SharedStream, THINGS_MAX, Timing,
+};
+use pervade_rpc_types::{CustomTerms, InvoiceSettings, OfferFile, OfferItem, OfferSource, TermsChoice};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+};
+
+/// The longest title or order reference.
+pub const TITLE_CHARS_MAX: usize = 200;
+/// The longest deadline or margin that the contract accepts, in seconds.
+const DURATION_MAX: u64 = 366 * DAY;
+
+/// The reason why an offer cannot be drafted or reviewed.
+#[derive(Debug, thiserror::Error)]
+pub enum OfferError {
+    /// A field is wrong.
+    #[error("{}: {}", visible(.field), visible(.reason))]
+    Invalid {
+        /// The path in the offer file.
+        field: String,
+        /// The problem and its fix.
+        reason: String,
+    },
+    /// The [`Chain`] has failed.
+    #[error(transparent)]
+    Chain(Box<dyn Error + Send + Sync>),
+}
+
+pub(crate) fn invalid(field: &str, reason: impl ToString) -> OfferError {
+    OfferError::Invalid { field: field.to_owned(), reason: reason.to_string() }
+}
+
+/// Attributes an error to a field.
+pub(crate) trait At<T> {
+    fn at(self, field: &str) -> Result<T, OfferError>;
+}
+
+impl<T, E: ToString> At<T> for Result<T, E> {
+    fn at(self, field: &str) -> Result<T, OfferError> {
+        self.map_err(|reason| invalid(field, reason))
+    }
+}
+
+impl OfferError {
+    fn inside(self, prefix: &str) -> Self {
+        match self {
+            Self::Invalid { field, reason } => Self::Invalid { field: format!("{prefix}{field}"), reason },
+            other => other,
+        }
+    }
+}
+
+/// Returns the example offer file of a template.
+pub fn example(template: &str) -> Option<&'static str> {
+    match template {
+        "cold-chain" => Some(include_str!("../../../../contracts/terms/offers/cold-chain.json")),
+        "metered" => Some(include_str!("../../../../contracts/terms/offers/metered.json")),
+        "availability" => Some(include_str!("../../../../contracts/terms/offers/availability.json")),
+        "index-insurance" => Some(include_str!("../../../../contracts/terms/offers/index-insurance.json")),
+        _ => None,
+    }
+}
+
+/// The details of an annex: what people and invoices need, but no bill depends on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Description {
+    /// The name for lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
+    /// The customer's order number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order_reference: Option<String>,
+    /// A valid IANA time zone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// The ABI and the units of custom terms, as their author states them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub terms: Option<CustomTerms>,
+    /// The details of invoices.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invoice: Option<InvoiceSettings>,
+}
+
+impl Description {
+    /// Parses the details of an annex. Malformed details say nothing, in the review as on an invoice.
+    pub fn parse(details: &[u8]) -> Self {
+        let stated: Self = serde_json::from_slice(details).unwrap_or_default();
+        let short = |text: String| visible(&text.chars().take(TITLE_CHARS_MAX).collect::<String>());
+        Self {
+            title: stated.title.map(short),
+            order_reference: stated.order_reference.map(short),
+            time_zone: stated.time_zone.filter(|name| calendar::time_zone(Some(name)).is_ok()),
+            ..stated
+        }
+    }
+
+    /// Returns the time zone, or UTC.
+    pub fn zone(&self) -> TimeZone {
+        calendar::time_zone(self.time_zone.as_deref()).unwrap_or(TimeZone::UTC)
+    }
+
+    fn of(file: &OfferFile) -> Result<Self, OfferError> {
+        for (field, text) in [("title", &file.title), ("orderReference", &file.order_reference)] {
+            if text.as_ref().is_some_and(|text| text.chars().count() > TITLE_CHARS_MAX) {
+                return Err(invalid(field, format!("use at most {TITLE_CHARS_MAX} characters")));
+            }
+        }
+        let rate = file.invoice.as_ref().and_then(|it| it.vat_percent.as_deref());
+        rate.map(parse_percent).transpose().at("invoice.vatPercent")?;
+        let terms = custom(&file.terms).map(|it| CustomTerms {
+            abi: it.abi.iter().filter(|entry| is_check(entry)).cloned().collect(),
+            units: it.units.clone(),
+            ..CustomTerms::default()
+        });
+        let (title, order_reference) = (file.title.clone(), file.order_reference.clone());
+        Ok(Self { title, order_reference, time_zone: file.time_zone.clone(), terms, invoice: file.invoice.clone() })
+    }
+}
+
+fn custom(choice: &TermsChoice) -> Option<&CustomTerms> {
+    if let TermsChoice::Custom(custom) = choice { Some(custom) } else { None }
+}
+
+/// Returns the code that deploys the terms of an offer file.
+///
+/// # Errors
+/// Returns an error for an unknown template, and for custom terms without `bytecode`.
+pub fn creation_code(choice: &TermsChoice) -> Result<Bytes, OfferError> {
+    match choice {
+        TermsChoice::Template(name) => templates::by_name(name).map(|it| it.creation_code.clone()).ok_or_else(|| {
+            let names: Vec<_> = templates::all().iter().map(|it| it.name).collect();
+            invalid("terms", format!("{name:?} is none of the templates {}", names.join(", ")))
+        }),
+        TermsChoice::Custom(custom) => custom.bytecode.clone().ok_or("give the compiled code").at("terms.bytecode"),
+    }
+}
+
+/// An offer that is not on chain yet.
+#[derive(Debug, Clone)]
+pub struct Draft {
+    /// The offer. The caller still sets the address of the terms and the arbitration deposit.
+    pub offer: Offer,
+    /// The items.
+    pub annex: Annex,
+}
+
+impl Draft {
+    /// Drafts everything but the accounts, which is enough to bill. A token's `currency` comes from its contract.
+    ///
+    /// # Errors
+    /// Returns an error that names the wrong field.
+    pub fn new(chain: &dyn Chain, file: &OfferFile, terms: &Terms, currency: &Currency) -> Result<Self, OfferError> {
+        if file.items.len() > ITEMS_MAX {
+            return Err(invalid("items", format!("an offer has at most {ITEMS_MAX} items; split the agreement")));
+        }
+        let schema = Schema::of_code(terms.code_hash(), custom(&file.terms))?;
+        let plan = Plan::new(file, terms, &schema, currency, chain.now())?;
+        let (mut items, mut things, mut streams) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        // The items of a fleet usually have the same terms, which are then worked out once.
+        let mut known = BTreeMap::<String, ItemTerms>::new();
+        let (mut readings, mut margin) = (0u64, 0);
+        let mut add = |given: &OfferItem| {
+            let mut sources = Vec::new();
+            for (index, source) in plan.sources_of(given)?.iter().enumerate() {
+                let source = OfferSource { device: source.device.clone().or(given.device.clone()), ..source.clone() };
+                let found = sources::resolve(chain, &source, &|property| plan.suits(index, property));
+                let (source, device) = found.map_err(|error| error.inside(&format!("sources[{index}].")))?;
+                if device.is_private {
+                    streams.insert((source.thing, source.device));
+                } else {
+                    things.extend([(true, source.thing)].into_iter().chain(device.fleet.map(|fleet| (false, fleet))));
+                }
+                sources.push(source);
+            }
+            let properties = properties_of(chain, &sources)?.ok_or("a property is unknown").at("sources")?;
+            let key = format!("{:?} {properties:?}", given.parameters);
+            let own =
+                known.get(&key).cloned().map_or_else(|| plan.item(given, &properties, &|| chain.check_time()), Ok)?;
+            (readings, margin) = (readings.saturating_add(own.readings), own.margin.max(margin));
+            items.push(Item {
+                name: given.name.clone().or(given.device.clone()).unwrap_or_default(),
+                payee: 0,
+                lowest: own.limits.lowest,
+                highest: own.limits.highest,
+                tolerance: own.limits.tolerance.unsigned_abs(),
+                parameters: own.parameters.clone(),
+                sources,
+            });
+            known.insert(key, own);
+            chain.check_time()
+        };
+        if file.items.is_empty() {
+            add(&OfferItem::default())?;
+        }
+        for (index, given) in file.items.iter().enumerate() {
+            add(given).map_err(|error| error.inside(&format!("items[{index}].")))?;
+        }
+        let details = serde_json::to_string(&Description::of(file)?).at("title")?;
+        let annex = Annex { salt: B256::ZERO, details, items };
+        let offer = Offer {
+            proposer: Address::ZERO,
+            supplier: Address::ZERO,
+            customer: Address::ZERO,
+            payees: vec![Address::ZERO],
+            arbiter: Address::ZERO,
+            referee: Address::ZERO,
+            terms: Address::ZERO,
+            termsHash: terms.code_hash(),
+            annexRoot: B256::ZERO,
+            annexBytes: 0,
+            itemCount: annex.items.len() as u32,
+            maxReadings: readings,
+            // Fleets come first, because they stand for the devices that do not fit.
+            things: things.into_iter().map(|(_, thing)| thing).take(THINGS_MAX).collect(),
+            streams: shared(streams)?,
+            isConfidential: file.confidential,
+            timing: timing(&plan, chain.now(), margin)?,
+            money: money(file, &annex)?,
+        };
+        Ok(Self { offer, annex })
+    }
+
+    /// Adds the accounts, commits the offer to the annex, and returns the encoded annex. `salt` must be random.
+    ///
+    /// # Errors
+    /// Returns an error that names the wrong field.
+    pub fn seal(
+        &mut self,
+        chain: &dyn Chain,
+        file: &OfferFile,
+        by: Address,
+        salt: B256,
+    ) -> Result<Vec<u8>, OfferError> {
+        let account = |field: &str, name: &str| {
+            let found = chain.account(name)?.filter(|it| !it.is_zero());
+            found.ok_or_else(|| invalid(field, format!("{name:?} is neither an address nor the name of a member")))
+        };
+        let Self { offer, annex } = self;
+        (offer.supplier, offer.customer) = (account("supplier", &file.supplier)?, account("customer", &file.customer)?);
+        let parties = [offer.supplier, offer.customer];
+        if !parties.contains(&by) || offer.supplier == offer.customer {
+            return Err(invalid("supplier", format!("the two parties must differ, and the signer {by} must be one")));
+        }
+        let neutral = |field: &str, name: Option<&str>| match name.map(|name| account(field, name)).transpose()? {
+            Some(found) if parties.contains(&found) => Err(invalid(field, "name an account that is no party")),
+            found => Ok(found.unwrap_or_default()),
+        };
+        offer.arbiter = neutral("arbiter", file.arbiter.as_deref().filter(|name| *name != "validators"))?;
+        (offer.proposer, offer.referee) = (by, neutral("referee", file.referee.as_deref())?);
+        if !offer.is_public() && offer.arbiter.is_zero() {
+            return Err(invalid("arbiter", "a private or confidential agreement needs a member as its arbiter"));
+        }
+        offer.payees.clear();
+        for (index, item) in annex.items.iter_mut().enumerate() {
+            let (field, name) =
+                (format!("items[{index}].payee"), file.items.get(index).and_then(|it| it.payee.as_ref()));
+            let payee = name.map_or(Ok(offer.supplier), |name| account(&field, name))?;
+            let position = offer.payees.iter().position(|it| *it == payee).unwrap_or(offer.payees.len());
+            if position == PAYEES_MAX {
+                return Err(invalid(&field, format!("an offer has at most {PAYEES_MAX} payees; split the agreement")));
+            } else if position == offer.payees.len() {
+                offer.payees.push(payee);
+            }
+            item.payee = position as u16;
+        }
+        annex.salt = if offer.is_public() { B256::ZERO } else { salt };
+        let encoded = annex.encode().at("items")?;
+        (offer.annexRoot, offer.annexBytes) = (annex.root(), if offer.is_public() { encoded.len() as u32 } else { 0 });
+        annex.check(offer).at("items").map(|()| encoded)
+    }
+}
+
+/// Shares single devices, or their whole streams if they are too many.
+fn shared(mut devices: BTreeSet<(B256, B256)>) -> Result<Vec<SharedStream>, OfferError> {
+    if devices.len() > STREAMS_MAX {
+        devices = devices.into_iter().map(|(stream, _)| (stream, B256::ZERO)).collect();
+    }
+    if devices.len() > STREAMS_MAX {
+        return Err(invalid("sources", format!("an offer reads at most {STREAMS_MAX} private things or fleets")));
+    }
+    Ok(devices.into_iter().map(|(stream, device)| SharedStream { stream, device }).collect())
+}
+
+fn duration(field: &str, text: Option<&str>, default: u64) -> Result<u32, OfferError> {
+    let seconds = text.map(parse_duration).transpose().at(field)?.map_or(default.min(DURATION_MAX), i64::cast_unsigned);
+    (1..=DURATION_MAX).contains(&seconds).then_some(seconds as u32).ok_or("use 1s to 366d").at(field)
+}
+
+fn timing(plan: &Plan<'_>, now: u64, margin: u32) -> Result<Timing, OfferError> {
+    let (file, boundaries) = (plan.file, plan.boundaries.clone());
+    let expiry = file.expiry.as_deref().map(|it| parse_time(it, &plan.zone, now)).transpose().at("expiry")?;
+    Ok(Timing {
+        expiry: expiry.unwrap_or(boundaries[0].max(now + DAY)),
+        boundaries,
+        marginSeconds: margin,
+        waitingSeconds: duration("waitingTime", file.waiting_time.as_deref(), 4 * DAY)?,
+        responseSeconds: duration("responseTime", file.response_time.as_deref(), HOUR)?,
+        rulingSeconds: duration("rulingTime", file.ruling_time.as_deref(), 30 * DAY)?,
+    })
+}
+
+fn money(file: &OfferFile, annex: &Annex) -> Result<Money, OfferError> {
+    let iso = Currency::iso(&file.currency).map(|it| FixedBytes::from_slice(it.code.as_bytes()));
+    if file.confidential && iso.is_none() {
+        return Err(invalid("currency", "a confidential agreement is on account, so use a code such as EUR"));
+    }
+    let public = |amount| if file.confidential { 0 } else { amount };
+    Ok(Money {
+        token: file.currency.parse().unwrap_or_default(),
+        currency: iso.unwrap_or_default(),
+        maxCharge: public(annex.max_charge()),
+        maxCredit: public(annex.max_credit()),
+        defaultShare: file.default_share.as_deref().map_or(Ok(FULL_SHARE / 2), parse_percent).at("defaultShare")?,
+        arbitrationDeposit: 0,
+    })
+}
+
+/// Returns the currency of an offer file that names no token.
+///
+/// # Errors
+/// Returns an error unless the name is `ether` or an ISO 4217 code.
+pub fn named_currency(name: &str) -> Result<Currency, OfferError> {
+    let found = Currency::iso(name).or_else(|| (name == "ether").then(Currency::ether));
+    found.ok_or("use an ISO 4217 code such as EUR, ether or, on a node, a token's address").at("currency")
+}

@@ -1,0 +1,129 @@
+//! Bills a CSV file by an offer file, without a node.
+use super::{At, OfferError, creation_code, custom, invalid, items::Plan, named_currency};
+use crate::{
+    Carry, Evidence, Input, Limits, Period, Terms,
+    csv::{Column, Table},
+    money::ucum_of,
+    parameters::{Schema, TemplateKind, list, text},
+    view,
+};
+use alloy_primitives::{B256, Bytes, I256};
+use pervade_rpc_types::{AgreementBill, OfferFile, OfferSource, PeriodStage};
+use pervade_semantics::{Property, ValueKind};
+use serde_json::Value;
+
+/// The first item of an offer file with all its defaults, for readings that come from no node.
+#[derive(Debug, Clone)]
+pub struct OfflineItem {
+    /// The code.
+    pub terms: Terms,
+    /// The encoded parameters.
+    pub parameters: Bytes,
+    /// The limits per period.
+    pub limits: Limits,
+    /// The start, and the end of each period, in Unix seconds.
+    pub boundaries: Vec<u64>,
+    /// The seconds in which neighbors count.
+    pub margin: u64,
+}
+
+impl OfflineItem {
+    /// Drafts the item at the Unix second `now`.
+    ///
+    /// # Errors
+    /// Returns an error that names the wrong field.
+    pub fn new(file: &OfferFile, now: u64) -> Result<Self, OfferError> {
+        let ((terms, schema), currency) = (terms_of(file)?, named_currency(&file.currency)?);
+        let plan = Plan::new(file, &terms, &schema, &currency, now)?;
+        let item = file.items.first().cloned().unwrap_or_default();
+        let (own, boundaries) = (plan.item(&item, &properties(file, &schema), &|| Ok(()))?, plan.boundaries);
+        Ok(Self {
+            terms: terms.clone(),
+            parameters: own.parameters,
+            limits: own.limits,
+            boundaries,
+            margin: own.margin.into(),
+        })
+    }
+}
+
+fn terms_of(file: &OfferFile) -> Result<(Terms, Schema), OfferError> {
+    let terms = Terms::from_creation_code(creation_code(&file.terms)?).at("terms")?;
+    Schema::of_code(terms.code_hash(), custom(&file.terms)).map(|schema| (terms, schema))
+}
+
+fn properties(file: &OfferFile, schema: &Schema) -> Vec<Property> {
+    let item = file.items.first().cloned().unwrap_or_default();
+    let parameters = Value::Object(file.parameters.clone().into_iter().chain(item.parameters).collect());
+    let sources = if item.sources.is_empty() { &file.sources } else { &item.sources };
+    sources.iter().enumerate().map(|(index, it)| assumed(schema.kind, &parameters, index, it)).collect()
+}
+
+/// Bills the first item for each period that starts before the last row. `now` is the time of the first row.
+///
+/// # Errors
+/// Returns an error that names the wrong field or line.
+pub fn bill_csv(file: &OfferFile, csv: &str) -> Result<Vec<AgreementBill>, OfferError> {
+    let ((terms, schema), currency) = (terms_of(file)?, named_currency(&file.currency)?);
+    let column = |it: &Property| Column { kind: schema.kind.map(|_| it.kind), decimals: -i32::from(it.exponent) };
+    let table = Table::parse(csv, &properties(file, &schema).iter().map(column).collect::<Vec<_>>()).at("readings")?;
+    let rows = table.span().ok_or("the CSV file has none").at("readings")?;
+    let own = OfflineItem::new(file, *rows.start())?;
+    let periods: Vec<_> = own.boundaries.windows(2).take_while(|pair| pair[0] < *rows.end()).collect();
+    if periods.is_empty() {
+        return Err(invalid(
+            "start",
+            "the CSV file has no reading after this time; remove it to start at the first row",
+        ));
+    }
+    let (mut bills, mut carry) = (Vec::new(), Carry::default());
+    for (pair, index) in periods.iter().zip(0u32..) {
+        let (start, end, is_last) = (pair[0], pair[1], index as usize + 1 == periods.len());
+        let period = Period { index: index.into(), start, end, is_last };
+        let series = table.series(period.window(&carry, own.margin)).into_iter().map(|it| it.readings).collect();
+        let input = Input { parameters: own.parameters.clone(), period, carry, series };
+        let evidence = Evidence::new(&terms, B256::ZERO, own.limits, input);
+        let is_cut = *rows.end() < end && evidence.split().held > 0;
+        bills.push(AgreementBill {
+            period: index,
+            start,
+            end,
+            stage: PeriodStage::Open,
+            currency: currency.code.clone(),
+            lines: view::lines(&evidence.bill, &currency),
+            amounts: view::amounts(&evidence, &currency),
+            failure: evidence.failure.clone(),
+            notes: Vec::from_iter(is_cut.then(|| "The file ends before the period does.".to_owned())),
+            ..AgreementBill::default()
+        });
+        if evidence.bill.completed_at.is_some() {
+            break;
+        }
+        carry = evidence.next();
+    }
+    Ok(bills)
+}
+
+/// Returns the property that a column stands for. A template's counters are in the billed unit, unless a source differs.
+fn assumed(template: Option<TemplateKind>, parameters: &Value, index: usize, source: &OfferSource) -> Property {
+    let billed = |default: &'static str| parameters["unit"].as_str().unwrap_or(default);
+    let (kind, unit, decimals) = match template {
+        Some(TemplateKind::ColdChain) if index > 0 => (ValueKind::Number, "Cel", 2),
+        Some(TemplateKind::ColdChain) if text(&parameters["handover"]).is_empty() => (ValueKind::Position, "deg", 0),
+        Some(TemplateKind::ColdChain | TemplateKind::Availability) => (ValueKind::Text, "", 0),
+        Some(TemplateKind::Metered) if index >= list(&parameters["registers"]).len() => (ValueKind::Number, "", 2),
+        Some(TemplateKind::Metered) => (ValueKind::Number, billed("kW.h"), 3),
+        Some(TemplateKind::IndexInsurance) => (ValueKind::Number, billed("mm"), 3),
+        None => (ValueKind::Number, "", 0),
+    };
+    Property {
+        id: B256::ZERO,
+        iri: String::new(),
+        kind,
+        unit: ucum_of(source.unit.as_deref().unwrap_or(unit)),
+        exponent: source.decimals.unwrap_or(decimals).saturating_neg(),
+        minimum: I256::MIN,
+        maximum: I256::MAX,
+        is_counter: template == Some(TemplateKind::IndexInsurance),
+    }
+}

@@ -1,0 +1,85 @@
+//! Pins the device, mapping, property and key of a source that a person has named.
+use super::{At, Chain, Device, OfferError, invalid};
+use alloy_primitives::B256;
+use pervade_contracts::{
+    IThings::{KeyType, TrustLevel},
+    agreements::Source,
+};
+use pervade_rpc_types::OfferSource;
+use pervade_semantics::Property;
+
+/// Resolves a source on its own, as for a successor.
+///
+/// # Errors
+/// Returns an error that names the field that is wrong or ambiguous.
+pub fn resolve_source(chain: &dyn Chain, given: &OfferSource) -> Result<Source, OfferError> {
+    resolve(chain, given, &|_| true).map(|(source, _)| source)
+}
+
+/// Resolves a source. If it names no property, `suits` chooses one.
+pub(super) fn resolve(
+    chain: &dyn Chain,
+    given: &OfferSource,
+    suits: &dyn Fn(&Property) -> bool,
+) -> Result<(Source, Device), OfferError> {
+    let id = given.device.as_deref().ok_or("name the device").at("device")?;
+    let Some(device) = chain.find(id, given.fleet.as_deref())?.filter(|it| it.id.is_some()) else {
+        return Err(invalid(
+            "device",
+            format!("this node knows no device {id}; offer a private one on its owner's node"),
+        ));
+    };
+    let mut mappings = given.mapping.map_or_else(|| device.mappings.clone(), |it| vec![it]);
+    if mappings.is_empty() {
+        mappings.extend(chain.reports(&device)?.first().map(|it| it.mapping));
+    }
+    if mappings.is_empty() {
+        return Err(invalid("mapping", format!("{id} names no mapping and has no readings; give the mapping's ID")));
+    }
+    let is_wanted = |it: &Property| match given.property.as_deref() {
+        Some(name) => it.iri == name || last_segment(it).eq_ignore_ascii_case(name) || name.parse() == Ok(it.id),
+        None => suits(it),
+    };
+    let (mut found, mut names) = (Vec::new(), Vec::new());
+    for id in mappings {
+        let mapping = chain.mapping(id)?.ok_or_else(|| invalid("mapping", format!("{id} is not defined")))?;
+        for property in mapping.properties.iter().filter(|it| mapping.reads(it)) {
+            found.extend(is_wanted(property).then_some((id, property.id)));
+            names.push(last_segment(property).to_owned());
+        }
+    }
+    let [(mapping, property)] = found[..] else {
+        let names = names.join(", ");
+        return Err(invalid("property", format!("name one of {names}, and the mapping if several of them read it")));
+    };
+    let least = if device.key.is_empty() { device.trust } else { TrustLevel::Device };
+    let trust = given.trust.map_or(Ok(least), |it| TrustLevel::try_from(it as u8)).at("trust")?;
+    let is_signed = trust == TrustLevel::Device;
+    let own = if device.tag.is_zero() { device.thing } else { device.tag };
+    let subject = |name: &str| name.parse().unwrap_or(if name == id { own } else { pervade_semantics::subject(name) });
+    let source = Source {
+        thing: device.thing,
+        device: device.tag,
+        mappingId: mapping,
+        subject: given.subject.as_deref().map_or(B256::ZERO, subject),
+        property,
+        minTrustLevel: trust,
+        keyType: if is_signed { device.key_type } else { KeyType::None },
+        key: if is_signed { device.key.clone() } else { Default::default() },
+    };
+    Ok((source, device))
+}
+
+/// Returns the end of a property's IRI, such as `Temperature`.
+pub(crate) fn last_segment(property: &Property) -> &str {
+    property.iri.rsplit(['/', '#', ':']).next().unwrap_or_default()
+}
+
+/// Returns the property of each source, or `None` if one is not in the model of its mapping.
+pub(crate) fn properties_of(chain: &dyn Chain, sources: &[Source]) -> Result<Option<Vec<Property>>, OfferError> {
+    let property = |source: &Source| {
+        let mapping = chain.mapping(source.mappingId);
+        mapping.map(|found| found?.properties.iter().find(|it| it.id == source.property).cloned())
+    };
+    sources.iter().map(property).collect()
+}

@@ -1,0 +1,162 @@
+//! The parameters of templates that follow from other parameters, from the sources or from the time zone.
+use super::{Scales, TemplateKind, count_decimals, list, notation::WEEKDAYS, text, written};
+use crate::{
+    money::{format_decimal, parse_decimal, ucum_of},
+    offer::{
+        At, OfferError,
+        calendar::{DAY, utc_offsets},
+        invalid,
+    },
+};
+use alloy_primitives::I256;
+use jiff::civil::Time;
+use serde_json::{Value, json};
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+/// Adds what a person has left out, in the notation of people. `span` is the time of the whole agreement.
+pub(super) fn complete(
+    kind: TemplateKind,
+    given: &mut Value,
+    scales: Scales<'_>,
+    span: RangeInclusive<u64>,
+) -> Result<(), OfferError> {
+    match kind {
+        TemplateKind::ColdChain => cold_chain(given, scales),
+        TemplateKind::Metered => metered(given, scales, span),
+        TemplateKind::Availability => Ok(()),
+        TemplateKind::IndexInsurance => {
+            let step = billed_unit(given, scales)?;
+            fill(given, "gauge.resolution", step);
+            if given["unit"] == "mm" {
+                fill(given, "gauge.maxPerHour", "100");
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Sets a member unless it is given. A value of the wrong type stays, and is reported later.
+fn fill(target: &mut Value, path: &str, value: impl Into<Value>) {
+    let mut target = target;
+    for name in path.split('.') {
+        if !(target.is_object() || target.is_null()) {
+            return;
+        }
+        target = &mut target[name];
+    }
+    if target.is_null() {
+        *target = value.into();
+    }
+}
+
+fn cold_chain(given: &mut Value, scales: Scales<'_>) -> Result<(), OfferError> {
+    let price =
+        written(&given["price"]).and_then(|it| scales.currency.parse(it.trim_end_matches(&scales.currency.code)));
+    let price = price.at("parameters.price")?;
+    for (name, divisor) in [("penaltyPerHour", 20), ("meanPenalty", 4), ("latePenalty", 10)] {
+        fill(given, name, scales.currency.format(price / divisor));
+    }
+    let read = |given: &Value, name: &str| {
+        let number = written(&given[name]).and_then(|it| parse_decimal(it.trim_end_matches("°C"), 2));
+        let number = number.and_then(|it| i32::try_from(it).map_err(|_| "this is no temperature".to_owned()));
+        number.map(i64::from).at(&format!("parameters.{name}"))
+    };
+    let degrees = |hundredths: i64| format_decimal(I256::unchecked_from(hundredths), 2);
+    let (low, high) = (read(given, "low")?, read(given, "high")?);
+    fill(given, "meanLimit", degrees(high));
+    fill(given, "freezing", degrees(if low > 0 { 0 } else { low - 1_000 }));
+    let freezing = read(given, "freezing")?;
+    fill(given, "probe.lowest", degrees(freezing - 3_000));
+    fill(given, "probe.highest", degrees((high + 2_000).max(5_000)));
+    if !text(&given["handover"]).is_empty() {
+        fill(given, "destination.latitude", "0");
+        fill(given, "destination.longitude", "0");
+    }
+    Ok(())
+}
+
+/// Sets `unit` and `countsPerUnit`, and returns one step of the readings in that unit.
+fn billed_unit(given: &mut Value, scales: Scales<'_>) -> Result<String, OfferError> {
+    let counter = scales.sources.first().ok_or_else(|| invalid("sources", "name at least one counter"))?;
+    fill(given, "unit", if count_decimals(counter, "kW.h").is_some() { "kW.h" } else { counter.unit.as_str() });
+    let unit = ucum_of(text(&given["unit"]));
+    let Some(decimals) = count_decimals(counter, &unit) else {
+        let reason = format!("readings in {:?} cannot be billed in {unit:?}; use a decimal multiple", counter.unit);
+        return Err(invalid("parameters.unit", reason));
+    };
+    given["unit"] = unit.into();
+    fill(given, "countsPerUnit", 10u64.pow(decimals));
+    Ok(format_decimal(I256::ONE, decimals.cast_signed()))
+}
+
+fn metered(given: &mut Value, scales: Scales<'_>, span: RangeInclusive<u64>) -> Result<(), OfferError> {
+    let step = billed_unit(given, scales)?;
+    let registers = list(&given["registers"]);
+    let names_day = |price: &Value| text(&price["from"]).starts_with(char::is_alphabetic);
+    let days: usize = if registers.iter().flat_map(|it| list(&it["prices"])).any(names_day) { 7 } else { 1 };
+    let factor = |it: &Value| written(&it["spotFactor"]).and_then(|factor| parse_decimal(&factor, 18));
+    if registers.iter().any(|it| factor(it).is_ok_and(|factor| !factor.is_zero())) {
+        fill(given, "spotSeconds", "15m");
+        if given["unit"] == "kW.h" {
+            // These are the limits of Europe's day-ahead market in euros.
+            fill(given, "spotFloor", "-0.5");
+            fill(given, "spotCap", "4");
+        }
+    } else {
+        for name in ["spotSeconds", "spotFloor", "spotCap"] {
+            fill(given, name, "0");
+        }
+    }
+    for (index, register) in given["registers"].as_array_mut().into_iter().flatten().enumerate() {
+        fill(register, "counter.resolution", step.as_str());
+        if register["isSessions"].as_bool() == Some(true) {
+            fill(register, "counter.maxStepSeconds", "1d");
+        }
+        if let Some(Value::Array(prices)) = register.get_mut("prices") {
+            *prices = cycle(prices, days).at(&format!("parameters.registers[{index}].prices"))?;
+        }
+    }
+    fill(given, "cycleSeconds", days as u64 * DAY);
+    let offsets = utc_offsets(scales.zone, *span.start(), *span.end()).into_iter();
+    fill(given, "utcOffsets", offsets.map(|[from, value]| json!({"from": from, "value": value})).collect::<Value>());
+    Ok(())
+}
+
+/// Sorts prices by the second of a cycle. The last one also applies from the cycle's start.
+fn cycle(prices: &[Value], days: usize) -> Result<Vec<Value>, String> {
+    let mut changes = BTreeMap::new();
+    for price in prices {
+        let members = price.as_object().ok_or(r#"write a price as {"from": "06:00", "value": "0.34"}"#)?;
+        let from = members.get("from").map_or("00:00", text);
+        let seconds =
+            seconds_of(from, days).ok_or("`from` must be a time such as 06:00, Sat 06:00 or Mon-Fri 06:00")?;
+        for second in seconds {
+            if changes.insert(second, price).is_some() {
+                return Err(format!("two prices start at {from}; remove one"));
+            }
+        }
+    }
+    if let Some(last) = changes.values().next_back().copied() {
+        changes.entry(0).or_insert(last);
+    }
+    let dated = |(second, price): (u64, &Value)| {
+        let mut price = price.clone();
+        price["from"] = second.into();
+        price
+    };
+    Ok(changes.into_iter().map(dated).collect())
+}
+
+fn seconds_of(from: &str, days: usize) -> Option<Vec<u64>> {
+    let weekday = |name: &str| WEEKDAYS.iter().position(|it| *it == name);
+    let (first, last, time) = match from.split_once(' ') {
+        Some((names, time)) => {
+            let (first, last) = names.split_once('-').unwrap_or((names, names));
+            (weekday(first)?, weekday(last)?, time)
+        }
+        None => (0, days - 1, from),
+    };
+    let time = Time::strptime("%H:%M", time).or_else(|_| Time::strptime("%T", time)).ok()?;
+    let second = time.duration_since(Time::midnight()).as_secs().unsigned_abs();
+    (first <= last).then(|| (first..=last).map(|day| day as u64 * DAY + second).collect())
+}

@@ -1,0 +1,170 @@
+//! Checks a template's physical assumptions, because a false one voids the tolerance.
+//!
+//! They must be about as cautious as the defaults, and the recent readings must not contradict them.
+use super::{Review, Risk, cases::Cases};
+use crate::{
+    LIMITS,
+    offer::{
+        OfferError,
+        calendar::{DAY, HOUR, MINUTE, format_duration, utc_offsets},
+    },
+    parameters::{TemplateKind, int, list, text},
+    series::{self, Reading},
+};
+use pervade_contracts::agreements::Item;
+use std::ops::RangeInclusive;
+
+/// The longest margin that needs no override. It also widens the time for which private readings are shared.
+const MARGIN_MAX: u64 = 7 * DAY;
+/// One in this many steps between recent readings may contradict an assumption, as after a spike.
+const OUTLIER_RATIO: usize = 20;
+/// The fewest recent readings from which the review draws conclusions.
+const EVIDENCE_MIN: usize = 4;
+
+pub(super) fn check(
+    review: &mut Review<'_>,
+    cases: &Cases<'_>,
+    item: &Item,
+    recent: &[Vec<Reading>],
+    prefix: &str,
+) -> Result<(), OfferError> {
+    let (chain, offer, acceptor, raw) = (review.chain, review.proposal.offer, review.acceptor(), &cases.raw);
+    let mut add = |code, risk, message: String| review.findings.add(code, risk, format!("{prefix}{message}"));
+    let (margin, step) = (u64::from(offer.timing.marginSeconds), cases.longest_step());
+    let (least, most) = ((2 * step).max(1), MARGIN_MAX.max(4 * step));
+    if !(least..=most).contains(&margin) {
+        let [margin, least, most] = [margin, least, most].map(format_duration);
+        let message = format!("Readings count within {margin} around a period. Use a margin of {least} to {most}.");
+        add("unusual-margin", Risk::Parties, message);
+    }
+    let Some(kind) = cases.schema.kind else { return Ok(()) };
+
+    for (key, plausible, advice) in bounds(cases, kind) {
+        for it in cases.values.iter().filter(|it| it.key == key && it.number.is_some_and(|it| !plausible.contains(&it)))
+        {
+            let message =
+                format!("{key} is {}, so missing readings can hide more than the tolerance. Use {advice}.", it.shown);
+            add("weak-assumption", Risk::Parties, message);
+        }
+    }
+    let mut per_period = 0;
+    for (source, readings) in recent.iter().enumerate() {
+        let number = source + 1;
+        if readings.len() >= EVIDENCE_MIN {
+            let seconds = (readings[readings.len() - 1].time - readings[0].time).max(HOUR);
+            per_period += cases.longest_period() * readings.len() as u64 / seconds;
+            if let Some(problem) = contradiction(cases, source, readings) {
+                add("false-assumption", Risk::Parties, format!("The recent readings of source {number} {problem}."));
+            }
+        } else if kind == TemplateKind::Metered && cases.counter(source).is_some() {
+            // Whatever exceeds the limit is not billed, so the party that pays for a register gains from a low one.
+            let is_credit = raw["registers"][source]["isCredit"].as_bool() == Some(true);
+            let paid = Risk::Account(if is_credit { offer.customer } else { offer.supplier });
+            let message = format!("No readings confirm the maxPerHour of source {number}. Compare it with the rating.");
+            add("unverified-assumption", if paid == acceptor { paid } else { Risk::Nobody }, message);
+        }
+    }
+    if per_period > LIMITS.readings_max as u64 {
+        let message = format!("At the recent rate, a period has {per_period} readings, on which the terms fail.");
+        add("failing-terms", Risk::Parties, message);
+    }
+
+    let times = &offer.timing.boundaries;
+    let stated = list(&raw["utcOffsets"]).iter().map(|it| [int(&it["from"]), int(&it["value"])]);
+    let actual = || utc_offsets(cases.scales.zone, times[0], times[times.len() - 1]).into_iter();
+    if kind == TemplateKind::Metered && !stated.eq(actual().map(|it| it.map(i128::from))) {
+        add(
+            "wrong-time-zone",
+            Risk::Parties,
+            "The offsets from UTC are not those of the time zone, which shifts the prices.".into(),
+        );
+    }
+
+    // The rehearsal reports these very texts, so it cannot show that the device never does.
+    let (Some(source), Some(property)) = (item.sources.first(), cases.scales.sources.first()) else { return Ok(()) };
+    let Some(mapping) = chain.mapping(source.mappingId)? else { return Ok(()) };
+    for awaited in list(&raw["downStates"]).iter().chain([&raw["handover"]]).map(text).filter(|it| !it.is_empty()) {
+        let is_plain = awaited.split(' ').all(|word| !word.is_empty() && word.bytes().all(|it| it.is_ascii_graphic()));
+        let is_seen = recent[0].iter().any(|it| it.value == series::text(awaited));
+        if !(is_seen || (is_plain && mapping.can_yield(property, awaited))) {
+            let message =
+                format!("The terms look for \"{}\", which the device may never report.", awaited.escape_default());
+            add("unknown-text", Risk::Parties, message);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the plausible raw values of parameters, and the same for people.
+fn bounds(cases: &Cases<'_>, kind: TemplateKind) -> Vec<(&'static str, RangeInclusive<i128>, &'static str)> {
+    let raw = &cases.raw;
+    let (seconds, at_least) = (|most: u64| 0..=i128::from(most), |least: i128| least..=i128::MAX);
+    let resolution = 0..=cases.numbers("maxPerHour").into_iter().min().unwrap_or(0);
+    match kind {
+        TemplateKind::ColdChain => {
+            // The speed only bounds an arrival that a tracker shows.
+            let speed = if text(&raw["handover"]).is_empty() { 25 } else { 0 };
+            let warmest = int(&raw["high"]).max(int(&raw["meanLimit"]));
+            vec![
+                ("probe.maxStepSeconds", seconds(25 * MINUTE), "at most 25m"),
+                ("probe.shortGapSeconds", seconds(30 * MINUTE), "at most 30m"),
+                ("probe.maxChangePerHour", at_least(1_200), "at least 12 °C"),
+                ("probe.lowest", i128::MIN..=int(&raw["freezing"]) - 1_000, "at least 10 °C below freezing"),
+                ("probe.highest", at_least((warmest + 2_000).max(4_000)), "at least 40 °C, and 20 °C above the limits"),
+                ("maxMetersPerSecond", at_least(speed), "at least 25 m/s"),
+            ]
+        }
+        TemplateKind::Availability => vec![
+            ("maxStepSeconds", seconds(8 * MINUTE), "at most 8m"),
+            ("shortestStateSeconds", seconds(5 * MINUTE), "at most 5m"),
+        ],
+        TemplateKind::Metered => {
+            let registers = list(&raw["registers"]).iter().enumerate();
+            let mut counters = registers.filter(|(source, _)| !cases.is_sessions(*source));
+            let varies = counters.any(|(_, it)| list(&it["prices"]).len() > 1 || int(&it["spotFactor"]) > 0);
+            let (step, advice) = if varies { (90 * MINUTE, "at most 1h 30m") } else { (2 * DAY, "at most 2d") };
+            vec![
+                ("registers.counter.maxStepSeconds", seconds(step), advice),
+                ("registers.counter.resolution", resolution, "at most maxPerHour"),
+            ]
+        }
+        TemplateKind::IndexInsurance => {
+            // A dry week says nothing about a cloudburst, so recent readings cannot confirm this limit.
+            let (rate, advice) = match text(&raw["unit"]) {
+                "mm" => (int(&raw["countsPerUnit"]) * 100, "at least 100 mm"),
+                _ => (int(&raw["strike"]).max(int(&raw["exit"])), "at least the strike and the exit"),
+            };
+            vec![
+                ("gauge.maxStepSeconds", seconds(90 * MINUTE), "at most 1h 30m"),
+                ("gauge.maxPerHour", at_least(rate), advice),
+                ("gauge.resolution", resolution, "at most maxPerHour"),
+            ]
+        }
+    }
+}
+
+/// Returns how a source's readings contradict the assumptions.
+fn contradiction(cases: &Cases<'_>, source: usize, readings: &[Reading]) -> Option<String> {
+    let mut steps: Vec<_> = readings.windows(2).map(|pair| pair[1].time - pair[0].time).collect();
+    steps.sort_unstable();
+    let usual = steps[steps.len() / 2];
+    // At one price, a counter's increase across a gap is exact.
+    let register = &cases.raw["registers"][source];
+    let is_flat = list(&register["prices"]).len() == 1 && int(&register["spotFactor"]) == 0;
+    if !is_flat && cases.max_step(source).is_some_and(|most| usual > most) {
+        let usual = format_duration(usual);
+        return Some(format!(
+            "are {usual} apart, so each step is a gap; raise maxStepSeconds, or spotSeconds for prices"
+        ));
+    }
+    let counter = cases.counter(source)?;
+    let [rate, resolution, modulus] = ["maxPerHour", "resolution", "modulus"].map(|name| int(&counter[name]));
+    let is_implausible = |pair: &&[Reading]| {
+        let increase = pair[1].value.saturating_sub(if cases.is_sessions(source) { 0 } else { pair[0].value });
+        let most = rate.saturating_mul((pair[1].time - pair[0].time + 1).into()) / 3_600 + 1 + resolution;
+        let increase = if increase < 0 { increase + modulus } else { increase };
+        !(0..=most).contains(&increase) || (modulus > 0 && pair[1].value >= modulus)
+    };
+    (readings.windows(2).filter(is_implausible).count() * OUTLIER_RATIO > steps.len())
+        .then(|| "fall, or exceed maxPerHour or the modulus, so they would not be billed".into())
+}

@@ -1,0 +1,228 @@
+//! Runs the terms of one item on invented readings. Drafts take their default limits from the same cases.
+use super::{custom, invented};
+use crate::{
+    Bill, Carry, Input, LIMITS, Period, Terms,
+    offer::{At, OfferError, invalid},
+    parameters::{ParameterValue, Scales, Schema, TemplateKind, count_decimals, int, list, text},
+    series::Reading,
+};
+use alloy_primitives::Bytes;
+use pervade_semantics::ValueKind;
+use serde_json::Value;
+use std::ops::RangeInclusive;
+
+/// The number of equal steps of an invented period.
+pub(super) const STEPS: u64 = 48;
+
+/// Fails if the work has taken too long.
+pub(crate) type Timer<'a> = &'a dyn Fn() -> Result<(), OfferError>;
+
+/// Returns some basis points of an amount, rounded toward zero.
+pub(crate) fn fraction(amount: i128, points: u16) -> i128 {
+    let points = i128::from(points.min(10_000));
+    amount / 10_000 * points + amount % 10_000 * points / 10_000
+}
+
+/// The terms of one item, with parameters and sources that fit them.
+pub(crate) struct Cases<'a> {
+    pub(super) terms: &'a Terms,
+    pub(super) schema: &'a Schema,
+    pub(super) scales: Scales<'a>,
+    pub(super) raw: Value,
+    pub(super) values: Vec<ParameterValue>,
+    pub(super) timer: Timer<'a>,
+    parameters: Bytes,
+    boundaries: &'a [u64],
+}
+
+/// Invented readings, and what the terms make of them.
+#[derive(Clone)]
+pub(super) struct Case {
+    pub description: String,
+    pub input: Input,
+    /// The bill without the limits of the offer.
+    pub bill: Bill,
+}
+
+/// A perfect and a bad period.
+pub(crate) struct Invented {
+    pub(super) perfect: Case,
+    pub(super) bad: Case,
+    /// What the item usually costs per period.
+    pub(super) price: i128,
+    /// The failure of custom terms on other invented readings.
+    pub(super) failure: Option<String>,
+}
+
+impl Invented {
+    /// Returns the amount to which the tolerance is compared.
+    pub(crate) fn price(&self, limits: RangeInclusive<i128>) -> i128 {
+        self.price.min(limits.start().saturating_abs().max(limits.end().saturating_abs()))
+    }
+
+    pub(crate) fn is_within(&self, amounts: &RangeInclusive<i128>) -> bool {
+        [&self.perfect, &self.bad].iter().all(|it| amounts.contains(&it.bill.amount.estimate))
+    }
+}
+
+impl<'a> Cases<'a> {
+    /// Checks the parameters and the sources. There must be at least two ascending `boundaries`.
+    pub(crate) fn new(
+        terms: &'a Terms,
+        schema: &'a Schema,
+        parameters: &Bytes,
+        scales: Scales<'a>,
+        boundaries: &'a [u64],
+        timer: Timer<'a>,
+    ) -> Result<Self, OfferError> {
+        let raw = schema.decode(parameters).ok_or("they are not what the ABI of `check` describes").at("parameters")?;
+        schema.check(terms, parameters).at("parameters")?;
+        let (values, parameters) = (schema.values(&raw, scales), parameters.clone());
+        let cases = Self { terms, schema, scales, raw, values, timer, parameters, boundaries };
+        if let Some(kind) = schema.kind {
+            cases.check_template(kind)?;
+        }
+        let (readings, limit) = (cases.expected_readings(), LIMITS.readings_max as u64);
+        if schema.kind.is_some() && readings / 3 * 2 > limit {
+            let reason = format!("it has about {readings} readings, but the limit is {limit}; use shorter periods");
+            return Err(invalid("period", reason));
+        }
+        Ok(cases)
+    }
+
+    /// Terms see bare integers, so nothing else keeps a template from billing Wh as kWh, or humidity as a temperature.
+    fn check_template(&self, kind: TemplateKind) -> Result<(), OfferError> {
+        let is_huge = |it: &&ParameterValue| it.number.is_some_and(|number| number.unsigned_abs() >> 120 > 0);
+        if let Some(value) = self.values.iter().find(is_huge) {
+            return Err(invalid(&format!("parameters.{}", value.key), "the value must be below 2^120"));
+        }
+        let (unit, counts) = (text(&self.raw["unit"]), int(&self.raw["countsPerUnit"]));
+        for (index, it) in self.scales.sources.iter().enumerate() {
+            let (is_number, is_text) =
+                (it.kind == ValueKind::Number, matches!(it.kind, ValueKind::Text | ValueKind::Bytes));
+            let (fits, needed) = match kind {
+                TemplateKind::ColdChain if index > 0 => (
+                    is_number && it.unit == "Cel" && it.exponent == -2,
+                    "a temperature in hundredths of a degree Celsius",
+                ),
+                TemplateKind::ColdChain if text(&self.raw["handover"]).is_empty() => {
+                    (it.kind == ValueKind::Position, "a position, unless there is a handover text")
+                }
+                TemplateKind::ColdChain | TemplateKind::Availability => (is_text, "a text"),
+                _ if self.counter(index).is_none() => (is_number && !it.is_counter, "a published price"),
+                _ if self.is_sessions(index) && it.is_counter => (false, "the quantity of a session, and no counter"),
+                _ => (
+                    is_number && count_decimals(it, unit).map(|places| 10i128.pow(places)) == Some(counts),
+                    "a counter of which countsPerUnit steps make one billed unit",
+                ),
+            };
+            if !fits {
+                return Err(invalid(&format!("sources[{index}]"), format!("the terms need {needed}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a template's assumptions about the counter at an index of the sources.
+    pub(super) fn counter(&self, source: usize) -> Option<&Value> {
+        match self.schema.kind? {
+            TemplateKind::Metered => list(&self.raw["registers"]).get(source).map(|it| &it["counter"]),
+            TemplateKind::IndexInsurance => Some(&self.raw["gauge"]),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_sessions(&self, source: usize) -> bool {
+        self.raw["registers"][source]["isSessions"].as_bool() == Some(true)
+    }
+
+    /// Returns the integer parameters that have a name, in any struct.
+    pub(super) fn numbers(&self, name: &str) -> Vec<i128> {
+        self.values.iter().filter(|it| it.key.rsplit('.').next() == Some(name)).filter_map(|it| it.number).collect()
+    }
+
+    /// Returns the longest regular time between a source's readings, or `None` if it reports events.
+    pub(super) fn max_step(&self, source: usize) -> Option<u64> {
+        let seconds = match (self.schema.kind, self.counter(source)) {
+            (Some(TemplateKind::ColdChain), _) if source == 0 && !text(&self.raw["handover"]).is_empty() => {
+                return None;
+            }
+            (_, Some(_)) if self.is_sessions(source) => return None,
+            (_, Some(counter)) => int(&counter["maxStepSeconds"]),
+            (Some(TemplateKind::Metered), None) => int(&self.raw["spotSeconds"]),
+            _ => self.numbers("maxStepSeconds").into_iter().min()?,
+        };
+        Some(seconds.clamp(1, u32::MAX.into()) as u64)
+    }
+
+    pub(crate) fn longest_step(&self) -> u64 {
+        (0..self.scales.sources.len()).filter_map(|source| self.max_step(source)).max().unwrap_or(0)
+    }
+
+    pub(super) fn longest_period(&self) -> u64 {
+        self.boundaries.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
+    }
+
+    /// Returns the readings per period of devices whose interval is two thirds of the longest regular one.
+    pub(crate) fn expected_readings(&self) -> u64 {
+        let readings = |source| self.max_step(source).map_or(1_000, |step| self.longest_period() * 3 / 2 / step + 1);
+        (0..self.scales.sources.len()).map(readings).sum()
+    }
+
+    pub(super) fn first_period(&self) -> Period {
+        Period { index: 0, start: self.boundaries[0], end: self.boundaries[1], is_last: true }
+    }
+
+    pub(super) fn input(&self, period: Period, series: Vec<Vec<Reading>>) -> Input {
+        Input { parameters: self.parameters.clone(), period, carry: Carry::default(), series }
+    }
+
+    pub(super) fn run(&self, description: String, input: Input) -> Result<Case, OfferError> {
+        (self.timer)()?;
+        match self.terms.evaluate(&input) {
+            Ok(bill) => Ok(Case { description, input, bill }),
+            Err(failure) => Err(invalid("terms", format!("{failure}. The case was: {description}"))),
+        }
+    }
+
+    pub(super) fn silent(&self, period: Period) -> Result<Case, OfferError> {
+        self.run("No reading arrives.".into(), self.input(period, vec![Vec::new(); self.scales.sources.len()]))
+    }
+
+    /// Returns the amounts that any period can have, because a silent one leaves all of them open.
+    pub(crate) fn possible(&self) -> Result<RangeInclusive<i128>, OfferError> {
+        let (mut least, mut most) = (i128::MAX, i128::MIN);
+        for (pair, index) in self.boundaries.windows(2).zip(0..) {
+            // Custom terms may expect a carry in every period but the first.
+            if index == 0 || self.schema.kind.is_some() {
+                let amount = self.silent(Period { index, start: pair[0], end: pair[1], is_last: true })?.bill.amount;
+                (least, most) = (least.min(amount.least), most.max(amount.most));
+            }
+        }
+        Ok(least..=most)
+    }
+
+    /// Invents a perfect and a bad period. They resemble the `recent` series, where there are any.
+    pub(crate) fn invent(&self, recent: &[Vec<Reading>]) -> Result<Invented, OfferError> {
+        self.schema.kind.map_or_else(|| custom::invent(self, recent), |kind| invented::invent(self, kind, recent))
+    }
+}
+
+/// Returns readings at both ends of a period, and at equal steps between them. `value` takes the step and its offset.
+pub(super) fn sampled(period: Period, steps: u64, value: impl Fn(u64, u64) -> i128) -> Vec<Reading> {
+    let length = period.end - period.start;
+    let reading = |step: u64| {
+        let offset = length * step / steps;
+        Reading { time: period.start + offset, value: value(step, offset), flags: 0 }
+    };
+    let mut readings: Vec<_> = (0..=steps).map(reading).collect();
+    readings.dedup_by_key(|it| it.time);
+    readings
+}
+
+/// Returns a counter's mean increase per hour, if it has increased.
+pub(super) fn hourly_rate(readings: &[Reading]) -> Option<i128> {
+    let (first, last) = (readings.first()?, readings.last()?);
+    let increase = last.value.checked_sub(first.value)?.checked_mul(3_600)?;
+    increase.checked_div(last.time.checked_sub(first.time)?.into()).filter(|rate| *rate > 0)
+}

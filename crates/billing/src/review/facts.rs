@@ -1,0 +1,217 @@
+//! Lists what an offer says, with exact numbers.
+use super::items::{VARIANTS_MAX, variants};
+use crate::{
+    LIMITS,
+    money::{Currency, format_percent},
+    offer::{
+        Chain, Description, Device, OfferError,
+        calendar::{format_duration, format_time},
+        last_segment, properties_of,
+    },
+    parameters::{Scales, Schema},
+    templates,
+    view::visible,
+};
+use alloy_primitives::{Address, B256};
+use pervade_contracts::agreements::{Annex, Item, Offer, Source};
+use pervade_rpc_types::{ChartLimit, InvoiceParty, ReviewFact, ReviewSection};
+
+/// The most sources that are listed. The checks cover all of them.
+const LISTED_SOURCES_MAX: usize = 256;
+
+fn fact(label: &str, value: impl AsRef<str>) -> ReviewFact {
+    ReviewFact { label: visible(label), value: visible(value.as_ref()) }
+}
+
+pub(super) fn account_name(chain: &dyn Chain, account: Address) -> Result<String, OfferError> {
+    Ok(chain.member(account)?.map_or_else(|| account.to_string(), |name| format!("{} ({account})", visible(&name))))
+}
+
+pub(super) fn device_name(device: &Device) -> String {
+    let name = if device.tag.is_zero() { device.thing } else { device.tag };
+    device.id.as_deref().map_or_else(|| format!("the private device {name}"), visible)
+}
+
+/// Returns the sum of the items' tolerances.
+pub(super) fn tolerance(annex: &Annex) -> i128 {
+    annex.items.iter().map(|it| it.tolerance).fold(0, i128::saturating_add_unsigned)
+}
+
+/// Returns the facts of an offer, and those of its annex if the client may read it.
+///
+/// # Errors
+/// Returns an error if the chain cannot be read.
+pub fn sections(
+    chain: &dyn Chain,
+    offer: &Offer,
+    annex: Option<&Annex>,
+    currency: &Currency,
+) -> Result<Vec<ReviewSection>, OfferError> {
+    let description = annex.map(|it| Description::parse(it.details.as_bytes())).unwrap_or_default();
+    let mut all = vec![
+        ("Parties".to_owned(), parties(chain, offer)?),
+        ("Time".to_owned(), times(offer, &description)),
+        ("Money".to_owned(), money(offer, annex, currency, &description)),
+    ];
+    let code = templates::by_code_hash(offer.termsHash).map(|it| format!("the template {}", it.name));
+    let code = fact("Code", code.unwrap_or_else(|| format!("custom, with the hash {}", offer.termsHash)));
+    let (schema, zone) = (Schema::of_code(offer.termsHash, description.terms.as_ref()).ok(), description.zone());
+    let (groups, items) = (annex.map(variants).unwrap_or_default(), annex.map(|it| &it.items[..]).unwrap_or_default());
+    if groups.is_empty() {
+        all.push(("Terms".to_owned(), vec![code.clone()]));
+    }
+    for group in groups.iter().take(VARIANTS_MAX) {
+        let (item, mut terms, mut assumptions) = (&items[group[0]], vec![code.clone()], Vec::new());
+        let properties =
+            properties_of(chain, &item.sources[..item.sources.len().min(LIMITS.sources_max)])?.unwrap_or_default();
+        let scales = Scales { currency, zone: &zone, sources: &properties };
+        let values = schema.as_ref().and_then(|it| Some(it.values(&it.decode(&item.parameters)?, scales)));
+        if values.is_none() {
+            terms.push(fact("Unreadable parameters", item.parameters.to_string()));
+        }
+        for value in values.unwrap_or_default() {
+            let section = if value.is_assumption { &mut assumptions } else { &mut terms };
+            section.push(fact(&value.label, &value.shown));
+        }
+        if items.len() > 1 {
+            terms.push(fact(
+                "Amount per item",
+                format!("{} to {}", currency.show(item.lowest), currency.show(item.highest)),
+            ));
+            terms.push(fact("Tolerance per item", currency.show(0i128.saturating_add_unsigned(item.tolerance))));
+        }
+        let scope = match (groups.len(), group.len() - 1) {
+            (1, _) => String::new(),
+            (_, 0) => format!(" of item {}", group[0] + 1),
+            (_, more) => format!(" of item {} and {more} more", group[0] + 1),
+        };
+        all.extend([(format!("Terms{scope}"), terms), (format!("Physical assumptions{scope}"), assumptions)]);
+    }
+    all.push(("Sources".to_owned(), sources(chain, offer, items)?));
+    Ok(all.into_iter().filter(|it| !it.1.is_empty()).map(|(title, facts)| ReviewSection { title, facts }).collect())
+}
+
+fn parties(chain: &dyn Chain, offer: &Offer) -> Result<Vec<ReviewFact>, OfferError> {
+    let mut facts = Vec::new();
+    for (label, account, none) in [
+        ("Supplier, who is paid", offer.supplier, "none"),
+        ("Customer, who pays", offer.customer, "none"),
+        ("Arbiter", offer.arbiter, "the validators"),
+        ("Referee", offer.referee, "none"),
+    ] {
+        facts.push(fact(label, if account.is_zero() { none.to_owned() } else { account_name(chain, account)? }));
+    }
+    for (index, payee) in offer.payees.iter().enumerate().filter(|_| offer.payees != [offer.supplier]) {
+        facts.push(fact(&format!("Payee {}", index + 1), account_name(chain, *payee)?));
+    }
+    Ok(facts)
+}
+
+fn times(offer: &Offer, description: &Description) -> Vec<ReviewFact> {
+    let (timing, zone) = (&offer.timing, description.zone());
+    let time = |time: Option<&u64>| format_time(time.copied().unwrap_or(0), &zone);
+    let mut lengths: Vec<_> = timing.boundaries.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect();
+    lengths.sort_unstable();
+    let periods = lengths.chunk_by(|a, b| a == b).map(|it| format!("{} of {}", it.len(), format_duration(it[0])));
+    vec![
+        fact("Start", time(timing.boundaries.first())),
+        fact("End", time(timing.boundaries.last())),
+        fact("Periods", periods.collect::<Vec<_>>().join(", ")),
+        fact("Time zone", description.time_zone.as_deref().unwrap_or("UTC")),
+        fact("Offer open until", time(Some(&timing.expiry))),
+        fact("Time for late readings", format_duration(timing.waitingSeconds.into())),
+        fact("Time to state a closed period", format_duration(timing.responseSeconds.into())),
+        fact("Time to rule on a held amount", format_duration(timing.rulingSeconds.into())),
+        fact("Margin around a period", format_duration(timing.marginSeconds.into())),
+    ]
+}
+
+fn money(offer: &Offer, annex: Option<&Annex>, currency: &Currency, description: &Description) -> Vec<ReviewFact> {
+    let payment = match offer.money.token {
+        _ if offer.is_on_account() => "on account: the amount is guaranteed, but its payment is not".to_owned(),
+        token if token.is_zero() => "from an escrow in ether".to_owned(),
+        token => format!("from an escrow in the token {token}, with {} decimals", currency.decimals),
+    };
+    let visibility = match (offer.isConfidential, offer.is_public()) {
+        (true, _) => "neither prices nor amounts",
+        (_, true) => "prices and amounts",
+        _ => "amounts, but no prices",
+    };
+    let mut facts = vec![fact("Payment", payment), fact("Other members see", visibility)];
+    if let Some(annex) = annex {
+        let sum = |of: fn(&Item) -> i128| annex.items.iter().map(of).fold(0, i128::saturating_add);
+        let (lowest, highest) = (sum(|it| it.lowest), sum(|it| it.highest));
+        facts.extend((annex.items.len() > 1).then(|| fact("Items", annex.items.len().to_string())));
+        facts.push(fact("Amount per period", format!("{} to {}", currency.show(lowest), currency.show(highest))));
+        facts.push(fact("Tolerance per period", currency.show(tolerance(annex))));
+        if offer.period_count() > 1 {
+            let total = |amount: i128| currency.show(amount.saturating_mul(offer.period_count().into()));
+            facts.push(fact("Most in all periods", total(highest)));
+            facts.push(fact("Tolerance in all periods", total(tolerance(annex))));
+        }
+        let invoice = description.invoice.clone().unwrap_or_default();
+        let rate =
+            invoice.vat_percent.map_or("the seller's rate".into(), |it| format!("{}%", it.trim_end_matches('%')));
+        facts.push(fact("VAT", format!("{} at {rate}", if invoice.includes_vat { "included" } else { "added" })));
+        facts.extend(invoice.payment_days.map(|days| fact("Days to pay an invoice", days.to_string())));
+        facts.extend(invoice.seller.map(|it| fact("Seller on invoices", address_line(it))));
+        facts.extend(invoice.buyer.map(|it| fact("Buyer on invoices", address_line(it))));
+        facts.extend(description.order_reference.as_ref().map(|it| fact("Order reference", it)));
+    }
+    facts.push(fact("Supplier's share if no one rules", format_percent(offer.money.defaultShare)));
+    let deposit = Currency::ether().show(0i128.saturating_add_unsigned(offer.money.arbitrationDeposit));
+    facts.push(fact("Cost of a dispute per party", deposit));
+    facts
+}
+
+fn address_line(party: InvoiceParty) -> String {
+    let InvoiceParty { name, street, postal_code, city, country, vat_id, iban } = party;
+    let parts = [Some(name), street, postal_code, city, Some(country), vat_id, iban];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn sources(chain: &dyn Chain, offer: &Offer, items: &[Item]) -> Result<Vec<ReviewFact>, OfferError> {
+    let mut all =
+        items.iter().zip(1..).flat_map(|(item, of)| item.sources.iter().zip(1..).map(move |it| (item, of, it)));
+    let mut facts = Vec::new();
+    for (item, of, (source, number)) in all.by_ref().take(LISTED_SOURCES_MAX) {
+        let label = if items.len() > 1 { format!("Item {of}, source {number}") } else { format!("Source {number}") };
+        let payee = if offer.payees.len() > 1 { format!(", for payee {}", item.payee + 1) } else { String::new() };
+        facts.push(fact(&label, describe(chain, source)? + &payee));
+    }
+    facts.extend(Some(all.count()).filter(|more| *more > 0).map(|more| fact("Further sources", more.to_string())));
+    Ok(facts)
+}
+
+fn describe(chain: &dyn Chain, source: &Source) -> Result<String, OfferError> {
+    let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
+        return Ok(format!("{}, which is not registered", source.thing));
+    };
+    let property =
+        mapping.properties.iter().find(|it| it.id == source.property).map_or("An unknown property", last_segment);
+    let subject = if source.subject == B256::ZERO { String::new() } else { format!(" about {}", source.subject) };
+    let owner = chain.member(device.owner)?.unwrap_or_else(|| device.owner.to_string());
+    let mapping = mapping.name.map_or_else(|| source.mappingId.to_string(), str::to_owned);
+    let proof = if source.key.is_empty() {
+        format!("with no key, at the trust level {:?}", source.minTrustLevel)
+    } else {
+        format!("signed with the key {}", source.key)
+    };
+    Ok(format!("{property}{subject} from {} of {owner}, by the mapping {mapping}, {proof}", device_name(&device)))
+}
+
+/// Returns the thresholds that an item's parameters set for one of its sources, or `None` if they are unreadable.
+pub fn chart_limits(
+    chain: &dyn Chain,
+    offer: &Offer,
+    annex: &Annex,
+    item: usize,
+    source: usize,
+) -> Option<Vec<ChartLimit>> {
+    let (description, item) = (Description::parse(annex.details.as_bytes()), annex.items.get(item)?);
+    let schema = Schema::of_code(offer.termsHash, description.terms.as_ref()).ok()?;
+    let properties = properties_of(chain, &item.sources).ok()??;
+    // No threshold is an amount, so the currency does not matter.
+    let scales = Scales { currency: &Currency::ether(), zone: &description.zone(), sources: &properties };
+    Some(schema.limits(&item.parameters, scales, source))
+}

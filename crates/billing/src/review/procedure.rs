@@ -1,0 +1,146 @@
+//! Checks who decides, by when, and in what money.
+use super::{Proposal, Review, Risk, facts::account_name};
+use crate::{
+    money::{Currency, format_percent},
+    offer::{
+        OfferError,
+        calendar::{DAY, HOUR, MINUTE, format_duration, format_time},
+    },
+};
+use pervade_contracts::agreements::FULL_SHARE;
+
+/// How long before an offer its first period can start, for the time that a person takes to sign.
+const BACKDATING_MAX: u64 = 15 * MINUTE;
+/// How long after its start an offer can stay open.
+const LATE_ACCEPTANCE_MAX: u64 = 2 * DAY;
+/// The highest plausible arbitration deposit, as a multiple of the least one.
+const DEPOSIT_FACTOR_MAX: u128 = 20;
+const GWEI: u128 = 1_000_000_000;
+
+pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
+    people(review)?;
+    times(review);
+    money(review);
+    Ok(())
+}
+
+fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
+    let (chain, Proposal { offer, validators, .. }) = (review.chain, review.proposal);
+    for side in review.sides() {
+        let (role, member) = (side.role, chain.member(side.account)?);
+        if member.is_none() {
+            let message = format!("The {role} belongs to no member, so it could secretly be the arbiter or a source.");
+            review.findings.add("unknown-party", side.other, message);
+        }
+        let neutrals = [("related-arbiter", "arbiter", offer.arbiter), ("related-referee", "referee", offer.referee)];
+        for (code, office, account) in neutrals {
+            let is_paid = side.account == offer.supplier && offer.payees.contains(&account);
+            if !account.is_zero() && (is_paid || review.may_control(&side, account)?) {
+                let name = account_name(chain, account)?;
+                let message =
+                    format!("The {office} {name} may side with the {role}. Name an account of a third member.");
+                review.findings.add(code, side.other, message);
+            }
+        }
+        let (mut own, mut total) = (0u128, 0u128);
+        for (account, power) in validators.iter().filter(|_| offer.arbiter.is_zero()) {
+            let is_own = *account == side.account || (member.is_some() && chain.member(*account)? == member);
+            (own, total) = (own + u128::from(is_own) * u128::from(*power), total + u128::from(*power));
+        }
+        if 3 * own > total {
+            let message = format!("The {role}'s validators can decide a dispute on their own. Name an arbiter.");
+            review.findings.add("related-arbiter", side.other, message);
+        }
+    }
+    for payee in offer.payees.iter().filter(|it| **it != offer.supplier) {
+        let risk = if offer.proposer == offer.supplier { Risk::Nobody } else { Risk::Account(offer.supplier) };
+        let message = format!("Some of the money goes to {}, and not to the supplier.", account_name(chain, *payee)?);
+        review.findings.add("other-payee", risk, message);
+    }
+
+    review.result.trust.push(if offer.arbiter.is_zero() {
+        "Both sides trust validators with two thirds of the power to state a disputed bill honestly.".into()
+    } else {
+        format!("Both sides trust {} to state a disputed bill honestly.", account_name(chain, offer.arbiter)?)
+    });
+    if !offer.referee.is_zero() {
+        let (name, time) = (account_name(chain, offer.referee)?, format_duration(offer.timing.rulingSeconds.into()));
+        review.result.trust.push(format!("Both sides trust {name} to divide a held amount rightly, within {time}."));
+    }
+    Ok(())
+}
+
+fn times(review: &mut Review<'_>) {
+    let Proposal { offer, offered_at, .. } = review.proposal;
+    let timing = &offer.timing;
+    for (name, seconds, least, most) in [
+        ("waitingTime", timing.waitingSeconds, 3 * DAY, 31 * DAY),
+        ("responseTime", timing.responseSeconds, HOUR, 7 * DAY),
+        ("rulingTime", timing.rulingSeconds, 14 * DAY, 92 * DAY),
+    ] {
+        let [value, shortest, longest] = [seconds.into(), least, most].map(format_duration);
+        if u64::from(seconds) < least {
+            let message = format!("With a {name} of {value}, an outage can cost money. Use at least {shortest}.");
+            review.findings.add("short-deadlines", Risk::Parties, message);
+        } else if u64::from(seconds) > most {
+            let message =
+                format!("With a {name} of {value}, silence delays a payment for long. Use at most {longest}.");
+            review.findings.add("long-deadlines", Risk::Parties, message);
+        }
+    }
+    let start = timing.boundaries[0];
+    if start + BACKDATING_MAX < offered_at {
+        let ago = format_duration(offered_at - start);
+        let message = format!("The first period starts {ago} before the offer, so a party may know the outcome.");
+        review.findings.add("past-start", Risk::Parties, message);
+    }
+    if timing.expiry > start {
+        let is_far = timing.expiry > start.max(offered_at) + LATE_ACCEPTANCE_MAX;
+        let until = format_time(timing.expiry, review.zone);
+        let message = format!("The offer is open until {until}, so the last to sign may know some of the readings.");
+        review.findings.add("late-expiry", if is_far { Risk::Parties } else { Risk::Nobody }, message);
+    }
+    let lengths = || timing.boundaries.windows(2).map(|pair| pair[1] - pair[0]);
+    let (shortest, longest) = (lengths().min().unwrap_or(0), lengths().max().unwrap_or(0));
+    // February is a tenth shorter than January.
+    if shortest * 8 < longest * 7 {
+        let [shortest, longest] = [shortest, longest].map(format_duration);
+        let message = format!("The periods last from {shortest} to {longest}, but only the first one is rehearsed.");
+        review.findings.add("uneven-periods", Risk::Parties, message);
+    }
+}
+
+fn money(review: &mut Review<'_>) {
+    let Proposal { offer, base_fee, validators, .. } = review.proposal;
+    let money = &offer.money;
+    if offer.is_on_account() {
+        review
+            .result
+            .trust
+            .push("The amount is guaranteed, but its payment is not: each side trusts the other to pay.".into());
+        if str::from_utf8(money.currency.as_slice()).ok().and_then(Currency::iso).is_none() {
+            review.findings.add("unknown-currency", Risk::Fatal, "The currency is no ISO 4217 code.");
+        }
+    } else if !money.token.is_zero() {
+        let token = money.token;
+        review.result.trust.push(format!("Both sides trust the issuer of the token {token}."));
+        let message =
+            format!("Anyone can create a token with any name. Check that {token} is the one that you expect.");
+        review.findings.add("unknown-token", review.acceptor(), message);
+    }
+    if money.defaultShare != FULL_SHARE / 2 {
+        let loser = if money.defaultShare > FULL_SHARE / 2 { offer.customer } else { offer.supplier };
+        let share = format_percent(money.defaultShare);
+        let message =
+            format!("The supplier gets {share} of a held amount if no one rules, which rewards silence. Use 50%.");
+        review.findings.add("uneven-share", Risk::Account(loser), message);
+    }
+    // The stated number of readings sets the least deposit, so it must not justify a large one.
+    let mut plausible = offer.clone();
+    plausible.maxReadings = offer.maxReadings.min(u64::from(offer.itemCount) * crate::LIMITS.readings_max as u64);
+    if money.arbitrationDeposit / DEPOSIT_FACTOR_MAX > plausible.least_deposit(base_fee.max(GWEI), validators.len()) {
+        let deposit = Currency::ether().show(0i128.saturating_add_unsigned(money.arbitrationDeposit));
+        let message = format!("A dispute costs each party {deposit}, which is far more than the arbiter needs.");
+        review.findings.add("high-deposit", Risk::Parties, message);
+    }
+}

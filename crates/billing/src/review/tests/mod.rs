@@ -1,0 +1,283 @@
+//! The adversary writes the offer. Each trick changes an example that passes without an override.
+mod world;
+
+use super::{FINDINGS_PER_CODE_MAX, items::VARIANTS_MAX};
+use crate::{
+    offer::{Draft, TITLE_CHARS_MAX},
+    series::Reading,
+    templates,
+};
+use alloy_primitives::{B256, hex, keccak256};
+use pervade_contracts::agreements::{PAYEES_MAX, PERIODS_MAX, STREAMS_MAX, SharedStream};
+use pervade_rpc_types::{AgreementReview, FindingSeverity};
+use serde_json::{Value, json};
+use world::{NOW, World, account, bundled, document};
+
+/// Returns the codes that keep the review from approving.
+fn objections(review: &AgreementReview) -> String {
+    let blocking = review.findings.iter().filter(|it| it.severity != FindingSeverity::Note && !it.is_overridden);
+    let mut codes: Vec<_> = blocking.map(|it| it.code.as_str()).collect();
+    codes.dedup();
+    assert_eq!(review.is_approved, codes.is_empty());
+    codes.join(" ")
+}
+
+impl World {
+    fn offered_by(&self, proposer: &str) -> AgreementReview {
+        self.review(&self.draft(proposer).unwrap(), &[])
+    }
+}
+
+fn amounts(review: &AgreementReview) -> Vec<String> {
+    review
+        .rehearsals
+        .iter()
+        .filter_map(|it| it.amounts.as_ref())
+        .map(|it| format!("{} + {}", it.due, it.held))
+        .collect()
+}
+
+/// Expects the objections to each offer, which is given as its author and its changes to the example.
+fn expect(template: &str, tricks: &[(&str, Value, &str)]) {
+    let wrong = tricks.iter().filter_map(|(proposer, changes, expected)| {
+        let found = objections(&World::new(template).with(changes.clone()).offered_by(proposer));
+        (found != *expected).then(|| format!("{changes} has {found:?} instead of {expected:?}"))
+    });
+    assert_eq!(wrong.collect::<Vec<_>>(), [""; 0]);
+}
+
+/// Returns a meter that has used 1 kWh per hour for a day.
+fn meter() -> World {
+    let reading = |it: u64| Reading { time: NOW - 86_400 + it * 900, value: (it * 250).into(), flags: 0 };
+    World { readings: (0..=96).map(reading).collect(), ..World::new("metered").with(json!({"period": "24h"})) }
+}
+
+#[test]
+fn the_examples_pass_and_rehearse_exact_amounts() {
+    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. The meter's day has 16 kWh at 0.34 and 8 at 0.21.
+    // It starts at 16:13, so the lost 3 hours are all at night. Its silent day can have 1,032.013 kWh.
+    for (world, tolerance, expected) in [
+        (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1250.00 + 0.00", "0.00 + 2000.00"][..]),
+        (World::new("availability"), "25.00", &["5000.00 + 0.00", "3750.00 + 0.00", "3750.00 + 1250.00"]),
+        (World::new("index-insurance"), "50.00", &["0.00 + 0.00", "10000.00 + 0.00", "0.00 + 10000.00"]),
+        (meter(), "0.06", &["16.62 + 0.00", "16.62 + 0.00", "16.62 + 0.00", "9.50 + 350.88"]),
+    ] {
+        for review in ["seller", "buyer"].map(|it| world.offered_by(it)) {
+            assert_eq!((objections(&review).as_str(), review.tolerance.as_str()), ("", tolerance), "{review:#?}");
+            assert_eq!(amounts(&review), expected);
+            assert!(review.mappings[0].name.is_some() && review.largest_gain.is_none());
+        }
+    }
+}
+
+#[test]
+fn an_unfair_procedure_needs_an_override() {
+    let tricks = [
+        ("seller", json!({"arbiter": "auditor", "waitingTime": "3d", "start": "-15m", "tolerance": "5%"}), ""),
+        ("seller", json!({"arbiter": "seller.2"}), "related-arbiter"),
+        ("seller", json!({"arbiter": "auditor.2", "items": [{"payee": "auditor.2"}]}), "related-arbiter"),
+        ("seller", json!({"referee": ".2"}), "related-referee"),
+        ("seller", json!({"referee": null}), "no-referee"),
+        ("buyer", json!({"referee": null}), ""),
+        (".2", json!({"supplier": ".2", "arbiter": "seller"}), "unknown-party"),
+        ("buyer", json!({"items": [{"payee": "buyer.2"}]}), "other-payee"),
+        ("seller", json!({"sources.0.trust": "gateway"}), "unsigned-source"),
+        ("seller", json!({"defaultShare": "50.01%"}), "uneven-share"),
+        ("buyer", json!({"defaultShare": "0%"}), "uneven-share"),
+        ("buyer", json!({"waitingTime": "71h"}), "short-deadlines"),
+        ("seller", json!({"rulingTime": "1s"}), "short-deadlines"),
+        ("buyer", json!({"responseTime": "300d"}), "long-deadlines"),
+        ("seller", json!({"start": "-901s"}), "past-start"),
+        ("seller", json!({"expiry": "+40d"}), "late-expiry"),
+        ("buyer", json!({"margin": "1s"}), "unusual-margin"),
+        ("buyer", json!({"currency": account("token")}), "unknown-token"),
+        ("seller", json!({"tolerance": "250.01"}), "high-tolerance"),
+        ("seller", json!({"lowest": "3750.01"}), "narrow-range"),
+        ("buyer", json!({"highest": "4999.99"}), "narrow-range"),
+        ("seller", json!({"highest": "5000.01"}), "wide-range"),
+        ("buyer", json!({"lowest": "-0.01"}), "wide-range"),
+        ("seller", json!({"items": [{}, {}]}), "already-paid"),
+    ];
+    expect("availability", &tricks);
+
+    let mut world = World::new("availability");
+    world.validators.push((account("seller.2"), 1));
+    assert_eq!(["seller", "buyer"].map(|it| objections(&world.offered_by(it))), ["related-arbiter", ""]);
+
+    let mut world = World::new("availability").with(json!({"sources.0.trust": "gateway"}));
+    world.device.owner = account("vendor");
+    assert_eq!(objections(&world.offered_by("seller")), "");
+    world.device.gateways.push(account("seller.2"));
+    assert_eq!(objections(&world.offered_by("seller")), "unsigned-source");
+}
+
+#[test]
+fn parameters_that_void_the_tolerance_need_an_override() {
+    let weak = |changes| ("seller", changes, "weak-assumption");
+    let tricks = [
+        weak(json!({"parameters.probe.maxChangePerHour": "11.99"})),
+        weak(json!({"parameters.probe.maxStepSeconds": "2h"})),
+        weak(json!({"parameters.probe.shortGapSeconds": "31m"})),
+        weak(json!({"parameters.probe.highest": "8.01"})),
+        ("buyer", json!({"parameters.maxMetersPerSecond": "1"}), "weak-assumption"),
+        ("buyer", json!({"parameters.meanLimit": "2.01"}), "cannot-pay"),
+        ("seller", json!({"parameters.allowedSeconds": "30h", "parameters.meanPenalty": "0"}), "no-penalty"),
+    ];
+    expect("cold-chain", &tricks);
+    let tricks = [
+        weak(json!({"parameters.shortestStateSeconds": "1d"})),
+        ("seller", json!({"parameters.downStates": ["f\u{430}ult"]}), "unknown-text"),
+        ("seller", json!({"parameters.tiers": [{"target": "0.98", "credit": "500"}]}), "no-penalty"),
+    ];
+    expect("availability", &tricks);
+    let tricks = [
+        weak(json!({"parameters.gauge.maxPerHour": "1"})),
+        ("buyer", json!({"sources.1.device": "urn:example:gauge-1"}), "already-paid"),
+    ];
+    expect("index-insurance", &tricks);
+    for (state, expected) in [("aborted", ""), ("Aborted", "unknown-text")] {
+        let mut world = World::new("availability").with(json!({"parameters.downStates": [state]}));
+        world.mapping = document(&bundled("machine-state/opcua-pubsub.mapping"), &bundled("machine-state/model"));
+        assert_eq!(objections(&world.offered_by("seller")), expected);
+    }
+    let tricks = [
+        ("buyer", json!({}), "unverified-assumption"),
+        weak(json!({"parameters.registers.0.counter.maxStepSeconds": "1d"})),
+        ("seller", json!({"parameters.utcOffsets": [{"from": 0, "value": 43_200}]}), "wrong-time-zone"),
+    ];
+    expect("metered", &tricks);
+    for (name, value, expected) in [
+        ("maxPerHour", "0.9", "false-assumption"),
+        ("maxStepSeconds", "14m", "false-assumption"),
+        ("modulus", "20", "false-assumption"),
+        // The default tolerance grows with the rating, but the price follows the real consumption.
+        ("maxPerHour", "43000", "high-tolerance"),
+    ] {
+        let world = meter().with(json!({format!("parameters.registers.0.counter.{name}"): value}));
+        assert_eq!(objections(&world.offered_by("buyer")), expected, "{name}");
+    }
+}
+
+#[test]
+fn an_offer_that_no_file_can_express_is_refused() {
+    const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
+    let tricks: [(fn(&mut Draft), &str); 9] = [
+        (|it| it.annex.details = r#"{"title": "a\nb\u202e", "terms": {"units": {"price": "money 3"}}}"#.into(), ""),
+        (|it| it.annex.items[0].sources[1].property = keccak256(HUMIDITY), "invalid-terms"),
+        (|it| it.annex.items[0].sources.truncate(1), "invalid-terms"),
+        (
+            |it| it.annex.items[0].parameters = [&it.annex.items[0].parameters[..], &[0]].concat().into(),
+            "invalid-terms",
+        ),
+        (|it| it.annex.items[0].sources[1].key = B256::ZERO.into(), "silent-source"),
+        (|it| it.offer.timing.boundaries.push(NOW + 86_460), "uneven-periods"),
+        (|it| it.offer.money.currency = b"EUX".into(), "unknown-currency"),
+        (|it| (it.offer.maxReadings, it.offer.money.arbitrationDeposit) = (u64::MAX, 1 << 64), "high-deposit"),
+        (|it| it.offer.streams.push(SharedStream { stream: B256::ZERO, device: B256::ZERO }), "wide-access"),
+    ];
+    let world = World::new("cold-chain");
+    let honest = world.draft("seller").unwrap();
+    for (trick, expected) in tricks {
+        let mut draft = honest.clone();
+        trick(&mut draft);
+        let review = world.review(&draft, &["invalid-terms".into()]);
+        assert_eq!(objections(&review), expected);
+        if expected.is_empty() {
+            assert_eq!(review.title, r"a\nb\u{202e}");
+            assert!(review.sections[3].facts.iter().any(|it| it.label == "Freight" && it.value == "2000.00 EUR"));
+        }
+    }
+    let error = meter().with(json!({"parameters.countsPerUnit": 100})).draft("seller").unwrap_err();
+    assert!(error.to_string().contains("countsPerUnit steps make one billed unit"), "{error}");
+}
+
+#[test]
+fn a_bundled_mapping_on_another_model_is_shown_in_full() {
+    let (program, mut world) = (bundled("cold-chain/json-tracker.mapping"), World::new("cold-chain"));
+    let mut model: Value = serde_json::from_str(&bundled("cold-chain/model")).unwrap();
+    world.mapping = document(&program.replace('\n', ""), &model.to_string());
+    assert_eq!(world.offered_by("seller").mappings[0].name.as_deref(), Some("cold-chain/json-tracker"));
+
+    model["properties"][0]["maximum"] = 8.into();
+    world.mapping = document(&program, &model.to_string());
+    let review = world.offered_by("seller");
+    assert_eq!(
+        (objections(&review).as_str(), review.mappings[0].document.as_deref()),
+        ("unknown-mapping", Some(program.trim()))
+    );
+    assert!(review.mappings[0].model.as_ref().unwrap().contains(r#""maximum":"8""#));
+    assert!(world.review(&world.draft("seller").unwrap(), &["unknown-mapping".into()]).is_approved);
+}
+
+/// Returns an offer of runtime code as custom terms, with the ABI of the availability template.
+fn custom(code: &[u8], shortest_state: &str) -> World {
+    let bytecode = format!("0x61{:04x}80600a5f395ff3{}", code.len(), hex::encode(code));
+    let abi: Value = serde_json::from_str(templates::by_name("availability").unwrap().abi).unwrap();
+    let units = json!({"fee": "money", "tiers.credit": "money", "tiers.target": "4 %"});
+    World::new("availability").with(json!({
+        "terms": {"abi": abi, "bytecode": bytecode, "units": units}, "period": "48m",
+        "parameters.maxStepSeconds": "90s", "parameters.shortestStateSeconds": shortest_state,
+    }))
+}
+
+#[test]
+fn custom_terms_show_the_gain_from_withholding() {
+    let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
+    for (shortest, gain, expected) in
+        [("3m", "0.00", "unknown-terms"), ("1h", "1250.00", "unknown-terms withholding-gain")]
+    {
+        let review = custom(&code, shortest).offered_by("seller");
+        assert_eq!((review.largest_gain.as_deref(), objections(&review).as_str()), (Some(gain), expected));
+        assert_eq!(amounts(&review), ["5000.00 + 0.00", "3750.00 + 0.00", "3750.00 + 1250.00"]);
+    }
+
+    let world = custom(&code, "3m");
+    let mut draft = world.draft("seller").unwrap();
+    for (code, reason) in [
+        ("5f5ffd", "revert"),
+        ("5b6104005f20505f56", "endless loop"),
+        ("60205ff3", "invalid bill"),
+        ("42", "TIMESTAMP"),
+    ] {
+        let finding = custom(&hex::decode(code).unwrap(), "3m").review(&draft, &[]).findings.remove(0);
+        assert!(finding.severity == FindingSeverity::Error && finding.message.contains(reason), "{finding:?}");
+    }
+    draft.annex.details = draft.annex.details.replace("int256", "uint256");
+    assert_eq!(objections(&world.review(&draft, &[])), "invalid-terms unknown-terms");
+}
+
+#[test]
+fn no_item_of_a_fleet_escapes_the_review() {
+    let fleet = |count: usize, parameters: &dyn Fn(usize) -> Value| {
+        let items: Value =
+            (0..count).map(|it| json!({"device": it.to_string(), "parameters": parameters(it)})).collect();
+        World::new("availability").with(json!({"sources": [{}], "period": "8s", "items": items})).offered_by("seller")
+    };
+    let review = fleet(300, &|it| if it == 280 { json!({"shortestStateSeconds": "1d"}) } else { json!({}) });
+    assert_eq!((objections(&review).as_str(), review.tolerance.as_str()), ("weak-assumption", "7500.00"));
+    assert!(review.sections.iter().any(|it| it.title == "Terms of item 281"));
+    assert_eq!(objections(&fleet(VARIANTS_MAX, &|it| json!({"fee": 5_000 + it}))), "");
+    let review = fleet(VARIANTS_MAX + 1, &|it| json!({"shortestStateSeconds": 5_000 + it}));
+    assert_eq!(objections(&review), "mixed-items weak-assumption");
+    assert_eq!(review.findings.iter().filter(|it| it.code == "weak-assumption").count(), FINDINGS_PER_CODE_MAX + 1);
+}
+
+#[test]
+fn a_draft_names_the_limit_that_it_exceeds() {
+    let items = |member: &str, count| (0..count).map(|it: usize| json!({member: it.to_string()})).collect::<Value>();
+    let limits: [(&str, usize, &dyn Fn(usize) -> Value); 4] = [
+        ("periods", PERIODS_MAX, &|it| json!({"periods": it})),
+        ("title", TITLE_CHARS_MAX, &|it| json!({"title": "ä".repeat(it)})),
+        ("items[256].payee", PAYEES_MAX, &|it| json!({"items": items("payee", it)})),
+        ("sources", STREAMS_MAX, &|it| json!({"sources": [{}], "items": items("device", it)})),
+    ];
+    for (field, limit, changes) in limits {
+        let [within, beyond] = [limit, limit + 1].map(|count| {
+            let mut world = World::new("availability").with(json!({"arbiter": "auditor"})).with(changes(count));
+            world.device.is_private = true;
+            world.draft("seller")
+        });
+        assert!(within.is_ok_and(|it| it.offer.annexBytes == 0 && !it.annex.salt.is_zero()), "{field}");
+        assert!(beyond.unwrap_err().to_string().starts_with(field), "{field}");
+    }
+}

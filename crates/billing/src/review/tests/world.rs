@@ -1,0 +1,146 @@
+//! A registry in memory, with the members and devices of the example offers.
+use crate::{
+    Terms,
+    money::Currency,
+    offer::{self, Chain, Device, Draft, MappingDocument, OfferError, Report, creation_code},
+    review::{Proposal, review},
+    series::{Reading, Series, Window},
+};
+use alloy_primitives::{Address, B256, keccak256};
+use pervade_contracts::{
+    IThings::{KeyType, TrustLevel},
+    agreements::{Offer, Source},
+};
+use pervade_rpc_types::{AgreementReview, OfferFile};
+use pervade_semantics::SemanticModel;
+use serde_json::Value;
+use std::{collections::BTreeMap, fs, rc::Rc};
+
+pub(super) const NOW: u64 = 1_790_000_000;
+
+/// Returns an account that spells its name. `seller.2` is another account of the member `seller`, and `.2` of none.
+pub(super) fn account(name: &str) -> Address {
+    Address::right_padding_from(name.as_bytes())
+}
+
+pub(super) fn bundled(path: &str) -> String {
+    fs::read_to_string(format!("{}/../../contracts/models/{path}.json", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+pub(super) struct World {
+    pub file: Value,
+    /// What all devices share. Each has its own key.
+    pub device: Device,
+    pub mapping: Rc<MappingDocument>,
+    pub readings: Vec<Reading>,
+    pub validators: Vec<(Address, u64)>,
+}
+
+impl World {
+    /// Starts with a template's example between `seller` and `buyer`, on signing devices of the seller.
+    pub fn new(template: &str) -> Self {
+        let mut file: Value = serde_json::from_str(offer::example(template).unwrap()).unwrap();
+        (file["supplier"], file["customer"], file["periods"]) = ("seller".into(), "buyer".into(), 1.into());
+        let device = Device {
+            thing: B256::ZERO,
+            tag: B256::ZERO,
+            fleet: None,
+            id: None,
+            is_private: false,
+            owner: account("seller"),
+            gateways: Vec::new(),
+            trust: TrustLevel::Gateway,
+            key_type: KeyType::Ed25519,
+            key: Default::default(),
+            mappings: vec![B256::ZERO],
+        };
+        let of = |model, name| (bundled(&format!("{model}/{name}.mapping")), bundled(&format!("{model}/model")));
+        let (program, model) = match template {
+            "cold-chain" => of("cold-chain", "json-tracker"),
+            "metered" => of("smart-meter", "dsmr"),
+            "availability" => of("machine-state", "sparkplug-machine"),
+            _ => of("weather", "json-rain-gauge"),
+        };
+        let validators = ["seller", "buyer", "auditor"].map(|it| (account(it), 1)).into();
+        Self { file, device, mapping: document(&program, &model), readings: Vec::new(), validators }
+    }
+
+    /// Sets members of the offer file by paths such as `parameters.registers.0.label`.
+    pub fn with(mut self, changes: Value) -> Self {
+        for (path, value) in serde_json::from_value::<BTreeMap<String, Value>>(changes).unwrap() {
+            *path.split('.').fold(&mut self.file, |it, name| match name.parse::<usize>() {
+                Ok(index) => &mut it[index],
+                Err(_) => &mut it[name],
+            }) = value;
+        }
+        self
+    }
+
+    fn parsed(&self) -> (OfferFile, Terms, Currency) {
+        let file: OfferFile = serde_json::from_value(self.file.clone()).unwrap();
+        let terms = Terms::from_creation_code(creation_code(&file.terms).unwrap()).unwrap();
+        (file, terms, Currency::iso("EUR").unwrap())
+    }
+
+    pub fn draft(&self, proposer: &str) -> Result<Draft, OfferError> {
+        let (file, terms, currency) = self.parsed();
+        let mut draft = Draft::new(self, &file, &terms, &currency)?;
+        draft.seal(self, &file, account(proposer), B256::repeat_byte(1)).map(|_| draft)
+    }
+
+    /// Reviews a draft for the party that has not written it.
+    pub fn review(&self, Draft { offer, annex }: &Draft, overrides: &[String]) -> AgreementReview {
+        let ((_, terms, currency), validators, concurrent) = (&self.parsed(), &self.validators, Some(&[][..]));
+        let proposal = Proposal { offer, annex, terms, currency, offered_at: NOW, base_fee: 7, validators, concurrent };
+        let reviewer = if offer.proposer == offer.supplier { offer.customer } else { offer.supplier };
+        review(self, proposal, reviewer, overrides).unwrap()
+    }
+
+    fn named(&self, thing: B256) -> Device {
+        Device { thing, id: Some("device".into()), key: keccak256(thing).into(), ..self.device.clone() }
+    }
+}
+
+pub(super) fn document(program: &str, model: &str) -> Rc<MappingDocument> {
+    let properties = SemanticModel::parse(model.as_bytes()).unwrap().properties().to_vec();
+    Rc::new(MappingDocument::new(program.as_bytes(), properties))
+}
+
+impl Chain for World {
+    fn now(&self) -> u64 {
+        NOW
+    }
+
+    fn check_time(&self) -> Result<(), OfferError> {
+        Ok(())
+    }
+
+    fn account(&self, name: &str) -> Result<Option<Address>, OfferError> {
+        Ok(Some(account(name)))
+    }
+
+    fn member(&self, account: Address) -> Result<Option<String>, OfferError> {
+        let name = str::from_utf8(account.as_slice()).unwrap().split(['.', '\0']).next();
+        Ok(name.filter(|it| !it.is_empty()).map(str::to_owned))
+    }
+
+    fn find(&self, id: &str, _: Option<&str>) -> Result<Option<Device>, OfferError> {
+        Ok(Some(self.named(keccak256(id))))
+    }
+
+    fn device(&self, source: &Source) -> Result<Option<Device>, OfferError> {
+        Ok(Some(self.named(source.thing)))
+    }
+
+    fn mapping(&self, _: B256) -> Result<Option<Rc<MappingDocument>>, OfferError> {
+        Ok(Some(self.mapping.clone()))
+    }
+
+    fn reports(&self, _: &Device) -> Result<Vec<Report>, OfferError> {
+        Ok(Vec::new())
+    }
+
+    fn history(&self, _: &Offer, sources: &[Source], _: Window) -> Result<Vec<Series>, OfferError> {
+        Ok(vec![Series { readings: self.readings.clone(), ..Series::default() }; sources.len()])
+    }
+}
