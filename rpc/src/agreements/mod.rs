@@ -16,16 +16,20 @@ mod bill;
 mod choice;
 mod decided;
 mod details;
+mod draft;
 mod error;
 mod evaluator;
 mod feed;
 mod handle;
+mod invoice;
 mod logs;
 mod names;
 mod private;
 mod proof;
 mod public;
 mod record;
+mod registry;
+mod review;
 mod sources;
 mod successors;
 
@@ -41,6 +45,11 @@ use crate::api::{Module, heavy, json};
 use jsonrpsee::server::RegisterMethodError;
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
+    heavy(module, "pervade_getTermsForms", 1, |_, arguments| json(&draft::forms(arguments)?))?;
+    heavy(module, "pervade_tryTerms", 1, |api, arguments| json(&draft::try_terms(api, arguments)?))?;
+    heavy(module, "pervade_draftAgreement", 1, |api, arguments| json(&draft::draft(api, arguments)?))?;
+    heavy(module, "pervade_reviewAgreement", 1, |api, arguments| json(&review::review(api, arguments)?))?;
+    heavy(module, "pervade_getInvoice", 1, |api, arguments| json(&invoice::invoice(api, arguments)?))?;
     heavy(module, "pervade_getAgreements", 1, |api, arguments| json(&details::page(api, arguments)?))?;
     heavy(module, "pervade_getAgreement", 1, |api, arguments| json(&details::details(api, arguments)?))?;
     heavy(module, "pervade_prepareAgreementAction", 1, |api, arguments| json(&actions::prepare(api, arguments)?))?;

@@ -5,7 +5,7 @@ mod logs;
 mod things;
 
 pub(crate) use logs::{events, walk};
-pub(crate) use things::{instances, things_of_gateway, title};
+pub(crate) use things::{instances, owners_of, things_of_gateway, title};
 
 use crate::api::Module;
 use alloy_primitives::U256;

@@ -144,7 +144,7 @@ fn retired(api: &Api, id: &str, owner: Option<Address>) -> Result<BTreeMap<B256,
 
 /// Searches all accounts for things with this ID, until it is known to be unique or ambiguous. Returns each with its
 /// owner.
-fn owners_of(api: &Api, id: &str) -> Result<Vec<(B256, Address)>, RpcError> {
+pub(crate) fn owners_of(api: &Api, id: &str) -> Result<Vec<(B256, Address)>, RpcError> {
     let (mut found, mut cursor, started) = (BTreeMap::new(), None, Instant::now());
     loop {
         let page = page(api, ThingFilter { id: Some(id.to_owned()), cursor, ..ThingFilter::default() })?;

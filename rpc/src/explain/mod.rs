@@ -8,6 +8,8 @@ mod request;
 mod thing;
 mod trigger;
 
+pub(crate) use thing::mappings;
+
 use crate::{
     RpcError,
     api::{Api, Module, heavy, json},

@@ -159,7 +159,7 @@ impl Device {
 }
 
 /// Returns the mappings that the affordances of a description name.
-fn mappings(description: &str) -> BTreeSet<B256> {
+pub(crate) fn mappings(description: &str) -> BTreeSet<B256> {
     let document: Value = serde_json::from_str(description).unwrap_or_default();
     let kinds = ["properties", "events", "actions"].into_iter().filter_map(|kind| document[kind].as_object());
     let named = kinds.flat_map(|kind| kind.values()).map(|affordance| &affordance["pervade:mapping"]);

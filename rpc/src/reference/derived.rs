@@ -33,5 +33,12 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<RequestPage>();
     generator.subschema_for::<ThingPage>();
     generator.subschema_for::<TypedDataDomain>();
+    generator.subschema_for::<pervade_rpc_types::AgreementReview>();
+    generator.subschema_for::<pervade_rpc_types::DraftRequest>();
+    generator.subschema_for::<pervade_rpc_types::InvoiceFiles>();
+    generator.subschema_for::<pervade_rpc_types::InvoiceRequest>();
+    generator.subschema_for::<pervade_rpc_types::ReviewRequest>();
+    generator.subschema_for::<pervade_rpc_types::TermsForm>();
+    generator.subschema_for::<pervade_rpc_types::TrialRequest>();
     generator.take_definitions(true)
 }

@@ -1,0 +1,267 @@
+//! What drafts and reviews read from the node.
+use super::{
+    Evaluator,
+    error::{AgreementError, Deadline, Result, internal},
+    names::named,
+    record::Head,
+    sources::device_of,
+};
+use crate::{
+    RpcError,
+    api::Api,
+    browse::owners_of,
+    explain::mappings,
+    observations::recent,
+    private::{PrivateView, latest_state},
+    things::{find_thing, registered_thing},
+};
+use alloy_primitives::{Address, B256, Bytes};
+use pervade_billing::{
+    Carry, Period, Terms,
+    offer::{Chain, Device, MappingDocument, OfferError, Report},
+    series::{Series, Window},
+};
+use pervade_contracts::{
+    IGovernance, ISemantics,
+    IThings::{KeyType, TrustLevel},
+    addresses::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS},
+    agreements::{Annex, Item, Offer, Source},
+    fleet::instance_name,
+};
+use pervade_private_streams::Definition;
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::SystemTime};
+
+/// The number of a device's newest values that are examined.
+const REPORTS_MAX: usize = 128;
+/// The most entries of each cache. An offer can name any number of mappings and accounts.
+const CACHED_MAX: usize = 128;
+
+type Cache<K, V> = RefCell<BTreeMap<K, V>>;
+
+fn cached<K: Ord, V: Clone>(cache: &Cache<K, V>, key: K, load: impl FnOnce() -> Result<V>) -> Result<V> {
+    if let Some(known) = cache.borrow().get(&key) {
+        return Ok(known.clone());
+    }
+    let (value, mut cache) = (load()?, cache.borrow_mut());
+    if cache.len() == CACHED_MAX {
+        cache.clear();
+    }
+    cache.insert(key, value.clone());
+    Ok(value)
+}
+
+impl From<AgreementError> for OfferError {
+    fn from(error: AgreementError) -> Self {
+        Self::Chain(Box::new(error))
+    }
+}
+
+impl From<OfferError> for AgreementError {
+    fn from(error: OfferError) -> Self {
+        match error {
+            OfferError::Chain(error) => error.downcast().map_or_else(internal, |error| *error),
+            invalid => Self::Invalid(invalid.to_string()),
+        }
+    }
+}
+
+/// One call's view of members, things, mappings and readings.
+pub(super) struct Registry<'a> {
+    pub(super) api: &'a Api,
+    pub(super) has_private_role: bool,
+    pub(super) deadline: Deadline,
+    now: u64,
+    names: Cache<String, Option<B256>>,
+    members: Cache<Address, Option<String>>,
+    things: Cache<B256, Option<Device>>,
+    definitions: Cache<B256, Option<Rc<Definition>>>,
+    mappings: Cache<B256, Option<Rc<MappingDocument>>>,
+    /// The private devices that the call has found by their IDs. The store knows a tag only after its first message.
+    found: Cache<B256, pervade_private_streams::Device>,
+}
+
+impl<'a> Registry<'a> {
+    pub(super) fn new(api: &'a Api, has_private_role: bool) -> Self {
+        let (names, members, things, definitions, mappings, found) = Default::default();
+        let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let (now, deadline) = (clock.max(api.storage().head().header().timestamp), Deadline::of_call(api));
+        Self { api, has_private_role, deadline, now, names, members, things, definitions, mappings, found }
+    }
+
+    fn private(&self) -> Option<PrivateView<'a>> {
+        PrivateView::if_available(self.api, self.has_private_role)
+    }
+
+    /// Returns the identifier of a thing or a fleet, or the tag of a private device.
+    fn name(&self, id: &str) -> Result<Option<B256>> {
+        if let Ok(name) = id.parse() {
+            return Ok(Some(name));
+        }
+        cached(&self.names, id.to_owned(), || {
+            let mut found = owners_of(self.api, id)?;
+            found.extend(self.private().map(|mut it| it.with_id(id, false)).transpose()?.unwrap_or_default());
+            if found.len() > 1 {
+                let all: Vec<_> = found.iter().map(|(thing, owner)| format!("{thing} of {owner}")).collect();
+                let reason = format!("several things have the ID {id}; use one of {}", all.join(", "));
+                return Err(AgreementError::Invalid(reason));
+            }
+            Ok(found.pop().map(|(name, _)| name))
+        })
+    }
+
+    fn definition(&self, stream: B256) -> Result<Option<Rc<Definition>>> {
+        cached(&self.definitions, stream, || {
+            let (Some(view), Some(record)) = (self.private(), latest_state(self.api).stream(stream)?) else {
+                return Ok(None);
+            };
+            // Any owner can register the hash of another's definition.
+            Ok(view.store().definition(record.definitionHash)?.filter(|it| it.stream() == stream).map(Rc::new))
+        })
+    }
+
+    /// Returns a public thing, or what all devices of a private stream share.
+    fn thing(&self, name: B256) -> Result<Option<Device>> {
+        cached(&self.things, name, || {
+            let Some(it) = registered_thing(self.api, &self.api.storage().latest_view(), name)? else {
+                return Ok(None);
+            };
+            let definition = if it.private { self.definition(name)? } else { None };
+            Ok(Some(Device {
+                thing: name,
+                tag: B256::ZERO,
+                fleet: it.fleet,
+                id: (!it.private).then_some(it.id),
+                is_private: it.private,
+                owner: it.owner,
+                gateways: it.gateways,
+                // A private batch has the attestation of one gateway.
+                trust: if it.private {
+                    TrustLevel::Gateway
+                } else {
+                    (it.trust_level as u8).try_into().map_err(internal)?
+                },
+                key_type: KeyType::try_from(it.key_type as u8).map_err(internal)?,
+                key: it.key,
+                mappings: mappings(definition.as_ref().map_or(&it.description, |it| &it.description))
+                    .into_iter()
+                    .collect(),
+            }))
+        })
+    }
+
+    /// Returns a device by its thing and the name under which it reports.
+    fn device_in(&self, thing: B256, name: B256) -> Result<Option<Device>> {
+        let Some(mut device) = self.thing(thing)?.filter(|it| it.is_private || name == thing) else { return Ok(None) };
+        device.tag = if name == thing { B256::ZERO } else { name };
+        let Some(view) = self.private().filter(|it| device.is_private && !it.progress.erasing.contains(&thing)) else {
+            return Ok(Some(device));
+        };
+        let known = match self.definition(thing)?.filter(|it| !it.is_fleet && name == thing) {
+            Some(definition) => Some(view.store().defined_device(&definition, &definition.id)?),
+            None => view.store().device(thing, name)?.or_else(|| self.found.borrow().get(&name).cloned()),
+        };
+        if let Some(key) = known.as_ref().and_then(|it| it.key.as_ref()) {
+            device.key_type = KeyType::try_from(key.key_type() as u8).map_err(internal)?;
+            device.key = Bytes::copy_from_slice(key.as_bytes());
+        }
+        Ok(Some(Device { id: known.map(|it| it.id), ..device }))
+    }
+
+    fn locate(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>> {
+        let Some(fleet) = fleet.filter(|_| id.parse::<B256>().is_err()) else {
+            let Some(name) = self.name(id)? else { return Ok(None) };
+            let stream = self.private().map(|it| it.device(name)).transpose()?.flatten();
+            return self.device_in(stream.map_or(name, |(stream, _)| stream), name);
+        };
+        let Some(fleet) = self.name(fleet)? else { return Ok(None) };
+        let is_private = self.thing(fleet)?.is_some_and(|it| it.is_private);
+        let Some(view) = self.private().filter(|_| is_private) else {
+            return self.device_in(instance_name(fleet, id), instance_name(fleet, id));
+        };
+        let device = match self.definition(fleet)? {
+            Some(definition) => Some(view.store().defined_device(&definition, id)?),
+            None => view.store().device_by_id(fleet, id)?,
+        };
+        let Some(device) = device else { return Ok(None) };
+        let tag = device.tag;
+        self.found.borrow_mut().insert(tag, device);
+        self.device_in(fleet, tag)
+    }
+
+    fn series(&self, offer: &Offer, sources: &[Source], window: Window) -> Result<Vec<Series>> {
+        let mut offer = offer.clone();
+        offer.timing.marginSeconds = window.margin as u32;
+        if self.private().is_none() {
+            offer.streams.clear();
+        }
+        // The evaluator builds the series as for a bill. Empty terms spare it the bill itself.
+        let (name, parameters, sources) = (String::new(), Bytes::new(), sources.to_vec());
+        let items = vec![Item { name, payee: 0, lowest: 0, highest: 0, tolerance: 0, parameters, sources }];
+        let (annex, terms) = (Annex { items, ..Annex::default() }, Terms::new(Bytes::new()));
+        let evaluator = Evaluator::new(self.api, &offer, &annex, &terms, self.has_private_role)?;
+        let period = Period { index: 0, start: window.start, end: window.end, is_last: true };
+        match (Evaluator { deadline: self.deadline, ..evaluator }).item(0, period, Carry::default()) {
+            Err(AgreementError::NoHistory { .. } | AgreementError::Rpc(RpcError::NotReader)) => Ok(Vec::new()),
+            billed => Ok(billed?.series),
+        }
+    }
+}
+
+impl Chain for Registry<'_> {
+    fn now(&self) -> u64 {
+        self.now
+    }
+
+    fn check_time(&self) -> Result<(), OfferError> {
+        Ok(self.deadline.check()?)
+    }
+
+    fn account(&self, name: &str) -> Result<Option<Address>, OfferError> {
+        if let Ok(address) = name.parse() {
+            return Ok(Some(address));
+        }
+        let head = Head::new(self.api)?;
+        Ok(match head.call(GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: name.into() })? {
+            0 => None,
+            id => Some(head.call(GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: id })?.admin),
+        })
+    }
+
+    fn member(&self, account: Address) -> Result<Option<String>, OfferError> {
+        Ok(cached(&self.members, account, || Ok(named(self.api, account)?.member))?)
+    }
+
+    fn find(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>, OfferError> {
+        Ok(self.locate(id, fleet)?)
+    }
+
+    fn device(&self, source: &Source) -> Result<Option<Device>, OfferError> {
+        Ok(self.device_in(source.thing, device_of(source))?)
+    }
+
+    fn mapping(&self, id: B256) -> Result<Option<Rc<MappingDocument>>, OfferError> {
+        Ok(cached(&self.mappings, id, || {
+            self.deadline.check()?;
+            let stored = pervade_evm_ext::mapping(self.api.spec(), self.api.storage().latest_view(), id)?;
+            let Some(stored) = stored else { return Ok(None) };
+            let text = Head::new(self.api)?.call(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id })?;
+            Ok(Some(Rc::new(MappingDocument::new(&text.program, stored.mapping.model().properties().to_vec()))))
+        })?)
+    }
+
+    fn reports(&self, device: &Device) -> Result<Vec<Report>, OfferError> {
+        let (api, name) = (self.api, if device.tag.is_zero() { device.thing } else { device.tag });
+        let thing = find_thing(api, &api.storage().latest_view(), name, self.has_private_role);
+        let Some(thing) = thing.map_err(AgreementError::from)?.filter(|_| device.id.is_some()) else {
+            return Ok(Vec::new());
+        };
+        // A node need not have an index of observations. The series, which come from receipts, are checked anyway.
+        let (found, _) = recent(api, self.has_private_role, &thing, REPORTS_MAX).unwrap_or_default();
+        let records = found.into_iter().map(|it| it.record);
+        Ok(records.map(|it| Report { mapping: it.mapping_id, subject: it.subject, property: it.property }).collect())
+    }
+
+    fn history(&self, offer: &Offer, sources: &[Source], window: Window) -> Result<Vec<Series>, OfferError> {
+        Ok(self.series(offer, sources, window)?)
+    }
+}

@@ -1,0 +1,156 @@
+//! Gathers the circumstances of an offer for the review, and prepares the signing of an approved one.
+use super::{
+    Agreement,
+    actions::{approval, name_agent, prepared},
+    error::{AgreementError, Deadline, Result},
+    logs::header,
+    names::currency_of,
+    record::{Head, contract, ids_of_customer, terms},
+    registry::Registry,
+};
+use crate::{api::Api, params::Arguments};
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::{SolCall, SolValue};
+use pervade_billing::{
+    Terms,
+    offer::Chain,
+    review::{self, Concurrent, Proposal},
+};
+use pervade_contracts::{
+    IGovernance,
+    addresses::GOVERNANCE_ADDRESS,
+    agreements::{Annex, IAgreements, Offer, Phase},
+};
+use pervade_rpc_types::{
+    AgreementReview, AgreementStatus, ChartLimit, PreparedTransaction, ReviewRequest, ReviewSection,
+};
+use std::time::Instant;
+
+/// The most bytes of the items of a customer's other agreements that a review compares.
+const CONCURRENT_BYTES_MAX: usize = 128 << 20;
+
+pub(super) fn sections(api: &Api, has_role: bool, offer: &Offer, annex: Option<&Annex>) -> Result<Vec<ReviewSection>> {
+    Ok(review::sections(&Registry::new(api, has_role), offer, annex, &currency_of(api, offer)?)?)
+}
+
+pub(super) fn chart_limits(api: &Api, offer: &Offer, annex: &Annex, item: usize, source: usize) -> Vec<ChartLimit> {
+    review::chart_limits(&Registry::new(api, false), offer, annex, item, source).unwrap_or_default()
+}
+
+pub(super) fn base_fee(api: &Api) -> u128 {
+    api.storage().head().header().base_fee_per_gas.unwrap_or(0).into()
+}
+
+/// Returns the account and the power of each validator.
+pub(super) fn validators(api: &Api) -> Result<Vec<(Address, u64)>> {
+    let all = Head::new(api)?.call(GOVERNANCE_ADDRESS, &IGovernance::validatorsCall {})?;
+    Ok(all.iter().map(|it| (it.account, it.power)).collect())
+}
+
+pub(super) fn review(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementReview> {
+    let ReviewRequest { agreement, account, overrides } = arguments.required(0)?;
+    let registry = Registry::new(api, arguments.has_private_role());
+    let agreement = Agreement::without_history(&Head::new(api)?, agreement)?;
+    let (offer, annex) = (&*agreement.offer, agreement.annex(api, registry.has_private_role)?);
+    let mut review = examine(&registry, offer, &annex, &terms(api, offer)?, Some(&agreement), account, &overrides)?;
+    let is_open = review.is_approved && agreement.status() == AgreementStatus::Offered;
+    if is_open && contract(api, &IAgreements::awaitedCall { offer: offer.clone() })?.contains(&account) {
+        review.transactions = if [offer.supplier, offer.customer].contains(&account) {
+            let accept = |periods| IAgreements::acceptCall { offer: offer.clone(), periods };
+            signing(&registry, offer, account, "Accept the offer", accept)?
+        } else {
+            let consent =
+                prepared("Consent to the offer", &IAgreements::consentCall { offer: offer.clone() }, U256::ZERO);
+            name_agent(api, account)?.filter(|_| account == offer.arbiter).into_iter().chain([consent]).collect()
+        };
+    }
+    Ok(review)
+}
+
+/// Reviews a draft, or the offer of an agreement.
+pub(super) fn examine(
+    registry: &Registry<'_>,
+    offer: &Offer,
+    annex: &Annex,
+    terms: &Terms,
+    agreement: Option<&Agreement>,
+    account: Address,
+    overrides: &[String],
+) -> Result<AgreementReview> {
+    let api = registry.api;
+    let offered = agreement.map(|it| header(api.storage(), it.state.offeredBlock)).transpose()?;
+    let others = if account == offer.customer { concurrent(registry, offer, agreement) } else { Ok(Vec::new()) };
+    let others = match others {
+        Err(AgreementError::Timeout | AgreementError::NoHistory { .. }) => None,
+        found => Some(found?),
+    };
+    let proposal = Proposal {
+        offer,
+        annex,
+        terms,
+        currency: &currency_of(api, offer)?,
+        offered_at: offered.map_or(registry.now(), |it| it.timestamp),
+        base_fee: base_fee(api),
+        validators: &validators(api)?,
+        concurrent: others.as_deref(),
+    };
+    Ok(review::review(registry, proposal, account, overrides)?)
+}
+
+/// Returns the other agreements that the customer has signed for some of an offer's time.
+fn concurrent(registry: &Registry<'_>, offer: &Offer, own: Option<&Agreement>) -> Result<Vec<Concurrent>> {
+    let (api, times) = (registry.api, &offer.timing.boundaries);
+    // The rehearsal needs the other half of the call's time.
+    let (head, deadline) = (Head::new(api)?, Deadline(Instant::now().checked_add(api.limits.call_time_max / 2)));
+    let (mut found, mut bytes) = (Vec::new(), 0);
+    for id in ids_of_customer(api, offer.customer)?.into_iter().filter(|id| own.is_none_or(|it| it.id != *id)) {
+        deadline.check()?;
+        let mut other = Agreement::without_history(&head, id)?;
+        let has_ended = other.state.phase == Phase::Ended;
+        let last = if has_ended { other.state.periods } else { other.state.maxPeriods }.saturating_sub(1);
+        let overlaps = other.period(0).start < times[times.len() - 1] && times[0] < other.period(last).end;
+        if !overlaps || other.state.customerPeriods == 0 || other.status() == AgreementStatus::Declined {
+            continue;
+        }
+        if has_ended {
+            // After an early arrival, the truck is free for its next load.
+            other = other.with_history(&head, deadline)?;
+            let decided = other.record(last)?.decided.as_ref().map(|it| header(api.storage(), it.block)).transpose()?;
+            if decided.is_some_and(|it| it.timestamp <= times[0]) {
+                continue;
+            }
+        }
+        let annex = other.annex_by(api, registry.has_private_role, deadline).ok();
+        bytes += annex.as_ref().map_or(0, |it| it.items.abi_encoded_size());
+        if bytes > CONCURRENT_BYTES_MAX {
+            return Err(AgreementError::Timeout);
+        }
+        found.push(Concurrent { id, offer: other.offer, annex });
+    }
+    Ok(found)
+}
+
+/// Returns the transactions with which a party proposes or accepts. `call` takes the number of periods to fund.
+pub(super) fn signing<C: SolCall>(
+    registry: &Registry<'_>,
+    offer: &Offer,
+    party: Address,
+    verb: &str,
+    call: impl FnOnce(u16) -> C,
+) -> Result<Vec<PreparedTransaction>> {
+    // A period is the last unless the next one is funded by its end, so those that have started cannot wait.
+    let started = offer.timing.boundaries.partition_point(|start| *start <= registry.now());
+    let periods = (started as u16).min(offer.period_count()).max(1);
+    let (api, funding) = (registry.api, offer.funding(party, 0, periods));
+    let rate = if party == offer.customer { offer.money.maxCharge } else { offer.money.maxCredit };
+    let description = if offer.is_on_account() || rate == 0 {
+        verb.to_owned()
+    } else {
+        let funds = currency_of(api, offer)?.show(rate.cast_signed().saturating_mul(periods.into()));
+        format!("{verb}, and pay {funds} into the escrow")
+    };
+    let mut all = Vec::from_iter(name_agent(api, party)?);
+    all.extend(approval(api, offer, party, funding.tokens)?);
+    all.push(prepared(description, &call(periods), funding.value));
+    Ok(all)
+}

@@ -1,0 +1,186 @@
+// Tests that the review catches offers that read like honest ones, and that settled periods give valid invoices.
+// Usage: offers.mjs HTTP_URL WS_URL PYTHON
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { HDNodeWallet, Interface, JsonRpcProvider, toUtf8Bytes } from 'ethers';
+import { MNEMONIC, assert, endpoints, finish, step, until } from './report.mjs';
+import { compile } from './solidity.mjs';
+import { World, library } from './world.mjs';
+
+const STEP_MS_MAX = 120_000;
+const HOUR = 3_600;
+const provider = new JsonRpcProvider(endpoints().http, undefined, { cacheTimeout: -1, pollingInterval: 50 });
+const [seller, buyer, referee] = [6, 7, 8].map((index) => HDNodeWallet.fromPhrase(MNEMONIC, '', `m/44'/60'/0'/0/${index}`).connect(provider));
+const [world, agreements] = [new World(seller), new Interface(compile(library, 'IAgreements.sol').abi)];
+const now = Math.floor(Date.now() / 1000);
+const call = (method, request) => provider.send(`pervade_${method}`, [request]);
+const read = (path) => JSON.parse(readFileSync(new URL(`${path}.json`, library)));
+const times = (count, make) => Array.from({ length: count }, (_, index) => make(index));
+const test = (name, body) => step(name, body, STEP_MS_MAX);
+
+/// Defines a bundled mapping, after any change to it.
+async function define(name, change = () => {}) {
+  const mapping = read(`models/${name}.mapping`);
+  change(mapping);
+  return (await world.defineDocuments(read(`models/${name.split('/')[0]}/model`), mapping)).mappingId;
+}
+
+async function device(name, mappingId, readings) {
+  const thing = await world.device(`offers-${name}`, { state: { 'pervade:mapping': mappingId } });
+  const age = ({ at }) => (at ? Date.now() - at * 1000 - 100 : 0);
+  const messages = await Promise.all(readings.map((reading) => world.message(thing, reading, { mappingId, ageMs: age(reading) })));
+  await (await world.things.publishBatch(messages, { gasLimit: 15_000_000 })).wait();
+  return thing;
+}
+
+/// Returns a template's example between the two parties, for one period.
+const example = (template, sources, changes = {}) => (
+  { ...read(`terms/offers/${template}`), supplier: seller.address, customer: buyer.address, referee: referee.address, periods: 1, sources, ...changes }
+);
+
+/// Overrides every finding, and sends the transactions. Returns the last receipt.
+async function insist(signer, method, request) {
+  const { findings } = await call(method, { ...request, account: signer.address });
+  const { transactions } = await call(method, { ...request, account: signer.address, overrides: findings.map(({ code }) => code) });
+  assert.notEqual(transactions.length, 0, JSON.stringify(findings));
+  let receipt;
+  for (const { to, data, value } of transactions) receipt = await (await signer.sendTransaction({ to, data, value })).wait();
+  return receipt;
+}
+
+async function propose(signer, offer) {
+  const { logs } = await insist(signer, 'draftAgreement', { offer });
+  return Number(logs.map((log) => agreements.parseLog(log)).find((log) => log?.name === 'Offered').args.id);
+}
+
+/// Lets one party offer, and expects the other's review to object with exactly these codes.
+async function expect(author, offer, codes) {
+  const [agreement, account] = [await propose(author, offer), (author === seller ? buyer : seller).address];
+  // All accounts of a development node belong to one member.
+  const review = await call('reviewAgreement', { agreement, account, overrides: ['related-arbiter', 'related-referee'] });
+  const open = review.findings.filter(({ severity, isOverridden }) => severity !== 'note' && !isOverridden);
+  assert.deepEqual([...new Set(open.map(({ code }) => code))], codes, JSON.stringify(open));
+  assert.deepEqual([review.isApproved, review.transactions.length > 0], [codes.length === 0, codes.length === 0]);
+  return { ...review, agreement, recent: review.rehearsals[0].amounts?.due };
+}
+
+const [TRACKER, PLUG] = ['cold-chain/json-tracker', 'energy-meter/tasmota-energy'];
+/// Readings every five minutes. The load is at 9 °C for an hour, and arrives after two.
+const trip = (start, count = 25) => times(count, (index) => ({ ts: start + index * 300, temperature: index >= 6 && index < 18 ? 9 : 4, lat: 52.52, lon: index < 24 ? 10 : 13.405 }));
+const shipment = (truck, source = {}, changes = {}) => example('cold-chain', ['geo', 'Temperature'].map((property) => ({ device: truck.id, property, ...source })), changes);
+const charging = times(5, (index) => ({ at: now - HOUR + index * 800, ENERGY: { Total: index * 5 } }));
+const supply = (meter, changes = {}) => example('metered', [{ device: meter.id }], { period: '24h', parameters: { registers: [{ counter: { maxPerHour: 43 }, prices: [{ value: 1 }] }] }, ...changes });
+const truck = await device('truck', await define(TRACKER), trip(now - 2 * HOUR));
+const meter = await device('meter', await define(PLUG), charging);
+
+await test('a mapping that caps temperatures is shown in full, and needs an override', async () => {
+  const honest = await expect(seller, shipment(truck), []);
+  assert.deepEqual([honest.mappings[0].name, honest.recent], [TRACKER, '1950.00']);
+  const capping = await define(TRACKER, ({ observations }) => { observations[0].table = [[-90, -90], [7.9, 7.9], [90, 7.9]]; });
+  const capped = await expect(seller, shipment(await device('capped', capping, trip(now - 2 * HOUR))), ['unknown-mapping']);
+  assert.ok(capped.mappings[0].document.includes('[90,7.9]') && capped.recent === '2000.00');
+});
+
+await test('a mapping that scales a meter is shown in full, and needs an override', async () => {
+  assert.equal((await expect(seller, supply(meter), [])).recent, '20.00');
+  const scaling = await define(PLUG, ({ observations }) => { observations[0].scale = 1.5; });
+  const scaled = await expect(seller, supply(await device('scaled', scaling, charging)), ['unknown-mapping']);
+  assert.ok(scaled.mappings[0].document.includes('"scale":1.5') && scaled.recent === '30.00');
+});
+
+await test('a copy of the mapping, or a property that the device never reports, cannot pass', async () => {
+  // The customer withdraws each offer, because it would pay for the same truck.
+  const offer = async (file, codes) => {
+    const { agreement } = await expect(buyer, file, codes);
+    const [{ to, data }] = (await call('prepareAgreementAction', { kind: 'decline', agreement, account: buyer.address })).transactions;
+    await (await buyer.sendTransaction({ to, data })).wait();
+  };
+  await offer(shipment(truck), []);
+  const reorder = (document) => Object.assign(document, { format: (delete document.format, 'Json') });
+  await offer(shipment(truck, { mapping: await define(TRACKER, reorder) }), ['silent-source']);
+  const positions = trip(now - HOUR, 5).map(({ temperature, ...rest }) => rest);
+  await offer(shipment(await device('no-probe', await define(TRACKER), positions)), ['silent-source']);
+});
+
+await test('durations are exact, and one that turns each step into a gap needs an override', async () => {
+  const slow = await device('slow', await define(TRACKER), trip(now - 2 * HOUR).filter((_, index) => index % 2 === 0));
+  for (const [maxStepSeconds, shown, codes] of [[900, '15m', []], [576, '9m 36s', ['false-assumption']]]) {
+    const file = shipment(slow);
+    file.parameters.probe = { maxStepSeconds };
+    const facts = (await expect(seller, file, codes)).sections.flatMap((section) => section.facts);
+    assert.equal(facts.find(({ label }) => label.includes('between readings')).value, shown);
+  }
+});
+
+await test('one signed record is not paid in two agreements, even under another name', async () => {
+  await insist(buyer, 'reviewAgreement', { agreement: (await expect(seller, supply(meter, { title: 'First' }), [])).agreement });
+  await expect(seller, supply(meter, { title: 'Second' }), ['already-paid']);
+  await expect(seller, supply(meter, { start: '+25h' }), []);
+  const twin = { id: 'urn:example:offers-twin' };
+  const description = (await call('getThing', meter.thing)).description.replace(meter.id, twin.id);
+  const possession = await world.sign(meter.signer, 'Register', { id: twin.id, owner: seller.address });
+  await (await world.things.register(twin.id, 0, meter.signer.signingKey.compressedPublicKey, toUtf8Bytes(description), possession)).wait();
+  await expect(seller, supply(twin), ['already-paid']);
+});
+
+const HOSTILE = '=1+1 <b>#ZZ9#</b> ]]> & \u0000';
+const invoice = {
+  vatPercent: '19',
+  seller: { name: 'Müller & Söhne', street: 'Kai 1', postalCode: '20457', city: 'Hamburg', country: 'DE', vatId: 'DE123456789', iban: 'DE02120300000000202051' },
+  buyer: { name: HOSTILE, street: 'Rue 2', postalCode: '1000', city: 'Bruxelles', country: 'BE' },
+};
+const documents = [];
+
+/// Settles an offer for a past period, and expects its trial, its settlement and its invoice to have the same amount.
+async function settle(file, start, due, [kind, net, gross], request = {}) {
+  const offer = { invoice, ...file, referee: undefined, start: new Date(start * 1000).toISOString(), title: HOSTILE, orderReference: HOSTILE };
+  assert.equal((await call('tryTerms', { offer }))[0].amounts.due, due);
+  const agreement = await propose(seller, offer);
+  await assert.rejects(call('getInvoice', { agreement }), /only a settled period/);
+  await insist(buyer, 'reviewAgreement', { agreement });
+  const period = await until('the settlement', async () => (await call('getAgreement', { agreement })).periods.find(({ stage }) => stage === 'settled'), STEP_MS_MAX);
+  const files = await call('getInvoice', { agreement, ...request });
+  assert.deepEqual([period.due, files.net, files.gross], [due, net, gross]);
+  documents.push({ ubl: files.ubl, expected: { kind, violated: [], net, gross } });
+  return files;
+}
+
+await test('a shipment and a service have invoices for their settled amounts', async () => {
+  const start = now - 3 * HOUR;
+  const done = await device('done', await define(TRACKER), trip(start, 30));
+  await settle(shipment(done, {}, { period: '2h' }), start, '1950.00', ['Invoice', '1950.00', '2320.50']);
+  const [model, time] = [read('models/machine-state/model'), { path: '$.ts', format: 'unix-s' }];
+  const { mappingId } = await world.defineDocuments(model, { model: model.iri, format: 'Json', time, observations: [{ property: model.properties[0].iri, value: '$.state' }] });
+  const press = await device('press', mappingId, times(35, (index) => ({ ts: start + index * 60, state: index === 9 ? 'fault' : 'on' })));
+  const service = example('availability', [{ device: press.id }], { period: '30m', invoice: { ...invoice, includesVat: true } });
+  await settle(service, start, '4500.00', ['Invoice', '3781.51', '4500.00']);
+});
+
+await test('the day with 25 hours has an invoice, and a credit note at negative prices', async () => {
+  const october = new Date(Date.UTC(new Date().getUTCFullYear() - (new Date().getUTCMonth() < 11 ? 1 : 0), 9, 31));
+  const sunday = new Date(october - october.getUTCDay() * 86_400_000);
+  const [start, date] = [sunday / 1000 - 2 * HOUR, sunday.toISOString().slice(0, 10)];
+  const dated = await define(PLUG, (mapping) => { mapping.time = { path: '$.ts', format: 'unix-s' }; });
+  const house = await device('house', dated, times(30, (index) => ({ ts: start + index * HOUR, ENERGY: { Total: index * 2 } })));
+  const market = await device('market', await define('energy-price/json-price'), times(30, (index) => ({ ts: start + index * HOUR, price: index < 20 ? -80 : 40 })));
+  const day = (register, more = {}) => supply(house, { period: '1 day', parameters: { standingCharge: '0.30', registers: [{ counter: { maxPerHour: 43, maxStepSeconds: '90m' }, ...register }], ...more } });
+
+  // 4 kWh cost 1.00 each in the repeated hour, and 46 kWh cost 0.10.
+  const night = day({ prices: [{ from: '02:00', value: '1' }, { from: '03:00', value: '0.10' }] });
+  const { ubl } = await settle(night, start, '8.90', ['Invoice', '8.90', '10.59']);
+  assert.match(ubl, new RegExp(`StartDate>${date}<[^]*EndDate>${date}<[^]*unitCode="KWH">50<`));
+  await settle({ ...night, currency: 'ether' }, start, '8.90', ['Invoice', '8.90', '8.90'], { currency: 'CHF', vatPercent: '0' });
+  // 40 kWh cost -0.07 each, and 10 kWh cost 0.05.
+  const spot = day({ prices: [{ value: '0.01' }], spotFactor: 1 }, { spotSeconds: '1h' });
+  await settle({ ...spot, sources: [{ device: house.id }, { device: market.id }] }, start, '-2.00', ['CreditNote', '2.00', '2.38']);
+});
+
+await test("the invoices pass CEN's rules, another library reads their totals, and an invalid one fails", async () => {
+  const invalid = documents[0].ubl.replace(/(PriceAmount[^>]*>)/, '$1-');
+  const input = JSON.stringify([...documents.map(({ ubl }) => ubl), invalid]);
+  const results = JSON.parse(execFileSync(process.argv[4], [new URL('invoices.py', import.meta.url).pathname], { input, stdio: 'pipe' }));
+  assert.deepEqual(results.pop().violated, ['BR-27', 'quantity times price']);
+  assert.deepEqual(results, documents.map(({ expected }) => expected));
+});
+
+finish();
