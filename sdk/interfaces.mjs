@@ -6,7 +6,7 @@ import { compile } from '../tests/clients/solidity.mjs';
 import { vyperInterface } from './vyper.mjs';
 
 const contracts = new URL('../contracts/', import.meta.url);
-const interfaces = ['IThings', 'IPrivateStreams', 'ISettlement', 'IFleetCommands', 'IContractDatabase', 'ISemantics', 'IGovernance'];
+const interfaces = ['IThings', 'IPrivateStreams', 'ISettlement', 'IFleetCommands', 'IContractDatabase', 'ISemantics', 'IGovernance', 'IAgreements'];
 // Removes `internalType`, which only compilers need.
 const bare = (abi) => JSON.parse(JSON.stringify(abi, (key, value) => (key === 'internalType' ? undefined : value)));
 const compiled = Object.fromEntries(interfaces.map((name) => [name, compile(contracts, `${name}.sol`).abi]));
