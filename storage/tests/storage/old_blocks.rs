@@ -86,10 +86,15 @@ fn pinned_blocks_are_pruned_only_after_release() {
 }
 
 #[test]
-fn undelivered_blocks_are_held_up_to_the_limit() {
+fn undelivered_blocks_and_evidence_are_held_up_to_their_limits() {
+    holds_up_to_the_limit(Storage::hold_undelivered_blocks);
+    holds_up_to_the_limit(|storage, first, blocks| storage.hold_evidence_blocks(first.unwrap_or(u64::MAX), blocks));
+}
+
+fn holds_up_to_the_limit(hold: fn(&Storage, Option<u64>, u64)) {
     let chain = Chain::with_options(StorageOptions { blocks_kept: Some(KEPT), ..options() });
     let storage = chain.storage();
-    storage.hold_undelivered_blocks(Some(7), 1_000);
+    hold(storage, Some(7), 1_000);
     for _ in 0..ANCESTORS + 40 {
         storage.commit(with_log(storage)).unwrap();
     }
@@ -97,10 +102,10 @@ fn undelivered_blocks_are_held_up_to_the_limit() {
     assert_eq!(storage.first_block(), 7);
     let held = storage.first_state() - ANCESTORS - 7;
     for (blocks_max, first) in [(held, 7), (held - 1, 8)] {
-        storage.hold_undelivered_blocks(Some(7), blocks_max);
+        hold(storage, Some(7), blocks_max);
         assert_eq!(storage.prune_blocks(KEPT).unwrap(), first);
     }
-    storage.hold_undelivered_blocks(None, 1_000);
+    hold(storage, None, 1_000);
     assert_eq!(storage.prune_blocks(KEPT).unwrap(), 7 + held);
 }
 

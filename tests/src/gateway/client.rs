@@ -124,7 +124,11 @@ impl AccountClient {
         Ok(())
     }
 
-    async fn send(&mut self, to: TxKind, data: Bytes, value: U256) -> eyre::Result<Value> {
+    /// Sends a transaction, and returns its receipt.
+    ///
+    /// # Errors
+    /// Returns an error if the transaction reverts.
+    pub async fn send(&mut self, to: TxKind, data: Bytes, value: U256) -> eyre::Result<Value> {
         let hash = self.submit(to, data, value).await?;
         self.receipt(hash).await
     }

@@ -1,4 +1,5 @@
 //! Integration tests of whole nodes and networks.
+mod agreements;
 mod architecture;
 mod bad_input;
 mod blobs;

@@ -24,10 +24,9 @@ fn north_secrets(scene: &Scene) -> Vec<Marker> {
     devices.into_iter().flat_map(|device| device.markers(|_| true)).chain(addresses).collect()
 }
 
-/// Returns everything that north must not know, which excludes the disclosed messages.
+/// Returns everything that north must not know.
 fn south_secrets(scene: &Scene) -> Vec<Marker> {
-    let disclosed = scene.disclosed.lock();
-    let messages = scene.denied.markers(|sent| !disclosed.contains(&sent.payload));
+    let messages = scene.denied.markers(|_| true);
     [messages, scene.south_source.address_markers(), scene.withheld_source.address_markers()].concat()
 }
 
@@ -35,11 +34,9 @@ fn all_secrets(scene: &Scene) -> Vec<Marker> {
     [north_secrets(scene), south_secrets(scene)].concat()
 }
 
-/// Returns the markers of the public thing and of the disclosed messages, which every member has.
+/// Returns the markers of the public thing, which every member has.
 fn public(scene: &Scene) -> Vec<Marker> {
-    let disclosed = scene.disclosed.lock();
-    let disclosed = disclosed.iter().enumerate().map(|(index, it)| Marker::new(format!("disclosure {index}"), it));
-    [scene.public.stored_markers(|_| true), scene.public_source.address_markers(), disclosed.collect()].concat()
+    [scene.public.stored_markers(|_| true), scene.public_source.address_markers()].concat()
 }
 
 fn files(paths: &[&Path]) -> eyre::Result<Haystack> {
@@ -89,9 +86,7 @@ pub async fn requests(scene: &Scene, cluster: &LocalCluster, south: &Spy) -> eyr
 fn beyond_the_audit(scene: &Scene) -> Vec<Marker> {
     let later = scene.honest.sent().split_off(*scene.audited.lock());
     let mut markers = all_secrets(scene);
-    // The auditor is also the arbiter of the denied shipment, whose topic it still must not learn.
-    let is_arbitrated = |name: &str| name.ends_with(" of denied") && !name.starts_with("topic");
-    markers.retain(|marker| !marker.name.ends_with(" of honest") && !is_arbitrated(&marker.name));
+    markers.retain(|marker| !marker.name.ends_with(" of honest"));
     markers.extend(later.iter().map(|sent| Marker::new("a payload after the audit", &sent.payload)));
     markers
 }

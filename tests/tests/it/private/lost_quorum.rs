@@ -1,10 +1,10 @@
 //! A drill: two of four members lose their machines and keys during a shipment between the other two.
 use crate::private::{
     Scene, Steps,
-    agreements::{Schedule, Shipment},
     devices::Reading,
-    restore::{UNIT, under_load, wait_for_all},
+    restore::{under_load, wait_for_all},
     set_up,
+    shipment::Shipment,
 };
 use eyre::{ContextCompat, ensure};
 use pervade_tests::{cluster::LocalCluster, gateway::wait_until, harness::RunningNode};
@@ -19,29 +19,28 @@ async fn slow_network_that_loses_two_of_four_keys_keeps_its_readings_and_its_pay
 }
 
 async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
-    let (scene, mut cluster, _gateway, spy, _) = Box::pin(set_up(root, steps)).await?;
+    let (scene, mut cluster, _gateway, spy) = Box::pin(set_up(root, steps)).await?;
     spy.leave().await;
-    let (scene, schedule) = (&scene, Schedule::new(UNIT));
+    let scene = &scene;
     let Scene { north, south, retailer, auditor, broker, honest, quiet, public, .. } = scene;
-    let source = (scene.north_fleet, scene.tag(north, scene.north_fleet, honest).await?);
-    let shipment = Shipment::agree(scene, north, schedule, source).await?;
+    let shipment = Shipment::agree(scene).await?;
 
     let mut checkpoint = String::new();
     let disaster = async {
-        honest.publish(broker, [0, 1].map(|slot| Reading::cold(schedule.slot(slot)))).await?;
+        honest.publish(broker, [0, 1].map(|slot| Reading::cold(shipment.slot(slot)))).await?;
         scene.wait_for_history(retailer, honest).await?;
         let last = south.rpc.call("eth_getBlockByNumber", json!(["latest", false])).await?;
         for lost in [south, auditor] {
             cluster.kill(lost.index)?;
             fs::remove_dir_all(&lost.dir)?;
         }
-        honest.publish(broker, [Reading::warm(schedule.slot(2))]).await?;
-        public.publish(broker, [Reading::cold(schedule.slot(2))]).await?;
+        honest.publish(broker, [Reading::warm(shipment.slot(2))]).await?;
+        public.publish(broker, [Reading::cold(shipment.slot(2))]).await?;
         wait_until("the stall", async || Ok(cluster.node(north.index).log().contains("consensus is stalled"))).await?;
         checkpoint = Box::pin(recover(scene, &mut cluster)).await?;
         let kept = north.rpc.call("eth_getBlockByNumber", json!([last["number"], false])).await?;
         ensure!(kept == last, "the recovery has replaced a block of a lost node");
-        honest.publish(broker, [Reading::cold(schedule.slot(3)), Reading::cold(schedule.slot(4)).signed()]).await?;
+        honest.publish(broker, [Reading::cold(shipment.slot(3)), Reading::cold(shipment.slot(4)).signed()]).await?;
         scene.wait_for_history(retailer, honest).await
     };
     under_load(scene, Box::pin(disaster)).await?;
@@ -51,7 +50,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     steps.run("the chain has every public reading", scene.wait_for_history(retailer, public)).await;
     steps.run("light clients and bundles need the checkpoint", light_clients(scene, &checkpoint)).await;
     steps.run("new nodes sync only with the plan", new_nodes(scene, &cluster, &checkpoint)).await;
-    steps.run("the shipment pays for exactly one warm slot", shipment.settle(1)).await;
+    steps.run("the shipment pays for exactly one warm slot", shipment.settle()).await;
     steps.run("the survivors govern, and have never signed twice", survivors(scene)).await;
     Ok(())
 }

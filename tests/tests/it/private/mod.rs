@@ -2,19 +2,17 @@
 //!
 //! Everything goes through the `pervade` binary and a real broker. Starting the network takes long, so all checks share
 //! one run. A step that fails is reported at the end, and the other steps still run.
-mod agreements;
-mod attacks;
-mod devices;
+pub mod devices;
 mod leaks;
 mod lost_quorum;
-mod network;
+pub mod network;
 mod readers;
 mod restore;
-mod search;
-mod spy;
+pub mod search;
+mod shipment;
+pub mod spy;
 mod triggers;
 
-use agreements::{Schedule, WITHHOLDING_GATEWAY};
 use alloy_primitives::{Address, B256};
 use devices::{Device, Reading, Registered, Source};
 use eyre::{ensure, eyre};
@@ -25,6 +23,7 @@ use pervade_tests::{
     cluster::LocalCluster,
     gateway::{GatewayProcess, Mosquitto, gateway_key, write_gateway},
 };
+use shipment::WITHHOLDING_GATEWAY;
 use spy::Spy;
 use std::{
     panic::AssertUnwindSafe,
@@ -36,8 +35,6 @@ use std::{
 const GATEWAY_SETTINGS: &str = "[private]\ncommit_ms = 500\nheartbeat_seconds = 3\n";
 /// The index of the account of north's separate gateway.
 const SEPARATE_GATEWAY: u32 = 2;
-/// The minimum unit of the agreements' deadlines, in seconds. It grows with the time that the registration took.
-const UNIT_MIN: u64 = 12;
 
 /// The members, their streams and their devices.
 struct Scene {
@@ -68,8 +65,6 @@ struct Scene {
     stopped: Device,
     /// A public thing, whose markers every search must find.
     public: Device,
-    /// The payloads that the retailer has disclosed.
-    disclosed: Mutex<Vec<String>>,
     /// The number of the honest device's messages that are in the audited period.
     audited: Mutex<usize>,
 }
@@ -87,14 +82,14 @@ impl Scene {
 }
 
 /// The outcomes of the steps.
-struct Steps {
+pub struct Steps {
     started: Instant,
     failures: Mutex<Vec<String>>,
 }
 
 impl Steps {
     /// Runs a scenario in a new directory, which is kept if a step fails.
-    async fn in_directory(run: impl AsyncFnOnce(&Path, &Self) -> eyre::Result<()>) -> eyre::Result<()> {
+    pub async fn in_directory(run: impl AsyncFnOnce(&Path, &Self) -> eyre::Result<()>) -> eyre::Result<()> {
         let dir = tempfile::tempdir()?;
         let steps = Self { started: Instant::now(), failures: Mutex::default() };
         if let Err(error) = Box::pin(run(dir.path(), &steps)).await {
@@ -117,16 +112,9 @@ impl Steps {
             .ok()
     }
 
-    async fn run<T>(&self, name: &str, step: impl Future<Output = eyre::Result<T>>) -> Option<T> {
+    pub async fn run<T>(&self, name: &str, step: impl Future<Output = eyre::Result<T>>) -> Option<T> {
         let result = AssertUnwindSafe(step).catch_unwind().await;
         self.record(name, result.unwrap_or_else(|_| Err(eyre!("it panicked"))))
-    }
-
-    /// Runs a step if the one that it continues has succeeded.
-    async fn then<T>(&self, name: &str, earlier: &Option<T>, step: impl AsyncFnOnce(&T) -> eyre::Result<()>) {
-        if let Some(earlier) = earlier {
-            self.run(name, step(earlier)).await;
-        }
     }
 }
 
@@ -136,15 +124,14 @@ async fn competitors_share_a_network_and_contracts_enforce_private_terms() -> ey
 }
 
 async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
-    let (scene, mut cluster, mut gateway, spy, schedule) = Box::pin(set_up(root, steps)).await?;
+    let (scene, mut cluster, mut gateway, spy) = Box::pin(set_up(root, steps)).await?;
     let scene = &scene;
-    let (honest, denied, stopped, withheld) = tokio::join!(
-        steps.run("an honest carrier reports a breach", agreements::start_honest(scene, schedule)),
-        steps.run("a denied breach is proved, and a forged one is not", agreements::start_denied(scene, schedule)),
-        steps.run("a carrier stops committing", agreements::start_stopped(scene, schedule, &mut gateway)),
-        steps.run("withheld data is challenged", agreements::start_withheld(scene, schedule)),
+    let (honest, _, _) = tokio::join!(
+        steps.run("a carrier reports a shipment", shipment::start_honest(scene)),
+        steps.run("other devices report", shipment::report_others(scene, &mut gateway)),
+        steps.run("withheld data is challenged", shipment::withhold(scene)),
     );
-    let (_, geofence, _) = tokio::join!(
+    tokio::join!(
         steps.run("a threshold fires", triggers::threshold(scene)),
         steps.run("a geofence fires", triggers::geofence(scene)),
         steps.run("a silence fires, and a false claim is refuted", triggers::silence(scene)),
@@ -153,18 +140,13 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
         steps.run("an auditor verifies one device and period", readers::audit(scene)),
         steps.run("a reader uses the usual commands", readers::commands(scene)),
     );
-    steps.run("an erasure waits for open triggers", readers::order_erasure(scene)).await;
+    steps.run("an erasure waits for an open agreement", readers::order_erasure(scene)).await;
     steps.record("the auditor has nothing else", leaks::auditor(scene));
     steps.run("peers get only what they may read", leaks::requests(scene, &cluster, &spy)).await;
     steps.run("RPC responses have no markers", leaks::responses(scene, &cluster)).await;
 
-    steps.then("the honest shipment settles without the arbiter", &honest, async |it| it.settle(1).await).await;
-    steps.then("the arbiter finds the denied breach", &denied, async |it| it.settle(2).await).await;
-    steps.then("gaps cost their penalty", &stopped, async |it| it.settle(2).await).await;
-    steps.then("the arbiter counts withheld data as gaps", &withheld, async |it| it.settle(5).await).await;
-
     steps.run("blocks continue without a reader, which catches up", readers::outage(scene, &mut cluster)).await;
-    steps.run("the erasure reaches an offline reader", readers::complete_erasure(scene, &mut cluster, geofence)).await;
+    steps.run("the erasure reaches an offline reader", readers::complete_erasure(scene, &mut cluster, honest)).await;
     steps.run("other proofs stay valid", readers::proofs_after_erasure(scene)).await;
 
     spy.leave().await;
@@ -181,7 +163,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
 }
 
 /// Starts the network and registers the streams.
-async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster, GatewayProcess, Spy, Schedule)> {
+async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster, GatewayProcess, Spy)> {
     std::fs::create_dir(root.join("broker"))?;
     let broker = Mosquitto::start(&root.join("broker"))?;
     devices::write_mapping(root)?;
@@ -191,10 +173,10 @@ async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster
         sources.iter().fold(GATEWAY_SETTINGS.to_owned(), |config, source| config + &source.gateway_rule(&broker))
     };
     let configs = [config(&[&north_source]), config(&[&south_source])];
-    let (cluster, members) = network::start(root, configs.each_ref().map(String::as_str)).await?;
+    let (cluster, members) = network::start(root, configs.each_ref().map(String::as_str), &[]).await?;
     let spy = Spy::join(root, &cluster, &members[1]).await?;
 
-    let ([north, south, retailer, auditor], started) = (members, Instant::now());
+    let [north, south, retailer, auditor] = members;
     let separate = config(&[&stopped_source, &public_source]);
     let gateway = GatewayProcess::start(&root.join("gateway"), SEPARATE_GATEWAY, north.rpc.url(), &separate).await?;
     let at = |index| format!("--gateway {} --no-check", gateway_key(index).address());
@@ -216,13 +198,12 @@ async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster
     let flags = at(SEPARATE_GATEWAY);
     let ((north_fleet, north_thing), (south_fleet, south_thing), _) =
         tokio::try_join!(of_north, of_south, public_source.register(&retailer, &broker, &flags))?;
-    let unit = UNIT_MIN.max(started.elapsed().as_secs());
     pervade_tests::gateway::wait_until("the separate gateway to subscribe", async || {
         let status = gateway.status().await?;
         Ok(status["subscriptions"] == 2 && status["lookups"] == 0)
     })
     .await?;
-    steps.record(&format!("the streams are registered; deadlines are multiples of {unit} s"), Ok(()));
+    steps.record("the streams are registered", Ok(()));
 
     let scene = Scene {
         root: root.to_owned(),
@@ -233,7 +214,6 @@ async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster
         denied: south_source.device("denied"),
         stopped: stopped_source.device("stopped"),
         public: public_source.device("public"),
-        disclosed: Mutex::default(),
         audited: Mutex::default(),
         broker,
         north,
@@ -253,7 +233,7 @@ async fn set_up(root: &Path, steps: &Steps) -> eyre::Result<(Scene, LocalCluster
     scene.public.publish(&scene.broker, [Reading::cold(now())]).await?;
     scene.wait_for_history(&scene.south, &scene.public).await?;
     steps.run("adding again updates the stream, and mistakes leak nothing", add_again(&scene)).await;
-    Ok((scene, cluster, gateway, spy, Schedule::new(unit)))
+    Ok((scene, cluster, gateway, spy))
 }
 
 /// Repeats the command that has added north's fleet, with a change and with each mistake.

@@ -1,5 +1,5 @@
 //! Four members with one validator each, a broker, and the commands with which the members operate them.
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, Bytes, TxKind, U256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
@@ -10,7 +10,7 @@ use pervade_contracts::{IGovernance, JoinMember, digest};
 use pervade_tests::{
     cluster::LocalCluster,
     gateway::{AccountClient, GATEWAY_ARGUMENTS, gateway_key, wait_until, write_gateway},
-    harness::{Rpc, dev_account, pervade_binary},
+    harness::{Rpc, RunningNode, dev_account, pervade_binary},
 };
 use serde_json::{Value, json};
 use std::{
@@ -61,6 +61,15 @@ impl Member {
             root: root.to_owned(),
             sender: Mutex::new(()),
         })
+    }
+
+    /// Returns a funded account of a development node, under the name of a member.
+    pub fn of_development_node(root: &Path, node: &RunningNode, index: usize) -> eyre::Result<Self> {
+        let (name, key, rpc) = (MEMBERS[index], dev_account(index as u32), node.rpc.clone());
+        fs::create_dir_all(root.join("keys"))?;
+        pervade_node::keys::write_keystore(&member_keystore(root, name), &key, "")?;
+        let (dir, root, sender) = (root.to_owned(), root.to_owned(), Mutex::new(()));
+        Ok(Self { index, name, dir, anonymous: rpc.clone(), rpc, key, root, sender })
     }
 
     /// Returns the member's ID on chain.
@@ -141,8 +150,12 @@ impl Member {
 
     /// Sends a transaction that must succeed, and returns its receipt.
     pub async fn send(&self, to: Address, call: &impl SolCall, value: U256) -> eyre::Result<Value> {
+        self.transact(to.into(), call.abi_encode().into(), value).await
+    }
+
+    pub async fn transact(&self, to: TxKind, data: Bytes, value: U256) -> eyre::Result<Value> {
         let _sender = self.sender.lock().await;
-        self.client().await?.call(to, call, value).await
+        self.client().await?.send(to, data, value).await
     }
 
     pub async fn deploy(&self, code: &str, arguments: Vec<u8>) -> eyre::Result<Address> {
@@ -178,8 +191,7 @@ fn hex_data(call: &impl SolCall) -> String {
 }
 
 /// Starts the network. Each carrier's node runs a gateway with its configuration in `gateways`.
-/// The node of `south` does not endorse anything.
-pub async fn start(root: &Path, gateways: [&str; 2]) -> eyre::Result<(LocalCluster, [Member; 4])> {
+pub async fn start(root: &Path, gateways: [&str; 2], settings: &[&str]) -> eyre::Result<(LocalCluster, [Member; 4])> {
     let mut cluster = LocalCluster::create_with(root, MEMBERS.len(), 250, |plan| {
         plan.members = MEMBERS.map(str::to_owned).to_vec();
         plan.member_accounts = true;
@@ -187,9 +199,10 @@ pub async fn start(root: &Path, gateways: [&str; 2]) -> eyre::Result<(LocalClust
     for (index, config) in gateways.into_iter().enumerate() {
         write_gateway(&cluster.node_dir(index), index as u32, config)?;
     }
-    cluster.set_arguments(0, &[&SETTINGS[..], &GATEWAY_ARGUMENTS].concat());
-    cluster.set_arguments(1, &[&SETTINGS[..], &GATEWAY_ARGUMENTS, &["--private.endorse=false"]].concat());
-    (2..MEMBERS.len()).for_each(|index| cluster.set_arguments(index, &SETTINGS));
+    for index in 0..MEMBERS.len() {
+        let gateway = if index < gateways.len() { &GATEWAY_ARGUMENTS[..] } else { &[] };
+        cluster.set_arguments(index, &[&SETTINGS[..], gateway, settings].concat());
+    }
     cluster.start_all_as_set().await?;
     cluster.node(0).wait_for_height(2, COMMAND_MAX).await?;
     let member = |index| Member::new(root, &cluster, index);

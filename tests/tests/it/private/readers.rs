@@ -5,10 +5,9 @@ use crate::private::{
     network::{Member, now},
     search::Haystack,
 };
-use alloy_primitives::U256;
 use eyre::ensure;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{IPrivateStreams, IThings};
+use pervade_contracts::IPrivateStreams;
 use pervade_tests::{cluster::LocalCluster, gateway::wait_until};
 use std::{fs, time::Duration};
 
@@ -89,7 +88,7 @@ pub async fn outage(scene: &Scene, cluster: &mut LocalCluster) -> eyre::Result<(
     scene.wait_for_history(retailer, &scene.other).await
 }
 
-/// Orders the erasure of the honest shipment's device, which has to wait for its open triggers.
+/// Orders the erasure of the honest shipment's device, which has to wait for its agreement.
 pub async fn order_erasure(scene: &Scene) -> eyre::Result<()> {
     let (north, device) = (&scene.north, &scene.honest);
     let erase = format!("private erase {} --device {}", scene.north_source.id, device.id);
@@ -108,8 +107,12 @@ pub async fn order_erasure(scene: &Scene) -> eyre::Result<()> {
     Ok(())
 }
 
-/// Ends the last trigger that holds the erasure back while the auditor's node is offline, and then starts that node.
-pub async fn complete_erasure(scene: &Scene, cluster: &mut LocalCluster, geofence: Option<U256>) -> eyre::Result<()> {
+/// Settles the shipment that holds the erasure back while the auditor's node is offline, and then starts that node.
+pub async fn complete_erasure(
+    scene: &Scene,
+    cluster: &mut LocalCluster,
+    shipment: Option<super::shipment::Shipment<'_>>,
+) -> eyre::Result<()> {
     let (north, retailer, auditor) = (&scene.north, &scene.retailer, &scene.auditor);
     let is_applied = |text: &str| text.contains("1 of 1 applied");
     cluster.stop(auditor.index).await?;
@@ -117,10 +120,10 @@ pub async fn complete_erasure(scene: &Scene, cluster: &mut LocalCluster, geofenc
         let call = IPrivateStreams::privateStreamOfCall { stream: scene.north_fleet.stream };
         ensure!(
             north.view(THINGS_ADDRESS, &call).await?.tombstones == 0,
-            "the erasure did not wait for the open trigger"
+            "the erasure did not wait for the open agreement"
         );
-        if let Some(id) = geofence {
-            retailer.send(scene.watcher, &IThings::deleteTriggerCall { triggerId: id }, U256::ZERO).await?;
+        if let Some(shipment) = shipment {
+            shipment.settle().await?;
         }
         north.wait_for_output("private status", is_applied).await?;
         retailer.wait_for_output("private status", is_applied).await

@@ -1,11 +1,11 @@
 //! A drill: a carrier loses its only machine during a shipment, and restores it from a backup.
 use crate::private::{
     Scene, Steps,
-    agreements::{Schedule, Shipment},
     devices::{Device, Reading},
     network::now,
     search::Haystack,
     set_up,
+    shipment::Shipment,
 };
 use eyre::ensure;
 use pervade_tests::{cluster::LocalCluster, gateway::wait_until};
@@ -19,8 +19,6 @@ use std::{
 
 /// The time between two messages of a device that provides load.
 const LOAD_PERIOD: Duration = Duration::from_millis(500);
-/// The unit of the agreement's deadline in seconds, which leaves time for the whole outage.
-pub const UNIT: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_member_that_loses_its_machine_keeps_its_readings_and_its_payment() -> eyre::Result<()> {
@@ -28,20 +26,19 @@ async fn slow_member_that_loses_its_machine_keeps_its_readings_and_its_payment()
 }
 
 async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
-    let (scene, mut cluster, _gateway, spy, _) = Box::pin(set_up(root, steps)).await?;
+    let (scene, mut cluster, _gateway, spy) = Box::pin(set_up(root, steps)).await?;
     spy.leave().await;
-    let (scene, schedule) = (&scene, Schedule::new(UNIT));
+    let scene = &scene;
     let Scene { north, retailer, broker, honest, quiet, other: erased, .. } = scene;
-    let source = (scene.north_fleet, scene.tag(north, scene.north_fleet, honest).await?);
-    let shipment = Shipment::agree(scene, north, schedule, source).await?;
+    let shipment = Shipment::agree(scene).await?;
     erased.publish(broker, [Reading::cold(now())]).await?;
-    honest.publish(broker, [0, 1].map(|slot| Reading::cold(schedule.slot(slot)))).await?;
+    honest.publish(broker, [0, 1].map(|slot| Reading::cold(shipment.slot(slot)))).await?;
     scene.wait_for_history(north, honest).await?;
     scene.wait_for_history(north, erased).await?;
 
     let before = async {
         north.read("backup backup --dir node0").await?;
-        honest.publish(broker, [Reading::warm(schedule.slot(2))]).await?;
+        honest.publish(broker, [Reading::warm(shipment.slot(2))]).await?;
         north.run(&format!("private erase {} --device {} --yes", scene.north_source.id, erased.id)).await?;
         north.wait_for_output("private status", |text| text.contains("1 of 1 applied")).await.map(drop)
     };
@@ -54,7 +51,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     steps.record("north has made a backup, erased a device and lost its machine", Ok(()));
 
     let outage = async {
-        honest.publish(broker, [Reading::cold(schedule.slot(3))]).await?;
+        honest.publish(broker, [Reading::cold(shipment.slot(3))]).await?;
         north.read("restore backup --dir node0 --yes").await?;
         cluster.restart_in_place(north.index).await?;
         wait_until("the restored node to repeat the erasure", async || {
@@ -63,14 +60,14 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
             Ok(north.read("private status").await.unwrap_or_default().contains("1 of 1 applied"))
         })
         .await?;
-        honest.publish(broker, [Reading::cold(schedule.slot(4))]).await
+        honest.publish(broker, [Reading::cold(shipment.slot(4))]).await
     };
     under_load(scene, Box::pin(outage)).await?;
     steps.run("the owner and the reader have every reading", wait_for_all(scene, [honest, quiet])).await;
     for member in [north, retailer] {
         steps.record("the erased device is in no file", files(&member.store())?.has_none(&erased.markers(|_| true)));
     }
-    steps.run("the shipment pays for exactly one warm slot", shipment.settle(1)).await;
+    steps.run("the shipment pays for exactly one warm slot", shipment.settle()).await;
     steps.run("no reading appears twice without a mark", has_no_duplicates(scene, [honest, quiet])).await;
     steps.run("north signs again, and has never signed twice", signs_once(scene, &mut cluster)).await;
     Ok(())

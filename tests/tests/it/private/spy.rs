@@ -3,7 +3,10 @@ use crate::private::{network::Member, search::Haystack};
 use alloy_primitives::B256;
 use eyre::ContextCompat;
 use parking_lot::Mutex;
-use pervade_node::private::{Request, decode_response};
+use pervade_node::{
+    agreements::RecordRequest,
+    private::{Request, decode_response},
+};
 use pervade_p2p::{
     ChainIdentity, GossipVerdict, NetworkConfig, NetworkEvent, NetworkHandle, PeerHead, PeerId, Protocol,
     load_or_create_node_key,
@@ -73,6 +76,14 @@ impl Spy {
             decode_response(&response, 1).wrap_err("a malformed response")?;
             haystack.add_inflated(&format!("a response of {}", from.name), response.to_vec());
         }
+        Ok(haystack)
+    }
+
+    /// Asks a member's validator for the items or the bills of an agreement.
+    pub async fn request_record(&self, from: &Member, request: RecordRequest) -> eyre::Result<Haystack> {
+        let response = self.network.request(self.validators[from.index], Protocol::Private, request.encode()).await?;
+        let mut haystack = Haystack::default();
+        haystack.add_inflated(&format!("a response of {}", from.name), response.to_vec());
         Ok(haystack)
     }
 

@@ -62,8 +62,6 @@ async fn lists_find_agreements_by_account_and_device() {
     ] {
         assert_eq!(market.list(filter.clone()).await, expected, "{filter}");
     }
-    let changes = market.fixture.node.rpc.agreements.changes(market.get(2).state.offeredBlock).unwrap();
-    assert_eq!(changes, ([3, 4].into(), market.fixture.node.storage.head().number()));
     market.fixture.use_key(OTHER_KEY);
     assert!(market.list(json!({"device": tag})).await.is_empty());
     market.wait_until(11);

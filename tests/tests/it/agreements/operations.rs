@@ -1,0 +1,165 @@
+//! Agreements on a development node, and on nodes that prune, crash, join from a snapshot or have a damaged index.
+use super::{
+    deal::{Deal, eventually, with},
+    market::{HOUR, Market, Visibility::*, prepare},
+    templates::{ENERGY, FREIGHT, closing, readings},
+};
+use crate::private::{
+    Steps,
+    network::{Member, now},
+};
+use alloy_primitives::{Bytes, U256};
+use eyre::{ContextCompat, ensure};
+use pervade_contracts::agreements::{
+    Decider,
+    IAgreements::{Advanced, Ruled, Stated},
+    Stage,
+};
+use pervade_tests::{
+    cluster::LocalCluster,
+    harness::{Change, NodeOptions, RunningNode},
+};
+use rocksdb::{DB, Options};
+use serde_json::json;
+use std::{fs, path::Path, time::Duration};
+
+const SYNC_MAX: Duration = Duration::from_secs(120);
+
+async fn metric(node: &RunningNode, name: &str) -> eyre::Result<f64> {
+    let url = format!("http://127.0.0.1:{}/metrics", node.metrics_port().wrap_err("no metrics")?);
+    let text = reqwest::get(url).await?.text().await?;
+    Ok(text.lines().find_map(|line| line.strip_prefix(name)).wrap_err(name.to_owned())?.trim().parse()?)
+}
+
+async fn wait_for_metric(node: &RunningNode, name: &str, expected: f64) -> eyre::Result<()> {
+    eventually(async || {
+        let value = metric(node, name).await?;
+        ensure!(value == expected, "{name} is {value}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<()> {
+    Steps::in_directory(async |root, _| {
+        let (broker, config) = prepare(root)?;
+        fs::write(root.join("gateway.toml"), config)?;
+        let options = NodeOptions::dev(&root.join("data")).arg("--gateway").arg(root.join("gateway.toml"));
+        let settings = ["--gcmode=full", "--history.blocks=16", "--history.chain=16", "--metrics=127.0.0.1:0"];
+        let node = RunningNode::start(&settings.iter().fold(options, |options, it| options.arg(it))).await?;
+        let member = |index| Member::of_development_node(root, &node, index);
+        let market = Market::new(broker, [member(0)?, member(1)?, member(2)?, member(3)?]).await?;
+
+        // This period ends while the chain is idle, and its counter has no reading after the end.
+        let (mut meter, rows) = (market.device(&market.north, Private).await?, readings());
+        meter.start = now() + 8 - 4 * HOUR as u64;
+        let cover = json!({ "sumInsured": "100.00", "strike": "20", "exit": "40", "unit": "mm" });
+        let flood = with(meter.offer("index-insurance", &["rain"], cover), json!({ "responseTime": "1s" }));
+        meter.report(&rows[..52]).await?;
+        Deal::agree(market.honest(), flood).await?.expect(&[10_000], Decider::Parties).await?;
+
+        let truck = market.device(&market.north, Public).await?;
+        truck.report(&rows[..11]).await?;
+        let deal = Deal::agree(market.honest(), truck.shipment("2000.00")).await?;
+        deal.wait_for_stage(0, Stage::Open).await?;
+        wait_for_metric(&node, r#"pervade_agreements_at_risk{reason="readings"}"#, 1.0).await?;
+        wait_for_metric(&node, r#"pervade_agreements_held_amount{currency="EUR"}"#, 200_000.0).await?;
+        let evaluations = metric(&node, "pervade_agreements_evaluations_total").await?;
+        for _ in 0..350 {
+            node.rpc.call("evm_mine", json!([])).await?;
+        }
+        let more = metric(&node, "pervade_agreements_evaluations_total").await? - evaluations;
+        ensure!(more <= 1.0, "empty blocks have caused {more} evaluations");
+        let has_first_block = async || node.rpc.call("eth_getBlockReceipts", json!(["0x1"])).await.is_ok();
+        ensure!(has_first_block().await, "the node has pruned the evidence");
+        truck.report(&rows[11..]).await?;
+        deal.expect(&[FREIGHT], Decider::Parties).await?;
+        wait_for_metric(&node, "pervade_agreements_open", 0.0).await?;
+        eventually(async || {
+            node.rpc.call("evm_mine", json!([])).await?;
+            ensure!(!has_first_block().await, "pruning has not resumed");
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_agreements_survive_crashes_new_validators_and_a_damaged_index() -> eyre::Result<()> {
+    Steps::in_directory(async |root, steps| {
+        let (mut cluster, market) = Market::start(root).await?;
+        steps.run("the carrier's node is down, and then delivers", Box::pin(outage(&market, &mut cluster))).await;
+        steps.run("a new validator rules", Box::pin(new_validator(&market, &mut cluster))).await;
+        Ok(())
+    })
+    .await
+}
+
+async fn outage(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
+    let (meter, rows) = (market.device(&market.north, Private).await?, readings());
+    meter.report(&rows[..34]).await?;
+    let deal = Deal::agree(market.honest(), meter.supply()).await?;
+    deal.wait_for(|it: &Advanced| it.period == 1).await?;
+    cluster.kill(market.retailer.index)?;
+    cluster.restart_in_place(market.retailer.index).await?;
+    cluster.kill(market.north.index)?;
+    meter.publish(&meter.messages(&rows[34..]).await?).await?;
+    cluster.restart_in_place(market.north.index).await?;
+    deal.expect(&ENERGY, Decider::Parties).await?;
+    let stated = deal.events::<Stated>().await?;
+    ensure!(stated.iter().filter(|it| it.statement.isHeld).count() == 2, "a restart repeats a statement: {stated:?}");
+    Ok(())
+}
+
+/// A founder is replaced by a validator that has joined from a snapshot, after the periods were closed.
+async fn new_validator(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
+    let Market { north, south, .. } = market;
+    let (device, parties) = (market.device(north, Public).await?, [north, south]);
+    device.report(&readings()).await?;
+    let [first, second] =
+        [Deal::agree(parties, closing(device.supply())).await?, Deal::agree(parties, closing(device.supply())).await?];
+    for deal in [&first, &second] {
+        deal.answer(south, 0, None).await?;
+        deal.wait_for_stage(1, Stage::Closed).await?;
+    }
+    let (founders, added) =
+        ([cluster.signer(0)?, cluster.signer(1)?, cluster.signer(2)?], cluster.prepare_validator()?);
+    let newcomer = cluster.signer(added)?;
+    north.transact(newcomer.address().into(), Bytes::new(), U256::from(10_u128.pow(20))).await?;
+    cluster.start_with(&[added], &["--syncmode=snap"]).await?;
+    cluster.catch_up(added, SYNC_MAX).await?;
+    ensure!(cluster.node(added).log().contains("snapshot download complete"), "the newcomer has all blocks");
+    Change::power(&newcomer, 1).pass(&north.rpc, &founders.each_ref(), SYNC_MAX).await?;
+    let voters = [&founders[0], &founders[1], &founders[2], &newcomer];
+    cluster.wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
+    Change::power(&cluster.signer(3)?, 0).pass(&north.rpc, &voters, SYNC_MAX).await?;
+    // Two founders hand their rulings to a key that no node has, so the third needs the newcomer.
+    for member in [north, south] {
+        member.run_as_admin(&format!("agreement agent {}", market.retailer.address())).await?;
+    }
+    cluster.wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
+    for deal in [&first, &second] {
+        if deal.id == second.id {
+            cluster.stop(added).await?;
+            erase_indexes(&cluster.datadir(added).join("db"))?;
+            cluster.restart_in_place(added).await?;
+        }
+        deal.answer(south, 1, Some(0)).await?;
+        deal.expect(&ENERGY, Decider::Arbiter).await?;
+        let rulings = deal.events::<Ruled>().await?;
+        ensure!(rulings.len() == 2 && rulings.iter().any(|it| it.account == newcomer.address()), "{rulings:?}");
+    }
+    Ok(())
+}
+
+/// Empties the indexes of logs and observations, but leaves the markers that call them complete.
+fn erase_indexes(path: &Path) -> eyre::Result<()> {
+    let columns = DB::list_cf(&Options::default(), path)?;
+    let database = DB::open_cf(&Options::default(), path, &columns)?;
+    for name in columns.iter().filter(|name| *name == "log_index" || name.starts_with("observation")) {
+        database.delete_range_cf(database.cf_handle(name).wrap_err("no column")?, &[][..], &[0xff; 128][..])?;
+    }
+    Ok(database.flush_wal(true)?)
+}
