@@ -257,7 +257,15 @@ groups:
         annotations:
           summary: "An agreement of {{ $labels.instance }} is at risk: {{ $labels.reason }}"
           description: "The node's log names the agreement and the remedy."
-          runbook: docs/concepts/agreements.md
+          runbook: docs/reference/agent.md
+      - alert: PervadeAgentFailing
+        expr: pervade_agreements_failing == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot settle agreements"
+          description: "Its agent cannot read an offer or send a transaction. The node's log has the reason."
+          runbook: docs/reference/agent.md
       - alert: PervadeSinkBehind
         expr: pervade_sink_lag_seconds > 900
         for: 5m

@@ -235,6 +235,14 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeAgreementAtRisk", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: an agent without funds
+    interval: 1m
+    input_series:
+      - { series: 'pervade_agreements_failing{job="pervade", instance="a"}', values: '0x5 1x15' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeAgentFailing", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a failing source
     interval: 1m
     input_series:
