@@ -97,10 +97,6 @@ interface IPrecompile {
         Readers,
         /// The number of open triggers on the private stream.
         PrivateTriggers,
-        /// The value of responseSeconds.
-        ResponseSeconds,
-        /// The number of leaves or trie nodes in the proof.
-        ProofItems,
         /// The number of the member's open challenges in the private stream.
         Challenges,
         /// The number of pending erasures of the private stream.

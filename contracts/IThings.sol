@@ -42,9 +42,8 @@ interface IThings is IPrecompile {
     /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
-    /// transferred the thing, or a private trigger has expired. Only private triggers get the last notice.
-    /// Approved: the stream's owner has approved the trigger.
-    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Approved }
+    /// transferred the thing.
+    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended }
 
     /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.
     /// NotAuthorized: its owner has no watch grant, or no permission to run scheduled calls.
@@ -193,7 +192,7 @@ interface IThings is IPrecompile {
 
     /// @notice The argument of a trigger's action: a firing or a notice.
     struct Firing {
-        FiringKind kind;
+        IThings.FiringKind kind;
         uint64 number;          // 1, 2, 3 and so on, without gaps. Zero for a notice.
         uint64 dropped;         // The number of firings that were dropped since the previous call.
         bytes32 thing;          // The device. For a trigger on a fleet, the instance.
@@ -506,8 +505,7 @@ interface IThings is IPrecompile {
     /// @return messages The number of skipped messages for which no Skipped notice has been queued yet.
     function skippedOf(uint256 triggerId) external view returns (uint64 messages);
     /// @notice Sums up the slots of an Exposure trigger that overlap the range from `fromTime` up to but excluding `toTime`.
-    /// @param thing The device. For a trigger on a fleet, the instance. For a private trigger, the tag.
-    /// @param subject For a private trigger, zero stands for its only subject.
+    /// @param thing The device. For a trigger on a fleet, the instance. A private trigger reverts, because only its reporter has the slots.
     /// @return exposedSeconds The length of the slots with a reading beyond the limit.
     /// @return coveredSeconds The length of the slots with any reading.
     /// @return totalSeconds The length of all slots.

@@ -138,7 +138,7 @@ pub enum Command {
     /// Manage fleets: groups of similar devices that share one subscription
     #[command(subcommand)]
     Fleet(FleetCommand),
-    /// Manage private streams: their readers, triggers, disclosures and erasures
+    /// Manage private streams: their readers, triggers and erasures
     #[command(subcommand)]
     Private(PrivateCommand),
     /// Pay according to readings: try terms, offer and accept them, and get bills and invoices

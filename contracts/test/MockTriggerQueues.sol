@@ -15,7 +15,7 @@ abstract contract MockTriggerQueues is MockStorage {
         IThings.Trigger config;
         IThings.TriggerStatus status;
         uint256 deposit;
-        uint64 expiry;                      // Zero unless the trigger is private.
+        bool isPrivate;
         uint64 firings;
         uint64 dropped;                     // Firings that were dropped and are not reported yet.
         uint64 missed;                      // Messages during the current suspension.
@@ -38,6 +38,11 @@ abstract contract MockTriggerQueues is MockStorage {
         if (_isFull(record)) {
             record.dropped++;
             return;
+        }
+        if (record.isPrivate) {
+            IThings.Trigger storage t = record.config;
+            if (t.kind != IThings.TriggerKind.Exposure) (firing.value, firing.exponent) = (0, 0);
+            if (firing.subject != firing.thing && t.subject == 0 && t.otherThing == 0) firing.subject = 0;
         }
         firing.number = ++record.firings;
         _push(record, firing);

@@ -2,6 +2,7 @@
 pragma solidity ^0.8.24;
 
 import {IPrecompile} from "../IPrecompile.sol";
+import {IPrivateStreams} from "../IPrivateStreams.sol";
 import {ISemantics} from "../ISemantics.sol";
 import {IThings} from "../IThings.sol";
 import {MockMessage, MockReading, MockTriggerRules} from "./MockTriggerRules.sol";
@@ -33,25 +34,24 @@ abstract contract MockTriggers is MockTriggerRules {
     }
 
     function createTrigger(IThings.Trigger calldata trigger) external payable returns (uint256 triggerId) {
-        Record storage record = _create(trigger, 0);
-        _startTimers(record, _isFleet(trigger.thing));
-        return record.id;
+        return _create(trigger, false);
     }
 
-    /// @param expiry The expiry of a private trigger, or zero for an ordinary one.
-    function _create(IThings.Trigger memory trigger, uint64 expiry) internal returns (Record storage record) {
+    function _create(IThings.Trigger memory trigger, bool isPrivate) internal returns (uint256) {
         if (msg.sender.code.length == 0) revert IThings.CallerIsNotContract();
         _validate(trigger);
         if (_isPair(trigger.kind) && _fleetOf[trigger.otherThing] == trigger.thing) revert IThings.InvalidTrigger(IThings.TriggerFault.SameThing);
         if (_isPair(trigger.kind) && _isFleet(trigger.otherThing)) revert IThings.IsFleet(trigger.otherThing);
-        record = _triggers[++triggerCount];
+        Record storage record = _triggers[++triggerCount];
         (record.id, record.owner, record.status) = (triggerCount, msg.sender, IThings.TriggerStatus.Active);
-        (record.config, record.deposit, record.expiry) = (trigger, triggerDeposit(trigger), expiry);
+        (record.config, record.deposit, record.isPrivate) = (trigger, triggerDeposit(trigger), isPrivate);
         if (!_isAuthorized(record)) revert IPrecompile.NotAuthorized(msg.sender);
         if (_funds[msg.sender] + msg.value < record.deposit) revert IThings.Underfunded(record.deposit);
         _funds[msg.sender] = _funds[msg.sender] + msg.value - record.deposit;
         _deposits[msg.sender] += record.deposit;
         emit IThings.TriggerCreated(record.id, trigger.thing, msg.sender);
+        _startTimers(record, _isFleet(trigger.thing));
+        return record.id;
     }
 
     /// @notice Deletes a trigger. A caller other than its owner acts as the thing's owner.
@@ -63,8 +63,7 @@ abstract contract MockTriggers is MockTriggerRules {
         } else {
             if (_isTimed(record.config.kind)) revert IPrecompile.NotAuthorized(msg.sender);
             if (ended) revert IThings.TriggerEnded(triggerId);
-            if (record.expiry != 0) _requireNotHeld(record);
-            else _requireUnbound(record.config.thing, record.owner);
+            _requireUnbound(record.config.thing, record.owner);
             _end(record);
         }
         if (!ended) emit IThings.TriggerDeleted(triggerId);
@@ -99,6 +98,7 @@ abstract contract MockTriggers is MockTriggerRules {
     {
         IThings.Trigger storage t = _existing(triggerId).config;
         if (t.kind != IThings.TriggerKind.Exposure) revert IThings.NotExposure(triggerId);
+        if (_triggers[triggerId].isPrivate) revert IPrivateStreams.IsPrivate(t.thing);
         Track storage track = _states[triggerId].tracks[thing][subject];
         if (fromTime < t.startTime) fromTime = t.startTime;
         if (toTime > t.endTime) toTime = t.endTime;
@@ -154,7 +154,8 @@ abstract contract MockTriggers is MockTriggerRules {
     }
 
     /// @notice Makes `instance` an instance of `fleet`. Call this before creating triggers on the fleet.
-    function setFleet(bytes32 instance, bytes32 fleet) external {
+    function setFleet(bytes32 instance, bytes32 fleet) public {
+        if (_fleetOf[instance] == fleet) return;
         _fleetOf[instance] = fleet;
         _instancesOf[fleet].push(instance);
     }
@@ -202,14 +203,10 @@ abstract contract MockTriggers is MockTriggerRules {
         for (uint256 id = 1; id <= count; id++) {
             Record storage record = _triggers[id];
             if (!_isAuthorized(record)) _suspend(record, IThings.SuspensionReason.NotAuthorized);
-            if (record.expiry == 0) _checkTimers(record);
-            else if (record.expiry <= block.timestamp && record.status != IThings.TriggerStatus.Ended) _end(record);
+            _checkTimers(record);
             _deliver(record);
         }
     }
-
-    /// @dev Reverts if the stream's owner may not delete a private trigger.
-    function _requireNotHeld(Record storage record) internal view virtual;
 
     function _existing(uint256 triggerId) internal view returns (Record storage record) {
         record = _triggers[triggerId];
@@ -222,13 +219,12 @@ abstract contract MockTriggers is MockTriggerRules {
 
     function _watches(Record storage record, bytes32 thing) private view returns (bool) {
         IThings.Trigger storage t = record.config;
-        if (record.status == IThings.TriggerStatus.Ended || _isTimed(t.kind) || record.expiry != 0) return false;
+        if (record.status == IThings.TriggerStatus.Ended || _isTimed(t.kind)) return false;
         return t.thing == thing || t.thing == _fleetOf[thing] || (_isPair(t.kind) && t.otherThing == thing);
     }
 
     function _isAuthorized(Record storage record) private view returns (bool) {
         IThings.Trigger storage t = record.config;
-        if (record.expiry != 0) return true;
         return _isTimed(t.kind) || (_mayWatch(t.thing, record.owner) && (!_isPair(t.kind) || _mayWatch(t.otherThing, record.owner)));
     }
 

@@ -248,7 +248,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot store private batches or send their transactions"
-          description: "Statements, erasures, endorsements and refutations may be delayed. The node's log has the reason."
+          description: "Statements, erasures and firings may be delayed. The node's log has the reason."
           runbook: docs/reference/private-node.md
       - alert: PervadeAgreementAtRisk
         expr: pervade_agreements_at_risk > 0

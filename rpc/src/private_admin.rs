@@ -4,14 +4,14 @@
 use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
-    params::{Arguments, Fixed, Number},
+    params::{Arguments, Fixed},
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::B256;
 use jsonrpsee::server::RegisterMethodError;
 use pervade_private_streams::Store;
 use pervade_rpc_types::{
-    PRIVATE_SUBMISSION_BYTES_MAX, PrivateDefinition, PrivateDisclosures, PrivateKeyEnrollment, PrivateStaging,
-    PrivateStatus, PrivateSubmission,
+    PRIVATE_SUBMISSION_BYTES_MAX, PrivateDefinition, PrivateKeyEnrollment, PrivateStaging, PrivateStatus,
+    PrivateSubmission,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -93,11 +93,6 @@ pub trait PrivateStreams: Send + Sync {
     /// # Errors
     /// Returns an error if the node's member may not read the stream.
     fn tag(&self, stream: B256, device_id: &str) -> Result<Option<B256>, String>;
-    /// Returns the fewest disclosures that establish the facts that a trigger lacks.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such private trigger, or if the node's member may not read its device.
-    fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String>;
 }
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
@@ -121,10 +116,6 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getPrivateTag", 2, |api, arguments| {
         let (stream, device_id): (Fixed<32>, String) = (arguments.required(0)?, arguments.required(1)?);
         json(&service(api)?.tag(stream.into(), &device_id).map_err(failed)?)
-    })?;
-    heavy(module, "pervade_getPrivateDisclosures", 1, |api, arguments| {
-        let Number(trigger) = arguments.required(0)?;
-        json(&service(api)?.disclosures(trigger).map_err(failed)?)
     })
 }
 

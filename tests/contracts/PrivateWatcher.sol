@@ -10,10 +10,10 @@ contract PrivateWatcher is TriggerClient {
     mapping(uint256 triggerId => uint256) public firings;
 
     /// @notice Takes the arguments of `createPrivateTrigger`, and fills in the action.
-    function createPrivateTrigger(IThings.Trigger memory trigger, IPrivateStreams.Terms memory terms) external payable returns (uint256) {
+    function createPrivateTrigger(IThings.Trigger memory trigger, IPrivateStreams.Reporting memory reporting) external payable returns (uint256) {
         IThings.Trigger memory base = _silenceTrigger(trigger.thing, 0);
         (trigger.action, trigger.actionGas, trigger.maxFeePerGas) = (base.action, base.actionGas, base.maxFeePerGas);
-        return IPrivateStreams(address(TRIGGERS)).createPrivateTrigger{value: msg.value}(trigger, terms);
+        return IPrivateStreams(address(TRIGGERS)).createPrivateTrigger{value: msg.value}(trigger, reporting);
     }
 
     function deleteTrigger(uint256 triggerId) external {

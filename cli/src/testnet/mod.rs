@@ -8,7 +8,7 @@
 //!     genesis.json       a copy of the genesis file
 //!     validator.json     keystore of the consensus key
 //!     password.txt       password of the keystore
-//!     agent.json         keystore of the account that endorses and challenges for the member's private streams
+//!     agent.json         keystore of the account that reports and challenges for the member's private streams
 //!     agent-password.txt password of that keystore
 //!     api-keys.txt       an API key with the role `private`
 //!     nodekey            peer-to-peer identity

@@ -166,7 +166,7 @@ allowed-peers = [
 [validator]
 key = \"{KEYSTORE_FILE}\"
 
-# The member's account that endorses, refutes and challenges for private streams. The node stores the streams that
+# The member's account that reports firings and challenges for private streams. The node stores the streams that
 # `owners` share with it. List only the IDs of the members that you deal with, such as \"2,3\".
 [private]
 owners = \"{owners}\"

@@ -11,9 +11,7 @@ mod period;
 mod tests;
 mod trie;
 
-pub use crate::IPrivateStreams::{
-    BatchHeader, Disclosure, KeyProof, Mark, PrivateMessage, PrivateStream, Terms, Tombstone,
-};
+pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, Tombstone};
 pub use period::Period;
 pub use trie::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, proofs, root, verify};
 
@@ -23,7 +21,7 @@ use alloy_primitives::{Address, B256, Keccak256};
 
 /// The start of the on-chain ID of every private stream.
 pub const ID_PREFIX: &str = "urn:pervade:private:";
-/// The maximum number of messages of one device in a batch. A disclosure lists all of their leaves.
+/// The maximum number of messages of one device in a batch. A proof lists all of their leaves.
 pub const DEVICE_MESSAGES_MAX: usize = 256;
 /// The length of an hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
@@ -82,7 +80,7 @@ pub fn definition_hash(secret: B256, id: &str, document: &[u8]) -> B256 {
     hash(&[DEFINITION_DOMAIN, secret.as_slice(), &length(id.as_bytes()), id.as_bytes(), document])
 }
 
-/// A borrowed [`PrivateMessage`].
+/// A message as its gateway has delivered it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageRef<'a> {
     /// The time of the message in Unix milliseconds.
@@ -114,30 +112,6 @@ impl<'a> MessageRef<'a> {
             payloadHash: hash(&[self.payload]),
         };
         Some((signed, signature))
-    }
-}
-
-impl<'a> From<&'a PrivateMessage> for MessageRef<'a> {
-    fn from(message: &'a PrivateMessage) -> Self {
-        Self {
-            time_ms: message.timeMs,
-            mapping: message.mappingId,
-            possible_duplicate: message.possibleDuplicate,
-            payload: &message.payload,
-            signature: &message.signature,
-        }
-    }
-}
-
-impl From<MessageRef<'_>> for PrivateMessage {
-    fn from(message: MessageRef<'_>) -> Self {
-        Self {
-            timeMs: message.time_ms,
-            mappingId: message.mapping,
-            possibleDuplicate: message.possible_duplicate,
-            payload: message.payload.to_vec().into(),
-            signature: message.signature.to_vec().into(),
-        }
     }
 }
 

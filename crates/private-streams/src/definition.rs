@@ -4,7 +4,7 @@ use crate::{
     codec::{Put, Reader},
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::private::{self as hashes, KeyProof};
+use pervade_contracts::private as hashes;
 use serde_json::{Map, Value};
 use std::{collections::BTreeMap, fmt};
 
@@ -197,15 +197,6 @@ impl Device {
             Some(_) => hashes::blinded_id(self.salt, &self.id),
             None => hashes::instance_tag(stream, self.salt, &self.id),
         }
-    }
-
-    /// Returns the proof that the tag binds the key, which does not reveal the ID. It is empty if there is no key.
-    pub fn key_proof(&self, stream: B256) -> KeyProof {
-        self.key.as_ref().map_or_else(KeyProof::default, |key| KeyProof {
-            unkeyed: self.unkeyed(stream),
-            keyType: key.key_type() as u8,
-            key: key.as_bytes().to_vec().into(),
-        })
     }
 
     /// Computes the tag of a device of `stream` from untrusted values.

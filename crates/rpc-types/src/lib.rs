@@ -83,9 +83,8 @@ pub use {
         RetainedHistory, SourceLog,
     },
     private::{
-        DisclosedMessage, PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition,
-        PrivateDisclosures, PrivateKeyEnrollment, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus,
-        PrivateSubmission,
+        PRIVATE_SUBMISSION_BYTES_MAX, PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition,
+        PrivateKeyEnrollment, PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
     },
     protocol::{ProtocolStatus, ScheduledUpgrade, UpgradeReadiness},
     relay::{RelayedMessage, SignedStreamMessage},

@@ -75,7 +75,7 @@ pub struct PrivateStatus {
     pub member: Option<u32>,
     /// Whether the node has caught up with the chain and applied all erasures. Until then, it serves no private data.
     pub is_synced: bool,
-    /// The account with which the node endorses, challenges and erases, if it has one.
+    /// The account with which the node reports firings, challenges and erases, if it has one.
     #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
     pub account: Option<Address>,
     /// The reason why the node sends no transactions, or why its last one failed.
@@ -164,39 +164,6 @@ pub struct PendingPrivateErasure {
     pub last_day: u32,
 }
 
-/// The result of `pervade_getPrivateDisclosures`: the fewest messages that establish the facts that a trigger lacks.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct PrivateDisclosures {
-    /// The ID of the trigger.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub trigger_id: U256,
-    /// The messages that the calls make public, in order of time.
-    pub messages: Vec<DisclosedMessage>,
-    /// The calldata of each `disclose` transaction to the Things precompile. It is empty if no fact is missing.
-    #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Bytes>"))]
-    pub calls: Vec<Bytes>,
-    /// Whether more facts are missing than one response can establish. Send the calls, and then repeat the request.
-    pub has_more: bool,
-}
-
-/// A message that a disclosure makes public.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct DisclosedMessage {
-    /// The number of its batch.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub batch: U64,
-    /// The time of the message, in Unix milliseconds.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub time_ms: U64,
-    /// The payload.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Bytes"))]
-    pub payload: Bytes,
-}
-
 /// Implements `Debug` without the fields, so that private data cannot reach a log by accident.
 macro_rules! opaque_debug {
     ($($name:ident),*) => {$(
@@ -207,7 +174,7 @@ macro_rules! opaque_debug {
         }
     )*};
 }
-opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateStaging, PrivateDisclosures, DisclosedMessage);
+opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateStaging);
 
 /// The result of `pervade_enrollPrivateKeys`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,10 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
-use pervade_contracts::private::{BatchHeader, Mark, PrivateStream, Tombstone};
+use pervade_contracts::{
+    IThings::Firing,
+    private::{BatchHeader, PrivateStream, Tombstone},
+};
 use pervade_precompiles::{
     Frame, PrecompileError,
     things::{self, private},
@@ -14,7 +17,7 @@ use pervade_storage::{StateReader, StorageError};
 
 // Types that the queries take and return.
 pub use pervade_precompiles::things::private::{
-    Challenge, Claim, Decoder, Judge, PendingErasure, PrivateTrigger, Reader, Scope, Source, Unproven, scope,
+    Challenge, Decoder, Evaluator, PendingErasure, PrivateMessage, PrivateTrigger, Reader, Scope, scope,
 };
 
 /// The private streams in the state after one block.
@@ -86,7 +89,7 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::readers(frame, stream))
     }
 
-    /// Returns the member that an account acts for when it endorses, claims or challenges.
+    /// Returns the member that an account acts for when it reports or challenges.
     pub fn acting_member(&mut self, account: Address) -> Result<Option<u32>, StorageError> {
         self.read(|frame| pervade_precompiles::governance::acting_member(frame, account))
     }
@@ -96,36 +99,29 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.find(|frame| private::trigger(frame, id))
     }
 
-    /// Returns the triggers of a stream that are approved and have neither ended nor expired.
+    /// Returns the triggers of a stream that have not ended.
     pub fn open_triggers(&mut self, stream: B256) -> Result<Vec<PrivateTrigger>, StorageError> {
         self.read(|frame| private::open_triggers(frame, stream))
     }
 
-    /// Returns the marks for the next `endorse` call of a member, which are empty if it has nothing to add.
-    ///
-    /// The judge must have seen every batch with a block time before `complete_before`. Only silence depends on that.
-    pub fn to_endorse(
-        &mut self,
-        judge: &mut Judge,
-        member: u32,
-        complete_before: u64,
-    ) -> Result<Vec<Mark>, StorageError> {
-        self.read(|frame| private::to_endorse(frame, judge, member, complete_before))
+    /// Starts the evaluation of a private trigger at a Unix second.
+    pub fn evaluator(&mut self, id: U256, since: u64) -> Result<Option<Evaluator>, StorageError> {
+        self.find(|frame| Evaluator::new(frame, id, since))
     }
 
-    /// Returns the fewest facts, oldest first, that the chain lacks to reach the judge's outcome.
-    pub fn unproven(&mut self, judge: &Judge, complete_before: u64) -> Result<Vec<Unproven>, StorageError> {
-        self.read(|frame| private::unproven(frame, judge, complete_before))
+    /// Calls [`Evaluator::message`].
+    pub fn evaluate(&mut self, it: &mut Evaluator, message: PrivateMessage<'_>) -> Result<Vec<Firing>, StorageError> {
+        self.read(|frame| it.message(frame, message))
+    }
+
+    /// Calls [`Evaluator::expire`].
+    pub fn expire_timers(&mut self, it: &mut Evaluator, before: u64) -> Result<Vec<(u64, Firing)>, StorageError> {
+        self.read(|frame| it.expire(frame, before))
     }
 
     /// Returns the earliest Unix time at which a deadline of `ISettlement` can pass, or `None` if it has passed.
     pub fn deadline_time(&mut self, deadline: u64) -> Result<Option<u64>, StorageError> {
         self.read(|frame| things::deadline_time(frame, deadline))
-    }
-
-    /// Returns the open claims of silence of a trigger.
-    pub fn claims(&mut self, trigger: U256) -> Result<Vec<Claim>, StorageError> {
-        self.read(|frame| private::claims(frame, trigger))
     }
 
     /// Returns the open challenges of a stream.

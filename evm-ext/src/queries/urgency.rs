@@ -46,7 +46,7 @@ pub fn is_urgent(
         | IThings::requestCall::SELECTOR
         | IFleetCommands::commandFleetCall::SELECTOR => element(arguments, 0).and_then(word).map(|it| [it].into()),
         IPrivateStreams::commitCall::SELECTOR => Some([first].into()),
-        IPrivateStreams::endorseCall::SELECTOR | IPrivateStreams::discloseCall::SELECTOR => {
+        IPrivateStreams::reportFiringsCall::SELECTOR => {
             trigger(spec, &state, number, first.into())?.map(|found| [found.trigger.thing].into())
         }
         IThings::queueCall::SELECTOR | IFleetCommands::updateDevicesCall::SELECTOR => {

@@ -118,10 +118,7 @@ section! {
 section! {
     /// The node's part in private streams.
     PrivateOptions => PrivateSettings (dev)
-    switches {
-        /// Endorse the facts of the member's private triggers [default: true]
-        endorse ["private.endorse", "PERVADE_PRIVATE_ENDORSE"] = true;
-    }
+    switches {}
     values {
         /// IDs of the other members whose streams the node stores if they name its member as a reader, or * for all
         /// [default: none]
@@ -134,17 +131,16 @@ section! {
         /// Number of the member's other nodes, if it lists that many, that store a batch before a gateway commits it
         /// [default: 1]
         replicas: usize ["private.replicas", "PERVADE_PRIVATE_REPLICAS", "N"] = 1;
-        /// Time for which the node tries to fetch a batch before it challenges the batch on chain, and waits for the
-        /// owner's endorsement before it claims a silence [default: 5m]
+        /// Time for which the node tries to fetch a batch before it challenges the batch on chain [default: 5m]
         challenge_delay: Period ["private.challenge-delay", "PERVADE_PRIVATE_CHALLENGE_DELAY", "DURATION"] = Period::seconds(300);
         /// Longest pause before a failed fetch or transaction is retried [default: 30s]
         retry_interval: Period ["private.retry-interval", "PERVADE_PRIVATE_RETRY_INTERVAL", "DURATION"] = Period::seconds(30);
-        /// Gas that the node may spend per hour and other member on endorsements, and again on other unpaid work
+        /// Gas that the node may spend per hour and other member on reports of firings, and again on other unpaid work
         /// [default: 200000000]
         gas_budget: u64 ["private.gas-budget", "PERVADE_PRIVATE_GAS_BUDGET", "GAS"] = 200_000_000;
     }
     optional {
-        /// Keystore (version 3) of an account of the node's member, with which the node endorses, challenges and
+        /// Keystore (version 3) of an account of the node's member, with which the node reports firings, challenges and
         /// erases. Without it, the node only reads. With --dev, defaults to the validator's account
         key: PathBuf ["private.key", "PERVADE_PRIVATE_KEY", "FILE"];
         /// ID of the member that the node acts for. The member must list the node's key [default: the member of

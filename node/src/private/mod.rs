@@ -6,7 +6,7 @@
 //!   state ────┤            ▼                    └─┬───┬─┘
 //!             │          peers ◄──── server ◄─────┘   │
 //!             └─► agent ◄─────────────────────────────┘
-//!                   └──► transactions: endorse, refute, claim, challenge, erase
+//!                   └──► transactions: report firings, challenge, erase
 //! ```
 //!
 //! # Invariants
@@ -15,7 +15,7 @@
 //!   none of their errors stops the node.
 //! - The store is the only thing that they persist. Everything else is rebuilt from it and from the state.
 //! - Private data is served only after the node has caught up and has recorded the stream's tombstones.
-//! - The agent never discloses a message.
+//! - The agent never reveals a reading.
 mod absences;
 mod admission;
 mod agent;

@@ -2,21 +2,20 @@
 use super::{
     PrivateError, Result,
     admission::{Admission, admitted},
-    agent::disclosures,
     chain::{Head, Identity, registered_definition, tag},
     evidence::Needs,
     replicas::Replicas,
-    settle::{record_tombstones, settle_staged},
+    settle::settle_staged,
     stream::StreamReport,
 };
 use crate::config::PrivateSettings;
-use alloy_primitives::{B256, U64, U256};
+use alloy_primitives::{B256, U64};
 use metrics::gauge;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
 use pervade_client::rpc_types::{
-    PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition, PrivateDisclosures, PrivateKeyEnrollment,
-    PrivateReader, PrivateStaging, PrivateStatus, PrivateStreamStatus, PrivateSubmission,
+    PendingPrivateErasure, PrivateBatchHeader, PrivateDefinition, PrivateKeyEnrollment, PrivateReader, PrivateStaging,
+    PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
@@ -346,24 +345,6 @@ impl PrivateStreams for PrivateService {
                 Some(_) => None,
                 None => self.store.device_by_id(id, device_id)?.map(|device| device.tag),
             })
-        })
-    }
-
-    fn disclosures(&self, trigger: U256) -> Result<PrivateDisclosures, String> {
-        for_client(|| {
-            let mut head = self.head()?;
-            if !self.is_synced() {
-                return Err(not_ready());
-            }
-            // The trigger may expire before an erasure ends, so it is enough that the erased messages are hidden.
-            let stream = head.state.trigger(trigger)?.map(|it| it.config.thing);
-            if let Some(stream) = stream.filter(|stream| self.store.statistics(*stream).batches > 0)
-                && !record_tombstones(&mut head, &self.store, stream)?
-            {
-                return Err(not_ready());
-            }
-            let member = self.member(&mut head)?;
-            disclosures(&mut head, &self.store, member, trigger)
         })
     }
 }

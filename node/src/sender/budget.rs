@@ -7,7 +7,7 @@ const REFILL_TIME: Duration = Duration::from_secs(3_600);
 /// The importance of a transaction, which determines how much of the budget it may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
-    /// A refutation of a false claim, the end of a challenge, or a step of an agreement. The budget does not apply.
+    /// The end of a challenge or a step of an agreement. The budget does not apply.
     Defense,
     /// A transaction that changes an outcome. It may use the whole budget.
     Outcome,

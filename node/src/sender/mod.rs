@@ -26,8 +26,8 @@ use tokio::sync::Mutex;
 const PENDING_MAX: usize = 16;
 /// The pause after the first failure of an action. It doubles with each further one, up to the retry interval.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
-/// The margins of a transaction. A call costs much more than estimated if the other party's endorsement comes first,
-/// because it then establishes facts and queues firings.
+/// The margins of a transaction. A call costs much more than estimated if the other party's statement comes first,
+/// or if a full queue of firings has room again.
 const PRICING: PricingPolicy = PricingPolicy { base_fee_multiplier: 2, gas_margin_divisor: 1, gas_margin: 300_000 };
 /// The highest tip, in wei per gas. Under a dynamic base fee, a validator can raise the suggested tip at no cost, to
 /// collect it or to put a statement above the node's fee cap.
@@ -63,7 +63,7 @@ pub(crate) struct Sender {
     node: LocalNode,
     pool: TxPool,
     gas_per_hour: u64,
-    /// The budgets by party, and by whether they are for endorsements. A hostile member can therefore neither disturb
+    /// The budgets by party, and by whether they are for reports. A hostile member can therefore neither disturb
     /// the dealings with others, nor prevent a challenge with a flood of triggers.
     budgets: BTreeMap<(u32, bool), Budget>,
     pause_max: Duration,
@@ -139,7 +139,7 @@ impl Sender {
         // The margins are rarely used, so only the estimate counts.
         let gas = call.gas_limit.saturating_sub(PRICING.gas_margin) / 2;
         call.gas_limit = action.gas_limit.map_or(call.gas_limit, |limit| limit.max(gas));
-        let (key, now) = ((action.party, matches!(action.subject, Subject::Endorsement { .. })), Instant::now());
+        let (key, now) = ((action.party, matches!(action.subject, Subject::Report { .. })), Instant::now());
         let budget = self.budgets.entry(key).or_insert_with(|| Budget::new(self.gas_per_hour, now));
         let fees = capped(sender.suggested_fees().await?);
         let priority = action.priority;

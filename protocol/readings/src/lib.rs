@@ -1,7 +1,7 @@
 //! Turns the message of a private device into readings.
 //!
 //! ```text
-//! message ──► signature ──► mapping ──► event times ──► queries, sinks, proof bundles, triggers, disclosures
+//! message ──► signature ──► mapping ──► event times ──► queries, sinks, proof bundles, triggers, agreements
 //! ```
 //!
 //! The chain, the nodes and the verifier of bundles all call [`read`], so they agree on each reading's time and trust

@@ -201,9 +201,9 @@ parameters! {
         private_gateways_max: u64,
         /// The maximum number of readers of a private stream. Each pair of a member and a device counts once.
         private_readers_max: usize,
-        /// The maximum number of open triggers on a private stream. One transaction must be able to check all of them.
+        /// The maximum number of open triggers on a private stream.
         private_triggers_max: usize,
-        /// The maximum number of marks or disclosures in one call.
+        /// The maximum number of firings in one report.
         private_items_max: usize,
         /// The maximum number of open challenges of one member in a private stream.
         private_challenges_max: usize,
@@ -211,8 +211,6 @@ parameters! {
         private_erasures_max: usize,
         /// The response time of a challenge, in seconds.
         challenge_seconds: u32,
-        /// The maximum response time of a private trigger, in seconds (30 days).
-        response_seconds_max: u32,
         /// The maximum number of accounts that one hold of an agreement lets read.
         hold_readers_max: usize,
         /// The maximum number of agreements' holds that an erasure or a challenge checks one by one. If more apply, all

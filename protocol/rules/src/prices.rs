@@ -135,8 +135,6 @@ parameters! {
         member_name_word: u64,
         /// The gas per word of the calldata of `enroll`. Each word can become a string or a list in memory.
         enroll_word: u64,
-        /// Decoding one node of the trie proof of a private batch, in addition to hashing it.
-        trie_node: u64,
     }
 }
 

@@ -33,18 +33,8 @@ const READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// Kafka record.
 const DATA_BYTES_MAX: usize = 64 * 1024;
 /// The JSON names of `IThings.FiringKind`, in declaration order.
-const FIRING_KINDS: [&str; 10] = [
-    "triggered",
-    "cleared",
-    "dropped",
-    "skipped",
-    "suspended",
-    "resumed",
-    "reconfigured",
-    "ended",
-    "approved",
-    "disputed",
-];
+const FIRING_KINDS: [&str; 8] =
+    ["triggered", "cleared", "dropped", "skipped", "suspended", "resumed", "reconfigured", "ended"];
 
 /// The log that commits to a batch of a private stream.
 #[derive(Clone, Copy)]

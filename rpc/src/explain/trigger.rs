@@ -39,7 +39,8 @@ struct Watch {
     state: triggerOfReturn,
     /// The device of a private trigger.
     tag: Option<B256>,
-    is_approved: bool,
+    /// The member that reports the firings of a private trigger.
+    reporter: Option<u32>,
 }
 
 pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), RpcError> {
@@ -115,8 +116,8 @@ impl Watch {
         let view = api.storage().latest_view();
         let Some(state) = things::trigger(api.spec(), &view, view.number(), id)? else { return Ok(None) };
         let private = latest_state(api).trigger(id)?;
-        let is_approved = private.as_ref().is_none_or(|private| private.approved_at != 0);
-        Ok(Some(Self { id, state, tag: private.map(|private| private.terms.device), is_approved }))
+        let reporter = private.as_ref().map(|it| it.reporting.reporter);
+        Ok(Some(Self { id, state, tag: private.map(|it| it.reporting.device).filter(|it| !it.is_zero()), reporter }))
     }
 
     fn examine(&self, api: &Api, matcher: Option<&Matcher<'_>>, calls_max: usize) -> Result<[Finding; 3], RpcError> {
@@ -130,9 +131,9 @@ impl Watch {
             fault,
             idle: idle.filter(|_| needs_readings(config)),
         };
-        let fix = match self.tag {
-            Some(_) => "if it should have fired, check the agents of both parties with `pervade private status`",
-            None => "if it should have fired, check its limit, exponent, duration and times",
+        let fix = match self.reporter {
+            Some(id) => format!("if it should have fired, run `pervade private status` on a node of member {id}"),
+            None => "if it should have fired, check its limit, exponent, duration and times".into(),
         };
         let idle = problem(unmet(config, &readings.unwrap_or_default()), fix).filter(|_| is_waiting);
         Ok([matched, Finding { count: Some(firings), fault: None, idle }, self.delivery(api, calls_max)?])
@@ -145,12 +146,8 @@ impl Watch {
             *firings > 0 && (*firings == u64::from(trigger.maxFirings) || matches!(trigger.kind, TriggerKind::AtTime));
         Ok(match status {
             TriggerStatus::Ended if is_complete => None,
-            TriggerStatus::Ended => problem(
-                "it was deleted or has expired, or its thing was retired or transferred",
-                "create a new trigger",
-            ),
-            _ if !self.is_approved => {
-                problem("the stream's owner has not approved it", "the owner runs `pervade private approve`")
+            TriggerStatus::Ended => {
+                problem("it was deleted, or its thing was retired or transferred", "create a new trigger")
             }
             TriggerStatus::Suspended => match newest::<TriggerSuspended>(api, &[&[self.id.into()]], 1)?
                 .pop()

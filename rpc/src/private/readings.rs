@@ -5,7 +5,7 @@ use alloy_primitives::{B256, Bytes};
 use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
 use pervade_private_streams::{
-    DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Span, StoredMessage,
+    DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Span, Store, StoredMessage,
 };
 use pervade_rpc_types::{GapReason, TrustLevel};
 use pervade_semantics::MappingCache;
@@ -56,17 +56,37 @@ impl Mappings {
         message.date(|time| decoder?.decode(B256::ZERO, time, &message.payload).ok())
     }
 
-    /// Returns whether a message has event times outside the span that its owner has declared.
+    /// Returns whether a valid message with the same identity was committed earlier. A copy has the same event times.
     ///
     /// # Errors
-    /// Returns an error if the state cannot be read.
-    pub fn is_misdated(
+    /// Returns an error if the state or the store cannot be read.
+    pub fn is_replay<E: From<StorageError> + From<pervade_private_streams::Error>>(
         &mut self,
         state: &mut PrivateState<'_, StateView>,
+        domain: SigningDomain,
+        store: &Store,
+        stream: B256,
         stored: &StoredMessage,
-    ) -> Result<bool, StorageError> {
-        self.load(state, stored.message.mapping)?;
-        Ok(!stored.span.contains(self.date(&stored.message)))
+        id: SignedId,
+    ) -> Result<bool, E> {
+        let (at, times_ms) = (stored.position, stored.span.times_ms());
+        // Nothing in its own batch precedes a device's first message, so that batch need not be read again.
+        let batches = 0..=at.batch.saturating_sub(u64::from(at.index == 0));
+        let mut query = DeviceQuery { times_ms, batches, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
+        loop {
+            let page = store.device_messages(stream, &query)?;
+            for earlier in page
+                .messages
+                .iter()
+                .filter(|it| it.position < at && it.message.claimed_id() == stored.message.claimed_id())
+            {
+                if self.read(state, domain, earlier)?.is_ok_and(|readings| readings.signed == Some(id)) {
+                    return Ok(true);
+                }
+            }
+            let Some(last) = page.messages.last().filter(|_| page.has_more) else { return Ok(false) };
+            query.after = Some(last.cursor());
+        }
     }
 
     /// Returns the readings of a message on the chain `domain`, or the reason why it has none. It may be a replay.
@@ -112,28 +132,6 @@ impl PrivateView<'_> {
         Ok(self.mappings.read(&mut self.state, self.api.spec().signing_domain(), stored)?)
     }
 
-    /// Returns whether a valid message with the same identity was committed earlier. A copy has the same event times.
-    fn is_replay(&mut self, stream: B256, stored: &StoredMessage, id: SignedId) -> Result<bool, RpcError> {
-        let (at, times_ms) = (stored.position, stored.span.times_ms());
-        // Nothing in its own batch precedes a device's first message, so that batch need not be read again.
-        let batches = 0..=at.batch.saturating_sub(u64::from(at.index == 0));
-        let mut query = DeviceQuery { times_ms, batches, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
-        loop {
-            let page = self.store().device_messages(stream, &query)?;
-            for earlier in page
-                .messages
-                .iter()
-                .filter(|it| it.position < at && it.message.claimed_id() == stored.message.claimed_id())
-            {
-                if self.read(earlier)?.is_ok_and(|readings| readings.signed == Some(id)) {
-                    return Ok(true);
-                }
-            }
-            let Some(last) = page.messages.last().filter(|_| page.has_more) else { return Ok(false) };
-            query.after = Some(last.cursor());
-        }
-    }
-
     /// Returns the observations of a message, which have no transaction or log yet. A replay has none. Neither has an
     /// invalid message, which is noted as a gap.
     pub(crate) fn decode(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, RpcError> {
@@ -147,8 +145,9 @@ impl PrivateView<'_> {
             self.gaps.push(gap(reason, Some(source), span.first_ms..span.last_ms.saturating_add(1)));
             Readings::default()
         });
+        let (domain, store) = (self.api.spec().signing_domain(), self.store());
         if let Some(id) = signed
-            && self.is_replay(stream, stored, id)?
+            && self.mappings.is_replay::<RpcError>(&mut self.state, domain, store, stream, stored, id)?
         {
             return Ok(Vec::new());
         }

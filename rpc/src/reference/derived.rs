@@ -1,7 +1,7 @@
 //! Derives the schemas of results from the types in `pervade-rpc-types`.
 use pervade_rpc_types::{
     AggregatePage, ConsumptionPage, CustomerDevice, EventPage, GatewayStreams, ObservationPage, PrivateDefinition,
-    PrivateDisclosures, PrivateStaging, PrivateStatus, RegisteredThing, RequestPage, ThingPage, TypedDataDomain,
+    PrivateStaging, PrivateStatus, RegisteredThing, RequestPage, ThingPage, TypedDataDomain,
 };
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value};
@@ -27,7 +27,6 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<pervade_rpc_types::PathExplanation>();
     generator.subschema_for::<PrivateStaging>();
     generator.subschema_for::<PrivateDefinition>();
-    generator.subschema_for::<PrivateDisclosures>();
     generator.subschema_for::<PrivateStatus>();
     generator.subschema_for::<RegisteredThing>();
     generator.subschema_for::<RequestPage>();

@@ -83,10 +83,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
     account.view(THINGS_ADDRESS, &call).await?;
     let scope = args.device.as_deref().unwrap_or("the whole stream");
     print_field("erases", &format!("the readings of {scope}, {}", describe_days(call.firstDay, call.lastDay)));
-    print_field(
-        "keeps",
-        "messages not committed yet, backups, exports, disclosed readings, and copies that a reader has made",
-    );
+    print_field("keeps", "messages not committed yet, backups, exports, and copies that a reader has made");
     let warning = "a broker may hold copies for an earlier topic or gateway of the stream, which are published if it \
                    returns there; delete those sessions or queues at the broker";
     print_field("warning", warning);
@@ -97,9 +94,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
         true => {
             print_field("erased", "each node removes them when it reaches this block; see `pervade private status`")
         }
-        false => {
-            print_field("pending", "until the open triggers on these readings end; see `pervade private triggers`")
-        }
+        false => print_field("pending", "until the agreements on these readings end; see `pervade agreement list`"),
     }
     Ok(())
 }

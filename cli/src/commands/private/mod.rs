@@ -29,12 +29,8 @@ pub enum PrivateCommand {
     /// Add, remove and list the members that may read a stream
     #[command(subcommand)]
     Reader(readers::ReaderCommand),
-    /// List the triggers that are open or waiting for approval, with their terms
+    /// List the triggers that are open, with their conditions and reporters
     Triggers(triggers::TriggersArgs),
-    /// As a stream's owner, review a contract's trigger and approve it
-    Approve(triggers::TriggerArgs),
-    /// Establish a trigger's outcome by making the fewest necessary readings public, permanently
-    Prove(triggers::TriggerArgs),
     /// As a stream's owner, erase the readings of a device or of the whole stream from the nodes of all readers
     Erase(erasure::EraseArgs),
     /// As a stream's owner, have readings erased automatically after a number of days
@@ -65,8 +61,6 @@ pub fn run(command: &PrivateCommand) -> Result<(), NodeError> {
         PrivateCommand::Tag(args) => super::block_on(tag(args))?,
         PrivateCommand::Reader(command) => super::block_on(readers::run(command))?,
         PrivateCommand::Triggers(args) => super::block_on(triggers::list(args))?,
-        PrivateCommand::Approve(args) => super::block_on(triggers::approve(args))?,
-        PrivateCommand::Prove(args) => super::block_on(triggers::prove(args))?,
         PrivateCommand::Erase(args) => super::block_on(erasure::erase(args))?,
         PrivateCommand::Retention(args) => super::block_on(erasure::set_retention(args))?,
     }

@@ -16,7 +16,7 @@ pub(super) async fn run(node: &Remote) -> Result<(), NodeError> {
     }
     match status.account {
         Some(account) => print_field("account", &account.to_string()),
-        None => print_field("account", "none, so this node cannot endorse or challenge; set --private.key"),
+        None => print_field("account", "none, so this node cannot report firings or challenge; set --private.key"),
     }
     if !status.is_synced {
         print_field("warning", "the node is catching up, and serves no private data until it has");

@@ -1,4 +1,4 @@
-//! Describes the terms of a private trigger in words.
+//! Describes the condition of a private trigger in words.
 use alloy_primitives::{I256, Sign, hex};
 use pervade_contracts::IThings::{Comparison, Trigger, TriggerKind, TrustLevel};
 
@@ -11,7 +11,7 @@ pub(super) struct Quantity {
     pub(super) unit: String,
 }
 
-/// Describes when a trigger fires. All numbers are exact, because the owner's approval depends on them.
+/// Describes when a trigger fires. All numbers are exact.
 pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
     let amount = |number| format!("{} {}", decimal(number, trigger.exponent), quantity.unit).trim_end().to_owned();
     let beyond = || format!("{} is {} {}", quantity.name, comparison(trigger.comparison), amount(trigger.threshold));
@@ -24,7 +24,7 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
             let limits: Vec<_> =
                 limits.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect();
             let gap = (trigger.interval > 0).then(|| format!(", with readings at most {} s apart", trigger.interval));
-            format!("if both parties confirm that {} for {}{}", beyond(), limits.join(" or "), gap.unwrap_or_default())
+            format!("when {} for {}{}", beyond(), limits.join(" or "), gap.unwrap_or_default())
         }
         TriggerKind::Exposure if trigger.duration == 0 => format!("never, but counts the time in which {}", beyond()),
         TriggerKind::Exposure => format!("when {} for {} s in total", beyond(), trigger.duration),
@@ -38,6 +38,7 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
             }
         }
         TriggerKind::Silence => format!("when no message of the device is committed for {} s", trigger.duration),
+        TriggerKind::Colocated => format!("when the devices are within {} m", trigger.radiusMeters),
         other => format!("as a trigger of the kind {other:?}"),
     };
     match trigger.kind {
@@ -52,19 +53,6 @@ pub(super) fn condition(trigger: &Trigger, quantity: &Quantity) -> String {
         text += ", in messages that the device has signed and dated";
     }
     printable(text.as_bytes())
-}
-
-/// Describes what the facts of a trigger make public.
-pub(super) fn revealed(trigger: &Trigger) -> String {
-    match trigger.kind {
-        TriggerKind::Geofence => "the times at which the device enters and leaves the area".to_owned(),
-        TriggerKind::Silence => "the times at which the device falls silent and reports again".to_owned(),
-        TriggerKind::Published => "the time of each of these messages or readings".to_owned(),
-        TriggerKind::Exposure => {
-            format!("for every {} s, whether there are readings beyond and within the limit", trigger.interval)
-        }
-        _ => "the times at which the value crosses the limit".to_owned(),
-    }
 }
 
 /// Formats bytes as text if they are text, and otherwise in hex. Control characters could forge lines of the output.

@@ -12,7 +12,7 @@ use pervade_contracts::ISemantics;
 use pervade_gateway::MAPPING_TERM;
 use pervade_node::NodeError;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 sol! { function arm(bytes32 thing, bytes32 model, string property, int256 limit); }
@@ -20,7 +20,7 @@ sol! { function arm(bytes32 thing, bytes32 model, string property, int256 limit)
 /// Arguments of `pervade thing alarm`.
 #[derive(Debug, Args)]
 pub struct AlarmArgs {
-    /// URI of the thing, or its 0x-prefixed on-chain ID
+    /// URI of the thing or fleet, or its 0x-prefixed on-chain ID. If it is private, alarms reveal a time, but no value
     #[arg(value_name = "THING")]
     pub thing: String,
     /// IRI of a property of the thing's model, or its last part, such as temperature
@@ -80,13 +80,23 @@ async fn numeric_properties(account: &Account, thing: B256) -> Result<BTreeSet<N
     let invalid = |reason: &str| NodeError::Argument { name: "THING", reason: reason.to_owned() };
     let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
     let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
+    let mut used = mappings(&registered.description);
     if registered.private {
-        return Err(invalid(
-            "this contract receives values, which a private stream hides; write one that calls createPrivateTrigger",
-        ));
+        if let Some(fleet) = registered.fleet {
+            return Err(invalid(&format!("this contract watches a whole private fleet; name the fleet, {fleet}")));
+        }
+        // The description is next to the stream's secret, which should not travel for this.
+        let filter = if registered.private_fleet { "fleet" } else { "source" };
+        let query = json!([{ filter: thing, "private": true, "order": "newestFirst" }]);
+        let page: Value = account.node.call("pervade_getObservations", query).await?;
+        let found = page["observations"].as_array().into_iter().flatten();
+        used.extend(found.filter_map(|it| it["mappingId"].as_str()?.parse::<B256>().ok()));
+        if used.is_empty() {
+            return Err(invalid("it has no readings yet, which show its properties; wait for its first message"));
+        }
     }
     let mut found = BTreeSet::new();
-    for id in mappings(&registered.description) {
+    for id in used {
         let model = account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?.model;
         for property in account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await?.properties {
             if matches!(property.kind, ISemantics::ValueKind::Number | ISemantics::ValueKind::Counter) {
@@ -132,7 +142,6 @@ fn select<'a>(properties: &'a BTreeSet<NumericProperty>, name: &str) -> Result<&
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn limit_must_be_a_whole_number() {

@@ -84,8 +84,7 @@ fn readings_and_the_steps_before_a_command_follow_their_things_option() {
         IThings::publishCall { message: message.clone() }.abi_encode(),
         IPrivateStreams::commitCall { stream: thing, sequence: 1, root: B256::ZERO, count: 1, firstMs: 0, lastMs: 0 }
             .abi_encode(),
-        IPrivateStreams::endorseCall { triggerId: one, marks: Vec::new() }.abi_encode(),
-        IPrivateStreams::discloseCall { triggerId: one, disclosures: Vec::new() }.abi_encode(),
+        IPrivateStreams::reportFiringsCall { triggerId: one, from: 0, to: 0, firings: Vec::new() }.abi_encode(),
         write.abi_encode(),
         IFleetCommands::commandFleetCall { command: write.request_, devices: Vec::new() }.abi_encode(),
         IThings::queueCall { requestId: two, signature: Bytes::new() }.abi_encode(),

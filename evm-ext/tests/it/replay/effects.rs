@@ -84,7 +84,7 @@ impl EventNames {
             IThings::TriggerCreated::SIGNATURE_HASH
                 if input.starts_with(&IPrivateStreams::createPrivateTriggerCall::SELECTOR) =>
             {
-                Some(("TriggerKind", last_byte(input.get(4..)?, 5)?))
+                Some(("TriggerKind", last_byte(input.get(4..)?, 4)?))
             }
             IThings::TriggerCreated::SIGNATURE_HASH => Some(("TriggerKind", last_byte(input.get(4..)?, 1)?)),
             IThings::Requested::SIGNATURE_HASH if input.starts_with(&IThings::requestCall::SELECTOR) => {

@@ -3,11 +3,7 @@
 //! Each round derives the due [`Action`]s from the state and the store alone. An action that is lost, reverts or is
 //! preempted by another node of the member therefore needs no special handling: the next round finds it again, or not.
 mod challenges;
-mod evaluation;
-mod policy;
-mod scan;
-
-pub(super) use evaluation::disclosures;
+mod reporter;
 
 use super::{
     PrivateError, Result,
@@ -19,12 +15,11 @@ use crate::sender::{Action, Priority, Subject};
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
 use challenges::{Committed, Situation, Step};
-use evaluation::Evaluation;
 use pervade_chainspec::Rules;
 use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
-use pervade_evm_ext::private::{Claim, PrivateTrigger};
 use pervade_private_streams::Scope;
-use policy::{ClaimStep, Schedule};
+use pervade_rpc::PrivateProgress;
+use reporter::Reporter;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -33,6 +28,9 @@ use std::{
 
 /// The number of seconds by which the next block's time may be behind this host's clock without making a call revert.
 const CLOCK_MARGIN_SECONDS: u64 = 1;
+/// The most states and unreported firings of all triggers, at 100 to 300 bytes each. Beyond it, the largest trigger
+/// starts over.
+const STATES_MAX: usize = 1 << 22;
 
 /// The agent's caches. It only decides, and the sender sends.
 pub(super) struct Agent {
@@ -40,20 +38,16 @@ pub(super) struct Agent {
     streams: BTreeMap<B256, StreamDuties>,
     member: Option<u32>,
     is_catching_up: bool,
+    pub(super) states_max: usize,
 }
 
-/// The open triggers of a stream in which the member has a part.
+/// The open triggers of a stream that the member reports.
 #[derive(Default)]
 struct StreamDuties {
     /// The revision of the stream at which they were listed.
     revision: Option<u64>,
-    triggers: BTreeMap<U256, TriggerDuty>,
-}
-
-struct TriggerDuty {
-    evaluation: Evaluation,
-    /// Whether the member has endorsed everything that the judge has seen.
-    is_endorsed: bool,
+    ids: BTreeSet<U256>,
+    reporters: BTreeMap<U256, Reporter>,
 }
 
 /// The inputs and the result of a round.
@@ -61,8 +55,7 @@ struct Round<'a> {
     service: &'a PrivateService,
     head: Head<'a>,
     member: u32,
-    /// The revision of the store.
-    revision: u64,
+    progress: &'a PrivateProgress,
     /// The earliest time of the next block, in Unix seconds.
     now: u64,
     instant: Instant,
@@ -73,7 +66,7 @@ struct Round<'a> {
 
 impl Agent {
     pub(super) const fn new(service: Arc<PrivateService>) -> Self {
-        Self { service, streams: BTreeMap::new(), member: None, is_catching_up: false }
+        Self { service, streams: BTreeMap::new(), member: None, is_catching_up: false, states_max: STATES_MAX }
     }
 
     /// Returns whether the last round left batches unexamined, so that the next one should follow at once.
@@ -100,7 +93,7 @@ impl Agent {
             service: &service,
             head,
             member,
-            revision: progress.revision,
+            progress: &progress,
             now,
             instant,
             party: member,
@@ -111,6 +104,17 @@ impl Agent {
             match round.stream(*id, self.streams.entry(*id).or_default(), stream, report.problem.is_none()) {
                 Ok(is_catching_up) => self.is_catching_up |= is_catching_up,
                 Err(error) => problem = Some(error),
+            }
+        }
+        self.streams.retain(|id, _| report.streams.contains_key(id));
+        let mut all: Vec<_> = self.streams.values_mut().flat_map(|it| it.reporters.values_mut()).collect();
+        all.sort_by_key(|it| it.size());
+        let mut size = 0;
+        for reporter in all {
+            size += reporter.size();
+            if size > self.states_max {
+                tracing::warn!(trigger = %reporter.trigger.id, "private triggers need too much memory; starting one over");
+                problem = reporter.forget(&mut round.head).err().or(problem);
             }
         }
         round.actions.sort_by_key(|action| action.priority);
@@ -137,21 +141,16 @@ impl Round<'_> {
     fn stream(&mut self, id: B256, duties: &mut StreamDuties, report: &StreamReport, is_healthy: bool) -> Result<bool> {
         let Some(stream) = self.head.state.stream(id)? else { return Ok(false) };
         if duties.revision != Some(stream.revision) {
-            let mut open = self.head.state.open_triggers(id)?;
-            open.retain(|trigger| [trigger.owner_member, trigger.terms.counterparty].contains(&self.member));
-            let ids: BTreeSet<U256> = open.iter().map(|trigger| trigger.id).collect();
-            duties.triggers.retain(|id, _| ids.contains(id));
-            open.retain(|trigger| !duties.triggers.contains_key(&trigger.id));
-            for trigger in open {
-                let (id, evaluation) = (trigger.id, Evaluation::new(&mut self.head, trigger, stream.batches)?);
-                duties.triggers.insert(id, TriggerDuty { evaluation, is_endorsed: false });
-            }
+            let open = self.head.state.open_triggers(id)?.into_iter();
+            duties.ids = open.filter(|it| it.reporting.reporter == self.member).map(|it| it.id).collect();
+            duties.reporters.retain(|id, _| duties.ids.contains(id));
             duties.revision = Some(stream.revision);
         }
-        // One failure must not keep another trigger from being defended.
-        let mut result = Ok(());
-        for duty in duties.triggers.values_mut() {
-            result = self.trigger(duty, stream.batches).and(result);
+        // One failure must not keep another trigger from being reported.
+        let mut result = Ok(false);
+        for trigger in &duties.ids {
+            let advanced = self.trigger(*trigger, &mut duties.reporters);
+            result = result.and_then(|is_behind| Ok(advanced? || is_behind));
         }
         self.party = stream.member;
         if stream.member == self.member {
@@ -159,91 +158,31 @@ impl Round<'_> {
         } else {
             self.challenges(id, &stream, report, is_healthy)?;
         }
-        let is_behind = |duty: &TriggerDuty| {
-            self.now < duty.evaluation.judge.trigger().terms.expiry
-                && !duty.evaluation.scan.has_examined(stream.batches)
+        result
+    }
+
+    /// Evaluates a trigger, and returns whether there are batches left to examine.
+    fn trigger(&mut self, id: U256, reporters: &mut BTreeMap<U256, Reporter>) -> Result<bool> {
+        let (known, subject) = (reporters.remove(&id), Subject::Report { trigger: id });
+        let Some(trigger) = self.head.state.trigger(id)?.filter(|it| it.is_active) else { return Ok(false) };
+        self.party = self.head.state.stream(trigger.config.thing)?.map_or(self.member, |it| it.member);
+        if !trigger.is_authorized {
+            // An empty report makes the chain suspend or end the trigger.
+            let (from, to, firings) = (trigger.cursor, trigger.cursor, Vec::new());
+            self.act(subject, Priority::Outcome, &abi::reportFiringsCall { triggerId: id, from, to, firings });
+            return Ok(false);
+        }
+        let mut reporter = match known.filter(|it| it.trigger.active_since == trigger.active_since) {
+            Some(reporter) => reporter,
+            None => Reporter::new(&mut self.head, trigger.clone())?,
         };
-        result.map(|()| duties.triggers.values().any(is_behind))
-    }
-
-    fn trigger(&mut self, duty: &mut TriggerDuty, batches: u64) -> Result<()> {
-        let trigger = duty.evaluation.judge.trigger();
-        let (id, schedule) = (trigger.id, schedule(trigger));
-        if self.now >= schedule.expiry {
-            return Ok(());
+        reporter.trigger = trigger;
+        let is_behind = reporter.advance(&mut self.head, &self.service.store, self.progress)?;
+        if let Some(call) = reporter.report(&self.head, self.now) {
+            self.act(subject, Priority::Outcome, &call);
         }
-        self.party =
-            if trigger.owner_member == self.member { trigger.terms.counterparty } else { trigger.owner_member };
-        let advanced = duty.evaluation.advance(&mut self.head, &self.service.store, batches, self.revision);
-        // Silence grows without any message.
-        duty.is_endorsed &= matches!(advanced, Ok(false)) && !duty.evaluation.is_silence();
-        advanced?;
-        let complete_before = duty.evaluation.scan.complete_before(&mut self.head, batches)?;
-        if duty.evaluation.is_silence() {
-            self.silence(&duty.evaluation, complete_before)?;
-        }
-        if duty.is_endorsed || !self.service.settings.endorse {
-            return Ok(());
-        }
-        let marks = self.head.state.to_endorse(&mut duty.evaluation.judge, self.member, complete_before)?;
-        duty.is_endorsed = marks.is_empty();
-        if !duty.is_endorsed {
-            self.act(
-                Subject::Endorsement { trigger: id },
-                Priority::Outcome,
-                &abi::endorseCall { triggerId: id, marks },
-            );
-        }
-        Ok(())
-    }
-
-    /// Responds to the claims of a Silence trigger, and establishes the facts that the other party does not endorse.
-    fn silence(&mut self, evaluation: &Evaluation, complete_before: u64) -> Result<()> {
-        let trigger = evaluation.judge.trigger();
-        let (id, schedule, member) = (trigger.id, schedule(trigger), self.member);
-        let claims = self.head.state.claims(id)?;
-        for claim in &claims {
-            let refutation = evaluation.judge.refutation(claim);
-            match policy::claim_step(claim, member, refutation, self.now) {
-                Some(ClaimStep::Refute { batch }) => self.refute(trigger, batch, Priority::Defense)?,
-                // After a restart, the judge may not have reached the batch that contradicts the claim.
-                Some(ClaimStep::Conclude) if claim.time < complete_before => {
-                    let call = abi::concludeSilenceCall { triggerId: id, member };
-                    self.act(Subject::Claim { trigger: id }, Priority::Outcome, &call);
-                }
-                _ => {}
-            }
-        }
-        let mut may_claim = trigger.terms.counterparty == member
-            && policy::can_claim(schedule, self.now)
-            && claims.iter().all(|claim| claim.member != member);
-        let (delay, mut may_refute) = (self.service.settings.challenge_delay.0, true);
-        for unproven in self.head.state.unproven(&evaluation.judge, complete_before)? {
-            let time = unproven.mark.timeMs / 1_000;
-            match unproven.source {
-                _ if !policy::is_endorsement_overdue(time, schedule, delay, self.now) => break,
-                Some(source) if std::mem::take(&mut may_refute) => {
-                    self.refute(trigger, source.batch, Priority::Outcome)?
-                }
-                // The owner could refute this claim with a rejected message, again and again.
-                None if evaluation.committed.refutation(&Claim { member, time, deadline: 0 }).is_some() => {}
-                None if std::mem::take(&mut may_claim) => {
-                    let call = abi::claimSilenceCall { triggerId: id, time };
-                    self.act(Subject::Claim { trigger: id }, Priority::Outcome, &call);
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Proves that a batch has messages of the trigger's device. The proof contains only hashes.
-    fn refute(&mut self, trigger: &PrivateTrigger, batch: u64, priority: Priority) -> Result<()> {
-        if let Some(proof) = self.service.store.prove(trigger.config.thing, batch, trigger.terms.device)? {
-            let call = abi::refuteSilenceCall { triggerId: trigger.id, batch, proof: proof.nodes };
-            self.act(Subject::Refutation { trigger: trigger.id, batch }, priority, &call);
-        }
-        Ok(())
+        reporters.insert(id, reporter);
+        Ok(is_behind)
     }
 
     fn erasures(&mut self, stream: B256) -> Result<()> {
@@ -304,8 +243,4 @@ impl Round<'_> {
         }
         Ok(())
     }
-}
-
-fn schedule(trigger: &PrivateTrigger) -> Schedule {
-    Schedule { expiry: trigger.terms.expiry, response_seconds: trigger.terms.responseSeconds.into() }
 }

@@ -1,45 +1,42 @@
 //! Tests the agent's actions by executing them on the chain.
 use super::{
-    network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key, settings},
+    network::{AUDITOR, FEE, Network, OWNER, PROPERTY, READER, START, TestNode, key},
     replication::files_contain,
 };
-use crate::{
-    config::PrivateSettings,
-    private::{Request, agent::Agent},
-};
-use alloy_primitives::{B256, I256, U256, hex, keccak256};
+use crate::private::{Request, agent::Agent};
+use alloy_primitives::{Address, B256, I256, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_client::rpc_types::PrivateDefinition;
 use pervade_contracts::{
     IPrivateStreams as abi,
-    IThings::{Comparison, Trigger, TriggerKind},
+    IThings::{self, Comparison, FiringKind, Trigger, TriggerKind},
     OFFLINE_MAPPING, digest,
-    private::{MessageRef, Terms, day_of},
+    private::{MessageRef, Reporting, day_of},
 };
-use pervade_evm_ext::private::PrivateTrigger;
 use pervade_private_streams::{DeviceKey, Message, Scope, Span, decode_messages, encode_messages};
 use pervade_rpc::PrivateStreams;
 
 const NOTHING: [&str; 0] = [];
-const RESPONSE_SECONDS: u32 = 100;
+const REPORT: [&str; 1] = ["reportFirings"];
 /// The default of `--private.challenge-delay`, in seconds.
 const DELAY: u64 = 300;
 /// The response time of a challenge.
 const CHALLENGE_SECONDS: u64 = 600;
 const DEVICE_KEY: u32 = 77;
-const EXPIRY: u64 = START + 6_000;
 
 /// A node with its agent.
 pub(super) struct Party {
     pub(super) node: TestNode,
     agent: Agent,
+    /// The kind of each reported firing, and its time in seconds since the start.
+    reported: Vec<(FiringKind, u64)>,
 }
 
 impl Party {
     pub(super) fn new(node: TestNode) -> Self {
-        Self { agent: Agent::new(node.service.clone()), node }
+        Self { agent: Agent::new(node.service.clone()), node, reported: Vec::new() }
     }
 
     /// Runs a round, executes its actions, and returns the names of their functions.
@@ -48,18 +45,16 @@ impl Party {
         let (actions, problem) = self.agent.decide(network.time.get(), network.instant());
         assert!(problem.is_none(), "{problem:?}");
         for action in &actions {
+            let firings = abi::reportFiringsCall::abi_decode(&action.input).into_iter().flat_map(|it| it.firings);
+            self.reported.extend(firings.map(|it| (it.kind, (it.timeMs / 1_000).saturating_sub(START))));
             network.transact(self.node.member, THINGS_ADDRESS, U256::ZERO, action.input.to_vec());
         }
         actions.iter().map(|action| action.function).collect()
     }
-
-    fn trigger(&self, id: U256) -> PrivateTrigger {
-        self.node.service.head().unwrap().state.trigger(id).unwrap().unwrap()
-    }
 }
 
-/// Opens a trigger of [`READER`] on the device `a`, and returns its ID with the owner's and the reader's party.
-fn open(network: &Network, kind: TriggerKind, does_owner_endorse: bool) -> (U256, Party, Party) {
+/// Opens a trigger on `a` that [`READER`] reports. Returns its contract with the owner's and the reader's party.
+fn open(network: &Network, kind: TriggerKind) -> (Address, Party, Party) {
     let base = Trigger { thing: network.stream, ..Trigger::new(kind, [1, 2, 3, 4], 100_000, FEE) };
     let on_temperature = Trigger {
         model: network.model,
@@ -71,84 +66,78 @@ fn open(network: &Network, kind: TriggerKind, does_owner_endorse: bool) -> (U256
     };
     let trigger = match kind {
         TriggerKind::Silence => Trigger { duration: 500, ..base },
-        TriggerKind::Exposure => {
-            Trigger { startTime: START, endTime: START + 600, interval: 60, duration: 120, ..on_temperature }
-        }
         _ => on_temperature,
     };
     network.grant(READER, Some("a"), 0, u64::MAX);
-    let terms =
-        Terms { device: network.tag("a"), counterparty: READER, expiry: EXPIRY, responseSeconds: RESPONSE_SECONDS };
-    let create = abi::createPrivateTriggerCall { trigger, terms }.abi_encode();
-    let logs = network.transact(READER, network.deploy_forwarder(READER), U256::ONE << 70, create);
-    let id = logs.last().unwrap().topics()[1].into();
-    network.send(OWNER, &abi::approveTriggerCall { triggerId: id });
-    let settings = PrivateSettings { endorse: does_owner_endorse, ..settings() };
-    (
-        id,
-        Party::new(network.with_definition(network.node_with(OWNER, 0, settings))),
-        Party::new(network.node(READER, 0)),
-    )
+    let consumer = network.deploy_forwarder(READER);
+    network.send(OWNER, &IThings::grantCall { thing: network.stream, consumer, operations: 8, expiry: u64::MAX });
+    let reporting = Reporting { device: network.tag("a"), otherDevice: B256::ZERO, reporter: READER };
+    network.transact(
+        READER,
+        consumer,
+        U256::ONE << 70,
+        abi::createPrivateTriggerCall { trigger, reporting }.abi_encode(),
+    );
+    (consumer, Party::new(network.owner()), Party::new(network.node(READER, 0)))
 }
 
 #[test]
-fn both_parties_endorse_a_breach_once_and_others_do_not() {
+fn only_the_reporter_reports_and_each_excursion_counts_once_across_restarts() {
     let network = Network::new();
-    let (id, mut owner, mut reader) = open(&network, TriggerKind::Threshold, true);
+    let (_, mut owner, mut reader) = open(&network, TriggerKind::Threshold);
     network.grant(AUDITOR, None, 0, u64::MAX);
     network.commit(&owner.node, &[("a", 5), ("b", 99)]);
-    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[&owner.node])), (vec![], vec![]));
-
+    assert_eq!(reader.act(&network, &[&owner.node]), NOTHING);
     network.wait(10);
     network.commit(&owner.node, &[("a", 9)]);
-    assert_eq!(owner.act(&network, &[]), ["endorse"]);
-    assert_eq!((reader.act(&network, &[]), reader.trigger(id).changes), (vec![], 0), "the batch has not arrived");
+    assert_eq!([owner.act(&network, &[]), reader.act(&network, &[])], [NOTHING; 2], "the batch has not arrived");
     network.wait(1);
-    assert_eq!(reader.act(&network, &[&owner.node]), ["endorse"]);
-    assert_eq!(reader.trigger(id).changes, 1);
+    assert_eq!(Party::new(network.node(AUDITOR, 0)).act(&network, &[&owner.node]), NOTHING);
+    assert_eq!(reader.act(&network, &[&owner.node]), REPORT);
 
-    drop(reader);
-    for mut party in [Party::new(network.node(READER, 0)), Party::new(network.node(AUDITOR, 0))] {
-        assert_eq!(party.act(&network, &[&owner.node]), NOTHING);
+    // The excursion outlasts what a restarted node evaluates again.
+    for _ in 0..4 {
+        network.wait(86_401);
+        network.commit(&owner.node, &[("a", 9)]);
+        reader.agent = Agent::new(reader.node.service.clone());
+        assert_eq!(reader.act(&network, &[&owner.node]), REPORT, "the cursor advances");
     }
-    assert_eq!(owner.act(&network, &[]), NOTHING);
+    assert_eq!(reader.reported, [(FiringKind::Triggered, 10)]);
+    network.commit(&owner.node, &[[("a", 1), ("a", 9)]; 65].concat());
+    for count in [65, 66, 66] {
+        reader.agent = Agent::new(reader.node.service.clone());
+        reader.act(&network, &[&owner.node]);
+        assert_eq!(reader.reported.len(), count);
+    }
 }
 
 #[test]
-fn both_parties_endorse_each_covered_or_exposed_slot_once() {
+fn reporter_reveals_nothing_without_the_grant_and_says_what_it_has_missed() {
     let network = Network::new();
-    let (_, mut owner, mut reader) = open(&network, TriggerKind::Exposure, true);
-    // Returns the marks that a party endorses, with their times in seconds since the start.
-    let endorse = |party: &mut Party| {
-        let (actions, problem) = party.agent.decide(network.time.get(), network.instant());
-        assert!(problem.is_none(), "{problem:?}");
-        let mut marks = Vec::new();
-        for action in actions {
-            let call = abi::endorseCall::abi_decode(&action.input).unwrap();
-            network.send(party.node.member, &call);
-            marks.extend(call.marks.iter().map(|mark| (mark.timeMs / 1_000 - START, mark.beyond)));
-        }
-        marks
-    };
-    // The first slot has two readings, and the third has none.
-    for (second, value, marks) in
-        [(10, 1, vec![(0, false)]), (59, 2, vec![]), (60, 1, vec![(60, false)]), (190, 9, vec![(180, true)])]
-    {
-        network.wait(START + second - network.time.get());
-        network.commit(&owner.node, &[("a", value)]);
-        assert_eq!(endorse(&mut owner), marks, "second {second}");
-        network.sync(&reader.node, &[&owner.node]);
-        assert_eq!(endorse(&mut reader), marks, "second {second}");
-        assert_eq!([owner.act(&network, &[]), reader.act(&network, &[])], [NOTHING; 2]);
+    let (consumer, owner, mut reader) = open(&network, TriggerKind::Threshold);
+    network.commit(&owner.node, &[("a", 1)]);
+    for (states_max, actions) in [(1, 0), (1, 0), (0, 0), (1, 1)] {
+        reader.agent.states_max = states_max;
+        assert_eq!(reader.act(&network, &[&owner.node]).len(), actions);
     }
+    network.grant(READER, Some("a"), 0, START + 1);
+    network.wait(10);
+    network.commit(&owner.node, &[("a", 9)]);
+    assert_eq!(reader.act(&network, &[&owner.node]), REPORT);
+
+    network.grant(READER, Some("a"), 0, u64::MAX);
+    network.commit(&owner.node, &[("a", 9)]);
+    network.send(OWNER, &IThings::grantCall { thing: network.stream, consumer, operations: 0, expiry: 0 });
+    assert_eq!([1, 0], [(); 2].map(|()| reader.act(&network, &[&owner.node]).len()));
+    assert_eq!(reader.reported, [(FiringKind::Skipped, 0); 2]);
 }
 
 #[test]
 fn reading_outside_its_declared_times_does_not_count() {
     let network = Network::new();
-    let (_, owner, mut reader) = open(&network, TriggerKind::Published, false);
+    let (_, owner, mut reader) = open(&network, TriggerKind::Published);
     network.wait(100);
-    for (declared_age, actions) in [(0, &[][..]), (50, &["endorse"])] {
+    for (declared_age, actions) in [(0, &[][..]), (50, &REPORT)] {
         network.ages.set(vec![50]);
         let sent = network.submission(&owner.node, &[("a", 5)]);
         let (sequence, messages) = (sent.sequence.to(), decode_messages(&sent.messages).unwrap());
@@ -196,24 +185,21 @@ fn commit_signed(network: &Network, node: &TestNode, signer: u32, time: u64, cha
 #[test]
 fn forgeries_replays_bad_payloads_and_death_certificates_do_not_end_a_silence() {
     let network = with_signing_device();
-    let (id, mut owner, mut reader) = open(&network, TriggerKind::Silence, true);
+    let (_, mut owner, mut reader) = open(&network, TriggerKind::Silence);
     network.wait(10);
     commit_signed(&network, &owner.node, DEVICE_KEY, START + 10, |_| ());
     network.wait(400);
     commit_signed(&network, &owner.node, DEVICE_KEY, START + 10, |_| ());
-    commit_signed(&network, &owner.node, DEVICE_KEY, START - 1, |_| ());
     commit_signed(&network, &owner.node, DEVICE_KEY, START + 401, |it| it.payload = "{garbled".into());
     commit_signed(&network, &owner.node, DEVICE_KEY, START + 402, |it| it.mapping = OFFLINE_MAPPING);
     commit_signed(&network, &owner.node, DEVICE_KEY + 1, START + 403, |_| ());
     commit_signed(&network, &owner.node, DEVICE_KEY + 1, START + 404, |it| it.mapping = B256::ZERO);
     network.commit(&owner.node, &[("a", 1)]);
     network.wait(101 + DELAY);
-    for changes in [1, 2] {
-        assert_eq!(reader.act(&network, &[&owner.node]), ["endorse"], "a claim could be refuted");
-        assert_eq!((owner.act(&network, &[]), reader.trigger(id).changes), (vec!["endorse"], changes));
-        commit_signed(&network, &owner.node, DEVICE_KEY, network.time.get(), |_| ());
-        network.wait(1);
-    }
+    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[&owner.node])), (vec![], REPORT.to_vec()));
+    commit_signed(&network, &owner.node, DEVICE_KEY, network.time.get(), |_| ());
+    reader.act(&network, &[&owner.node]);
+    assert_eq!(reader.reported, [(FiringKind::Triggered, 510), (FiringKind::Cleared, 811)]);
 }
 
 #[test]
@@ -230,60 +216,6 @@ fn replacement_of_a_lost_definition_must_keep_the_keys_of_stored_devices() {
     assert!(put(definition.encode()).unwrap_err().contains("lose its own"));
 }
 
-#[test]
-fn reader_proves_a_signed_breach_without_revealing_the_id_and_ignores_forged_ones() {
-    let network = with_signing_device();
-    let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, false);
-    for (signer, actions) in [(DEVICE_KEY + 1, &[][..]), (DEVICE_KEY, &["endorse"])] {
-        commit_signed(&network, &owner.node, signer, START, |_| ());
-        assert_eq!(reader.act(&network, &[&owner.node]), actions);
-    }
-    let call = reader.node.service.disclosures(id).unwrap().calls.remove(0);
-    assert!(!call.windows(32).any(|word| word == network.definition.device("a").salt.as_slice()));
-    network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
-    assert_eq!(reader.trigger(id).changes, 1);
-}
-
-#[test]
-fn reader_proves_denied_breaches_with_one_reading_per_change_of_side() {
-    let network = Network::new();
-    let (id, mut owner, mut reader) = open(&network, TriggerKind::Threshold, false);
-    for readings in [&[("a", 1)][..], &[("a", 2), ("a", 9), ("a", 10), ("b", 11)], &[("a", 3)], &[("a", 12)]] {
-        network.commit(&owner.node, readings);
-        network.wait(60);
-    }
-    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[&owner.node])), (vec![], vec!["endorse"]));
-    let outsider = network.node(AUDITOR, 0);
-    network.sync(&outsider, &[]);
-    assert!(outsider.service.disclosures(id).unwrap_err().contains("may not read"));
-
-    let found = reader.node.service.disclosures(id).unwrap();
-    let payloads: Vec<_> = found.messages.iter().map(|message| String::from_utf8_lossy(&message.payload)).collect();
-    assert_eq!(payloads, [r#"{"t":9,"age":0}"#, r#"{"t":3,"age":0}"#, r#"{"t":12,"age":0}"#]);
-    for call in &found.calls {
-        network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
-    }
-    assert!(reader.node.service.disclosures(id).unwrap().calls.is_empty());
-}
-
-#[test]
-fn either_party_refutes_a_false_claim_of_silence() {
-    let network = Network::new();
-    let (id, mut owner, mut reader) = open(&network, TriggerKind::Silence, true);
-    network.wait(300);
-    network.commit(&owner.node, &[("a", 1)]);
-    network.wait(300);
-    let claim = abi::claimSilenceCall { triggerId: id, time: START + 550 };
-    network.send(READER, &claim);
-    assert_eq!(owner.act(&network, &[]), ["refuteSilence"]);
-    network.send(OWNER, &claim);
-    assert_eq!(reader.act(&network, &[&owner.node]), ["refuteSilence"]);
-    assert_eq!(
-        (reader.node.service.head().unwrap().state.claims(id).unwrap(), reader.trigger(id).changes),
-        (vec![], 0)
-    );
-}
-
 /// Erases the first day of a device.
 fn erase(network: &Network, device: &str) {
     let (stream, device, day) = (network.stream, network.tag(device), day_of(START));
@@ -291,26 +223,10 @@ fn erase(network: &Network, device: &str) {
 }
 
 #[test]
-fn owner_refutes_a_false_claim_of_silence_during_an_erasure() {
-    let network = Network::new();
-    let (id, mut owner, _) = open(&network, TriggerKind::Silence, true);
-    network.commit(&owner.node, &[("b", 1)]);
-    owner.node.start_backup();
-    erase(&network, "b");
-    assert_eq!(owner.act(&network, &[]), NOTHING);
-    network.wait(300);
-    network.commit(&owner.node, &[("a", 1)]);
-    network.wait(300);
-    network.send(READER, &abi::claimSilenceCall { triggerId: id, time: START + 550 });
-    assert_eq!(owner.act(&network, &[]), ["refuteSilence"]);
-    assert_eq!(owner.node.service.store.tombstone_count(network.stream), 0);
-}
-
-#[test]
-fn reader_proves_a_breach_during_an_erasure_and_stores_nothing_that_is_erased() {
+fn reader_reports_a_breach_during_an_erasure_and_stores_nothing_that_is_erased() {
     const ERASED: &str = "urn:truck:to-be-forgotten";
     let network = Network::new();
-    let (id, owner, mut reader) = open(&network, TriggerKind::Threshold, false);
+    let (_, owner, mut reader) = open(&network, TriggerKind::Threshold);
     network.grant(READER, None, 0, u64::MAX);
     network.commit(&owner.node, &[("b", 1)]);
     network.sync(&reader.node, &[&owner.node]);
@@ -327,46 +243,36 @@ fn reader_proves_a_breach_during_an_erasure_and_stores_nothing_that_is_erased() 
     let stale = owner.node.respond(reader.node.id, &request);
     erase(&network, ERASED);
     network.sync_over(&reader.node, &|_, _| Some(stale.clone()));
-    assert_eq!(reader.act(&network, &[]), ["endorse"]);
+    assert_eq!(reader.act(&network, &[]), REPORT);
     assert!(!files_contain(&reader.node.directory, ERASED));
 
-    erase(&network, "c");
-    let call = reader.node.service.disclosures(id).unwrap().calls.remove(0);
-    network.transact(READER, THINGS_ADDRESS, U256::ZERO, call.to_vec());
     let (service, stream) = (reader.node.service.clone(), network.stream);
-    assert_eq!(reader.trigger(id).changes, 1);
-    assert_eq!((service.store.recorded_tombstones(stream), service.store.tombstone_count(stream)), (3, 0));
+    assert_eq!((service.store.recorded_tombstones(stream), service.store.tombstone_count(stream)), (2, 0));
 
     reader.node.backup = None;
     network.sync(&reader.node, &[]);
-    assert_eq!((service.store.tombstone_count(stream), reader.node.values(network.tag("a"))), (3, vec![9]));
+    assert_eq!((service.store.tombstone_count(stream), reader.node.values(network.tag("a"))), (2, vec![9]));
 }
 
 #[test]
-fn counterparty_claims_and_concludes_a_silence_that_the_owner_does_not_endorse() {
+fn silence_waits_for_missing_batches_and_fires_on_an_idle_chain() {
     let network = Network::new();
-    let (id, mut owner, mut reader) = open(&network, TriggerKind::Silence, false);
+    let (_, owner, mut reader) = open(&network, TriggerKind::Silence);
     network.wait(400);
-    network.commit(&owner.node, &[("b", 1)]);
+    network.commit(&owner.node, &[("a", 1)]);
     network.wait(101);
     assert_eq!(reader.act(&network, &[]), NOTHING, "the missing batch may have a message");
     network.wait(1);
-    assert_eq!(reader.act(&network, &[&owner.node]), ["endorse"]);
-    network.wait(DELAY - 3);
-    assert_eq!(reader.act(&network, &[]), NOTHING);
-    network.wait(1);
-    assert_eq!(reader.act(&network, &[]), ["claimSilence"]);
-    network.wait(RESPONSE_SECONDS.into());
-    assert_eq!((owner.act(&network, &[]), reader.act(&network, &[])), (vec![], vec![]));
-    network.wait(1);
-    assert_eq!(reader.act(&network, &[]), ["concludeSilence"]);
-    assert_eq!((reader.act(&network, &[]), reader.trigger(id).changes), (vec![], 1));
+    assert_eq!(reader.act(&network, &[&owner.node]), NOTHING);
+    network.time.set(START + 902);
+    assert_eq!([1, 1, 0], [(); 3].map(|()| reader.act(&network, &[]).len()));
+    assert_eq!(reader.reported, [(FiringKind::Triggered, 900)]);
 }
 
 #[test]
 fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
     let network = Network::new();
-    let (_, owner, mut reader) = open(&network, TriggerKind::Threshold, true);
+    let (_, owner, mut reader) = open(&network, TriggerKind::Threshold);
     let withhold = |reader: &mut Party| {
         network.commit(&owner.node, &[("a", 1)]);
         for _ in 0..10 {
@@ -390,7 +296,8 @@ fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
     network.wait(DELAY);
     assert_eq!(reader.act(&network, &[]), ["declareDispute"]);
     network.wait(DELAY);
-    assert_eq!(reader.act(&network, &[]), NOTHING);
+    assert_eq!(reader.act(&network, &[]), REPORT);
+    assert_eq!(reader.reported, [(FiringKind::Skipped, 0)]);
     let status = reader.node.status();
     assert_eq!((status.missing, status.disputed, status.complete_block.to()), (1, 1, network.head()));
 
@@ -400,17 +307,13 @@ fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
 }
 
 #[test]
-fn owner_completes_held_erasures_and_enforces_retention() {
+fn a_trigger_delays_neither_an_erasure_nor_the_retention() {
     let network = Network::new();
-    let (_, mut owner, _) = open(&network, TriggerKind::Threshold, true);
+    let (_, mut owner, _) = open(&network, TriggerKind::Threshold);
     let (stream, a, b, day) = (network.stream, network.tag("a"), network.tag("b"), day_of(START));
     network.commit(&owner.node, &[("a", 1), ("b", 2)]);
     network.send(OWNER, &abi::eraseCall { stream, device: a, firstDay: day, lastDay: day });
     network.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
-    assert_eq!((owner.act(&network, &[]), owner.node.status().pending_erasures.len()), (vec![], 1));
-
-    network.wait(EXPIRY - START);
-    assert_eq!(owner.act(&network, &[]), ["completeErasure"]);
     assert_eq!((owner.act(&network, &[]), owner.node.values(a), owner.node.values(b)), (vec![], vec![], vec![2]));
     network.wait(2 * 86_400);
     assert_eq!(owner.act(&network, &[]), ["expire"]);

@@ -6,13 +6,7 @@ pub(crate) const THINGS: Functions = Functions {
     precompile: address!("0000000000000000000000000000000000007101"),
     added: &[
         (0x0138_c60d, "retryCallback(uint256)"),
-        (
-            0x01a9_cd2c,
-            "disclose(uint256,(uint64,(uint64,bytes32,bool,bytes,bytes),bytes32,bytes32[],bytes[],uint6\
-            4,(bytes32,uint8,bytes))[])",
-        ),
         (0x0316_7775, "arePublished(bytes32[],uint64[])"),
-        (0x105f_0d13, "endorse(uint256,(uint64,bool)[])"),
         (0x16ca_832d, "erase(bytes32,bytes32,uint32,uint32)"),
         (
             0x19e9_4b7e,
@@ -35,7 +29,6 @@ pub(crate) const THINGS: Functions = Functions {
         ),
         (0x2a4c_cee5, "challengeOf(uint256)"),
         (0x324e_03be, "requestOf(uint256)"),
-        (0x33ed_b720, "claimSilence(uint256,uint64)"),
         (0x3b38_6672, "ingest(bytes,bytes)"),
         (0x3c32_dea5, "offerTransfer(bytes32,address)"),
         (0x3eb2_a045, "setHold(uint256,bytes32,bytes32,uint64,uint64,address[])"),
@@ -62,7 +55,6 @@ pub(crate) const THINGS: Functions = Functions {
         ),
         (0x6a4c_3189, "declareDispute(bytes32,uint32,uint64)"),
         (0x6ba7_acdb, "setAllowance(address,uint128)"),
-        (0x6c45_5dbf, "refuteSilence(uint256,uint64,bytes[])"),
         (0x6f74_911f, "batchOf(bytes32,uint64)"),
         (0x70a0_8231, "balanceOf(address)"),
         (0x7132_541f, "registerPrivate(bytes32,bool,bytes32,address[])"),
@@ -80,6 +72,10 @@ pub(crate) const THINGS: Functions = Functions {
         (0x8bd0_60a5, "registerFleet(string,bytes)"),
         (0x8cd3_c109, "skippedOf(uint256)"),
         (0x8efc_0193, "enrollmentQuotaOf(bytes32)"),
+        (
+            0x8f47_158e,
+            "reportFirings(uint256,uint64,uint64,(uint8,uint64,uint64,bytes32,bytes32,int256,int8,uint64,bool)[])",
+        ),
         (0x9112_d131, "devicesOf(uint256)"),
         (0x940d_332d, "setRetention(bytes32,uint32)"),
         (0x95ec_5543, "commit(bytes32,uint64,bytes32,uint32,uint64,uint64)"),
@@ -89,12 +85,6 @@ pub(crate) const THINGS: Functions = Functions {
         (0x9cfb_2284, "enroll(bytes32,string[][])"),
         (0xa06c_5cca, "summaryOf(uint256)"),
         (0xa28a_2369, "challenge(bytes32,uint64,bytes32)"),
-        (
-            0xa439_1c87,
-            "createPrivateTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,u\
-            int64,uint8,int256,int8,uint256,uint32,uint64,uint64,uint32,int256[],uint32,uint32,bytes4,\
-            uint32,uint128),(bytes32,uint32,uint64,uint32))",
-        ),
         (0xa5f4_e1e4, "thingOf(bytes32)"),
         (0xa61e_0052, "gatewaysOf(bytes32)"),
         (0xa6b0_0f7e, "hasPassed(uint64)"),
@@ -116,17 +106,21 @@ pub(crate) const THINGS: Functions = Functions {
         (0xd507_1cbf, "setMinTrustLevel(bytes32,uint8)"),
         (0xd631_8710, "privateStreamOf(bytes32)"),
         (0xd7cc_4812, "pending(bytes32,uint256,uint256)"),
+        (
+            0xd7e8_4cca,
+            "createPrivateTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,u\
+            int64,uint8,int256,int8,uint256,uint32,uint64,uint64,uint32,int256[],uint32,uint32,bytes4,\
+            uint32,uint128),(bytes32,bytes32,uint32))",
+        ),
         (0xd81c_f67e, "completeErasure(bytes32,uint64)"),
         (0xda9c_c96a, "isOffline(bytes32)"),
         (0xded6_e96e, "report(uint256,uint16,bytes,bytes)"),
         (0xe165_0a83, "exposureOf(uint256,bytes32,bytes32,uint64,uint64)"),
         (0xe1b0_882c, "withdrawChallenge(bytes32,uint64)"),
         (0xe5d7_d8d5, "rotateKey(bytes32,uint8,bytes)"),
-        (0xe8da_4188, "approveTrigger(uint256)"),
         (0xf2d5_ebe0, "grantVersion(bytes32,address,uint8,uint64,uint32)"),
         (0xf3fe_f3a3, "withdraw(address,uint256)"),
         (0xf637_7577, "register(string,uint8,bytes,bytes,bytes)"),
-        (0xf81f_737c, "concludeSilence(uint256,uint32)"),
     ],
     removed: &[],
 };

@@ -116,7 +116,6 @@ pub(crate) const RULES: Rules = Rules {
         private_challenges_max: 16,
         private_erasures_max: 256,
         challenge_seconds: 600,
-        response_seconds_max: 2_592_000,
         hold_readers_max: 8,
         holds_checked_max: 256,
         heartbeat_seconds: 5,
@@ -187,7 +186,6 @@ pub(crate) const RULES: Rules = Rules {
         model_word: 40,
         member_name_word: 24,
         enroll_word: 24,
-        trie_node: 3_000,
     },
     work: WorkPrices {
         parse_byte: 12,

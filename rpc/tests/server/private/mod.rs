@@ -28,7 +28,7 @@ use pervade_private_streams::{Access, Commitment, Definition, DeviceKey, DeviceM
 use pervade_rpc::{
     AgreementHost, AgreementRecord, LocalCalls, MessageDates, PrivateProgress, PrivateStreams, RpcConfig,
 };
-use pervade_rpc_types::{PrivateDefinition, PrivateDisclosures, PrivateStaging, PrivateStatus, PrivateSubmission};
+use pervade_rpc_types::{PrivateDefinition, PrivateStaging, PrivateStatus, PrivateSubmission};
 use pervade_sinks::NodeClient;
 use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
 use serde_json::{Value, json, value::RawValue};
@@ -106,9 +106,6 @@ impl PrivateStreams for Service {
         unsupported()
     }
     fn tag(&self, _: B256, _: &str) -> Result<Option<B256>, String> {
-        unsupported()
-    }
-    fn disclosures(&self, _: U256) -> Result<PrivateDisclosures, String> {
         unsupported()
     }
 }

@@ -119,7 +119,6 @@ async fn query(rpc: &Rpc, streams: &[B256], devices: &[B256]) -> eyre::Result<Ha
             calls.push(("getEvents", filter(json!([thing]))));
         }
     }
-    calls.extend((1..=16_u64).map(|trigger| ("getPrivateDisclosures", json!([U64::from(trigger)]))));
     let mut haystack = Haystack::default();
     for (method, params) in calls {
         let response = rpc.call(&format!("pervade_{method}"), params).await;

@@ -134,7 +134,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     tokio::join!(
         steps.run("a threshold fires", triggers::threshold(scene)),
         steps.run("a geofence fires", triggers::geofence(scene)),
-        steps.run("a silence fires, and a false claim is refuted", triggers::silence(scene)),
+        steps.run("a silence fires twice", triggers::silence(scene)),
     );
     tokio::join!(
         steps.run("an auditor verifies one device and period", readers::audit(scene)),

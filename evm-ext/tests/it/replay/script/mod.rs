@@ -64,7 +64,7 @@ pub(crate) static PRIVATE: Network = Network {
     segments: &[
         Segment { name: "01-public-things", script: private::record_public },
         Segment { name: "02-private-streams", script: private::record_streams },
-        Segment { name: "03-private-triggers", script: private::record_facts },
+        Segment { name: "03-private-triggers", script: private::record_reports },
         Segment { name: "04-agreements", script: private::record_agreements },
         Segment { name: "05-fleet-commands", script: private::record_commands },
         Segment { name: "06-counts", script: private::record_counts },

@@ -1,10 +1,10 @@
 //! Erasures, the retention period, and the tombstones that both produce.
 use super::{
-    Hold, Key, Row, StreamRecord, Table, abi,
+    Key, Row, StreamRecord, Table, abi,
     table::{load_pair, store_pair},
 };
 use crate::{
-    Frame, PrecompileError,
+    Frame,
     error::{check_limit, no_value},
     things::{Result, custom},
 };
@@ -61,15 +61,17 @@ impl Row for Erasure {
 }
 
 impl StreamRecord {
-    /// Returns the revert for an erasure that one of the triggers' `holds` or an agreement forbids.
-    fn objection(&self, frame: &mut Frame<'_>, holds: &[Hold], erasure: &Erasure) -> Result<Option<PrecompileError>> {
+    /// Returns whether an agreement forbids an erasure.
+    fn forbids(&self, frame: &mut Frame<'_>, erasure: &Erasure) -> Result<bool> {
         // A message is erased as a whole, so holds on the days that it can reach into count too.
         let reach = self.counters(frame)?.max_span_days;
         let (first_day, last_day) = (erasure.first_day.saturating_sub(reach), erasure.last_day.saturating_add(reach));
-        match holds.iter().find(|hold| hold.is_on(erasure.device) && hold.covers_days(first_day, last_day)) {
-            Some(hold) => Ok(Some(hold.error())),
-            None => Ok(self.is_held(frame, erasure.device, first_day, last_day)?.then(|| self.under_agreement())),
-        }
+        self.is_held(frame, erasure.device, first_day, last_day)
+    }
+
+    /// Reverts if an agreement forbids retiring the stream.
+    pub(in crate::things) fn check_not_held(&self, frame: &mut Frame<'_>) -> Result<()> {
+        if self.first_held_day(frame)?.is_some() { Err(self.under_agreement()) } else { Ok(()) }
     }
 
     fn erasure_table(&self) -> Table<Erasure> {
@@ -104,9 +106,8 @@ impl StreamRecord {
         if retention_days == 0 || days.is_empty() {
             return Ok(0..0);
         }
-        let (holds, agreed) = (self.holds(frame)?, self.first_held_day(frame)?);
-        let held = holds.iter().map(|hold| day_of(hold.start_time)).chain(agreed);
-        Ok(days.start..held.map(|day| day.saturating_sub(counters.max_span_days)).fold(days.end, u32::min))
+        let held = self.first_held_day(frame)?.map_or(days.end, |day| day.saturating_sub(counters.max_span_days));
+        Ok(days.start..held.min(days.end))
     }
 }
 
@@ -132,8 +133,7 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
     let erasure = Erasure { id: settings.erasures, device, first_day: firstDay, last_day: lastDay };
     let event = abi::ErasureRequested { stream: stream.name, erasure: erasure.id, device, firstDay, lastDay };
     frame.emit(THINGS_ADDRESS, &event)?;
-    let holds = stream.holds(frame)?;
-    let is_complete = stream.objection(frame, &holds, &erasure)?.is_none();
+    let is_complete = !stream.forbids(frame, &erasure)?;
     if is_complete {
         stream.add_tombstone(frame, &erasure)?;
     } else {
@@ -148,9 +148,8 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
     let stream = StreamRecord::load(frame, call.stream)?;
     let (table, key) = (stream.erasure_table(), (U256::from(call.erasure), B256::ZERO));
     let erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
-    let holds = stream.holds(frame)?;
-    if let Some(error) = stream.objection(frame, &holds, &erasure)? {
-        return Err(error);
+    if stream.forbids(frame, &erasure)? {
+        return Err(stream.under_agreement());
     }
     table.remove(frame, key)?;
     stream.revise(frame)?;
@@ -193,10 +192,9 @@ pub fn tombstones(frame: &mut Frame<'_>, stream: B256, skip: u64) -> Result<Vec<
 pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<PendingErasure>> {
     let stream = StreamRecord::load(frame, stream)?;
     let erasures = stream.erasure_table().rows(frame)?;
-    let holds = if erasures.is_empty() { Vec::new() } else { stream.holds(frame)? };
     let pending = |erasure: &Erasure| -> Result<PendingErasure> {
         let Erasure { id, device, first_day, last_day } = *erasure;
-        let is_held = stream.objection(frame, &holds, erasure)?.is_some();
+        let is_held = stream.forbids(frame, erasure)?;
         Ok(PendingErasure { id, device, first_day, last_day, is_held })
     };
     erasures.iter().map(pending).collect()

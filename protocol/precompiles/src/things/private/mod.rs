@@ -7,7 +7,7 @@
 //!   +1      settings, +2 hash of the definition                          stream.rs
 //!   +6      mapping(gateway => its sequence number and index)            batches.rs
 //!   +7      table of readers                                             readers.rs
-//!   +9      table of triggers' holds                                     holds.rs
+//!   +9      table of open triggers                                       triggers/private
 //!   +11     table of challenges, +13 mapping(member => open challenges),
 //!           +14 mapping(member and batch => is disputed)                 challenges.rs
 //!   +15     table of pending erasures                                    erasure.rs
@@ -18,26 +18,22 @@ mod batches;
 mod challenges;
 mod decoder;
 mod erasure;
-mod holds;
 mod readers;
 mod stream;
 mod table;
 
-pub use super::triggers::private::{
-    Claim, Judge, PrivateTrigger, Source, Unproven, claims, open_triggers, to_endorse, trigger, unproven,
-};
+pub use super::triggers::private::{Evaluator, PrivateMessage, PrivateTrigger, open_triggers, trigger};
 pub(super) use agreement_holds::set_hold;
 pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
 pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
-pub(super) use holds::Hold;
 pub use readers::{Reader, Scope, readers, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};
 
-use super::{Result, custom, triggers, triggers::private as facts, uptime::Clock};
+use super::{Result, custom, triggers, triggers::private as reported, uptime::Clock};
 use crate::{Access, Frame, governance};
 use alloy_primitives::Bytes;
 use alloy_sol_types::SolCall;
@@ -61,14 +57,9 @@ pub(super) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
         abi::sequenceOfCall::SELECTOR => {
             frame.dispatch(View, |frame, call: abi::sequenceOfCall| sequence(frame, call.stream, call.gateway))
         }
-        abi::createPrivateTriggerCall::SELECTOR => frame.dispatch(Payable, facts::create),
-        abi::approveTriggerCall::SELECTOR => frame.dispatch(Write, facts::approve),
-        abi::privateTriggerOfCall::SELECTOR => frame.dispatch(View, facts::private_trigger_of),
-        abi::endorseCall::SELECTOR => frame.dispatch(Write, facts::endorse),
-        abi::discloseCall::SELECTOR => frame.dispatch(Write, facts::disclose),
-        abi::claimSilenceCall::SELECTOR => frame.dispatch(Write, facts::claim),
-        abi::refuteSilenceCall::SELECTOR => frame.dispatch(Write, facts::refute),
-        abi::concludeSilenceCall::SELECTOR => frame.dispatch(Write, facts::conclude),
+        abi::createPrivateTriggerCall::SELECTOR => frame.dispatch(Payable, reported::create),
+        abi::privateTriggerOfCall::SELECTOR => frame.dispatch(View, reported::private_trigger_of),
+        abi::reportFiringsCall::SELECTOR => frame.dispatch(Write, reported::report),
         abi::challengeCall::SELECTOR => frame.dispatch(Write, challenges::challenge),
         abi::withdrawChallengeCall::SELECTOR => frame.dispatch(Write, challenges::withdraw),
         abi::declareDisputeCall::SELECTOR => frame.dispatch(Write, challenges::declare_dispute),

@@ -126,20 +126,6 @@ impl StreamRecord {
         let overlaps = |reader: &Reader| batch.overlaps(reader.from_time, reader.to_time);
         Ok(self.has_reader(frame, member, device, overlaps)? || self.is_held_for(frame, member, device, batch)?)
     }
-
-    /// Reverts if an open trigger relies on the span that `reader` has just lost.
-    fn check_still_readable(&self, frame: &mut Frame<'_>, reader: &Reader) -> Result<()> {
-        for hold in self.holds(frame)? {
-            let times = hold.start_time..hold.expiry;
-            if hold.counterparty == reader.member
-                && hold.is_on(reader.device)
-                && !self.has_reader(frame, reader.member, hold.device, |other| other.covers(&times))?
-            {
-                return Err(hold.error());
-            }
-        }
-        Ok(())
-    }
 }
 
 pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Result<abi::setReaderReturn> {
@@ -148,15 +134,11 @@ pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Res
     governance::check_member(frame, member)?;
     let device = stream.selection(frame, call.device)?;
     let (table, reader) = (stream.reader_table(), Reader { member, device, from_time: fromTime, to_time: toTime });
-    let before = table.get(frame, reader.key())?;
     if fromTime < toTime {
         table.put(frame, &reader)?;
         check_limit(Limit::Readers, table.count(frame)?, frame.rules().limits.private_readers_max)?;
     } else {
         table.remove(frame, reader.key())?;
-    }
-    if before.is_some_and(|before| !reader.covers(&(before.from_time..before.to_time))) {
-        stream.check_still_readable(frame, &reader)?;
     }
     stream.revise(frame)?;
     frame.emit(THINGS_ADDRESS, &abi::ReaderSet { stream: stream.name, member, device, fromTime, toTime })?;

@@ -78,7 +78,7 @@ impl StreamRecord {
     }
 
     /// Returns the slot at an offset of the layout.
-    pub(super) fn slot(&self, index: u64) -> U256 {
+    pub(in crate::things) fn slot(&self, index: u64) -> U256 {
         offset(self.slot, index)
     }
 
@@ -110,7 +110,7 @@ impl StreamRecord {
     }
 
     /// Advances the revision, which tells nodes to read the stream's tables again.
-    pub(super) fn revise(&self, frame: &mut Frame<'_>) -> Result<()> {
+    pub(in crate::things) fn revise(&self, frame: &mut Frame<'_>) -> Result<()> {
         let settings = self.settings(frame)?;
         self.set_settings(frame, settings)
     }

@@ -9,11 +9,11 @@ use crate::{
     things::{
         CALLBACK_OVERHEAD_GAS_WORST,
         IThings::{self, Trigger, TriggerFault, TriggerKind},
-        Result, custom,
+        Result, TrustLevel, custom,
     },
 };
 use alloy_primitives::{B256, U256};
-use pervade_contracts::{IPrecompile::Limit, Rules};
+use pervade_contracts::{IPrecompile::Limit, OFFLINE_MAPPING, Rules};
 use pervade_semantics::ValueKind;
 
 /// The number of calls that the deposit pays for: a `Suspended` and an `Ended` notice.
@@ -92,6 +92,14 @@ pub(super) fn matches_messages(config: &Trigger) -> bool {
     matches!(config.kind, TriggerKind::Published | TriggerKind::Silence) && config.property.is_zero()
 }
 
+/// Returns whether a message passes the filters that apply to all of its readings.
+pub(super) fn accepts(config: &Trigger, trust_level: TrustLevel, mapping: B256, model: B256) -> bool {
+    trust_level as u8 >= config.minTrustLevel as u8
+        && passes(config.mappingId, mapping)
+        && (config.property.is_zero() || config.model == model)
+        && (config.kind != TriggerKind::Silence || mapping != OFFLINE_MAPPING)
+}
+
 /// Returns whether a reading has the trigger's subject, property, type and period.
 pub(super) fn matches(config: &Trigger, reading: &Reading) -> bool {
     let has_type = match config.kind {
@@ -109,6 +117,6 @@ pub(super) fn matches(config: &Trigger, reading: &Reading) -> bool {
 }
 
 /// Returns whether a value passes a filter. Zero passes every value.
-pub(super) fn passes(filter: B256, value: B256) -> bool {
+fn passes(filter: B256, value: B256) -> bool {
     filter.is_zero() || filter == value
 }

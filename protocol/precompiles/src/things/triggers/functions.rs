@@ -20,6 +20,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IPrivateStreams::IsPrivate;
 
 pub(in crate::things) fn trigger_deposit(_: &mut Frame<'_>, call: IThings::triggerDepositCall) -> Result<U256> {
     Ok(definition::deposit(&call.trigger, DEPOSIT_CALLS))
@@ -68,6 +69,9 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
         }
         // The only public messages of a private stream are its commitments, which have no mapping and no readings.
         if !definition::matches_messages(&config) || !config.mappingId.is_zero() {
+            if thing.is_private() && *name == config.thing {
+                return private::create_admitted(frame, id, config, Default::default());
+            }
             thing.check_public(*name)?;
         }
         is_on_fleet = thing.kind() == EntryKind::Fleet;
@@ -116,9 +120,6 @@ pub(in crate::things) fn delete_trigger(
 }
 
 fn check_thing_owner_may_delete(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<()> {
-    if trigger.is_private {
-        return private::check_owner_may_delete(frame, trigger.id);
-    }
     let caller = frame.call().caller;
     let mut owned = trigger.things(frame)?.unwrap_or_default();
     owned.retain(|thing| thing.owner() == caller);
@@ -199,6 +200,9 @@ pub(in crate::things) fn exposure_of(
     let trigger = Trigger::load(frame, call.triggerId)?;
     if trigger.config.kind != TriggerKind::Exposure {
         return Err(custom(&IThings::NotExposure { triggerId: trigger.id }));
+    }
+    if trigger.is_private {
+        return Err(custom(&IsPrivate { thing: trigger.config.thing }));
     }
     step::exposure(frame, &trigger, call.thing, call.subject, call.fromTime..call.toTime)
 }

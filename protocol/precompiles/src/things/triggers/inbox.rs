@@ -2,12 +2,9 @@
 use super::{definition, kinds::Reading, list::Watched, record::Trigger};
 use crate::{
     Frame,
-    things::{
-        IThings::TriggerKind, Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::ThingObservations,
-    },
+    things::{Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::ThingObservations},
 };
 use alloy_primitives::B256;
-use pervade_contracts::OFFLINE_MAPPING;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A message, or the result of a request, that a thing's triggers are to evaluate.
@@ -95,10 +92,7 @@ impl Message {
     /// Returns whether the message passes the filters that apply to all of its readings.
     pub(super) fn is_for(&self, frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
         let (header, config) = (&self.header, &trigger.config);
-        let matches = header.trust_level as u8 >= config.minTrustLevel as u8
-            && definition::passes(config.mappingId, header.mapping)
-            && (config.property.is_zero() || config.model == self.model)
-            && (config.kind != TriggerKind::Silence || header.mapping != OFFLINE_MAPPING);
+        let matches = definition::accepts(config, header.trust_level, header.mapping, self.model);
         // The grant on the trigger's own thing or fleet has been checked once for the whole call.
         let may_be_denied = header.thing.fleet() == Some(config.thing) && header.thing.has_own_grants();
         Ok(matches && (!may_be_denied || header.thing.allows(frame, trigger.owner, WATCH_BIT)?))

@@ -15,7 +15,7 @@
 //!   +4  mapping(uint64 index => Entry) queued firings and notices                           outbox.rs
 //!   +5  mapping(uint184 key => state) state of each thing and subject                       step.rs, kinds/
 //!   +6  state of the whole trigger: schedule, pair of things, watermark or parked timers    step.rs, timers.rs
-//!   +7  onward: the terms and facts of a private trigger                                    private/
+//!   +7  onward: the devices and reporter of a private trigger                               private/
 //! Triggers on a thing or fleet at keccak256(generation . keccak256(thing . 10))             list.rs
 //! Triggers on a fleet's instances at keccak256(fleet number . 11)                           changes.rs
 //! Number of changes to a fleet's settings at keccak256(fleet number . 12)                   changes.rs

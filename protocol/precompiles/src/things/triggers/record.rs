@@ -82,7 +82,7 @@ pub(in crate::things) struct Trigger {
     pub(super) planned: u64,
     /// Whether a `Silence` trigger on a single thing has not had any reading yet.
     pub(super) awaits_first_reading: bool,
-    /// Whether the trigger evaluates the facts of a private device. It then watches no thing.
+    /// Whether the trigger has a reporter. It is then in no thing's list, and has no `watches`.
     pub(super) is_private: bool,
     pub(super) marks: Marks,
     slot: U256,

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! These methods also run while a block is planned, so they emit no logs. [`Trigger::log_status`] does that.
-use super::{changes, definition, list::TriggerList, outbox::Closing, record::Trigger, to_ms};
+use super::{changes, definition, list::TriggerList, outbox::Closing, private, record::Trigger, to_ms};
 use crate::{
     Frame,
     things::{
@@ -15,7 +15,6 @@ use crate::{
         Result,
         entry::Thing,
         grants::WATCH_BIT,
-        private::StreamRecord,
     },
 };
 use alloy_primitives::{B256, I256, U256};
@@ -103,6 +102,10 @@ impl Trigger {
 
     /// Loads the watched things, or returns `None` if one of them has been retired since the trigger was created.
     pub(super) fn things(&self, frame: &mut Frame<'_>) -> Result<Option<Vec<Thing>>> {
+        if self.is_private {
+            let streams = definition::things(&self.config).into_iter().map(|name| Thing::at(frame, name));
+            return streams.map(|found| found.map(|stream| stream.is_registered().then_some(stream))).collect();
+        }
         let mut things = Vec::new();
         for watch in &self.watches {
             let thing = Thing::at(frame, watch.thing.name)?;
@@ -214,7 +217,7 @@ impl Trigger {
         (self.status, self.is_log_pending) = (TriggerStatus::Ended, false);
         self.push_deferred_notices(frame)?;
         if self.is_private {
-            StreamRecord::load(frame, self.config.thing)?.release_hold(frame, self.id)?;
+            private::close(frame, self)?;
         }
         for watch in &self.watches {
             if TriggerList::load(frame, watch.thing)?.remove(frame, watch.place)? {

@@ -10,7 +10,6 @@
 use super::{
     inbox::AcceptedMessage,
     kinds::{Area, Bitmap, Colocation, Encounter, Monitor, Period, Reading, Side, Track},
-    private,
     record::Trigger,
     timers,
 };
@@ -50,8 +49,15 @@ pub(super) fn evaluate(
     message: &AcceptedMessage,
     reading: &Reading,
 ) -> Result<()> {
-    let thing = message.name;
-    let firing = match trigger.config.kind {
+    if trigger.config.kind == TriggerKind::Silence {
+        return timers::report(frame, trigger, message.name, reading);
+    }
+    next(frame, trigger, message.name, reading)?.map_or(Ok(()), |firing| trigger.fire(frame, &firing))
+}
+
+/// Runs the state machine of a kind that has no timers. For a private trigger, it uses only the trigger's own slots.
+pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
+    Ok(match trigger.config.kind {
         TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)),
         TriggerKind::Threshold | TriggerKind::Sustained => {
             let side = side_of_value(frame, trigger, reading)?;
@@ -67,10 +73,8 @@ pub(super) fn evaluate(
         }
         TriggerKind::Colocated => colocate(frame, trigger, thing, reading)?,
         TriggerKind::Encountered => encounter(frame, trigger, thing, reading)?,
-        TriggerKind::Silence => return timers::report(frame, trigger, thing, reading),
-        TriggerKind::AtTime | TriggerKind::Every | TriggerKind::__Invalid => None,
-    };
-    firing.map_or(Ok(()), |firing| trigger.fire(frame, &firing))
+        TriggerKind::Silence | TriggerKind::AtTime | TriggerKind::Every | TriggerKind::__Invalid => None,
+    })
 }
 
 fn side_of_value(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Side> {
@@ -99,7 +103,6 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
     Ok(match config.kind {
         _ if trigger.status == IThings::TriggerStatus::Ended => false,
-        kind if trigger.is_private && kind != TriggerKind::Exposure => private::is_beyond(frame, id, thing, subject)?,
         TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Geofence => Track::from_word(state).has_fired(),
         TriggerKind::Exposure => {
             config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
@@ -135,7 +138,7 @@ fn bitmap_slot(state: U256, index: u64) -> U256 {
 }
 
 /// Marks the slot of a reading, and returns the firing if the exposure has just reached the trigger's duration.
-pub(super) fn expose(
+fn expose(
     frame: &mut Frame<'_>,
     trigger: &Trigger,
     thing: B256,
@@ -207,7 +210,7 @@ fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Re
     let device = if is_other { reading.subject } else { thing };
     let slot = if device == config.thing {
         trigger.shared_slot()
-    } else if !is_other || Thing::load_any(frame, config.thing)?.kind() == EntryKind::Fleet {
+    } else if !is_other || trigger.is_private || Thing::load_any(frame, config.thing)?.kind() == EntryKind::Fleet {
         state_slot(frame, trigger, device, config.otherThing)?
     } else {
         return Ok(None);

@@ -51,13 +51,8 @@ pub(super) fn start(frame: &mut Frame<'_>, trigger: &mut Trigger, is_on_fleet: b
     }
 }
 
-/// Sets the only timer of a private trigger, which ends it.
-pub(super) fn end_at(frame: &mut Frame<'_>, trigger: &Trigger, expiry: u64) -> Result<()> {
-    wheel::put(frame, expiry, trigger.owner, timer(trigger, U256::ZERO))
-}
-
 /// Returns the subject that a `Silence` trigger on a single thing monitors until its first reading.
-fn first_subject(trigger: &Trigger) -> B256 {
+pub(super) fn first_subject(trigger: &Trigger) -> B256 {
     if trigger.config.subject.is_zero() { trigger.config.thing } else { trigger.config.subject }
 }
 
@@ -123,9 +118,7 @@ pub(super) fn schedule_next_period(frame: &mut Frame<'_>, trigger: &mut Trigger)
 pub(in crate::things) fn check_timer(frame: &mut Frame<'_>, timer: U256) -> Result<Option<ScheduledCall>> {
     let found = Trigger::find(frame, TRIGGER_ID.get(timer))?;
     let Some(mut trigger) = found.filter(|trigger| trigger.status != TriggerStatus::Ended) else { return Ok(None) };
-    if trigger.is_private {
-        trigger.end_with_notice(frame)?;
-    } else if trigger.config.kind == TriggerKind::Silence {
+    if trigger.config.kind == TriggerKind::Silence {
         check_silence(frame, &mut trigger, KEY.get(timer))?;
     } else {
         let schedule = Schedule::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);

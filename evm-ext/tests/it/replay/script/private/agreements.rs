@@ -49,7 +49,7 @@ fn offer(chain: &mut Recorder, stream: B256, device: B256) -> abi::Offer {
 
 /// Takes an agreement through a halt and a dispute to a held amount, runs `meanwhile`, and settles it.
 fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
-    let stream = Stream::register(chain, 80, is_fleet, B256::ZERO).name;
+    let stream = Stream::register(chain, 80, is_fleet).name;
     let device = word(is_fleet.into());
     let agreed = offer(chain, stream, device);
     let offer = || agreed.clone();
@@ -82,6 +82,10 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
     send(chain, ADMIN, abi::ruleCall { offer: offer(), period: 0, arbiter, statement: statement(), basis });
     meanwhile(chain);
     chain.send(OWNER, completeErasureCall { stream, erasure }).gives("UnderAgreement");
+    for count in (1..=256).filter(|_| is_fleet) {
+        let outcome = if count < 256 { "ok" } else { "Limit.PendingErasures" };
+        chain.send(OWNER, eraseCall { stream, device, firstDay: 0, lastDay: u32::MAX }).gives(outcome);
+    }
     for (party, outcome) in [(OWNER, "ok"), (OTHER, "HoldReleased")] {
         let share = abi::shareCall { offer: offer(), period: 0, statement: statement(), shares: vec![2_500] };
         send(chain, party, share).gives(outcome);

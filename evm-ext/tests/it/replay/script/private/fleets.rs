@@ -49,7 +49,7 @@ fn history(chain: &mut Recorder, model: B256, mapping: B256) {
         chain.send(GATEWAY, IThings::publishCall { message });
         chain.wait(1);
     }
-    let (single, stream) = (sensor(chain, "urn:urgent"), Stream::register(chain, 110, true, mapping).name);
+    let (single, stream) = (sensor(chain, "urn:urgent"), Stream::register(chain, 110, true).name);
     for (thing, options, outcome) in [
         (halls[0], OPTION_URGENT, "InheritedFromFleet"),
         (single, OPTION_NO_LATEST, "NotFleet"),

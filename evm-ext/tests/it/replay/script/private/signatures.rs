@@ -1,6 +1,6 @@
-//! The records that meters sign, and the signed messages of private devices.
+//! The records that meters sign.
 use super::*;
-use IThings::{KeyType, Trigger};
+use IThings::KeyType;
 use pervade_contracts::{
     ISemantics::{Format, defineMappingCall},
     batch,
@@ -15,16 +15,9 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     let telemetry = Telemetry::define(chain);
     let [mapping, other] =
         ["", " "].map(|suffix| define_mapping(chain, telemetry.model, Format::Json, &format!("{PROGRAM}{suffix}")));
-    let mut stream = Stream::register(chain, 120, true, mapping);
-    chain.send(OWNER, reader(stream.name, RETAILER, B256::ZERO));
     for (kind, gateway) in [(KeyType::P256, GATEWAYS[2]), (KeyType::Secp256k1, GATEWAYS[3])] {
         let key = Key { kind, seed: 13 };
         public_meter(chain, key, gateway, [mapping, other]);
-        private_meter(chain, &mut stream, key);
-    }
-    stream.mapping = telemetry.mapping;
-    for kind in KEY_TYPES {
-        private_device(chain, &mut stream, Key { kind, seed: 14 });
     }
 }
 
@@ -125,53 +118,4 @@ fn public_meter(chain: &mut Recorder, key: Key, gateway: Actor, [mapping, other]
     chain.send(OWNER, IThings::rotateKeyCall { thing, keyType: KeyType::None, key: Bytes::new() });
     let message = message(chain, thing, mapping, &payload);
     chain.send(gateway, IThings::publishCall { message }).gives("InvalidProof");
-}
-
-/// Opens a trigger that requires the signatures of a key. Returns its ID, the device's tag and the proof of the key.
-fn require_key(chain: &mut Recorder, stream: &Stream, kind: KeyType, key: Bytes) -> (U256, B256, KeyProof) {
-    let tag = hashes::keyed(word(1), kind as u8, &key);
-    let trigger = Trigger {
-        mappingId: stream.mapping,
-        minTrustLevel: IThings::TrustLevel::Device,
-        ..triggers::published(stream.name)
-    };
-    (open(chain, trigger, tag), tag, KeyProof { unkeyed: word(1), keyType: kind as u8, key })
-}
-
-fn private_meter(chain: &mut Recorder, stream: &mut Stream, key: Key) {
-    let (id, tag, proof) = require_key(chain, stream, key.kind, meter_key(key, stream.mapping));
-    for (key, signer, outcome) in [
-        (key, proof.clone(), "Disclosed"),
-        (key, Disclosure::default().signer, "FactFault.NotSigned"),
-        (key, KeyProof { unkeyed: word(2), ..proof.clone() }, "FactFault.WrongKey"),
-        (Key { seed: 15, ..key }, proof, "FactFault.NotSigned"),
-    ] {
-        let payload = signed_record(key, 1, chain.now + 1);
-        let batch = stream.commit(chain, &[(tag, payload.as_str())]);
-        let disclosures = vec![Disclosure { signer, ..stream.disclosure(batch, 0) }];
-        chain.send(OUTSIDER, discloseCall { triggerId: id, disclosures }).gives(outcome);
-    }
-}
-
-fn private_device(chain: &mut Recorder, stream: &mut Stream, key: Key) {
-    let (id, tag, proof) = require_key(chain, stream, key.kind, key.public());
-    let (now_ms, mapping) = (chain.now * 1_000, stream.mapping);
-    for (key, time_ms, outcome) in [
-        (key, now_ms + 1, "Disclosed"),
-        (key, now_ms + 87_000_000, "Disclosed"),
-        (key, now_ms + 87_000_001, "FactFault.NotSigned"),
-        (key, 0, "FactFault.NotSigned"),
-        (Key { seed: 15, ..key }, now_ms, "FactFault.NotSigned"),
-    ] {
-        let unsigned =
-            IThings::Message { sequence: 7, observedAtMs: time_ms, ..message(chain, tag, mapping, r#"{"n":9}"#) };
-        let IThings::Message { sequence, payload, signature, .. } = signed(chain, key, unsigned);
-        let signature =
-            bytes([&tag[..], &sequence.to_be_bytes(), &time_ms.to_be_bytes(), &mapping[..], &signature[..]].concat());
-        let message =
-            PrivateMessage { timeMs: now_ms, mappingId: mapping, possibleDuplicate: false, payload, signature };
-        let batch = stream.commit_messages(chain, vec![(tag, message)]);
-        let disclosures = vec![Disclosure { signer: proof.clone(), ..stream.disclosure(batch, 0) }];
-        chain.send(OUTSIDER, discloseCall { triggerId: id, disclosures }).gives(outcome);
-    }
 }

@@ -12,7 +12,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
 }
 
 fn registry(chain: &mut Recorder) {
-    let stream = Stream::register(chain, 10, false, B256::ZERO).name;
+    let stream = Stream::register(chain, 10, false).name;
     let with = |gateways| registerPrivateCall { gateways, ..stream_registration(11, true) };
     chain.send(OUTSIDER, with(addresses(&GATEWAYS))).gives("MemberRequired");
     chain.send(OWNER, with(Vec::new())).gives("GatewayRequired");
@@ -34,8 +34,6 @@ fn registry(chain: &mut Recorder) {
     chain.send(OWNER, rotation).gives("IsPrivate");
     let request = requests::read(chain, thing, IThings::Aggregation::Gateway);
     chain.send(consumer(0), IThings::requestCall { request_: request }).gives("IsPrivate");
-    let trigger = IThings::Trigger { property: word(1), ..triggers::published(thing) };
-    chain.send(consumer(0), IThings::createTriggerCall { trigger }).gives("IsPrivate");
     let messages = vec![message(chain, thing, B256::ZERO, "on")];
     chain.send(GATEWAY, IThings::publishBatchCall { messages }).gives("IsPrivate");
 
@@ -47,7 +45,7 @@ fn registry(chain: &mut Recorder) {
 }
 
 fn commitments(chain: &mut Recorder) {
-    let stream = Stream::register(chain, 20, true, B256::ZERO).name;
+    let stream = Stream::register(chain, 20, true).name;
     chain.send(OWNER, grant(stream, consumer(0)));
     chain.send(OWNER, fund(OWNER)).value(ETHER);
     chain.send(OWNER, IThings::setAllowanceCall { gateway: GATEWAY.address(), value: ETHER.to() });
@@ -89,44 +87,31 @@ fn commitments(chain: &mut Recorder) {
 }
 
 fn readers(chain: &mut Recorder) {
-    let single = Stream::register(chain, 30, false, B256::ZERO).name;
+    let single = Stream::register(chain, 30, false).name;
     chain.send(OWNER, reader(single, RETAILER, single));
     chain.send(OWNER, reader(single, RETAILER, word(1))).gives("InvalidDevice");
     chain.send(OTHER, readerOfCall { stream: single, member: RETAILER, device: B256::ZERO });
 
-    let (stream, device) = (Stream::register(chain, 31, true, B256::ZERO).name, word(1));
+    let (stream, device) = (Stream::register(chain, 31, true).name, word(1));
     chain.send(OTHER, reader(stream, RETAILER, device)).gives("NotAuthorized");
     chain.send(OWNER, reader(stream, 4, device)).gives("UnknownMember");
     chain.send(OWNER, reader(stream, RETAILER, stream)).gives("InvalidDevice");
-    let creation = private_trigger(chain, silence(stream), device);
-    let (start, expiry) = (chain.now, creation.terms.expiry);
-    let span = |from, to| setReaderCall { fromTime: from, toTime: to, ..reader(stream, RETAILER, device) };
-    let approval = approveTriggerCall { triggerId: chain.get(consumer(0), creation) };
-    for short in [span(start + 1, expiry), span(start, expiry - 1)] {
-        chain.send(OWNER, short);
-        chain.send(OWNER, approval.clone()).gives("NotReader");
+    for member in [RETAILER, AUDITOR] {
+        chain.send(OWNER, reader(stream, member, device));
     }
-    chain.send(OWNER, reader(stream, AUDITOR, device));
-    chain.send(OWNER, span(start, expiry));
-    chain.send(OWNER, approval);
-    chain.send(OWNER, span(start, expiry - 1)).gives("Held");
-    chain.send(OWNER, IThings::retireCall { thing: stream }).gives("Held");
-    // Access to the whole stream can replace that to the device.
-    chain.send(OWNER, reader(stream, RETAILER, B256::ZERO));
-    chain.send(OWNER, span(0, 0));
-    chain.send(OWNER, setReaderCall { toTime: 0, ..reader(stream, RETAILER, B256::ZERO) }).gives("Held");
+    chain.send(OWNER, setReaderCall { toTime: 0, ..reader(stream, RETAILER, device) });
     for member in [RETAILER, AUDITOR] {
         chain.send(OTHER, readerOfCall { stream, member, device });
     }
 }
 
 fn challenges(chain: &mut Recorder) {
-    let (mut batches, device) = (Stream::register(chain, 40, true, B256::ZERO), word(1));
+    let (mut batches, device) = (Stream::register(chain, 40, true), word(1));
     let stream = batches.name;
     chain.send(OWNER, reader(stream, RETAILER, device));
     chain.send(OWNER, reader(stream, AUDITOR, B256::ZERO));
     for _ in 0..17 {
-        batches.commit(chain, &[(device, "on")]);
+        batches.commit(chain);
     }
     let challenge = |batch| challengeCall { stream, batch, device };
     let dispute = |member| declareDisputeCall { stream, member, batch: 1 };
@@ -151,48 +136,32 @@ fn challenges(chain: &mut Recorder) {
 }
 
 fn erasures(chain: &mut Recorder) {
-    let (mut batches, device) = (Stream::register(chain, 50, true, B256::ZERO), word(1));
+    let (mut batches, device) = (Stream::register(chain, 50, true), word(1));
     let (stream, today) = (batches.name, hashes::day_of(chain.now));
-    batches.commit(chain, &[(device, "on"), (word(2), "on")]);
+    batches.commit(chain);
     chain.send(OWNER, reader(stream, RETAILER, device));
-    let id = open(chain, silence(stream), device);
     let erase = |device, first, last| eraseCall { stream, device, firstDay: first, lastDay: last };
     chain.send(OWNER, erase(word(2), today, today)).gives("Erased");
     chain.send(OWNER, erase(device, 0, today - 1)).gives("Erased");
     chain.send(OWNER, erase(device, today + 2, u32::MAX)).gives("Erased");
     chain.send(OWNER, erase(device, 1, 0)).gives("InvalidDays");
     chain.send(OTHER, erase(device, 0, 0)).gives("NotAuthorized");
-    let pending = chain.get(OWNER, erase(B256::ZERO, 0, today)).erasure;
-    for _ in 1..256 {
-        chain.send(OWNER, erase(device, today + 1, today + 1));
-    }
-    chain.send(OWNER, erase(device, today, today)).gives("Limit.PendingErasures");
-    let completion = completeErasureCall { stream, erasure: pending };
-    chain.send(OUTSIDER, completion.clone()).gives("Held");
-    chain.send(consumer(0), IThings::deleteTriggerCall { triggerId: id });
-    batches.commit(chain, &[(device, "on")]);
-    chain.send(OUTSIDER, completion.clone());
-    chain.send(OUTSIDER, completion).gives("UnknownErasure");
-    chain.limit(OUTSIDER, "NoValue", 3, |index| tombstoneOfCall { stream, index: index as u64 });
+    chain.send(OUTSIDER, completeErasureCall { stream, erasure: 1 }).gives("UnknownErasure");
+    chain.limit(OUTSIDER, "NoValue", 2, |index| tombstoneOfCall { stream, index: index as u64 });
     chain.send(OWNER, IThings::retireCall { thing: stream });
     chain.send(OWNER, erase(B256::ZERO, 0, u32::MAX)).gives("Erased");
 }
 
 fn retention(chain: &mut Recorder) {
-    let mut batches = Stream::register(chain, 60, false, B256::ZERO);
+    let mut batches = Stream::register(chain, 60, false);
     let stream = batches.name;
     chain.send(OWNER, setRetentionCall { stream, retentionDays: 1 });
     chain.send(OTHER, setRetentionCall { stream, retentionDays: 2 }).gives("NotAuthorized");
-    batches.commit(chain, &[(stream, "on")]);
-    // This trigger of the owner's own member holds the first day for a day longer than the retention period does.
-    let mut creation = private_trigger(chain, silence(stream), B256::ZERO);
-    (creation.terms.counterparty, creation.terms.expiry) = (CARRIER, chain.now + 3 * 86_400);
-    let id = chain.get(consumer(0), creation);
-    chain.send(OWNER, approveTriggerCall { triggerId: id });
-    for _ in 0..3 {
+    batches.commit(chain);
+    for _ in 0..2 {
         chain.send(OUTSIDER, expireCall { stream }).gives("NothingExpired");
         chain.wait(86_400);
-        batches.commit(chain, &[(stream, "on")]);
+        batches.commit(chain);
     }
     chain.send(OUTSIDER, expireCall { stream });
     chain.send(OUTSIDER, expireCall { stream }).gives("NothingExpired");

@@ -1,32 +1,246 @@
-//! Private triggers, whose state is a set of facts that only grows.
+//! Private triggers. The node of one member, the *reporter*, evaluates the readings and reports the firings.
 //!
 //! ```text
-//! endorse (both parties) --.
-//! disclose ----------------+--> facts --> outbox --> delivery --> action
-//! claim, refute, conclude -'
+//! private store --> Evaluator (off chain) --> reportFirings --> outbox --> delivery --> action
 //! ```
 //!
-//! A private trigger is in no thing's list, so messages never evaluate it. Its only timer ends it at its expiry. It
-//! extends the record of a trigger:
+//! A private trigger is in no thing's list, so commitments cost it nothing. It notices a lost grant or a retired stream
+//! at its next report. It extends the record of a trigger:
 //!
 //! ```text
-//!   +7   terms and counters, +8 device                                   agreement.rs
-//!   +9   the established marks                                           marks.rs
-//!   +10  mapping(party and mark => whether it has endorsed the mark)     facts.rs
-//!   +11  table of claims                                                 silence.rs
+//!   +7  reporter, block of the creation, and cursor;  +8 device;  +9 other device
 //! ```
-mod agreement;
-mod disclosure;
-mod facts;
-mod judge;
-mod marks;
-mod silence;
+mod evaluator;
 
-pub use agreement::{PrivateTrigger, open_triggers, trigger};
-pub(in crate::things) use agreement::{approve, create, private_trigger_of};
-pub(super) use agreement::{check_owner_may_delete, is_beyond};
-pub(in crate::things) use disclosure::disclose;
-pub(in crate::things) use facts::endorse;
-pub use judge::{Judge, Source, Unproven, to_endorse, unproven};
-pub use silence::{Claim, claims};
-pub(in crate::things) use silence::{claim, conclude, refute};
+pub use evaluator::{Evaluator, PrivateMessage};
+
+use super::{definition, functions, record::Trigger};
+use crate::{
+    Frame,
+    error::{check_limit, not_authorized},
+    governance,
+    slots::word,
+    things::{
+        IThings::{self, FiringKind, TriggerFault, TriggerStatus},
+        Result, custom,
+        grants::WATCH_BIT,
+        private::{Key, Row, StreamRecord, Table, calling_member},
+    },
+};
+use alloy_primitives::{Address, B256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IPrecompile::Limit,
+    IPrivateStreams::{self as abi, Reporting},
+    private::layout::{narrow, pack, unpack},
+};
+
+const PROGRESS: u64 = 7;
+const DEVICE: u64 = 8;
+const OTHER_DEVICE: u64 = 9;
+const PROGRESS_BITS: [usize; 3] = [32, 64, 64];
+/// The offset of the table of triggers in the record of a stream.
+const STREAM_TRIGGERS: u64 = 9;
+
+/// A private trigger.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrivateTrigger {
+    /// The ID, which is unique among all triggers.
+    pub id: U256,
+    /// The contract that created the trigger.
+    pub owner: Address,
+    /// The configuration. Its things are streams.
+    pub config: IThings::Trigger,
+    /// The devices and the reporter. The device is zero only for a whole fleet.
+    pub reporting: Reporting,
+    /// The first block whose batches count.
+    pub created_block: u64,
+    /// The Unix second of the creation or of the last resumption, from which batches count.
+    pub active_since: u64,
+    /// The position of the last report.
+    pub cursor: u64,
+    /// Whether the trigger is neither suspended nor ended.
+    pub is_active: bool,
+    /// Whether the owner still has its grants, and no stream is retired. Otherwise a report must reveal nothing.
+    pub is_authorized: bool,
+}
+
+/// The ID of a trigger that has not ended, in the table of its stream.
+struct Open(U256);
+
+impl Row for Open {
+    fn key(&self) -> Key {
+        (self.0, B256::ZERO)
+    }
+
+    fn words(&self) -> [U256; 2] {
+        [self.0, U256::ZERO]
+    }
+
+    fn from_words([id, _]: [U256; 2]) -> Self {
+        Self(id)
+    }
+}
+
+fn table(stream: &StreamRecord) -> Table<Open> {
+    Table::at(stream.slot(STREAM_TRIGGERS))
+}
+
+/// Returns the configuration that a public trigger on the same devices would have.
+fn with_tags(config: &IThings::Trigger, reporting: &Reporting) -> IThings::Trigger {
+    let or = |device: B256, stream| if device.is_zero() { stream } else { device };
+    let (thing, other) = (or(reporting.device, config.thing), or(reporting.otherDevice, config.otherThing));
+    IThings::Trigger { thing, otherThing: other, ..config.clone() }
+}
+
+/// Checks the caller's grant and the reporter's access, and returns the device's tag, or zero for a whole fleet.
+fn watch(frame: &mut Frame<'_>, name: B256, device: B256, reporter: u32) -> Result<B256> {
+    let (stream, owner, now) =
+        (StreamRecord::registered(frame, name)?, frame.call().caller, frame.call().block_timestamp);
+    if !stream.entry.allows(frame, owner, WATCH_BIT)? {
+        return Err(not_authorized(owner));
+    }
+    let device = stream.selection(frame, device)?;
+    stream.check_reader(frame, reporter, device, now..now.saturating_add(1))?;
+    Ok(if stream.settings(frame)?.is_fleet { device } else { name })
+}
+
+pub(in crate::things) fn create(frame: &mut Frame<'_>, call: abi::createPrivateTriggerCall) -> Result<U256> {
+    let abi::createPrivateTriggerCall { trigger: config, reporting } = call;
+    let id = functions::admit(frame, &with_tags(&config, &reporting))?;
+    create_admitted(frame, id, config, reporting)
+}
+
+pub(super) fn create_admitted(
+    frame: &mut Frame<'_>,
+    id: U256,
+    config: IThings::Trigger,
+    mut reporting: Reporting,
+) -> Result<U256> {
+    let names = definition::things(&config);
+    // A time trigger watches nothing, so it has no stream.
+    let stream = StreamRecord::registered(frame, names.first().copied().unwrap_or_default())?;
+    if reporting.reporter == 0 {
+        reporting.reporter = stream.settings(frame)?.member;
+    }
+    governance::check_member(frame, reporting.reporter)?;
+    reporting.device = watch(frame, config.thing, reporting.device, reporting.reporter)?;
+    if let Some(other) = names.get(1) {
+        reporting.otherDevice = watch(frame, *other, reporting.otherDevice, reporting.reporter)?;
+        if *other == config.thing && reporting.device.is_zero() {
+            return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::SameThing }));
+        }
+    }
+    if reporting.otherDevice.is_zero() == (names.len() > 1) {
+        return Err(custom(&abi::InvalidDevice { device: reporting.otherDevice }));
+    }
+    table(&stream).put(frame, &Open(id))?;
+    check_limit(Limit::PrivateTriggers, table(&stream).count(frame)?, frame.rules().limits.private_triggers_max)?;
+    stream.revise(frame)?;
+
+    let mut record = functions::store(frame, id, config, Vec::new())?;
+    (record.is_private, record.marks.resumed_at) = (true, frame.call().block_timestamp);
+    let progress = pack(PROGRESS_BITS, [reporting.reporter.into(), frame.call().block_number, 0]);
+    frame.store(THINGS_ADDRESS, record.slot(PROGRESS), progress)?;
+    frame.store(THINGS_ADDRESS, record.slot(DEVICE), word(reporting.device))?;
+    frame.store(THINGS_ADDRESS, record.slot(OTHER_DEVICE), word(reporting.otherDevice))?;
+    record.save(frame)?;
+    Ok(id)
+}
+
+/// Removes an ended trigger from the table of its stream.
+pub(super) fn close(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<()> {
+    let stream = StreamRecord::load(frame, trigger.config.thing)?;
+    table(&stream).remove(frame, (trigger.id, B256::ZERO))?;
+    stream.revise(frame)
+}
+
+fn load(frame: &mut Frame<'_>, id: U256) -> Result<(Trigger, PrivateTrigger)> {
+    let record = Trigger::load(frame, id)?;
+    if !record.is_private {
+        return Err(custom(&abi::NotPrivateTrigger { triggerId: id }));
+    }
+    let [reporter, created_block, cursor] = unpack(PROGRESS_BITS, frame.load(THINGS_ADDRESS, record.slot(PROGRESS))?);
+    let reporting = Reporting {
+        device: frame.load(THINGS_ADDRESS, record.slot(DEVICE))?.into(),
+        otherDevice: frame.load(THINGS_ADDRESS, record.slot(OTHER_DEVICE))?.into(),
+        reporter: narrow(reporter),
+    };
+    let trigger = PrivateTrigger {
+        id,
+        owner: record.owner,
+        config: record.config.clone(),
+        reporting,
+        created_block,
+        active_since: record.marks.resumed_at,
+        cursor,
+        is_active: record.is_active(),
+        is_authorized: record.things(frame)?.map_or(Ok(false), |things| record.may_watch(frame, &things))?,
+    };
+    Ok((record, trigger))
+}
+
+pub(in crate::things) fn report(
+    frame: &mut Frame<'_>,
+    call: abi::reportFiringsCall,
+) -> Result<abi::reportFiringsReturn> {
+    check_limit(Limit::BatchItems, call.firings.len(), frame.rules().limits.private_items_max)?;
+    let (mut record, PrivateTrigger { reporting, created_block, cursor, .. }) = load(frame, call.triggerId)?;
+    if calling_member(frame)? != reporting.reporter {
+        return Err(not_authorized(frame.call().caller));
+    }
+    if record.status == TriggerStatus::Ended {
+        return Err(custom(&IThings::TriggerEnded { triggerId: record.id }));
+    }
+    // Several nodes of the reporter can send the same report, and only the first one counts.
+    if call.from != cursor || call.to < cursor || (call.to == cursor && !call.firings.is_empty()) {
+        return Err(custom(&abi::WrongCursor { expected: cursor }));
+    }
+    let progress = pack(PROGRESS_BITS, [reporting.reporter.into(), created_block, call.to]);
+    frame.store(THINGS_ADDRESS, record.slot(PROGRESS), progress)?;
+    record.catch_up(frame)?;
+    for firing in &call.firings {
+        frame.charge(frame.rules().gas.trigger_step)?;
+        let is_watched =
+            reporting.device.is_zero() || [reporting.device, reporting.otherDevice].contains(&firing.thing);
+        match firing.kind {
+            _ if !record.is_active() => break,
+            FiringKind::Triggered | FiringKind::Cleared if is_watched && !firing.thing.is_zero() => {
+                record.fire(frame, firing)?;
+            }
+            FiringKind::Skipped => {
+                let messages = record.marks.skipped.saturating_add(firing.value.into_raw().saturating_to());
+                record.marks.skipped = messages.min(u32::MAX.into());
+                record.push_deferred_notices(frame)?;
+            }
+            _ => return Err(custom(&abi::InvalidFiring {})),
+        }
+    }
+    record.commit(frame)?;
+    Ok(abi::reportFiringsReturn {})
+}
+
+pub(in crate::things) fn private_trigger_of(
+    frame: &mut Frame<'_>,
+    call: abi::privateTriggerOfCall,
+) -> Result<abi::privateTriggerOfReturn> {
+    let PrivateTrigger { reporting, cursor, .. } = trigger(frame, call.triggerId)?;
+    Ok(abi::privateTriggerOfReturn { reporting, cursor })
+}
+
+/// Returns a private trigger, even if it has ended.
+///
+/// # Errors
+/// Returns an error if it does not exist or the state cannot be read.
+pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<PrivateTrigger> {
+    load(frame, id).map(|(_, trigger)| trigger)
+}
+
+/// Returns the triggers that have a stream as their `thing`, and have not ended.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn open_triggers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<PrivateTrigger>> {
+    let rows = table(&StreamRecord::load(frame, stream)?).rows(frame)?;
+    rows.iter().map(|open| trigger(frame, open.0)).collect()
+}

@@ -11,7 +11,7 @@ fn only_a_reader_of_a_batch_challenges_it() {
     let mut fleet = Fleet::new();
     let stream = fleet.stream;
     fleet.assert_reverts(OTHER, &challenge(stream, 1), &abi::UnknownBatch { batch: 1 });
-    fleet.commit_readings(&[]);
+    fleet.commit();
     let of_van = abi::challengeCall { device: VAN, ..challenge(stream, 1) };
     fleet.set_reader(RIVAL, VAN, 0, START).unwrap();
     fleet.assert_reverts(RIVAL_ACCOUNT, &of_van, &abi::NotReader { member: RIVAL });
@@ -35,8 +35,8 @@ fn only_a_reader_of_a_batch_challenges_it() {
 fn a_challenge_becomes_a_dispute_once_and_notifies_no_trigger() {
     let mut fleet = Fleet::new();
     let stream = fleet.stream;
-    fleet.open(Fleet::threshold);
-    fleet.commit_readings(&[]);
+    fleet.open(fleet.threshold(), REPORTING);
+    fleet.commit();
     let declare = abi::declareDisputeCall { stream, member: RETAILER, batch: 1 };
     for logs in [1, 0] {
         fleet.send(OTHER, &challenge(stream, 1));
@@ -53,7 +53,7 @@ fn a_challenge_becomes_a_dispute_once_and_notifies_no_trigger() {
 #[test]
 fn a_halt_postpones_the_deadline_of_a_challenge() {
     let mut fleet = Fleet::new();
-    let call = challenge(fleet.stream, fleet.commit_readings(&[]).header.number);
+    let call = challenge(fleet.stream, fleet.commit().number);
     fleet.query(|frame, _| advance_uptime(frame));
     fleet.send(OTHER, &call);
     fleet.harness.next_block(100);
@@ -66,10 +66,10 @@ fn limits_the_open_challenges_of_each_member() {
     let mut fleet = Fleet::new();
     let (stream, most) = (fleet.stream, Rules::LATEST.limits.private_challenges_max);
     for batch in 1..=most as u64 {
-        fleet.commit_readings(&[]);
+        fleet.commit();
         fleet.send(OTHER, &challenge(stream, batch));
     }
-    let extra = challenge(stream, fleet.commit_readings(&[]).header.number);
+    let extra = challenge(stream, fleet.commit().number);
     fleet.assert_reverts(OTHER, &extra, &exceeded(Limit::Challenges, most));
     fleet.send(OWNER, &extra);
     fleet.send(OTHER, &abi::withdrawChallengeCall { stream, batch: 3 });

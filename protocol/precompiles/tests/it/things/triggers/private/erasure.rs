@@ -9,8 +9,7 @@ fn erasure(stream: B256, device: B256, first: u32, last: u32) -> abi::eraseCall 
 }
 
 fn commit_days_ago(fleet: &mut Fleet, days: u64) -> BatchHeader {
-    let message = PrivateMessage { timeMs: (START - days * DAY_SECONDS) * 1_000, ..PrivateMessage::default() };
-    fleet.commit(vec![(TRUCK, message)]).header
+    fleet.commit_at(START - days * DAY_SECONDS)
 }
 
 /// Calls `expire`, and returns its tombstone unless nothing has expired.
@@ -45,9 +44,10 @@ fn a_tombstone_covers_the_batches_committed_so_far() {
 }
 
 #[test]
-fn an_erasure_waits_for_the_triggers_that_cover_it() {
+fn an_erasure_waits_for_the_agreements_that_cover_it() {
     let mut fleet = Fleet::new();
-    let (stream, id) = (fleet.stream, fleet.open(Fleet::threshold));
+    let stream = fleet.stream;
+    fleet.hold(EPOCH, EXPIRY);
     let (first, last) = (private::day_of(EPOCH), private::day_of(EXPIRY));
     for (device, first, last, is_complete) in [
         (TRUCK, 0, first, false),
@@ -63,9 +63,10 @@ fn an_erasure_waits_for_the_triggers_that_cover_it() {
     };
     let complete = abi::completeErasureCall { stream, erasure: 1 };
     assert_eq!(pending(&mut fleet), [(1, true), (2, true)]);
-    fleet.assert_reverts(RELAYER, &complete, &abi::Held { triggerId: id, expiry: EXPIRY });
-    fleet.commit_readings(&[]);
+    fleet.assert_reverts(RELAYER, &complete, &ISettlement::UnderAgreement { stream });
+    fleet.commit();
     fleet.wait(EXPIRY - START);
+    fleet.hold(0, 0);
     fleet.send(RELAYER, &complete);
     assert_eq!(pending(&mut fleet), [(2, false)]);
     let tombstone = Tombstone { device: TRUCK, firstDay: 0, lastDay: first, throughBatch: 1, time: EXPIRY };
@@ -74,33 +75,21 @@ fn an_erasure_waits_for_the_triggers_that_cover_it() {
 }
 
 #[test]
-fn a_trigger_that_expires_at_midnight_does_not_hold_the_next_day() {
+fn an_agreement_that_expires_at_midnight_does_not_hold_the_next_day() {
     let day = TODAY + 2;
     for (second, is_complete) in [(0, true), (1, false)] {
         let mut fleet = Fleet::new();
         let call = erasure(fleet.stream, TRUCK, day, day);
-        fleet.open_with(fleet.threshold(), Terms { expiry: u64::from(day) * DAY_SECONDS + second, ..TERMS });
+        fleet.hold(EPOCH, u64::from(day) * DAY_SECONDS + second);
         assert_eq!(fleet.send(OWNER, &call).isComplete, is_complete);
     }
-}
-
-#[test]
-fn expiring_pays_for_no_holds_while_no_day_is_old_enough() {
-    let mut fleet = Fleet::new();
-    let retention = abi::setRetentionCall { stream: fleet.stream, retentionDays: 2 };
-    fleet.send(OWNER, &retention);
-    commit_days_ago(&mut fleet, 0);
-    assert_eq!(expire(&mut fleet), None);
-    let gas = fleet.harness.gas_used;
-    fleet.open(Fleet::threshold);
-    assert_eq!((expire(&mut fleet), fleet.harness.gas_used), (None, gas));
 }
 
 #[test]
 fn limits_the_pending_erasures() {
     let mut fleet = Fleet::new();
     let (stream, most) = (fleet.stream, Rules::LATEST.limits.private_erasures_max);
-    fleet.open(Fleet::threshold);
+    fleet.hold(EPOCH, EXPIRY);
     let held = erasure(stream, TRUCK, TODAY, TODAY);
     (0..most).for_each(|_| fleet.harness.call_free(OWNER, THINGS_ADDRESS, &held));
     fleet.assert_reverts(OWNER, &held, &exceeded(Limit::PendingErasures, most));
@@ -108,7 +97,7 @@ fn limits_the_pending_erasures() {
 }
 
 #[test]
-fn the_retention_period_erases_old_days_up_to_the_first_open_trigger() {
+fn the_retention_period_erases_old_days_up_to_the_first_open_agreement() {
     let mut fleet = Fleet::new();
     let days_ago = |fleet: &mut Fleet| expire(fleet).map(|found| (TODAY - found.firstDay, TODAY - found.lastDay));
     for days in [5, 9, 0] {
@@ -118,9 +107,9 @@ fn the_retention_period_erases_old_days_up_to_the_first_open_trigger() {
     let retention = abi::setRetentionCall { stream: fleet.stream, retentionDays: 2 };
     fleet.assert_reverts(OTHER, &retention, &NotAuthorized { caller: OTHER });
     fleet.send(OWNER, &retention);
-    let id = fleet.open_with(Trigger { startTime: START - 6 * DAY_SECONDS, ..fleet.threshold() }, TERMS);
+    fleet.hold(START - 6 * DAY_SECONDS, EXPIRY);
     assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((9, 7)), None]);
-    fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    fleet.hold(0, 0);
     assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((6, 3)), None]);
 
     let backlog = commit_days_ago(&mut fleet, 8);
@@ -134,10 +123,10 @@ fn the_retention_period_erases_old_days_up_to_the_first_open_trigger() {
 }
 
 #[test]
-fn a_trigger_also_holds_the_days_from_which_a_message_can_reach_into_its_own() {
+fn an_agreement_also_holds_the_days_from_which_a_message_can_reach_into_its_own() {
     let mut fleet = Fleet::new();
     let (stream, first, last) = (fleet.stream, private::day_of(EPOCH), private::day_of(EXPIRY));
-    let id = fleet.open(Fleet::threshold);
+    fleet.hold(EPOCH, EXPIRY);
     let [from, to] = [EPOCH - 3 * DAY_SECONDS, EPOCH].map(|time| time * 1_000);
     fleet.send(RELAYER, &abi::commitCall { stream, sequence: 1, root: TRUCK, count: 1, firstMs: from, lastMs: to });
     let days = [first - 4, first - 3, last + 3, last + 4];
@@ -145,7 +134,7 @@ fn a_trigger_also_holds_the_days_from_which_a_message_can_reach_into_its_own() {
     assert_eq!(completed, [true, false, false, true]);
     fleet.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
     assert_eq!(expire(&mut fleet), None);
-    fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    fleet.hold(0, 0);
     fleet.wait(10 * DAY_SECONDS);
     assert_eq!(expire(&mut fleet).map(|found| (found.firstDay, found.lastDay)), Some((first - 3, first)));
 }

@@ -1,67 +1,95 @@
-//! Sends the same readings to a public and a private device, and compares what their triggers report.
+//! Sends the same messages to public and private devices, and compares what their triggers deliver.
+//!
+//! Each private device has the name of its public twin as its tag.
 use super::*;
-use TriggerKind::{Exposure, Published, Sustained, Threshold};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
-
-const SLOT_SECONDS: u64 = 20;
+use TriggerKind::{Colocated, Encountered, Exposure, Geofence, Published, Silence, Sustained, Threshold};
+use pervade_readings::Readings;
+use pervade_semantics::EventTime;
+use queries::{Decoder, Evaluator, PrivateMessage};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 
 fn config(fleet: &Fleet, kind: TriggerKind) -> Trigger {
-    Trigger { kind, endTime: EPOCH + 400, interval: SLOT_SECONDS, duration: 25, minReadings: 3, ..fleet.threshold() }
-}
-
-/// Returns the exposed and the covered seconds.
-fn exposure(fleet: &mut Fleet, id: U256, thing: B256) -> [u64; 2] {
-    let call = IThings::exposureOfCall { triggerId: id, thing, subject: thing, fromTime: 0, toTime: u64::MAX };
-    let found = fleet.send(OTHER, &call);
-    [found.exposedSeconds, found.coveredSeconds]
-}
-
-#[test]
-fn each_kind_fires_at_the_same_times_for_a_public_and_a_private_device() {
-    for kind in [Published, Threshold, Sustained, Exposure] {
-        let (mut fired, unit_ms) = (0, if kind == Exposure { SLOT_SECONDS * 1_000 } else { 1 });
-        let times =
-            |firings: Vec<Firing>| Vec::from_iter(firings.iter().map(|it| (it.kind, (it.timeMs - ms(0)) / unit_ms)));
-        for seed in 0..6 {
-            let (mut fleet, mut random) = (Fleet::new(), StdRng::seed_from_u64(seed));
-            let (trigger, thing) = (config(&fleet, kind), fleet.thing);
-            let (public, id) = (fleet.create(Trigger { thing, ..trigger.clone() }), fleet.open_with(trigger, TERMS));
-            let mut reading = |index: u64| (index * 15 + random.random_range(0..15), random.random_range(6..13_i64));
-            let mut readings = Vec::from_iter((0..30).map(&mut reading));
-            fleet.report(&readings);
-            let expected = times(fleet.deliver());
-            // The private outcome depends on neither the order nor duplicates.
-            readings.extend_from_within(..10);
-            readings.shuffle(&mut random);
-            let batches = Vec::from_iter(readings.chunks(8).map(|chunk| fleet.commit_readings(chunk)));
-            let judge = fleet.judge(id, &batches);
-            while fleet.run_agent(&judge, RETAILER) {}
-            assert_eq!(fleet.deliver(), [], "one party establishes nothing");
-            while fleet.run_agent(&judge, CARRIER) {}
-            assert_eq!(times(fleet.deliver()), expected, "{kind:?}, seed {seed}");
-            if kind == Exposure {
-                assert_eq!(exposure(&mut fleet, id, TRUCK), exposure(&mut fleet, public, thing), "seed {seed}");
-            }
-            fired += expected.len();
-        }
-        assert!(fired >= 6, "{kind:?} has fired only {fired} times");
+    let base =
+        Trigger { endTime: EPOCH + 40_000, interval: 20, duration: 6, minReadings: 2, ..fleet.on_temperature(kind) };
+    match kind {
+        Geofence => Trigger { area: vec![position(50.0, 10.0)], radiusMeters: 200, ..fleet.on_thing(kind) },
+        Colocated => Trigger { radiusMeters: 200, ..fleet.on_thing(kind) },
+        Encountered => Trigger { interval: 200, ..base },
+        Exposure => Trigger { startTime: EPOCH, endTime: EPOCH + 800, duration: 40, ..base },
+        Silence => Trigger { endTime: 0, interval: 0, ..base },
+        _ => base,
     }
 }
 
+/// Returns the calls of a public and of a private trigger, on one device or on a fleet of two.
+fn run(kind: TriggerKind, is_on_fleet: bool, seed: u64) -> [Vec<Firing>; 2] {
+    let (mut fleet, mut random) = (Fleet::new(), StdRng::seed_from_u64(seed));
+    let ((group, [first, second]), mapping, model) = (fleet.world.fleet(), fleet.mapping, fleet.model);
+    let (base, is_pair, third) = (config(&fleet, kind), matches!(kind, Colocated | Encountered), fleet.thing);
+    let other = if is_pair { third } else { B256::ZERO };
+    let public =
+        fleet.create(Trigger { thing: if is_on_fleet { group } else { first }, otherThing: other, ..base.clone() });
+    let depot = fleet.send(OWNER, &registration(2, true));
+    fleet.grant(depot, CONTRACT, 0b1000);
+    let reporting = Reporting { device: if is_on_fleet { B256::ZERO } else { first }, otherDevice: other, reporter: 0 };
+    let id = fleet.open(Trigger { thing: fleet.stream, otherThing: depot, ..base }, reporting);
+    let mut evaluator = fleet.query(|frame, _| Evaluator::new(frame, id, START));
+    let decoder = fleet.query(|frame, _| Decoder::load(frame, mapping));
+
+    let (mut expected, mut reported) = (Vec::new(), Vec::new());
+    for step in 0..60_u64 {
+        let (device, now) = ([first, second, third][random.random_range(0..3_usize)], fleet.now() + 1);
+        fleet.harness.start_block(1);
+        // A quarter of the readings are late, and some are about another subject.
+        let time = ms(100 + step * 10 - if random.random_ratio(1, 4) { 95 } else { 0 });
+        let is_sighting = kind == Encountered || random.random_ratio(1, 8);
+        let subject = if !is_sighting {
+            device
+        } else if device == third {
+            first
+        } else {
+            third
+        };
+        let (degrees, latitude) = (random.random_range(5..13), random.random_range(50..52));
+        let payload = format!(r#"{{"t":[["{subject}",{degrees},{time}]],"p":[["{device}",{latitude},10,{time}]]}}"#);
+        let message = fleet.message(device, payload);
+        let decoded = decoder.decode(device, EventTime::message(message.observedAtMs), &message.payload).unwrap();
+        let readings =
+            &Readings { observations: decoded.observations, time_ms: message.observedAtMs, ..Default::default() };
+        fleet.publish(vec![message]);
+        expected.extend(fleet.deliver());
+        if device == first || device == other || (is_on_fleet && device == second) {
+            let message = PrivateMessage { device, mapping, model, block_time: now, readings };
+            reported.extend(fleet.query(|frame, _| evaluator.message(frame, message)));
+        }
+        reported.extend(fleet.query(|frame, _| evaluator.expire(frame, now + 1)).into_iter().map(|it| it.1));
+    }
+    fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: public });
+    let mut delivered = Vec::new();
+    for (firings, from) in reported.chunks(8).zip(0..) {
+        fleet.send(OWNER, &abi::reportFiringsCall { triggerId: id, from, to: from + 1, firings: firings.to_vec() });
+        delivered.extend(fleet.wait(1));
+    }
+    [expected, delivered]
+}
+
 #[test]
-fn disclosures_prove_an_exposure_but_neither_coverage_nor_an_unbroken_run() {
-    let mut fleet = Fleet::new();
-    let [id, sustained] = [Exposure, Sustained].map(|kind| fleet.open_with(config(&fleet, kind), TERMS));
-    let batch = fleet.commit_readings(&[(1, 9), (2, 9), (21, 4), (41, 9), (61, 9)]);
-    let disclosures = Vec::from_iter((0..4).map(|index| batch.disclosure(TRUCK, index)));
-    let judge = fleet.judge(id, &[batch]);
-    assert_eq!(Vec::from_iter(fleet.unproven(&judge).iter().map(|it| it.source.unwrap().index)), [0, 3]);
-    let firings = fleet.disclose(id, disclosures.clone());
-    assert_eq!((firings.len(), firings[0].value, exposure(&mut fleet, id, TRUCK)), (1, int(40), [40, 40]));
-    assert!(fleet.query(|frame, _| pervade_precompiles::things::is_trigger_raised(frame, id, TRUCK, TRUCK)));
-    fleet.assert_reverts(
-        OTHER,
-        &abi::discloseCall { triggerId: sustained, disclosures },
-        &invalid(FactFault::WrongKind),
-    );
+fn every_kind_fires_alike_for_public_and_private_devices_and_fleets_but_hides_the_reading() {
+    for (kind, seed) in
+        [Published, Threshold, Sustained, Exposure, Geofence, Silence, Colocated, Encountered].into_iter().zip(0..)
+    {
+        for is_on_fleet in [false, true] {
+            let [mut public, private] = run(kind, is_on_fleet, seed);
+            assert!(!public.is_empty(), "{kind:?} never fires");
+            for firing in &mut public {
+                if kind != Exposure {
+                    (firing.value, firing.exponent) = (I256::ZERO, 0);
+                }
+                if firing.subject != firing.thing && !matches!(kind, Colocated | Encountered) {
+                    firing.subject = B256::ZERO;
+                }
+            }
+            assert_eq!(private, public, "{kind:?}, fleet: {is_on_fleet}");
+        }
+    }
 }

@@ -59,7 +59,7 @@ fn registers_a_stream_of_a_member_once() {
 #[test]
 fn a_retired_stream_keeps_its_history_and_its_id() {
     let mut fleet = Fleet::new();
-    let (stream, header) = (fleet.stream, fleet.commit_readings(&[]).header);
+    let (stream, header) = (fleet.stream, fleet.commit());
     fleet.send(OWNER, &IThings::retireCall { thing: stream });
     assert!(fleet.query(queries::stream).isRetired && fleet.query(queries::gateways).is_empty());
     assert_eq!(fleet.send(OTHER, &abi::batchOfCall { stream, batch: 1 }), header);
@@ -102,10 +102,8 @@ fn public_functions_reject_a_private_stream() {
         maxFeePerGas: BASE_FEE.into(),
     };
     fleet.assert_reverts(CONTRACT, &IThings::requestCall { request_: request }, &error);
-    let with_property = Trigger { property: keccak256(TEMPERATURE), ..fleet.silence() };
-    for trigger in [fleet.threshold(), with_property] {
-        fleet.assert_reverts(CONTRACT, &IThings::createTriggerCall { trigger }, &error);
-    }
+    let trigger = Trigger { otherThing: thing, ..fleet.on_thing(TriggerKind::Colocated) };
+    fleet.assert_reverts(CONTRACT, &IThings::createTriggerCall { trigger }, &error);
 }
 
 #[test]
@@ -179,9 +177,9 @@ fn limits_the_gateways_that_ever_commit() {
     fleet.send(OWNER, &IThings::assignGatewaysCall { thing: stream, gateways: vec![RELAYER, OTHER] });
     let counters = Counters { gateways: most - 1, ..Counters::default() };
     fleet.query(|frame, _| frame.store(THINGS_ADDRESS, layout::counters_slot(stream), counters.word()));
-    assert_eq!(fleet.commit_readings(&[]).header.gateway, RELAYER);
+    assert_eq!(fleet.commit().gateway, RELAYER);
     fleet.assert_reverts(OTHER, &commitment(stream, 1), &exceeded(Limit::Gateways, most as usize));
-    fleet.commit_readings(&[]);
+    fleet.commit();
 }
 
 #[test]
@@ -210,14 +208,14 @@ fn an_ordinary_silence_trigger_reports_an_overdue_commitment() {
     fleet.send(RELAYER, &heartbeat(stream));
     assert_eq!(fleet.wait(99), []);
     assert_eq!(kinds(&fleet.wait(1)), [FiringKind::Triggered]);
-    fleet.commit_readings(&[]);
+    fleet.commit();
     assert_eq!(kinds(&fleet.deliver()), [FiringKind::Cleared]);
 }
 
 #[test]
 fn readers_get_the_batches_that_overlap_their_spans() {
     let mut fleet = Fleet::new();
-    let (stream, header) = (fleet.stream, fleet.commit_readings(&[]).header);
+    let (stream, header) = (fleet.stream, fleet.commit());
     let scope = |fleet: &mut Fleet, member| {
         queries::scope(&fleet.query(queries::stream), &fleet.query(queries::readers), member, &header)
     };
@@ -241,18 +239,6 @@ fn readers_get_the_batches_that_overlap_their_spans() {
 }
 
 #[test]
-fn a_trigger_is_not_checked_against_the_spans_of_other_members_or_devices() {
-    let mut fleet = Fleet::new();
-    fleet.open(Fleet::threshold);
-    let gas = [(RIVAL, VAN), (RIVAL, TRUCK), (RETAILER, VAN)].map(|(member, device)| {
-        fleet.set_reader(member, device, 0, u64::MAX).unwrap();
-        fleet.set_reader(member, device, 0, 1).unwrap();
-        fleet.harness.gas_used
-    });
-    assert_eq!(gas, [gas[0]; 3]);
-}
-
-#[test]
 fn the_device_of_a_single_thing_is_its_stream() {
     let mut fleet = Fleet::new();
     let stream = fleet.send(OWNER, &registration(2, false));
@@ -260,10 +246,8 @@ fn the_device_of_a_single_thing_is_its_stream() {
     assert!(fleet.set_reader(RETAILER, VAN, 0, 1).unwrap_err().is(&abi::InvalidDevice { device: VAN }));
     fleet.set_reader(RETAILER, stream, 0, u64::MAX).unwrap();
     assert_eq!(fleet.query(queries::readers)[0].device, B256::ZERO);
-    let id = fleet.open_with(fleet.threshold(), Terms { device: B256::ZERO, ..TERMS });
-    let batch = fleet.commit(vec![(stream, fleet.readings(stream, &[(5, 9)]))]);
-    assert_eq!(fleet.disclose(id, vec![batch.disclosure(stream, 0)])[0].thing, stream);
-    assert!(!fleet.send(OWNER, &abi::eraseCall { stream, device: stream, firstDay: 0, lastDay: u32::MAX }).isComplete);
+    let id = fleet.open(fleet.threshold(), Reporting::default());
+    assert_eq!(fleet.send(OTHER, &abi::privateTriggerOfCall { triggerId: id }).reporting.device, stream);
 }
 
 #[test]

@@ -1,0 +1,88 @@
+//! The creation of private triggers, and the reports of their firings.
+use super::*;
+use queries::Evaluator;
+
+fn report(id: U256, from: u64, to: u64, things: &[B256]) -> abi::reportFiringsCall {
+    let firing = |thing: &B256| Firing { kind: FiringKind::Triggered, thing: *thing, ..Evaluator::skipped(0) };
+    abi::reportFiringsCall { triggerId: id, from, to, firings: things.iter().map(firing).collect() }
+}
+
+#[test]
+fn a_trigger_needs_a_grant_and_a_reporter_that_reads_its_devices() {
+    let mut fleet = Fleet::new();
+    let (stream, public, threshold) = (fleet.stream, fleet.thing, fleet.threshold());
+    let create = |trigger: &Trigger, reporting| abi::createPrivateTriggerCall { trigger: trigger.clone(), reporting };
+    fleet.assert_reverts(CONTRACT, &create(&threshold, REPORTING), &NotAuthorized { caller: CONTRACT });
+    fleet.set_reader(RIVAL, TRUCK, 0, u64::MAX).unwrap();
+    let rival = |device, other| Reporting { device, otherDevice: other, reporter: RIVAL };
+    fleet.open(threshold.clone(), rival(TRUCK, B256::ZERO));
+    let pair = Trigger { kind: TriggerKind::Colocated, otherThing: stream, ..threshold.clone() };
+    for call in [create(&threshold, rival(B256::ZERO, B256::ZERO)), create(&pair, rival(TRUCK, VAN))] {
+        fleet.assert_reverts(CONTRACT, &call, &abi::NotReader { member: RIVAL });
+    }
+    fleet.assert_reverts(CONTRACT, &create(&pair, REPORTING), &abi::InvalidDevice { device: B256::ZERO });
+    for device in [VAN, B256::ZERO] {
+        let same = IThings::InvalidTrigger { fault: IThings::TriggerFault::SameThing };
+        fleet.assert_reverts(CONTRACT, &create(&pair, Reporting { device, otherDevice: VAN, reporter: 0 }), &same);
+    }
+    let mixed = create(&Trigger { otherThing: public, ..pair }, REPORTING);
+    fleet.assert_reverts(CONTRACT, &mixed, &abi::NotPrivate { thing: public });
+
+    let id = fleet.create(threshold);
+    let found = fleet.send(OTHER, &abi::privateTriggerOfCall { triggerId: id }).reporting;
+    assert_eq!(found, Reporting { reporter: CARRIER, ..Reporting::default() }, "createTrigger trusts the owner");
+}
+
+#[test]
+fn only_the_reporter_fires_a_trigger_and_each_report_counts_once() {
+    let mut fleet = Fleet::new();
+    let (id, most) = (fleet.open(fleet.threshold(), REPORTING), Rules::LATEST.limits.private_items_max);
+    for caller in [OWNER, RIVAL_ACCOUNT] {
+        fleet.assert_reverts(caller, &report(id, 0, 5, &[TRUCK]), &NotAuthorized { caller });
+    }
+    let mut notice = report(id, 0, 5, &[TRUCK]);
+    notice.firings[0].kind = FiringKind::Ended;
+    for call in [report(id, 0, 5, &[VAN]), report(id, 0, 5, &[B256::ZERO]), notice] {
+        fleet.assert_reverts(OTHER, &call, &abi::InvalidFiring {});
+    }
+    let mut call = report(id, 0, 5, &[TRUCK; 2]);
+    call.firings.insert(1, Evaluator::skipped(7));
+    fleet.send(OTHER, &call);
+    let delivered = Vec::from_iter(fleet.deliver().iter().map(|it| (it.number, it.value)));
+    assert_eq!(delivered, [(1, int(0)), (0, int(7)), (2, int(0))]);
+    for call in [call, report(id, 5, 5, &[TRUCK]), report(id, 5, 4, &[])] {
+        fleet.assert_reverts(OTHER, &call, &abi::WrongCursor { expected: 5 });
+    }
+    fleet.assert_reverts(OTHER, &report(id, 5, 6, &vec![TRUCK; most + 1]), &exceeded(Limit::BatchItems, most));
+    fleet.send(OTHER, &report(id, 5, 6, &vec![TRUCK; most]));
+}
+
+#[test]
+fn the_owner_can_suspend_or_end_a_trigger() {
+    let mut fleet = Fleet::new();
+    let (thing, [id, other]) = (fleet.stream, [(); 2].map(|()| fleet.open(fleet.threshold(), REPORTING)));
+    fleet.send(OWNER, &IThings::deleteTriggerCall { triggerId: other });
+    assert_eq!(kinds(&fleet.deliver()), [FiringKind::Ended]);
+    fleet.grant(thing, CONTRACT, 0);
+    fleet.send(OTHER, &report(id, 0, 1, &[TRUCK]));
+    assert_eq!(kinds(&fleet.deliver()), [FiringKind::Suspended]);
+    fleet.grant(thing, CONTRACT, 0b1000);
+    fleet.resume(id);
+    fleet.send(OTHER, &report(id, 1, 2, &[TRUCK]));
+    assert_eq!(kinds(&fleet.deliver()), [FiringKind::Resumed, FiringKind::Triggered]);
+    fleet.send(OWNER, &IThings::retireCall { thing });
+    fleet.send(OTHER, &report(id, 2, 3, &[TRUCK]));
+    assert_eq!((kinds(&fleet.deliver()), fleet.query(queries::open_triggers)), (vec![FiringKind::Ended], vec![]));
+    fleet.assert_reverts(OTHER, &report(id, 3, 3, &[]), &IThings::TriggerEnded { triggerId: id });
+}
+
+#[test]
+fn limits_the_open_triggers_of_a_stream() {
+    let mut fleet = Fleet::new();
+    let (id, most) = (fleet.open(fleet.threshold(), REPORTING), Rules::LATEST.limits.private_triggers_max);
+    let call = abi::createPrivateTriggerCall { trigger: fleet.threshold(), reporting: REPORTING };
+    (1..most).for_each(|_| fleet.harness.call_free(CONTRACT, THINGS_ADDRESS, &call));
+    fleet.assert_reverts(CONTRACT, &call, &exceeded(Limit::PrivateTriggers, most));
+    fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    fleet.send(CONTRACT, &call);
+}
