@@ -150,7 +150,8 @@ async fn a_private_message_is_replayed_with_its_signature_unless_that_names_anot
     let payload = Bytes::from(r#"{"a":1}"#);
     let body =
         json!({"sequence": 5, "observedAtMs": 9, "mappingId": signed_for, "payload": payload, "signature": "0x01"});
-    let sent = unwrap_envelope(Message { payload: body.to_string().into(), ..Message::default() }).unwrap();
+    let sent =
+        unwrap_envelope(Message { payload: body.to_string().into_bytes().into(), ..Message::default() }).unwrap();
     // The journal hands this letter over if the device is not enrolled.
     let payload = envelope::rejoin(&sent.payload, &sent.signature).unwrap();
     let letter =
