@@ -43,10 +43,47 @@ impl<'a> Head<'a> {
         Ok(Members(nodes_by_member(self.spec, &self.view)?))
     }
 
+    /// Returns the number of the first batch that can have readings at or after a time in Unix seconds.
+    pub(super) fn first_batch_from(&mut self, id: B256, stream: &PrivateStream, time: u64) -> Result<u64> {
+        let (mut low, mut high) = (1_u64, stream.batches + 1);
+        while low < high {
+            let middle = low.midpoint(high);
+            match all_end_before(&self.batch(id, middle)?, stream.maxLeadSeconds, time) {
+                true => low = middle + 1,
+                false => high = middle,
+            }
+        }
+        Ok(low)
+    }
+
     /// Returns a batch that is known to exist.
     pub(super) fn batch(&mut self, stream: B256, number: u64) -> Result<BatchHeader> {
         let unknown = || PrivateError::Rejected(format!("stream {stream} has no batch {number}"));
         self.state.batch(stream, number)?.ok_or_else(unknown)
+    }
+}
+
+/// The maximum number of streams in a [`ReaderCache`].
+const CACHED_STREAMS_MAX: usize = 16;
+
+/// The readers of the streams that have the most, by stream and revision. Agreements can add tens of thousands.
+#[derive(Default)]
+pub(super) struct ReaderCache(parking_lot::Mutex<Vec<(B256, u64, Readers)>>);
+
+type Readers = std::sync::Arc<[Reader]>;
+
+impl ReaderCache {
+    pub(super) fn get(&self, head: &mut Head<'_>, id: B256, stream: &PrivateStream) -> Result<Readers> {
+        if let Some((.., readers)) = self.0.lock().iter().find(|known| (known.0, known.1) == (id, stream.revision)) {
+            return Ok(readers.clone());
+        }
+        let readers = Readers::from(head.state.readers(id)?);
+        let mut known = self.0.lock();
+        known.retain(|(other, ..)| *other != id);
+        known.push((id, stream.revision, readers.clone()));
+        known.sort_by_key(|(.., readers)| std::cmp::Reverse(readers.len()));
+        known.truncate(CACHED_STREAMS_MAX);
+        Ok(readers)
     }
 }
 

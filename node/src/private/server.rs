@@ -10,7 +10,7 @@ use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::{BatchHeader, PrivateStream};
 use pervade_p2p::limits::{PRIVATE_RESPONSE_BYTES_MAX, REQUESTS_IN_MAX};
-use pervade_private_streams::{BATCH_MESSAGES_MAX, Scope, Store};
+use pervade_private_streams::{BATCH_MESSAGES_MAX, Scope};
 use std::{
     collections::BTreeMap,
     sync::mpsc::{self, TrySendError},
@@ -85,7 +85,7 @@ pub(super) fn respond(
             Ok(Some(response))
         }
         (Request::Batches { scope, batches, .. }, Some(stream)) if !members.is_empty() => {
-            export(head, store, (id, &stream), (member, &members), scope, batches).map(Some)
+            export(head, service, (id, &stream), (member, &members), scope, batches).map(Some)
         }
         _ => Ok(Some(unavailable())),
     }
@@ -101,13 +101,13 @@ pub(super) fn unavailable() -> Vec<u8> {
 /// Returns the batches that a node of `members` may read, from the store of the member `own`.
 fn export(
     head: &mut Head<'_>,
-    store: &Store,
+    service: &PrivateService,
     (id, stream): (B256, &PrivateStream),
     (own, members): (Option<u32>, &[u32]),
     requested: &Scope,
     batches: &[u64],
 ) -> Result<Vec<u8>> {
-    let readers = head.state.readers(id)?;
+    let (store, readers) = (&service.store, service.readers.get(head, id, stream)?);
     let access = access(stream, &readers, members);
     let (mut response, mut messages) = (Vec::new(), 0u64);
     for number in batches {

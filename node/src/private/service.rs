@@ -2,7 +2,7 @@
 use super::{
     PrivateError, Result,
     admission::{Admission, admitted},
-    chain::{Head, Identity, registered_definition, tag},
+    chain::{Head, Identity, ReaderCache, registered_definition, tag},
     evidence::Needs,
     replicas::Replicas,
     settle::settle_staged,
@@ -50,6 +50,7 @@ pub(crate) struct PrivateService {
     report: Mutex<Arc<Report>>,
     agent_problem: Mutex<Option<String>>,
     admissions: Mutex<BTreeMap<B256, Admission>>,
+    pub(super) readers: ReaderCache,
 }
 
 impl PrivateService {
@@ -74,6 +75,7 @@ impl PrivateService {
             report: Mutex::default(),
             agent_problem: Mutex::default(),
             admissions: Mutex::default(),
+            readers: ReaderCache::default(),
         }
     }
 

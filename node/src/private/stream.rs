@@ -196,9 +196,15 @@ impl FollowedStream {
         let key = |reader: &Reader| (reader.device, reader.from_time, reader.to_time);
         let before: BTreeSet<_> = self.grants().map(key).collect();
         self.readers = context.head.state.readers(self.id)?;
-        if before != self.grants().map(key).collect() {
+        let after: BTreeSet<_> = self.grants().map(key).collect();
+        if before != after {
             // The backlog stays, so that changing a grant cannot make the node forget what the owner withholds.
-            self.unscanned = vec![1..=batches];
+            let unfinished = self.unscanned.iter().map(|range| *range.start()).chain(self.backlog.missing().first());
+            // A busy fleet gains and loses holds all the time, and each of them concerns only recent batches.
+            let from_time = after.difference(&before).map(|(_, from_time, _)| *from_time).min();
+            let granted = from_time.map(|time| context.head.first_batch_from(self.id, &self.info, time)).transpose()?;
+            let first = unfinished.chain(granted).min();
+            self.unscanned = Vec::from_iter(first.map(|first| first..=batches));
         }
         let Some(member) = self.member else { return Ok(()) };
         // Another node of the member may have made and completed a challenge since the last update.
