@@ -1,0 +1,187 @@
+//! Real clauses and ordinary faults, from messages to amounts. Each expected amount is calculated by hand or in the test.
+use crate::support::{Agreement, DAY, HOUR, START, device, message, regular, total, trip};
+use pervade_billing::{
+    Carry,
+    series::{Exchange, Message, Segment, text},
+};
+use serde_json::{Value, json};
+use std::ops::Range;
+
+const FREIGHT: i128 = 200_000;
+
+/// Returns the messages without those of some seconds after the start.
+fn without(sources: &[Vec<Message>], lost: Range<u64>) -> Vec<Vec<Message>> {
+    let is_kept = |it: &&Message| !(START + lost.start..START + lost.end).contains(&(it.time_ms / 1_000));
+    sources.iter().map(|messages| messages.iter().filter(is_kept).cloned().collect()).collect()
+}
+
+fn day_and_night() -> Value {
+    json!([{"from": "06:00", "value": "0.34"}, {"from": "22:00", "value": "0.21"}])
+}
+
+/// Returns the register of a meter that draws 3.6 kW.
+fn steady(time: u64) -> i128 {
+    (time + DAY - START).into()
+}
+
+#[test]
+fn an_imperfect_logger_earns_the_freight_only_for_a_cold_load() {
+    // Each fault turns the number and the time of a message into those that arrive.
+    let faults: [(&str, fn(u64, u64) -> Option<(u64, u64)>); 8] = [
+        ("none", |n, time| Some((n, time))),
+        ("numbers from the clock", |_, time| Some((time * 1_000, time))),
+        ("one lost message", |n, time| (n != 100).then_some((n, time))),
+        ("1% lost", |n, time| (n % 100 != 0).then_some((n, time))),
+        ("3% lost, in bursts", |n, time| (!(50..53).contains(&(n % 100))).then_some((n, time))),
+        ("jitter", |n, time| Some((n, time + n * 5 % 7 - 3))),
+        ("a reboot that skips numbers", |n, time| Some((n + ((n / 150) << 32), time))),
+        ("a reboot that restarts them", |n, time| Some((n % 150, time))),
+    ];
+    let agreement = Agreement::example("cold-chain", |_| ());
+    for (name, fault) in faults {
+        let spoil = |it: &Message| {
+            fault(it.sequence?, it.time_ms / 1_000).map(|(n, time)| message(n, time, it.samples[0].value.unwrap()))
+        };
+        for (temperature, due) in [(500, FREIGHT), (2_500, 0), (-2_000, 0)] {
+            let sources = Vec::from_iter(trip(|_| temperature).iter().map(|it| it.iter().filter_map(spoil).collect()));
+            assert_eq!(agreement.pay(&sources), (due, 0), "{name} at {temperature}");
+        }
+    }
+}
+
+#[test]
+fn an_outage_holds_the_freight_until_the_backlog_arrives() {
+    let (agreement, mut sources) = (Agreement::example("cold-chain", |_| ()), trip(|_| 500));
+    assert_eq!(agreement.pay(&without(&sources, 2 * HOUR..2 * DAY)), (0, FREIGHT));
+    sources.iter_mut().for_each(|messages| messages.extend_from_within(..));
+    assert_eq!(agreement.pay(&sources), (FREIGHT, 0));
+}
+
+#[test]
+fn hiding_any_part_of_an_hour_at_25_degrees_releases_no_more_than_reporting_it() {
+    let agreement = Agreement::example("cold-chain", |_| ());
+    let sources = trip(|second| if second / HOUR == 5 { 2_500 } else { 500 });
+    // Half an hour beyond the allowance costs 50.00, and a mean kinetic temperature of 8.2 °C costs 500.00.
+    let reported = FREIGHT - 5_000 - 50_000;
+    assert_eq!(agreement.pay(&sources), (reported, 0));
+    for (from, to) in [(0, 60), (0, 25), (5, 55), (35, 60), (0, 5), (0, 900)] {
+        let (due, held) = agreement.pay(&without(&sources, 5 * HOUR + from * 60..5 * HOUR + to * 60));
+        let tolerance = agreement.limits.tolerance;
+        assert!(due <= reported + tolerance && reported <= due + held + tolerance, "{from} to {to}: {due} {held}");
+    }
+}
+
+#[test]
+fn the_worse_of_two_probes_counts_until_the_handover() {
+    let agreement = Agreement::example("cold-chain", |file| {
+        file["parameters"]["handover"] = json!("shipment 7");
+        file["sources"] = json!([{"device": "urn:scanner"}, {"device": "urn:front"}, {"device": "urn:rear"}]);
+    });
+    for (hours, due, mean) in [(10, FREIGHT, "600"), (12, FREIGHT - 15_000, "658")] {
+        let scans =
+            vec![message(0, START + HOUR, text("shipment 6")), message(1, START + hours * HOUR, text("shipment 7"))];
+        let rear = trip(|second| if second < 10 * HOUR { 600 } else { 900 }).remove(1);
+        let bills = agreement.bills(&[scans, trip(|_| 400).remove(1), rear]);
+        assert_eq!(total(&bills), (due, 0));
+        assert_eq!(bills[0].bill.lines[2].quantity.to_string(), format!("{mean}{:016}", 0));
+    }
+}
+
+#[test]
+fn faults_in_a_month_count_to_the_second() {
+    let agreement = Agreement::example("availability", |file| {
+        (file["period"], file["parameters"]["maxStepSeconds"]) = (json!("720h"), json!("90m"));
+    });
+    // Forty faults make 0.46%, exactly 2%, and a little more.
+    for (length, due) in [(300, 500_000), (1_296, 500_000), (1_297, 450_000)] {
+        let mut times =
+            Vec::from_iter((0..=720).map(|hour| hour * HOUR).chain((0..40).map(|n| n * 18 * HOUR + length)));
+        times.sort_unstable();
+        let state = |time: u64| text(if time % (18 * HOUR) < length { "fault" } else { "running" });
+        let messages = times.into_iter().zip(0..).map(|(time, n)| message(n, START + time, state(time))).collect();
+        assert_eq!(agreement.pay(&[messages]), (due, 0), "{length}");
+    }
+}
+
+#[test]
+fn a_month_of_day_ahead_prices_has_a_25_hour_day() {
+    let agreement = Agreement::metered(json!([{"value": "0"}]), 1, |file| {
+        (file["period"], file["parameters"]["registers"][0]["spotFactor"]) = (json!("1 month"), json!("1"));
+        file["sources"] = json!([{"device": "urn:meter"}, {"device": "urn:prices", "unit": "/(MW.h)", "decimals": 2}]);
+    });
+    let end = START + 31 * DAY + HOUR;
+    let cents_per_mwh = |time: u64| i128::from(time / 900 * 7_919 % 20_011) - 3_000;
+    let sources = [regular(START..=end, 900, steady), regular(START..=end, 900, cents_per_mwh)];
+    let expected =
+        ((START..end).step_by(900).map(|time| 900 * cents_per_mwh(time)).sum::<i128>() + 500_000) / 1_000_000;
+    assert_eq!(agreement.pay(&sources), (expected, 0));
+    let (due, held) = agreement.pay(&[sources[0].clone(), without(&sources, 24 * DAY..40 * DAY).remove(1)]);
+    assert!(due < expected && expected < due + held, "prices that are not yet published are open");
+}
+
+#[test]
+fn rain_insurance_takes_the_median_of_nine_gauges() {
+    let agreement = Agreement::example("index-insurance", |file| {
+        file["period"] = json!("720h");
+        file["sources"] = (0..9).map(|n| json!({"device": format!("urn:g{n}"), "unit": "mm", "decimals": 1})).collect();
+    });
+    let gauge = |per_day: u64| regular(START..=START + 30 * DAY, DAY, |time| ((time - START) / DAY * per_day).into());
+    // 57 mm are a third of the way from the strike of 80 mm to the exit of 11 mm.
+    let mut gauges = [0, 5, 18, 19, 19, 19, 25, 30, 900].map(gauge);
+    assert_eq!(agreement.pay(&gauges), (333_333, 0));
+    gauges[0].clear();
+    assert_eq!(agreement.pay(&gauges), (333_333, 0));
+    gauges[..5].fill(Vec::new());
+    assert_eq!(agreement.pay(&gauges), (0, 1_000_000));
+}
+
+#[test]
+fn a_meter_that_reports_at_seven_past_earns_as_much_as_a_punctual_one() {
+    let agreement = Agreement::metered(day_and_night(), 2, |_| ());
+    for minute in [0, 7] {
+        let meter = regular(START - HOUR + 60 * minute..=START + 49 * HOUR, 900, steady);
+        // Each day costs 3.6 * (16 * 0.34 + 8 * 0.21).
+        assert_eq!(agreement.pay(&[meter]), (5_126, 0), "{minute}");
+    }
+}
+
+#[test]
+fn sixty_hours_away_across_the_start_of_a_period_lose_nothing() {
+    let meter = [regular(START..=START + 4 * DAY, 900, steady)];
+    let away = without(&meter, 18 * HOUR + 1..78 * HOUR);
+    let fixed = Agreement::metered(json!([{"value": "0.50"}]), 4, |_| ());
+    assert_eq!([fixed.pay(&meter), fixed.pay(&away)], [(17_280, 0); 2]);
+    // Only the price of the 216 kWh in the gap is open.
+    assert_eq!(Agreement::metered(day_and_night(), 4, |_| ()).pay(&away).1, 216 * (34 - 21));
+}
+
+#[test]
+fn a_charging_session_across_the_end_of_a_period_is_billed_once() {
+    let records = |rows: &[(u64, i128)]| {
+        [Vec::from_iter(rows.iter().zip(7..).map(|((hour, wh), n)| message(n, START + hour * HOUR, *wh)))]
+    };
+    let lifetime = records(&[(0, 500), (9, 500), (10, 10_500), (23, 10_500), (26, 30_500), (50, 30_500)]);
+    let sessions = records(&[(0, 4_000), (10, 10_000), (26, 20_000), (50, 7_000)]);
+    for (is_sessions, sources) in [(false, lifetime), (true, sessions)] {
+        let agreement = Agreement::metered(json!([{"value": "0.50"}]), 2, |file| {
+            file["parameters"]["registers"][0]["isSessions"] = json!(is_sessions);
+        });
+        assert_eq!(Vec::from_iter(agreement.bills(&sources).chunks(1).map(total)), [(500, 0), (1_000, 0)]);
+        let (due, held) = agreement.pay(&without(&sources, HOUR..11 * HOUR));
+        assert_eq!((due, held >= 500), if is_sessions { (1_000, true) } else { (1_500, false) }, "a lost record");
+    }
+}
+
+#[test]
+fn a_declared_change_of_the_key_or_the_meter_loses_nothing() {
+    let (agreement, from) = (Agreement::metered(json!([{"value": "0.50"}]), 1, |_| ()), START + 10 * HOUR + 100);
+    let pay = |offset: i128, exchange| {
+        let mut source = device(regular(START..=from, 900, steady));
+        let messages = regular(from + 800..=START + DAY, 900, |time| steady(time) - offset);
+        source.push(Segment { from, exchange, messages, ..Segment::default() });
+        total(&[agreement.bill(0, &Carry::default(), &[source])])
+    };
+    assert_eq!(pay(0, None), (4_320, 0));
+    assert_eq!(pay(steady(from), Some(Exchange { last: steady(from), first: 0 })), (4_320, 0));
+    assert_eq!(pay(steady(from), None).0, 4_320 - 45, "without the values, a quarter of an hour is unproved");
+}

@@ -1,0 +1,184 @@
+//! The layouts and faults of real meters, from payloads through the bundled mappings to a bill of 10.00.
+use crate::support::{Agreement, DAY, HOUR, START};
+use alloy_primitives::{B256, hex};
+use pervade_billing::series::{Message, Sample};
+use pervade_semantics::{EventTime, Format, Mapping, SemanticModel, WorkCounter, write_rfc3339};
+use serde_json::{Value, json};
+
+const TEN: (i128, i128) = (1_000, 0);
+
+fn file(path: &str) -> Value {
+    serde_json::from_slice(&std::fs::read(format!("{}/../../contracts/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap())
+        .unwrap()
+}
+
+fn mapping(name: &str, edit: impl FnOnce(&mut Value)) -> Mapping {
+    let model = file(&format!("models/{}/model.json", name.split_once('/').unwrap().0)).to_string();
+    let mut document = file(&format!("models/{name}.mapping.json"));
+    edit(&mut document);
+    let format = Format::from_name(document["format"].as_str().unwrap()).unwrap();
+    Mapping::compile(&SemanticModel::parse(model.as_bytes()).unwrap(), format, document.to_string().as_bytes()).unwrap()
+}
+
+/// Bills a day at 0.50 per kWh or 5.00 per m³. Each payload comes with the second of the day in which it arrives.
+fn pay(mapping: &Mapping, property: &str, payloads: impl IntoIterator<Item = (u64, Vec<u8>)>) -> (i128, i128) {
+    let property = mapping.model().properties().iter().find(|it| it.iri.ends_with(property)).unwrap();
+    let mut messages = Vec::new();
+    for (second, payload) in payloads {
+        let (time_ms, records) = ((START + second) * 1_000, mapping.records_in(&payload));
+        for payload in if records.is_empty() { vec![payload] } else { records } {
+            let decoded =
+                mapping.read_message(B256::ZERO, &payload, EventTime::message(time_ms), &mut WorkCounter::default());
+            let Ok(decoded) = decoded else { continue };
+            let samples =
+                decoded.observations.iter().filter(|it| it.property == property.id).map(Sample::from).collect();
+            let time_ms = decoded.observations.iter().map(|it| it.time_ms).max().unwrap();
+            messages.push(Message {
+                sequence: decoded.signed.map(|it| it.sequence),
+                time_ms,
+                samples,
+                ..Message::default()
+            });
+        }
+    }
+    let prices = json!([{"value": if property.unit == "m3" { "5.00" } else { "0.50" }}]);
+    let agreement = Agreement::metered(prices, 1, |file| {
+        file["sources"] = json!([{"device": "urn:meter", "unit": property.unit, "decimals": -property.exponent}]);
+        file["parameters"]["registers"][0]["isSessions"] = json!(!property.is_counter);
+    });
+    agreement.pay(&[messages])
+}
+
+/// Returns a payload for each half hour. `payload` takes the time, and a count that rises from 0 to 40 during the day.
+fn day(payload: impl Fn(u64, u64) -> Vec<u8>) -> Vec<(u64, Vec<u8>)> {
+    (0..=52u64).map(|n| (n * 1_800, payload(START + n * 1_800, n.saturating_sub(4).min(40)))).collect()
+}
+
+fn wired(records: &[u8]) -> Vec<u8> {
+    let body = [&hex!("08017201000000b061010701000000")[..], records].concat();
+    let (length, sum) = (body.len() as u8, body.iter().copied().fold(0, u8::wrapping_add));
+    [&[0x68, length, length, 0x68], &body[..], &[sum, 0x16]].concat()
+}
+
+fn record(head: &[u8], value: u64) -> Vec<u8> {
+    [head, &value.to_le_bytes()[..4]].concat()
+}
+
+fn p1(clock: u64, registers: &[(u8, u64)]) -> Vec<u8> {
+    let digits = write_rfc3339((clock + 2 * HOUR) * 1_000)[2..19].replace(['-', 'T', ':'], "");
+    let lines = Vec::from_iter(
+        registers.iter().map(|(tariff, wh)| format!("1-0:1.8.{tariff}({}.{:03}*kWh)\r\n", wh / 1_000, wh % 1_000)),
+    );
+    let body = format!("/XMP5EXAMPLE\r\n\r\n0-0:1.0.0({digits}S)\r\n{}!", lines.concat());
+    format!("{body}{:04X}\r\n", crc::Crc::<u16>::new(&crc::CRC_16_ARC).checksum(body.as_bytes())).into_bytes()
+}
+
+/// Returns the records of a session of 20 kWh, and of the sessions around the day. The chain verifies signatures.
+fn sessions(lead: u64, registers: impl Fn(u64, u64) -> Value) -> [(u64, String); 4] {
+    [(1, 0, "E", 7, 300), (2, 11, "B", 0, 300), (3, 12, "E", 20, 320), (4, 25, "B", 0, 320)].map(
+        |(page, hour, reason, session, lifetime)| {
+            let (mut reading, clock) =
+                (registers(session, lifetime), START + hour * HOUR + if hour > 0 { lead } else { 0 });
+            reading["TM"] = json!(format!("{},000+0000 S", &write_rfc3339(clock * 1_000)[..19]));
+            (reading["TX"], reading["RU"], reading["ST"]) = (json!(reason), json!("kWh"), json!("G"));
+            (hour * HOUR, format!(r#"OCMF|{}|{{"SD":"00"}}"#, json!({"PG": format!("T{page}"), "RD": [reading]})))
+        },
+    )
+}
+
+fn lifetime(_: u64, total: u64) -> Value {
+    json!({"RV": total, "RI": "1-b:1.8.0"})
+}
+
+fn bytes((second, text): (u64, String)) -> (u64, Vec<u8>) {
+    (second, text.into_bytes())
+}
+
+#[test]
+fn mbus_meters_with_a_second_volume_or_only_tariffs() {
+    let water = day(|_, n| wired(&[record(&hex!("0414"), 50_000 + 5 * n), record(&hex!("04947f"), 30)].concat()));
+    assert_eq!(pay(&mapping("water-meter/mbus-water", |_| ()), "LiquidVolume", water), TEN);
+    let tariffs =
+        day(|_, n| wired(&[record(&hex!("841004"), 15_000 + 30 * n), record(&hex!("842004"), 20 * n)].concat()));
+    assert_eq!(pay(&mapping("smart-meter/mbus", |_| ()), "ActiveEnergy", tariffs), TEN);
+}
+
+#[test]
+fn p1_meters_with_four_tariffs_or_only_a_total() {
+    let dsmr = mapping("smart-meter/dsmr", |_| ());
+    for tariffs in [&[0u8][..], &[1, 2, 3, 4], &[0, 1, 2, 3, 4]] {
+        let registers =
+            |n: u64| Vec::from_iter(tariffs.iter().map(|it| (*it, (9 + n) * if *it == 0 { 500 } else { 125 })));
+        assert_eq!(pay(&dsmr, "ActiveEnergy", day(|time, n| p1(time, &registers(n)))), TEN, "{tariffs:?}");
+    }
+}
+
+#[test]
+fn a_wrong_clock_loses_nothing_and_a_replay_adds_nothing() {
+    let (dsmr, ocmf) = (mapping("smart-meter/dsmr", |_| ()), mapping("smart-meter/ocmf", |_| ()));
+    let telegrams = |clock: fn(u64) -> u64| day(|time, n| p1(clock(time), &[(0, 9_000 + 500 * n)]));
+    let clocks: [fn(u64) -> u64; 3] = [
+        |time| if time > START { time + 60 } else { time },
+        |time| time - HOUR,
+        |time| if (START + 5 * HOUR..START + 9 * HOUR).contains(&time) { 946_684_800 } else { time },
+    ];
+    for clock in clocks {
+        let replays = telegrams(clock).into_iter().map(|(second, payload)| (second + 3 * HOUR, payload));
+        assert_eq!(pay(&dsmr, "ActiveEnergy", telegrams(clock)), TEN);
+        assert_eq!(pay(&dsmr, "ActiveEnergy", replays.chain(telegrams(clock))), TEN);
+    }
+    assert_eq!(pay(&ocmf, "ActiveEnergy", sessions(60, lifetime).map(bytes)), TEN);
+
+    let unset = telegrams(|time| time - 9_000 * DAY);
+    assert!(matches!(pay(&dsmr, "ActiveEnergy", unset.clone()), (0, 1_000..)), "the amount is held");
+    assert_eq!(pay(&mapping("smart-meter/dsmr", |it| it["time"] = json!("now")), "ActiveEnergy", unset), TEN);
+}
+
+#[test]
+fn a_charging_meter_with_a_register_per_session() {
+    let ocmf = mapping("smart-meter/ocmf", |_| ());
+    let records = sessions(
+        0,
+        |session, total| json!({"RV": session, "RI": "1-0:1.8.0*198", "XV": total, "XI": "1-0:1.8.0*255", "XU": "kWh"}),
+    );
+    assert_eq!(pay(&ocmf, "ActiveEnergy", records.map(bytes)), TEN);
+    let mut records = sessions(0, |session, _| json!({"RV": session, "RI": "1-0:1.8.0*198"}));
+    // Only the end of a later session shows that no record is missing.
+    records[3].1 = records[3].1.replace(r#""B""#, r#""E""#);
+    assert_eq!(pay(&ocmf, "SessionEnergy", records.map(bytes)), TEN);
+}
+
+#[test]
+fn several_signed_records_in_one_ocpp_call() {
+    let data =
+        sessions(0, lifetime).map(|(_, record)| json!({"sampledValue": [{"format": "SignedData", "value": record}]}));
+    let call = json!([2, "1", "StopTransaction", {"transactionId": 1, "transactionData": data}]).to_string();
+    assert_eq!(pay(&mapping("smart-meter/ocmf", |_| ()), "ActiveEnergy", [bytes((25 * HOUR, call))]), TEN);
+}
+
+#[test]
+fn a_plug_that_falls_back_after_a_power_cut_holds_what_it_cannot_prove() {
+    let plug = mapping("energy-meter/shelly-switch", |_| ());
+    let falling = |wh: u64| {
+        let total = |n: u64| 47_000 + 500 * n - if n >= 10 { wh } else { 0 };
+        pay(&plug, "ActiveEnergy", day(|_, n| json!({"aenergy": {"total": total(n)}}).to_string().into_bytes()))
+    };
+    assert_eq!(falling(0), TEN);
+    assert!(matches!(falling(4_000), (975, 25..)), "{:?}", falling(4_000));
+    assert!(matches!(falling(1_500), (925, 75..)), "{:?}", falling(1_500));
+}
+
+#[test]
+fn a_single_lorawan_meter() {
+    let wrapped = mapping("water-meter/mbus-water", |document| {
+        let inner = std::mem::replace(document, file("envelopes/loriot.json"));
+        document["content"]["mapping"] = inner;
+    });
+    let uplinks = day(|time, n| {
+        let data = hex::encode(record(&hex!("0414"), 50_000 + 5 * n));
+        json!({"cmd": "rx", "ts": time * 1_000, "EUI": "1000000000000001", "port": 1, "data": data})
+            .to_string()
+            .into_bytes()
+    });
+    assert_eq!(pay(&wrapped, "LiquidVolume", uplinks), TEN);
+}

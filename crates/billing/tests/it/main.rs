@@ -1,0 +1,9 @@
+//! Integration tests of the sandbox, bills and the templates.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+mod clauses;
+mod csv;
+mod fairness;
+mod installations;
+mod sandbox;
+mod statements;
+mod support;

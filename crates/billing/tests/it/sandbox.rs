@@ -1,0 +1,116 @@
+//! Terms that revert, loop or return nonsense.
+use crate::support::{PERIOD, exact, returning};
+use alloy_primitives::{B256, Bytes, U256, hex};
+use alloy_sol_types::{Panic, Revert, SolError};
+use pervade_billing::{
+    Bill, Evidence, Failure, Input, LIMITS, LINES_MAX, Limits, Split, TEXT_BYTES_MAX, Terms, series::Reading, templates,
+};
+
+const READING: Reading = Reading { time: 1, value: 0, flags: 0 };
+
+fn code(digits: &str) -> Terms {
+    Terms::new(hex::decode(digits.replace(' ', "")).unwrap().into())
+}
+
+fn input() -> Input {
+    Input { period: PERIOD, ..Input::default() }
+}
+
+fn reverting(data: &[u8]) -> Terms {
+    code(&format!("61{:04x} 80 600a 5f 39 5f fd {}", data.len(), hex::encode(data)))
+}
+
+#[test]
+fn failed_terms_hold_the_whole_range_and_say_why() {
+    let mut huge = exact(0).encode();
+    huge[64] = 1;
+    for (terms, reason) in [
+        (reverting(&Revert::from("no\x1b[2Jprice").abi_encode()), "the terms revert: no [2Jprice"),
+        (reverting(&Revert::from("x".repeat(9_000)).abi_encode()), "xxx"),
+        (reverting(&Panic { code: U256::from(0x12) }.abi_encode()), "by zero"),
+        (reverting(&[1, 2, 3, 4]), "custom error 0x01020304"),
+        (code("5b 5f 56"), "more than 10000000 gas"),
+        (code("63 40000000 51"), "more than 10000000 gas"),
+        (code("01"), "StackUnderflow"),
+        (code("42"), "the instruction TIMESTAMP"),
+        (code("ef0100"), "the instruction INVALID"),
+        (code(""), "not the struct Bill"),
+        (returning(&[0xff; 320]), "not the struct Bill"),
+        (returning(&huge), "exceeds int128"),
+        (templates::by_name("metered").unwrap().terms.clone(), "take these parameters"),
+    ] {
+        let evidence = Evidence::new(&terms, B256::ZERO, Limits { lowest: -5, highest: 100, tolerance: 1 }, input());
+        let failure = evidence.failure.clone().unwrap();
+        assert!(failure.contains(reason) && failure.len() < 400, "{reason}: {failure}");
+        assert_eq!(evidence.split(), Split { due: -5, held: 105 });
+        assert_eq!(evidence.verify(&terms), Ok(evidence.leaf()));
+    }
+}
+
+#[test]
+fn exactly_the_instructions_that_see_a_chain_are_forbidden() {
+    let run = |opcode: u8| code(&format!("5f5f5f5f5f5f5f {opcode:02x}")).call(Bytes::new());
+    let names =
+        (0..=u8::MAX).filter_map(|it| if let Err(Failure::Forbidden(name)) = run(it) { Some(name) } else { None });
+    let newer = ["INVALID", "CLZ", "SLOTNUM", "DUPN", "SWAPN", "EXCHANGE"];
+    assert_eq!(
+        Vec::from_iter(names.filter(|name| !newer.contains(name))).join(" "),
+        "ADDRESS BALANCE ORIGIN CALLER GASPRICE EXTCODESIZE EXTCODECOPY EXTCODEHASH BLOCKHASH COINBASE TIMESTAMP NUMBER \
+         DIFFICULTY GASLIMIT CHAINID SELFBALANCE BASEFEE BLOBHASH BLOBBASEFEE SLOAD SSTORE GAS TLOAD TSTORE LOG0 LOG1 \
+         LOG2 LOG3 LOG4 CREATE CALL CALLCODE DELEGATECALL CREATE2 STATICCALL SELFDESTRUCT"
+    );
+}
+
+#[test]
+fn an_inconsistent_bill_is_a_failure() {
+    let cases: [(fn(&mut Bill), &str); 8] = [
+        (|it| it.lines[0].amount = 8, "do not add up"),
+        (|it| it.lines.extend(exact(i128::MAX).lines), "do not add up"),
+        (|it| it.amount.least = 8, "outside the range"),
+        (|it| it.amount.most = 6, "outside the range"),
+        (|it| it.lines[0].unit.push('\n'), "control character"),
+        (|it| it.completed_at = Some(PERIOD.start), "outside the period"),
+        (|it| it.completed_at = Some(PERIOD.end + 1), "outside the period"),
+        (|it| (it.completed_at, it.deferred_seconds) = (Some(PERIOD.end), 1), "the last bill defers"),
+    ];
+    for (spoil, reason) in cases {
+        let mut bill = exact(7);
+        spoil(&mut bill);
+        let failure = returning(&bill.encode()).evaluate(&input()).unwrap_err().to_string();
+        assert!(failure.contains(reason), "{reason}: {failure}");
+    }
+}
+
+#[test]
+fn each_limit_holds_at_its_edge() {
+    let cases: [(usize, fn(&mut Input, &mut Bill, usize)); 8] = [
+        (LIMITS.sources_max, |input, _, n| input.series = vec![Vec::new(); n]),
+        (LIMITS.readings_max, |input, _, n| input.series = vec![vec![READING; n - 1], vec![READING]]),
+        (LIMITS.parameters_bytes_max, |input, _, n| input.parameters = vec![0; n].into()),
+        (LIMITS.carry_bytes_max, |_, bill, n| bill.carry = vec![0; n].into()),
+        (LINES_MAX, |_, bill, n| bill.lines = vec![bill.lines[0].clone(); n]),
+        (TEXT_BYTES_MAX, |_, bill, n| bill.lines[0].label = "x".repeat(n)),
+        (105, |input, bill, n| (input.carry.deferred_seconds, bill.deferred_seconds) = (5, n as u64)),
+        (0, |input, bill, n| (input.period.is_last, bill.deferred_seconds) = (true, n as u64)),
+    ];
+    for (limit, grow) in cases {
+        for size in [limit, limit + 1] {
+            let (mut input, mut bill) = (input(), exact(0));
+            grow(&mut input, &mut bill, size);
+            assert_eq!(returning(&bill.encode()).evaluate(&input).ok(), (size == limit).then_some(bill), "{size}");
+        }
+    }
+    let returns = |size: usize| code(&format!("62{size:06x} 5f f3")).call(Bytes::new()).is_ok();
+    assert!(returns(LIMITS.result_bytes_max) && !returns(LIMITS.result_bytes_max + 1));
+    let two_readings = Input { series: vec![vec![READING; 2]], ..input() };
+    assert_eq!(code("5b 5f 56").evaluate(&two_readings), Err(Failure::OutOfGas(10_060_000)));
+}
+
+#[test]
+fn a_template_is_recognized_only_by_its_exact_code() {
+    for template in templates::all() {
+        let name = |code: Bytes| templates::by_code_hash(Terms::new(code).code_hash()).map(|it| it.name);
+        assert_eq!(name(template.terms.code()), Some(template.name));
+        assert_eq!(name([&template.terms.code()[..], &[0]].concat().into()), None);
+    }
+}

@@ -1,0 +1,111 @@
+//! Agreements with the default terms, and the messages of their devices. Amounts are in cents.
+use alloy_primitives::{B256, Bytes, I256};
+use pervade_billing::{
+    Bill, Carry, Evidence, Input, Limits, Line, Period, Range, Terms, offer,
+    series::{self, Message, Sample, Segment},
+};
+use pervade_semantics::TimeSource;
+use serde_json::{Value, json};
+use std::ops::RangeInclusive;
+
+pub const HOUR: u64 = 3_600;
+pub const DAY: u64 = 24 * HOUR;
+/// The start of October 1, 2026 in Berlin.
+pub const START: u64 = 1_790_805_600;
+/// The time at which Berlin's clocks go back.
+pub const WINTER: u64 = 1_792_890_000;
+pub const PERIOD: Period = Period { index: 0, start: 100, end: 200, is_last: false };
+
+/// Returns terms that always return these bytes.
+pub fn returning(result: &[u8]) -> Terms {
+    let [high, low] = u16::try_from(result.len()).unwrap().to_be_bytes();
+    Terms::new([&[0x61, high, low, 0x80, 0x60, 10, 0x5f, 0x39, 0x5f, 0xf3], result].concat().into())
+}
+
+pub fn exact(amount: i128) -> Bill {
+    let lines = vec![Line { label: "Fee".into(), quantity: I256::ONE, unit: String::new(), amount }];
+    Bill { lines, amount: Range { least: amount, estimate: amount, most: amount }, ..Bill::default() }
+}
+
+pub fn message(sequence: u64, time: u64, value: i128) -> Message {
+    let time_ms = time * 1_000;
+    let samples = vec![Sample { time_ms, time_source: TimeSource::Payload, value: Some(value) }];
+    Message { sequence: Some(sequence), time_ms, samples, ..Message::default() }
+}
+
+pub fn regular(times: RangeInclusive<u64>, step: u64, value: impl Fn(u64) -> i128) -> Vec<Message> {
+    times.step_by(step as usize).zip(0..).map(|(time, sequence)| message(sequence, time, value(time))).collect()
+}
+
+/// Returns the position of a truck that drives to the example's destination at 20 m/s.
+pub fn approaching(seconds_left: u64) -> i128 {
+    series::position(525_200_000 - 1_800 * seconds_left.cast_signed(), 134_050_000)
+}
+
+/// Returns the positions and temperatures of a trip of 20 hours. `temperature` takes the seconds since the start.
+pub fn trip(temperature: impl Fn(u64) -> i128) -> Vec<Vec<Message>> {
+    let positions = regular(START..=START + DAY, 300, |time| approaching((START + 20 * HOUR).saturating_sub(time)));
+    vec![positions, regular(START..=START + DAY, 300, |time| temperature(time - START))]
+}
+
+pub struct Agreement {
+    pub terms: Terms,
+    pub limits: Limits,
+    pub boundaries: Vec<u64>,
+    parameters: Bytes,
+    margin: u64,
+}
+
+impl Agreement {
+    /// Returns a template's example offer for one period from [`START`], after an edit.
+    pub fn example(name: &str, edit: impl FnOnce(&mut Value)) -> Self {
+        let mut file: Value = serde_json::from_str(offer::example(name).unwrap()).unwrap();
+        (file["start"], file["periods"]) = (json!("2026-10-01T00:00:00+02:00"), json!(1));
+        edit(&mut file);
+        let item = offer::OfflineItem::new(&serde_json::from_value(file).unwrap(), START).unwrap();
+        let offer::OfflineItem { terms, limits, boundaries, parameters, margin } = item;
+        Self { terms, limits, boundaries, parameters, margin }
+    }
+
+    /// Returns daily bills for one register, without a standing charge.
+    pub fn metered(prices: Value, days: u32, edit: impl FnOnce(&mut Value)) -> Self {
+        Self::example("metered", |file| {
+            (file["period"], file["periods"]) = (json!("1 day"), json!(days));
+            file["parameters"]["standingCharge"] = json!("0");
+            file["parameters"]["registers"][0]["prices"] = prices;
+            edit(file);
+        })
+    }
+
+    pub fn bill(&self, index: usize, carry: &Carry, sources: &[Vec<Segment>]) -> Evidence {
+        let (start, end) = (self.boundaries[index], self.boundaries[index + 1]);
+        let period = Period { index: index as u64, start, end, is_last: index + 2 == self.boundaries.len() };
+        let series = sources.iter().map(|it| series::build(it, period.window(carry, self.margin)).readings).collect();
+        let input = Input { parameters: self.parameters.clone(), period, carry: carry.clone(), series };
+        let evidence = Evidence::new(&self.terms, B256::ZERO, self.limits, input);
+        assert_eq!(evidence.failure, None);
+        evidence
+    }
+
+    /// Bills all periods from the same messages.
+    pub fn bills(&self, sources: &[Vec<Message>]) -> Vec<Evidence> {
+        let (sources, mut bills) = (Vec::from_iter(sources.iter().cloned().map(device)), Vec::new());
+        for index in 0..self.boundaries.len() - 1 {
+            bills.push(self.bill(index, &bills.last().map(Evidence::next).unwrap_or_default(), &sources));
+        }
+        bills
+    }
+
+    /// Returns the amounts due and held in all periods.
+    pub fn pay(&self, sources: &[Vec<Message>]) -> (i128, i128) {
+        total(&self.bills(sources))
+    }
+}
+
+pub fn device(messages: Vec<Message>) -> Vec<Segment> {
+    vec![Segment { messages, ..Segment::default() }]
+}
+
+pub fn total(bills: &[Evidence]) -> (i128, i128) {
+    bills.iter().map(Evidence::split).fold((0, 0), |(due, held), it| (due + it.due, held + it.held.cast_signed()))
+}
