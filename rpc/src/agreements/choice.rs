@@ -59,7 +59,7 @@ impl Choice {
 
 impl Agreement {
     /// Returns the sources of an existing item, and their successors.
-    fn sources<'a>(&'a self, annex: &'a Annex, item: usize) -> impl Iterator<Item = &'a Source> {
+    pub(super) fn sources<'a>(&'a self, annex: &'a Annex, item: usize) -> impl Iterator<Item = &'a Source> {
         let successors = self.successors.iter().filter(move |it| it.event.item as usize == item);
         annex.items[item].sources.iter().chain(successors.map(|it| &it.event.next))
     }

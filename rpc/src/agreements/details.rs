@@ -52,10 +52,7 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementPage
     let (head, started, has_role) = (Head::new(api)?, Instant::now(), arguments.has_private_role());
     let mut names = Vec::from_iter(filter.account.map(|account| vec![account.into_word()]));
     if let Some(device) = filter.device {
-        let view = api.storage().latest_view();
-        let stream = api.context.private.as_ref().filter(|_| has_role).and_then(|it| it.store().stream_of(device));
-        let fleet = things::fleet_of(api.spec(), &view, view.number(), device)?;
-        names.insert(0, [Some(device), fleet, stream].into_iter().flatten().collect());
+        names.insert(0, names_of(api, has_role, device)?);
     }
     let count = head.call(AGREEMENTS_ADDRESS, &IAgreements::agreementCountCall {})?;
     let limit = filter.limit.unwrap_or(AGREEMENTS_MAX).clamp(1, AGREEMENTS_MAX) as usize;
@@ -76,14 +73,22 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementPage
     Ok(AgreementPage { agreements, next: (next > 0).then_some(next) })
 }
 
-struct Candidate {
-    id: u64,
+/// Returns the names under which an offer can list a device: its own, and that of its fleet.
+pub(super) fn names_of(api: &Api, has_private_role: bool, device: B256) -> Result<Vec<B256>> {
+    let view = api.storage().latest_view();
+    let stream = api.context.private.as_ref().filter(|_| has_private_role).and_then(|it| it.store().stream_of(device));
+    let fleet = things::fleet_of(api.spec(), &view, view.number(), device)?;
+    Ok([Some(device), fleet, stream].into_iter().flatten().collect())
+}
+
+pub(super) struct Candidate {
+    pub(super) id: u64,
     /// Whether the offer involves one name of each list.
-    is_match: bool,
+    pub(super) is_match: bool,
 }
 
 /// Returns the offers up to `newest` in the latest retained block that can have a match, in ascending order.
-fn candidates(api: &Api, head: &Head<'_>, names: &[Vec<B256>], newest: u64) -> Result<Vec<Candidate>> {
+pub(super) fn candidates(api: &Api, head: &Head<'_>, names: &[Vec<B256>], newest: u64) -> Result<Vec<Candidate>> {
     let storage = api.storage();
     let topics = vec![vec![Involved::SIGNATURE_HASH], Vec::new(), names.first().cloned().unwrap_or_default()];
     let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics };

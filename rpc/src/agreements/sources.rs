@@ -29,10 +29,6 @@ impl Channel {
     pub(super) fn of(source: &Source) -> Self {
         Self { subject: source.subject, property: source.property }
     }
-
-    fn includes(&self, value: &Self) -> bool {
-        self.property == value.property && (self.subject.is_zero() || self.subject == value.subject)
-    }
 }
 
 /// The number of values that a pass has kept.
@@ -106,14 +102,27 @@ impl DeviceMessages {
     /// has the time of its latest value, and one without values is a gap.
     pub(super) fn add(&mut self, decoded: &Decoded, budget: &Budget) {
         let Decoded { provenance, sequence, uses_arrival, ref values } = *decoded;
-        let Some(time_ms) = values.iter().map(|(_, sample)| sample.time_ms).max() else { return };
-        for (channel, messages) in &mut self.channels {
-            let mut samples = Vec::from_iter(values.iter().filter(|(of, _)| channel.includes(of)).map(|(_, it)| *it));
-            let fills_gap = samples.is_empty() && sequence.is_some() && self.span_ms.contains(&time_ms);
-            if (fills_gap || samples.iter().any(|it| self.span_ms.contains(&it.time_ms))) && !budget.is_exceeded() {
+        let Some(time_ms) = values.iter().map(|(_, sample)| sample.time_ms).max().filter(|_| !budget.is_exceeded())
+        else {
+            return;
+        };
+        let mut found = BTreeMap::<Channel, Vec<Sample>>::new();
+        for (own, sample) in values {
+            let any = (!own.subject.is_zero()).then_some(Channel { subject: B256::ZERO, ..*own });
+            for channel in any.iter().chain([own]).filter(|channel| self.channels.contains_key(channel)) {
+                found.entry(*channel).or_default().push(*sample);
+            }
+        }
+        // A numbered message without the property still shows that its number is not missing.
+        if sequence.is_some() && self.span_ms.contains(&time_ms) {
+            self.channels.keys().for_each(|channel| _ = found.entry(*channel).or_default());
+        }
+        for (channel, mut samples) in found {
+            if samples.is_empty() || samples.iter().any(|it| self.span_ms.contains(&it.time_ms)) {
                 budget.0.fetch_add(samples.len().max(1), Ordering::Relaxed);
                 samples.shrink_to_fit();
-                messages.push(Message { provenance, sequence, time_ms, uses_arrival, samples });
+                let message = Message { provenance, sequence, time_ms, uses_arrival, samples };
+                self.channels.entry(channel).or_default().push(message);
             }
         }
     }

@@ -11,7 +11,6 @@ use crate::{
     params::Arguments,
 };
 use alloy_consensus::Header;
-use alloy_primitives::Address;
 use alloy_sol_types::SolCall;
 use jsonrpsee::server::RegisterMethodError;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -114,15 +113,6 @@ fn estimate_gas(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> 
 /// Estimates the gas of a request at the head.
 pub(super) fn estimate(api: &Api, request: CallRequest) -> Result<u64, RpcError> {
     PreparedCall::at_head(api, request)?.run(pervade_evm_ext::estimate_gas)
-}
-
-/// Calls a function at the head, or returns `None` if it fails.
-pub(crate) fn view<C: SolCall>(api: &Api, to: Address, call: &C) -> Result<Option<C::Return>, RpcError> {
-    let request = CallRequest { to: Some(to), input: call.abi_encode().into(), ..CallRequest::default() };
-    Ok(match PreparedCall::at_head(api, request)?.run(pervade_evm_ext::call)?.outcome {
-        CallOutcome::Success { output } => C::abi_decode_returns(&output).ok(),
-        _ => None,
-    })
 }
 
 fn create_access_list(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {

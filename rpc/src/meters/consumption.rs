@@ -2,6 +2,7 @@
 use super::periods::{Interval, boundaries};
 use crate::{
     RpcError,
+    agreements::{Installation, Installations, installations},
     api::Api,
     browse::instances,
     observations::{HistoryArguments, Search},
@@ -82,7 +83,8 @@ pub(super) fn page(api: &Api, arguments: &Arguments<'_>) -> Result<ConsumptionPa
         None => instances(api, name)?.into_iter().filter(|device| Some(*device) > query.cursor).collect(),
     };
     let (page, property) = (ConsumptionPage { periods, ..ConsumptionPage::default() }, query.property);
-    let mut run = Run { api, has_private_role, started, property, boundaries, times, page };
+    let installations = installations(api, has_private_role, name, &devices[..limit.min(devices.len())], &times)?;
+    let mut run = Run { installations, api, has_private_role, started, property, boundaries, times, page };
     for (device, count) in devices.iter().zip(1..) {
         run.add(*device)?;
         if count < devices.len() && (count == limit || started.elapsed() > PAGE_TIME_MAX) {
@@ -102,6 +104,7 @@ struct Run<'a> {
     property: Option<B256>,
     boundaries: Vec<u64>,
     times: Range<u64>,
+    installations: Installations,
     page: ConsumptionPage,
 }
 
@@ -228,17 +231,21 @@ impl Run<'_> {
         }
         for ((position, unit, exponent), register) in registers {
             let (property, iri) = (counters[position].id, Some(counters[position].iri.clone()));
-            let (values, rejected) = self.consumption(&register);
+            let installation = self.installations.get(&(device, property)).cloned().unwrap_or_default();
+            let (values, rejected) = self.consumption(register, installation);
             self.page.add(ConsumptionSeries { property, iri, unit, exponent, meters: 1, rejected, values });
         }
         Ok(())
     }
 
     /// Returns the consumption in each period, and the number of readings that do not count.
-    fn consumption(&self, register: &Register) -> (Vec<PeriodConsumption>, u64) {
-        let (curve, outliers) = validate(&Counter::UNLIMITED, &register.series);
+    fn consumption(&self, mut register: Register, installation: Installation) -> (Vec<PeriodConsumption>, u64) {
+        let Installation { counter, service, exchanges } = installation;
+        register.series.readings.retain(|it| service.contains(&it.time));
+        let (series, shown) = (Series { exchanges, ..register.series }, overlap(&service, &self.times));
+        let (curve, outliers) = validate(&counter, &series);
         let values = self.boundaries.windows(2).map(|pair| {
-            let times = overlap(&(pair[0]..pair[1]), &self.times);
+            let times = overlap(&(pair[0]..pair[1]), &shown);
             if times.is_empty() {
                 return PeriodConsumption::default();
             }
@@ -246,7 +253,8 @@ impl Run<'_> {
             let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(part.quality == it));
             PeriodConsumption { quantity: U256::from(part.quantity), estimated, doubtful }
         });
-        let rejected = outliers.iter().filter(|it| self.times.contains(&it.time)).count();
+        let is_replaced = |time: u64| series.exchanges.iter().any(|exchange| exchange.time == time);
+        let rejected = outliers.iter().filter(|it| shown.contains(&it.time) && !is_replaced(it.time)).count();
         (values.collect(), (register.unusable + rejected) as u64)
     }
 }

@@ -18,14 +18,22 @@ pub(super) struct Market {
     pub(super) fixture: Fixture,
     /// The start of two periods of an hour, in Unix seconds.
     pub(super) start: u64,
-    terms: Address,
+    terms: (Address, B256),
+    /// A change to each item of the next offers.
+    pub(super) change_item: fn(&mut Item),
 }
 
 impl Market {
     pub(super) async fn new(member: u32, start: u64) -> Self {
-        let (fixture, code) = (Fixture::with_twins(member).await, hex::decode(TERMS.trim()).unwrap());
+        Self::with_terms(member, start, hex::decode(TERMS.trim()).unwrap()).await
+    }
+
+    pub(super) async fn with_terms(member: u32, start: u64, code: Vec<u8>) -> Self {
+        let fixture = Fixture::with_twins(member).await;
+        let hash = Terms::from_creation_code(code.clone().into()).unwrap().code_hash();
         let receipt = fixture.transact(&signer(), TxKind::Create, U256::ZERO, code).await;
-        let market = Self { fixture, start, terms: receipt["contractAddress"].as_str().unwrap().parse().unwrap() };
+        let terms = (receipt["contractAddress"].as_str().unwrap().parse().unwrap(), hash);
+        let market = Self { fixture, start, terms, change_item: |_| () };
         market.wait_until(0);
         market
     }
@@ -69,7 +77,8 @@ impl Market {
             parameters: Default::default(),
             sources: vec![self.source(path, *device)],
         };
-        let (supplier, items) = (signer().address(), Vec::from_iter(devices.iter().map(item)));
+        let (supplier, mut items) = (signer().address(), Vec::from_iter(devices.iter().map(item)));
+        items.iter_mut().for_each(self.change_item);
         let shared = SharedStream { stream: self.fixture.stream, device: B256::ZERO };
         let mut offer = Offer {
             proposer: supplier,
@@ -78,8 +87,8 @@ impl Market {
             payees: vec![supplier],
             arbiter: arbiter_key().address(),
             referee: Address::ZERO,
-            terms: self.terms,
-            termsHash: Terms::from_creation_code(TERMS.trim().parse().unwrap()).unwrap().code_hash(),
+            terms: self.terms.0,
+            termsHash: self.terms.1,
             annexRoot: B256::ZERO,
             annexBytes: 0,
             itemCount: items.len() as u32,

@@ -177,3 +177,49 @@ async fn offer_cannot_read_a_private_device_that_it_does_not_share() {
     market.deliver(1, [4]).await;
     assert_eq!(ids.map(|id| market.amounts(id).0), [4, 0, 0]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_items_that_exceed_one_pass_are_all_billed() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    // Each of these sources keeps every numbered message, so there are 1.2 million values.
+    market.change_item = |item| {
+        item.sources.resize(64, item.sources[0].clone());
+        item.sources[1..].iter_mut().for_each(|source| source.subject = B256::new(rand::random()));
+    };
+    let id = market.agree(PRIVATE, &[SIGNING; 473], |_| ()).await;
+    market.wait_until(61);
+    let reports = (0..=40).map(|value| Report::valid(SIGNING, value, [(FUTURE + value as u64) * 1_000; 2]));
+    market.fixture.deliver(&Vec::from_iter(reports)).await;
+    assert_eq!(market.amounts(id), (473 * 820, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn query_and_bill_agree_across_a_rollover_and_an_exchange() {
+    use alloy_sol_types::SolValue;
+    let code = pervade_billing::templates::by_name("metered").unwrap().creation_code.to_vec();
+    let mut market = Market::with_terms(OWNER, FUTURE, code).await;
+    // A count costs a cent. The counter makes at most 300 in an hour, and rolls over at 1,000.
+    market.change_item = |item| {
+        let register = ("Energy".to_owned(), [3_600_i64, 300, 1, 1_000], vec![[0_i64, 1_000_000]], 0_i64, false, false);
+        let parameters = (0_i64, "1".to_owned(), 1_i64, vec![register], 86_400_i64, vec![[0_i64; 2]], [0_i64; 3]);
+        item.parameters = parameters.abi_encode().into();
+    };
+    let ids = [market.agree(PUBLIC, &[1], |_| ()).await, market.agree(PRIVATE, &[1], |_| ()).await];
+    market.wait_until(71);
+    let values = [980, 995, 10, 30, 505, 515, 520, 530].into_iter().zip(0_u64..);
+    let reports = values.map(|(value, step)| Report::valid(1, value, [(FUTURE + 600 * step) * 1_000; 2]));
+    market.fixture.deliver(&Vec::from_iter(reports)).await;
+    for (id, source) in ids.into_iter().zip(market.fixture.twins(1)) {
+        let to = json!({"device": source, "mapping": market.fixture.mapping});
+        let successor = json!({"from": "2100-01-01T00:35:00Z", "to": to, "lastValue": "37", "firstValue": "500"});
+        for key in [signer(), reader_key()] {
+            market.take(&key, json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
+        }
+        let query =
+            json!({"source": source, "property": keccak256("urn:t"), "interval": "hour", "fromDate": "2100-01-01"});
+        let page: pervade_rpc_types::ConsumptionPage = market.call("pervade_getConsumption", query).await;
+        let hour = &page.series[0].values[0];
+        assert_eq!((hour.quantity, hour.doubtful), (U256::from(57 + 20), 0));
+        assert_eq!(market.amounts(id), (57 + 20, 0));
+    }
+}

@@ -1,0 +1,122 @@
+//! What metered agreements say about counters, so that a query judges their readings as a bill does.
+use super::{
+    Agreement,
+    details::{candidates, if_known, names_of},
+    error::{Deadline, Result, internal},
+    names::member_of,
+    record::Head,
+    sources::device_of,
+};
+use crate::api::Api;
+use alloy_primitives::B256;
+use pervade_billing::{parameters::Schema, templates};
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements, Phase, Source, Successor};
+use pervade_evm_ext::things;
+use pervade_semantics::counter::{Counter, Exchange};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
+
+/// The most blocks with offers for a device or fleet that a query examines. They are the latest ones.
+const OFFER_BLOCKS_MAX: usize = 1_024;
+
+/// The limits of one of a device's counters, and the Unix seconds in which it has served as a meter.
+#[derive(Clone)]
+pub(crate) struct Installation {
+    pub(crate) counter: Counter,
+    pub(crate) service: Range<u64>,
+    pub(crate) exchanges: Vec<Exchange>,
+}
+
+impl Default for Installation {
+    fn default() -> Self {
+        Self { counter: Counter::UNLIMITED, service: 0..u64::MAX, exchanges: Vec::new() }
+    }
+}
+
+/// The installations by device and property.
+pub(crate) type Installations = BTreeMap<(B256, B256), Installation>;
+
+/// Returns what the agreements that touch some Unix seconds say about devices of the thing or fleet `name`. The limits
+/// of the newest one prevail.
+pub(crate) fn installations(
+    api: &Api,
+    has_private_role: bool,
+    name: B256,
+    devices: &[B256],
+    times: &Range<u64>,
+) -> Result<Installations> {
+    let (head, deadline, mut found) = (Head::new(api)?, Deadline::of_call(api), Installations::new());
+    let template = templates::by_name("metered").ok_or_else(|| internal("the metered template is missing"))?;
+    let (names, mut ids) = ([names_of(api, has_private_role, name)?], BTreeSet::new());
+    let mut newest = head.call(AGREEMENTS_ADDRESS, &IAgreements::agreementCountCall {})?;
+    for _ in 0..OFFER_BLOCKS_MAX {
+        deadline.check()?;
+        let offers = candidates(api, &head, &names, newest)?;
+        let Some(oldest) = offers.first() else { break };
+        newest = oldest.id - 1;
+        ids.extend(offers.iter().filter(|it| it.is_match).map(|it| it.id));
+    }
+    for id in ids {
+        deadline.check()?;
+        let agreement = Agreement::without_history(&head, id)?;
+        let (start, end) = (agreement.period(0).start, agreement.period(agreement.state.periods.saturating_sub(1)).end);
+        let is_relevant = agreement.offer.termsHash == template.terms.code_hash()
+            && matches!(agreement.state.phase, Phase::Active | Phase::Ended)
+            && (start <= times.end && times.start <= end)
+            && has_owners_consent(api, &agreement, &names[0])?;
+        if is_relevant && let Some(annex) = if_known(agreement.annex(api, has_private_role))? {
+            let (agreement, schema) = (agreement.with_history(&head, deadline)?, Schema::of_template(template)?);
+            for (index, item) in annex.items.iter().enumerate() {
+                deadline.check()?;
+                if !agreement.sources(&annex, index).any(|source| devices.contains(&device_of(source))) {
+                    continue;
+                }
+                for ((source, counter), position) in item.sources.iter().zip(schema.counters(&item.parameters)).zip(0..)
+                {
+                    let all = agreement.successors.iter().map(|it| &it.event);
+                    let own = all.filter(|it| (it.item as usize, it.source) == (index, position));
+                    install(&mut found, source, counter, own.map(|it| (it.time, it)).collect());
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Returns whether the owner shares the device or is a party. Anyone else could claim false limits for a public one.
+fn has_owners_consent(api: &Api, agreement: &Agreement, names: &[B256]) -> Result<bool> {
+    let (offer, view) = (&agreement.offer, api.storage().latest_view());
+    let mut has_consent = offer.streams.iter().any(|shared| names.contains(&shared.stream));
+    for name in names {
+        let Some(thing) = things::thing(api.spec(), &view, view.number(), *name)? else { continue };
+        let member = member_of(api, thing.owner)?;
+        for party in [offer.supplier, offer.customer] {
+            has_consent |= party == thing.owner || (member != 0 && member == member_of(api, party)?);
+        }
+    }
+    Ok(has_consent)
+}
+
+/// Records the devices that have served as one source, given its successors by time.
+fn install(found: &mut Installations, source: &Source, counter: Counter, successors: BTreeMap<u64, &Successor>) {
+    let mut old = (device_of(source), source.property);
+    found.entry(old).or_default().counter = counter;
+    for (time, successor) in successors {
+        let new = (device_of(&successor.next), successor.next.property);
+        let values = u64::try_from(successor.lastValue).ok().zip(u64::try_from(successor.firstValue).ok());
+        let exchange = values.filter(|_| successor.isCounter).map(|(last, first)| Exchange { time, last, first });
+        for key in [old, new] {
+            let it = found.entry(key).or_default();
+            it.counter = counter;
+            it.exchanges.extend(exchange.filter(|exchange| !it.exchanges.contains(exchange)));
+            match (key == old, key == new) {
+                (true, false) => it.service.end = time,
+                (false, _) if it.service.end == u64::MAX => it.service.start = time,
+                _ => it.service.end = u64::MAX,
+            }
+        }
+        old = new;
+    }
+}
