@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! offset  bytes  request                                   response
-//!      0      1  kind: 8                                   one item, as for a batch, with up to 1 MiB of the record.
+//!      0      1  kind: 16                                  one item, as for a batch, with up to 1 MiB of the record.
 //!      1      8  agreement                                 A shorter one is the last.
 //!      9      4  page
 //!     13     32  the root of the bills; absent for the items
@@ -16,7 +16,7 @@ use pervade_contracts::agreements::{ANNEX_BYTES_MAX, Stage};
 use pervade_rpc::{Agreement, AgreementError, AgreementRecord};
 use std::time::{Duration, Instant};
 
-const KIND: u8 = 8;
+const KIND: u8 = 16;
 /// The size of a page. Larger responses would delay votes on the same connection.
 const PAGE_BYTES: usize = 1 << 20;
 /// The largest bills that are fetched, which is 8 KiB for each item of the largest offer.
@@ -139,7 +139,7 @@ mod tests {
         let bills = RecordRequest { bills: Some(B256::repeat_byte(0xaa)), page: 2, ..ITEMS };
         for (request, tail) in [(ITEMS, "00000000".to_owned()), (bills, format!("00000002{}", "aa".repeat(32)))] {
             let bytes = request.encode();
-            assert_eq!(hex::encode(&bytes), format!("080000000000000007{tail}"));
+            assert_eq!(hex::encode(&bytes), format!("100000000000000007{tail}"));
             assert_eq!(RecordRequest::decode(&bytes), Some(request));
             assert_eq!(RecordRequest::decode(&bytes[..bytes.len() - 1]), None);
         }

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! A response may end before the last item. It does not say why an item is not available.
-//! Kind 8 is a [`crate::agreements::RecordRequest`].
+//! Kind 16 is a [`crate::agreements::RecordRequest`].
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::limits::{PRIVATE_REQUEST_BYTES_MAX, PRIVATE_RESPONSE_BYTES_MAX};

@@ -133,13 +133,13 @@ async fn new_validator(market: &Market, cluster: &mut LocalCluster) -> eyre::Res
     ensure!(cluster.node(added).log().contains("snapshot download complete"), "the newcomer has all blocks");
     Change::power(&newcomer, 1).pass(&north.rpc, &founders.each_ref(), SYNC_MAX).await?;
     let voters = [&founders[0], &founders[1], &founders[2], &newcomer];
-    cluster.wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
+    cluster.node(0).wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
     Change::power(&cluster.signer(3)?, 0).pass(&north.rpc, &voters, SYNC_MAX).await?;
     // Two founders hand their rulings to a key that no node has, so the third needs the newcomer.
     for member in [north, south] {
         member.run_as_admin(&format!("agreement agent {}", market.retailer.address())).await?;
     }
-    cluster.wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
+    cluster.node(0).wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
     for deal in [&first, &second] {
         if deal.id == second.id {
             cluster.stop(added).await?;

@@ -65,11 +65,11 @@ impl Member {
 
     /// Returns a funded account of a development node, under the name of a member.
     pub fn of_development_node(root: &Path, node: &RunningNode, index: usize) -> eyre::Result<Self> {
-        let (name, key, rpc) = (MEMBERS[index], dev_account(index as u32), node.rpc.clone());
+        let (name, key, rpc) = (MEMBERS[index], dev_account(index as u32), Rpc::new(node.rpc.url()));
         fs::create_dir_all(root.join("keys"))?;
         pervade_node::keys::write_keystore(&member_keystore(root, name), &key, "")?;
         let (dir, root, sender) = (root.to_owned(), root.to_owned(), Mutex::new(()));
-        Ok(Self { index, name, dir, anonymous: rpc.clone(), rpc, key, root, sender })
+        Ok(Self { index, name, dir, anonymous: Rpc::new(rpc.url()), rpc, key, root, sender })
     }
 
     /// Returns the member's ID on chain.
