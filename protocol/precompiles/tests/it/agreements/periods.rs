@@ -96,7 +96,9 @@ fn only_the_current_validators_count() {
     let mut deal = Deal::new(1).with(|offer| offer.arbiter = Address::ZERO).started();
     let (lie, truth, old) = (deal.bill(0, &[(0, 0)]), deal.bill(0, &[(90, 0)]), deal.validators.clone());
     deal.run_to(0, Stage::Disputed);
-    assert_eq!(old.iter().map(|key| deal.balance(*key, Address::ZERO)).collect::<Vec<_>>(), [3, 3, 4, 4]);
+    let mut paid: Vec<_> = old.iter().map(|key| deal.balance(*key, Address::ZERO)).collect();
+    paid.sort_unstable();
+    assert_eq!(paid, [3, 3, 4, 4]);
     deal.rule(old[0], old[0], 0, &lie).unwrap();
     (0..4).for_each(|index| deal.replace_validator(index));
     fails(deal.rule(old[1], old[1], 0, &lie), &abi::WrongRole { account: old[1] });

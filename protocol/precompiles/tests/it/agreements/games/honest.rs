@@ -59,7 +59,7 @@ impl Game<'_> {
         let stage = if round.stage() == Stage::Open { Stage::Open } else { Stage::Closed };
         if round.stated.last().is_none_or(|(then, last)| *then != stage || (last.isHeld && !statement.isHeld)) {
             round.stated.push((stage, statement.clone()));
-            self.call(|deal| deal.state_as(party, party, period, stage, &statement)).unwrap();
+            self.call(|deal| deal.state_as(AGENT, party, period, stage, &statement)).unwrap();
         }
     }
 

@@ -107,6 +107,8 @@ impl<'a> Game<'a> {
     }
 
     fn play(&mut self) {
+        // The adversary may have played this account in the previous game, and named one of its own keys.
+        self.deal.set_agent(self.honest, AGENT);
         let before = self.balances();
         self.deal.propose(self.periods).unwrap();
         self.deal.accept(self.honest, self.deal.offer.period_count()).unwrap();
