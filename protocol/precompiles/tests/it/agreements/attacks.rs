@@ -21,9 +21,10 @@ fn no_member_can_revoke_the_contract() {
 }
 
 #[test]
-fn an_owner_that_retires_its_stream_and_is_expelled_cannot_block_the_dispute() {
+fn an_owner_cannot_block_a_dispute_by_retiring_its_stream_or_being_expelled() {
     let mut deal = shipment();
-    deal.things(SUPPLIER, &IThings::retireCall { thing: deal.offer.streams[0].stream }).unwrap();
+    let stream = deal.offer.streams[0].stream;
+    fails(deal.things(SUPPLIER, &IThings::retireCall { thing: stream }), &ISettlement::UnderAgreement { stream });
     deal.govern(Action::ExpelMember, members::expulsion("carrier"), None);
     deal.run_to(0, Stage::Disputed);
     deal.rule(ARBITER, ARBITER, 0, &deal.bill(0, OWED)).unwrap();
