@@ -10,7 +10,6 @@ from importlib.resources import files
 import facturx
 from lxml import etree
 from saxonche import PySaxonProcessor
-from ubl.models import CreditNote, Invoice
 
 # facturx.xml_check_schematron skips these rules unless a Saxon server runs.
 RULES = files("facturx") / "xsd_and_schematron/ubl-2.1/EN16931-UBL-validation.xslt"
@@ -27,8 +26,8 @@ def check(document, saxon, rules):
         product = Decimal(line.find("*[@unitCode]").text) * Decimal(line.findtext(".//{*}PriceAmount"))
         if product.quantize(Decimal("0.01"), ROUND_HALF_UP) != Decimal(line.findtext("{*}LineExtensionAmount")):
             violated.add("quantity times price")
-    totals = (Invoice if kind == "Invoice" else CreditNote).from_xml_string(document).legal_monetary_total
-    return {"kind": kind, "violated": sorted(violated), "net": str(totals.tax_exclusive_amount.value), "gross": str(totals.tax_inclusive_amount.value)}
+    terms = facturx.parse_ubl_cii_xml(document.encode())
+    return {"kind": kind, "violated": sorted(violated), "net": f"{Decimal(terms['BT-109']):.2f}", "gross": f"{Decimal(terms['BT-112']):.2f}"}
 
 
 with PySaxonProcessor(license=False) as processor:

@@ -14,7 +14,7 @@ pub(crate) use change::describe_permissions;
 pub(super) use members::all as all_members;
 pub(crate) use members::node_id;
 pub use members::{MemberCommand, run as run_member};
-pub(crate) use units::{format_duration, format_wei};
+pub(crate) use units::format_wei;
 pub(crate) use upgrade::protocol_lines;
 
 use super::print_field;

@@ -15,6 +15,8 @@ use serde::Deserialize;
 pub(super) const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 /// The decimal places that the metered template's prices have beyond the currency's smallest unit.
 const PRICE_DECIMALS: i32 = 6;
+/// The longest unit, as in a model. A review repeats it with each value.
+const UNIT_BYTES_MAX: usize = 31;
 
 /// The meaning of an integer parameter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -57,7 +59,9 @@ impl TryFrom<String> for Notation {
             ("spot", "") => Some(Self::Spot),
             ("spot", "factor") => Some(Self::SpotFactor),
             ("clock", "") => Some(Self::Clock),
-            (places, unit) => places.parse().ok().filter(|_| unit.len() < 32).map(|it| Self::Decimal(it, unit.into())),
+            (places, unit) => {
+                places.parse().ok().filter(|_| unit.len() <= UNIT_BYTES_MAX).map(|it| Self::Decimal(it, unit.into()))
+            }
         };
         notation.ok_or_else(|| format!("{text:?} is none of money, money 6, duration, time, source 0 and 2 Cel"))
     }
@@ -98,6 +102,7 @@ pub(crate) fn spot_decimals(prices: &Property, unit: &str) -> i32 {
 impl Notation {
     /// Returns the decimal places and the unit for people. `unit` is the billed one.
     fn scale(&self, scales: Scales<'_>, unit: &str) -> Option<(i32, String)> {
+        let unit = if unit.len() <= UNIT_BYTES_MAX { unit } else { "" };
         let (money, code) = (i32::from(scales.currency.decimals), &scales.currency.code);
         let price = format!("{code} per {}", if matches!(unit, "" | "1") { "unit".into() } else { unit_label(unit) });
         Some(match self {

@@ -169,6 +169,9 @@ fn amounts(
     if matches!(kind, Some(TemplateKind::ColdChain | TemplateKind::Availability)) && bad >= perfect {
         add("no-penalty", customer, format!("This case costs the supplier nothing: {}", invented.bad.description));
     }
+    if kind == Some(TemplateKind::ColdChain) && offer.period_count() > 1 {
+        add("repeated-freight", customer, "A late load earns its freight again in each period. Use one period.".into());
+    }
     if let Some(failure) = &invented.failure {
         add("failing-terms", Risk::Parties, format!("On some readings, {failure}"));
     }

@@ -27,7 +27,10 @@ use alloy_primitives::Address;
 use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{Annex, Offer};
 use pervade_rpc_types::{AgreementReview, FindingSeverity, ReviewFinding};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The most findings with one code and severity that a review lists. A further one counts the rest.
 const FINDINGS_PER_CODE_MAX: usize = 8;
@@ -118,6 +121,8 @@ struct Review<'a> {
     chain: &'a dyn Chain,
     proposal: Proposal<'a>,
     zone: &'a TimeZone,
+    /// The members of the payees, who are on the supplier's side.
+    paid_members: BTreeSet<Option<String>>,
     findings: Findings,
     result: AgreementReview,
 }
@@ -145,7 +150,9 @@ impl Review<'_> {
     /// Returns whether a party may control an account. Anyone can create an account that has no member.
     fn may_control(&self, side: &Side, account: Address) -> Result<bool, OfferError> {
         let member = self.chain.member(account)?;
-        Ok(side.other != Risk::Account(account) && (member.is_none() || member == self.chain.member(side.account)?))
+        let is_paid = side.account == self.proposal.offer.supplier && self.paid_members.contains(&member);
+        let is_related = is_paid || member.is_none() || member == self.chain.member(side.account)?;
+        Ok(is_related && side.other != Risk::Account(account))
     }
 }
 
@@ -172,7 +179,8 @@ pub fn review(
     let is_party = [offer.supplier, offer.customer].contains(&account);
     let findings = Findings { account, is_party, listed: Vec::new(), counts: BTreeMap::new() };
     let zone = description.zone();
-    let mut review = Review { chain, proposal, zone: &zone, findings, result };
+    let paid_members = offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?;
+    let mut review = Review { chain, proposal, zone: &zone, paid_members, findings, result };
     procedure::check(&mut review)?;
     match schema.and_then(|schema| items::check(&mut review, &schema)) {
         Err(error @ OfferError::Invalid { .. }) => review.findings.add("invalid-terms", Risk::Fatal, error.to_string()),

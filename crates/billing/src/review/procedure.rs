@@ -34,8 +34,7 @@ fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
         }
         let neutrals = [("related-arbiter", "arbiter", offer.arbiter), ("related-referee", "referee", offer.referee)];
         for (code, office, account) in neutrals {
-            let is_paid = side.account == offer.supplier && offer.payees.contains(&account);
-            if !account.is_zero() && (is_paid || review.may_control(&side, account)?) {
+            if !account.is_zero() && review.may_control(&side, account)? {
                 let name = account_name(chain, account)?;
                 let message =
                     format!("The {office} {name} may side with the {role}. Name an account of a third member.");

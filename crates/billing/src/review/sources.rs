@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     money::format_decimal,
-    offer::{Device, MappingDocument, OfferError},
+    offer::{Device, MappingDocument, OfferError, Report},
     parameters::{Schema, TemplateKind, list},
     series::{Reason, Series},
     view::visible,
@@ -51,6 +51,17 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
         if let Some(problem) = why_silent(source, &device, &mapping) {
             let message = format!("No reading of {} would count, because {problem}.", device_name(&device));
             review.findings.add("silent-source", Risk::Parties, message);
+        }
+        // A source that never counts holds the whole amount, of which each side keeps half unless someone rules.
+        let is_unlisted = device.id.is_some() && (device.mappings.is_empty() || !source.subject.is_zero());
+        let confirms = |it: &Report| {
+            (it.mapping, it.property) == (source.mappingId, source.property)
+                && [B256::ZERO, it.subject].contains(&source.subject)
+        };
+        if offer.referee.is_zero() && is_unlisted && !chain.reports(&device)?.iter().any(confirms) {
+            let name = device_name(&device);
+            let message = format!("No reading confirms the mapping and the subject of {name}. Name a referee.");
+            review.findings.add("unverified-source", review.acceptor(), message);
         }
         if origins.insert((device.owner, device.gateways.clone(), source.key.is_empty(), device.id.is_some())) {
             trust(review, source, &device)?;

@@ -21,9 +21,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The bits of a position that number the firings of one second.
 const NUMBER_BITS: u32 = 24;
-/// The seconds before the cursor that a restart evaluates again, in addition to the trigger's own durations. The cursor
-/// advances at least this often.
-const MEMORY_SECONDS: u64 = DAY_SECONDS;
+/// The seconds before the cursor that a restart evaluates again, in addition to the trigger's own durations. They
+/// include a reading of a device that reports daily.
+const MEMORY_SECONDS: u64 = 2 * DAY_SECONDS;
+/// The seconds after which the cursor advances without a firing, which bounds the work of a restart.
+const CHECKPOINT_SECONDS: u64 = DAY_SECONDS;
 /// The batches and messages after which a round pauses, so that a backlog delays no other work.
 const ROUND_STEPS_MAX: usize = 16_384;
 /// The number of unreported firings at which the evaluation waits.
@@ -202,7 +204,7 @@ impl Reporter {
         let (positions, firings): (Vec<_>, Vec<_>) =
             self.unreported.iter().take(Rules::LATEST.limits.private_items_max).cloned().unzip();
         let from = self.trigger.cursor;
-        let is_stale = self.horizon > (from >> NUMBER_BITS).max(self.trigger.active_since) + MEMORY_SECONDS;
+        let is_stale = self.horizon > (from >> NUMBER_BITS).max(self.trigger.active_since) + CHECKPOINT_SECONDS;
         // Only a later block shows that no message has come in time, and an idle chain makes none.
         let needs_block = self.horizon == head.time && self.evaluator.next_timer().is_some_and(|time| time < now);
         let idle = (is_stale || needs_block).then_some(from.max(self.horizon << NUMBER_BITS));

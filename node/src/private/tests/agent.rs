@@ -298,6 +298,7 @@ fn withheld_batch_is_challenged_and_then_withdrawn_or_disputed() {
     network.wait(DELAY);
     assert_eq!(reader.act(&network, &[]), REPORT);
     assert_eq!(reader.reported, [(FiringKind::Skipped, 0)]);
+    assert_eq!(reader.act(&network, &[]), NOTHING);
     let status = reader.node.status();
     assert_eq!((status.missing, status.disputed, status.complete_block.to()), (1, 1, network.head()));
 

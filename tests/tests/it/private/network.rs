@@ -4,7 +4,7 @@ use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use eyre::{ContextCompat, ensure};
-use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_cli::testnet::{API_KEYS_FILE, member_keystore};
 use pervade_contracts::{IGovernance, JoinMember, digest};
 use pervade_tests::{
@@ -161,12 +161,6 @@ impl Member {
     pub async fn deploy(&self, code: &str, arguments: Vec<u8>) -> eyre::Result<Address> {
         let _sender = self.sender.lock().await;
         self.client().await?.deploy(code, arguments, U256::ZERO).await
-    }
-
-    /// Calls the Things precompile without a transaction, and returns the error message if it reverts.
-    pub async fn rejection(&self, call: &impl SolCall) -> Option<String> {
-        let transaction = json!({ "from": self.address(), "to": THINGS_ADDRESS, "data": hex_data(call) });
-        self.rpc.call("eth_call", json!([transaction, "latest"])).await.err().map(|error| error.to_string())
     }
 
     /// Returns the logs of a contract that match `topics`.

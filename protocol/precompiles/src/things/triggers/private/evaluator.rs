@@ -21,7 +21,7 @@ use pervade_readings::Readings;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A valid message of a watched device, which is no replay.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub struct PrivateMessage<'a> {
     /// The tag of the device.
     pub device: B256,
