@@ -110,9 +110,10 @@ impl Testnet {
             let node = peer_id.parse().map_err(|reason| NodeError::Setting { setting: "nodekey", reason })?;
             // The last account is that of the first validator's gateway, which needs its member's share of each block.
             let gateway = accounts.last().filter(|_| index == 0 && keys.len() < accounts.len());
-            let accounts =
-                accounts.get(index).into_iter().chain([agent]).chain(gateway).map(PrivateKeySigner::address).collect();
-            Ok(MemberConfig { nodes: vec![node], accounts, ..MemberConfig::new(name, signer.address()) })
+            let admin = accounts.get(index).filter(|_| plan.separate_admins).unwrap_or(signer).address();
+            let all = accounts.get(index).into_iter().chain([agent, signer]).chain(gateway);
+            let accounts = all.map(PrivateKeySigner::address).filter(|account| *account != admin).collect();
+            Ok(MemberConfig { nodes: vec![node], accounts, ..MemberConfig::new(name, admin) })
         });
         let members = members.collect::<Result<Vec<_>, NodeError>>()?;
         let (spec, genesis) = genesis(plan, validators.collect(), members.clone(), &agents, now)?;

@@ -29,6 +29,8 @@ pub struct TestnetPlan {
     pub public_accounts: bool,
     /// Whether each member gets one of those accounts, in order, with a keystore that has no password.
     pub member_accounts: bool,
+    /// Whether that account is the admin instead of the validator's, so that the member's name stands for it in an offer.
+    pub separate_admins: bool,
     /// The name of each validator's member. If empty, they are `member0`, `member1` and so on.
     pub members: Vec<String>,
     /// Whether the validators accept only the members' nodes and their configured peers.

@@ -49,8 +49,10 @@ impl DevnetGatewayArgs {
         }
         // Named tenants have a larger gas budget than those that `*` covers.
         let members = testnet.spec.pervade().into_iter().flat_map(|pervade| pervade.members.iter());
-        let tenants: String =
-            members.flat_map(|member| &member.accounts).map(|account| format!("{account},")).collect();
+        let tenants: String = members
+            .flat_map(pervade_chainspec::MemberConfig::all_accounts)
+            .map(|account| format!("{account},"))
+            .collect();
         arguments.push(format!("--gateway.tenants={tenants}*"));
         arguments.extend([format!("--gateway.key={KEYSTORE_FILE}"), format!("--gateway.password={PASSWORD_FILE}")]);
         Ok(arguments)

@@ -120,7 +120,8 @@ fn open(args: &DevnetArgs) -> Result<Testnet, NodeError> {
     }
     match Testnet::open(&args.dir)? {
         None => {
-            let plan = TestnetPlan { member_accounts: true, ..args.network.plan(args.http_port) };
+            let plan =
+                TestnetPlan { member_accounts: true, separate_admins: true, ..args.network.plan(args.http_port) };
             Testnet::create(&args.dir, &plan, unix_time())
         }
         Some(testnet) if testnet.validators.len() == args.network.validators => Ok(testnet),
@@ -167,8 +168,8 @@ fn banner(testnet: &Testnet, args: &DevnetArgs) -> Result<String, NodeError> {
     let _ = writeln!(text, "\nMnemonic:  {MNEMONIC}\n\nMembers (name, account, keystore for --key):");
     for member in testnet.spec.pervade().into_iter().flat_map(|pervade| pervade.members.iter()) {
         let keystore = member_keystore(&args.dir, &member.name);
-        if let Some(account) = member.accounts.first().filter(|_| keystore.exists()) {
-            let _ = writeln!(text, "  {:<12}  {account}  {}", member.name, keystore.display());
+        if keystore.exists() {
+            let _ = writeln!(text, "  {:<12}  {}  {}", member.name, member.admin, keystore.display());
         }
     }
     let _ = writeln!(text, "\nValidators (HTTP and WebSocket URL, account, log file):");

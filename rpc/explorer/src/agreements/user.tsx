@@ -15,12 +15,12 @@ function useMembers(): { all: Member[]; host?: Member } {
   return { all, host: useLive().status?.cluster ? all.find((member) => isOf(member, accounts[0])) : undefined };
 }
 
-/** Returns the accounts that an offer can name, with their labels. A test member acts with its first ordinary account. */
+/** Returns the accounts that an offer can name, with their labels. A test member acts with its admin account. */
 export function useKnownAccounts(): [account: string, label: string][] {
   const { all, host } = useMembers();
   return all.filter(({ expelled }) => !expelled).flatMap(({ name, admin, accounts }): [string, string][] => {
     const ordinary = accounts.filter((account) => account !== admin);
-    if (host) return [[(ordinary[0] ?? admin).toLowerCase(), name]];
+    if (host) return [[admin.toLowerCase(), name]];
     return [admin, ...ordinary].map((account) => [account.toLowerCase(), `${name} (${account === admin ? "admin, " : ""}${shorten(account.toLowerCase())})`]);
   });
 }
