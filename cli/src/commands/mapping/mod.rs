@@ -51,7 +51,7 @@ pub struct InitArgs {
     /// Field that has a meter's lifetime total, which becomes the counter that agreements bill
     #[arg(long, value_name = "FIELD")]
     pub total: Option<String>,
-    /// Model file, or climate, cold-chain, energy-meter, machine-state or position [default: a bundled model that takes
+    /// Model file, or the name of a bundled model such as climate or smart-meter [default: a bundled model that takes
     /// every value, or else a generated one]
     #[arg(long, value_name = "MODEL")]
     pub model: Option<PathBuf>,

@@ -88,6 +88,11 @@ pub struct MappingDocument {
 /// The name, the text and the model of each bundled mapping.
 const FILES: &[[&str; 3]] = include!(concat!(env!("OUT_DIR"), "/mappings.rs"));
 
+/// Returns the text of each bundled model, once per mapping.
+pub fn bundled_models() -> impl Iterator<Item = &'static str> {
+    FILES.iter().map(|[_, _, model]| *model)
+}
+
 /// The names and models of the bundled mappings, by their text without formatting.
 static BUNDLED: LazyLock<BTreeMap<String, [&str; 2]>> = LazyLock::new(|| {
     let compact = |text: &str| json::parse(text.as_bytes(), DOCUMENT_DEPTH_MAX).ok().map(|it| json::write(&it));

@@ -5,7 +5,7 @@ mod items;
 mod offline;
 mod sources;
 
-pub use chain::{Chain, Device, MappingDocument, Report};
+pub use chain::{Chain, Device, MappingDocument, Report, bundled_models};
 pub use offline::{OfflineItem, bill_csv};
 pub use sources::resolve_source;
 pub(crate) use sources::{last_segment, properties_of};

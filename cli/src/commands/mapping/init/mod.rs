@@ -80,7 +80,8 @@ fn bundled_models() -> impl Iterator<Item = Value> {
 
 fn chosen_model(name: &Path) -> Result<Value, NodeError> {
     let iri = format!("urn:pervade:model:{}:1", name.display());
-    if let Some(model) = bundled_models().find(|model| model["iri"] == iri) {
+    let mut all = pervade_billing::offer::bundled_models().filter_map(|text| serde_json::from_str::<Value>(text).ok());
+    if let Some(model) = all.find(|model| model["iri"] == iri) {
         return Ok(model);
     }
     let text = files::read(name, Rules::LATEST.mapping.program_bytes_max)?;
