@@ -38,6 +38,8 @@ struct Round {
     /// The stage with a running deadline, and the earliest time at which that passes.
     deadline: Option<(Stage, u64)>,
     stated: Vec<(Stage, Statement)>,
+    /// The highest advance to the payee that is not the supplier.
+    advance: i128,
     decided: Option<Statement>,
     settled: Option<Vec<i128>>,
 }
@@ -153,7 +155,9 @@ impl<'a> Game<'a> {
             assert!(self.rounds[usize::from(event.period)].settled.replace(event.amounts).is_none(), "settled twice");
             self.count(format!("{:?} with shares: {}", event.decider, !event.shares.is_empty()));
         }
-        if !self.deal.events::<abi::Advanced>().is_empty() {
+        for event in self.deal.events::<abi::Advanced>() {
+            let round = &mut self.rounds[usize::from(event.period)];
+            round.advance = round.advance.max(event.statement.amounts.get(1).map_or(0, |amount| amount.due));
             self.count("Advance".into());
         }
         self.has_ended |= !self.deal.events::<abi::PhaseChanged>().is_empty();
