@@ -10,7 +10,7 @@ use pervade_contracts::limits::TRANSACTION_GAS_MAX;
 use pervade_node::{NodeError, dev::mnemonic_accounts, keys};
 use serde_json::{Value, json};
 use std::{
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -43,6 +43,20 @@ pub struct AccountArgs {
     pub password: Option<PathBuf>,
 }
 
+/// Opens a keystore. Those that `pervade devnet` writes have no password.
+pub(crate) fn open_keystore(
+    file: &Path,
+    password: Option<&Path>,
+    chain_id: u64,
+) -> Result<PrivateKeySigner, NodeError> {
+    if chain_id == DEV_CHAIN_ID
+        && let Ok(key) = keys::read_keystore(file, "")
+    {
+        return Ok(key);
+    }
+    Ok(keys::read_keystore(file, &keys::read_password(password)?)?)
+}
+
 /// A signing account with a connection to a node.
 #[derive(Debug)]
 pub struct Account {
@@ -61,14 +75,7 @@ impl Account {
         let node = Remote::new(&args.rpc);
         let chain_id: u64 = node.call::<U64>("eth_chainId", json!([])).await?.to();
         let key = match &args.key {
-            // The keystores that `pervade devnet` writes have no password.
-            Some(key)
-                if chain_id == DEV_CHAIN_ID
-                    && let Ok(key) = keys::read_keystore(key, "") =>
-            {
-                key
-            }
-            Some(key) => keys::read_keystore(key, &keys::read_password(args.password.as_deref())?)?,
+            Some(key) => open_keystore(key, args.password.as_deref(), chain_id)?,
             None if chain_id == DEV_CHAIN_ID => mnemonic_accounts(1)?.remove(0),
             None => {
                 let reason =

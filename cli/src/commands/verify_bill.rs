@@ -31,8 +31,11 @@ pub(super) fn run(input: impl Read, verifier: &BundleVerifier, lists: bool) -> R
         .map_or_else(|| format!("custom, with the code hash {}", offer.termsHash), |it| it.name.to_owned());
     let mut report = Report::default();
     report
-        .field("verified", &format!("agreement {}, item {} of {}", proof.agreement, proof.index + 1, offer.itemCount))
-        .field("item", &item.name)
+        .field("verified", &format!("agreement {}, item {} of {}", proof.agreement, proof.index + 1, offer.itemCount));
+    if !item.name.is_empty() {
+        report.field("item", &item.name);
+    }
+    report
         .field("period", &format!("{}, {} to {}", period.index + 1, format_time(period.start), format_time(period.end)))
         .field("supplier", &offer.supplier.to_string())
         .field("customer", &offer.customer.to_string())

@@ -5,7 +5,7 @@ use pervade_rpc_types::{
 };
 
 /// The most characters to which a column is padded, so that one long cell does not widen all rows.
-const COLUMN_CHARS_MAX: usize = 48;
+const COLUMN_CHARS_MAX: usize = 60;
 
 /// The side of its column on which a cell is.
 #[derive(Debug, Clone, Copy)]
@@ -126,7 +126,8 @@ impl Report {
                 Some(amounts) => [&amounts.due, &amounts.held].map(|amount| format!("{amount} {currency}")),
                 None => ["-".to_owned(), "-".to_owned()],
             };
-            let readings = format!("{} {}", case.description, case.failure.as_deref().unwrap_or_default());
+            let readings =
+                case.failure.as_ref().map_or_else(|| case.description.clone(), |why| format!("No bill: {why}"));
             [case.name.clone(), due, held, readings]
         });
         let header = ["case", "due", "held", "readings"].map(String::from);

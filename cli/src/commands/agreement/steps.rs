@@ -7,9 +7,9 @@ use super::{
 };
 use crate::{
     account::{Account, AccountArgs},
-    commands::{governance::format_wei, private::confirm},
+    commands::private::confirm,
 };
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, utils::format_ether};
 use clap::Args;
 use pervade_node::NodeError;
 use pervade_rpc_types::{
@@ -245,8 +245,9 @@ pub(super) async fn sign(
         return Err(account.node.error(format!("it has nothing for {} to sign", account.address())));
     }
     for PreparedTransaction { description, value, .. } in transactions {
-        let sent =
-            if value.is_zero() { String::new() } else { format!(" (sends {})", format_wei(value.saturating_to())) };
+        let exact = format_ether(*value);
+        let ether = exact.trim_end_matches('0').trim_end_matches('.');
+        let sent = if value.is_zero() { String::new() } else { format!(" (sends {ether} ether)") };
         Report::default().field("sign", &format!("{description}{sent}")).print();
     }
     confirm(&format!("Sign as {}?", account.address()), is_confirmed)?;

@@ -14,10 +14,7 @@ use alloy_primitives::B256;
 use clap::{Args, Subcommand};
 use file::DeviceFile;
 use pervade_client::{Account, HttpRpcClient, Secp256k1Key, blocking::ChainClient};
-use pervade_node::{
-    NodeError,
-    keys::{read_keystore, read_password},
-};
+use pervade_node::NodeError;
 use std::path::PathBuf;
 
 /// The subcommands of `pervade device`.
@@ -82,7 +79,7 @@ impl DeviceArgs {
 
 impl PayerArgs {
     fn open(&self, chain_id: u64) -> Result<Account<Secp256k1Key>, NodeError> {
-        let signer = read_keystore(&self.account, &read_password(self.password.as_deref())?)?;
+        let signer = crate::account::open_keystore(&self.account, self.password.as_deref(), chain_id)?;
         let key = Secp256k1Key::new(&B256::from(signer.to_bytes()))?;
         Ok(Account::new(key, chain_id)?)
     }
