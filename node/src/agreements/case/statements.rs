@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 /// The time for the first attempt to bill a period. After a timeout, the next attempt gets eight times as much.
 const FIRST_TIME_LIMIT: Duration = Duration::from_secs(2);
 /// The most times per response time that new readings make the agent bill a period that it has already stated.
-const RECHECKS_PER_RESPONSE_TIME: u64 = 60;
+const RECHECKS_PER_RESPONSE_TIME: u64 = 600;
 
 /// Everything but the readings on which the bills of a period depend.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use pervade_contracts::{DeviceMessage, IThings, digest};
 use pervade_semantics::write_rfc3339;
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::{Mosquitto, allow_rule, printed_id},
+    gateway::{Mosquitto, allow, printed_id},
     harness::dev_account,
 };
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ pub fn prepare(root: &Path) -> eyre::Result<(Mosquitto, String)> {
     fs::write(root.join("station.mapping.json"), mapping.to_string())?;
     fs::create_dir(root.join("broker"))?;
     let broker = Mosquitto::start(&root.join("broker"))?;
-    let rule = allow_rule("mqtt", "127.0.0.1", broker.port).replace(&dev_account(0).address().to_string(), "*");
+    let rule = allow("mqtt", "127.0.0.1", "127.0.0.1", broker.port).replace(&dev_account(0).address().to_string(), "*");
     Ok((broker, format!("[private]\ncommit_ms = 500\n{rule}")))
 }
 

@@ -17,7 +17,7 @@ use pervade_contracts::agreements::{
 };
 use pervade_tests::{
     cluster::LocalCluster,
-    harness::{Change, NodeOptions, RunningNode},
+    harness::{Change, NodeOptions, RunningNode, parse_quantity},
 };
 use rocksdb::{DB, Options};
 use serde_json::json;
@@ -71,14 +71,17 @@ async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<
         }
         let more = metric(&node, "pervade_agreements_evaluations_total").await? - evaluations;
         ensure!(more <= 1.0, "empty blocks have caused {more} evaluations");
-        let has_first_block = async || node.rpc.call("eth_getBlockReceipts", json!(["0x1"])).await.is_ok();
-        ensure!(has_first_block().await, "the node has pruned the evidence");
+        let has_first_block = async || {
+            let capabilities = node.rpc.call("eth_capabilities", json!([])).await?;
+            eyre::Ok(parse_quantity(&capabilities["receipts"]["oldestBlock"])? <= U256::ONE)
+        };
+        ensure!(has_first_block().await?, "the node has pruned the evidence");
         truck.report(&rows[11..]).await?;
         deal.expect(&[FREIGHT], Decider::Parties).await?;
         wait_for_metric(&node, "pervade_agreements_open", 0.0).await?;
         eventually(async || {
             node.rpc.call("evm_mine", json!([])).await?;
-            ensure!(!has_first_block().await, "pruning has not resumed");
+            ensure!(!has_first_block().await?, "pruning has not resumed");
             Ok(())
         })
         .await
