@@ -104,7 +104,7 @@ pub fn bill_csv(file: &OfferFile, csv: &str) -> Result<Vec<AgreementBill>, Offer
     Ok(bills)
 }
 
-/// Returns the property that a column stands for. A template's counters are in the billed unit, unless a source differs.
+/// Returns the property that a column stands for. A template's counters are in the billed unit, by default.
 fn assumed(template: Option<TemplateKind>, parameters: &Value, index: usize, source: &OfferSource) -> Property {
     let billed = |default: &'static str| parameters["unit"].as_str().unwrap_or(default);
     let (kind, unit, decimals) = match template {

@@ -37,7 +37,8 @@ fn custom_parameters_are_encoded_as_solidity_does() {
         struct Parameters { uint8 graceSeconds; Tier[] tiers; bool[2] flags; address to; bytes2 code; bytes data; }
     }
     let member = |name, ty| json!({"name": name, "type": ty});
-    let tiers = json!({"name": "tiers", "type": "tuple[]", "components": [member("credit", "int32"), member("note", "string")]});
+    let tier = [member("credit", "int32"), member("note", "string")];
+    let tiers = json!({"name": "tiers", "type": "tuple[]", "components": tier});
     let rest = [member("flags", "bool[2]"), member("to", "address"), member("code", "bytes2"), member("data", "bytes")];
     let members = [member("graceSeconds", "uint8"), tiers].into_iter().chain(rest).collect();
     let schema = custom(members, json!({"tiers.credit": "money"})).unwrap();

@@ -51,8 +51,8 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema) -> Result<(), Offe
     let (chain, Proposal { offer, annex, terms, currency, .. }) = (review.chain, review.proposal);
     if schema.kind.is_none() {
         let message = format!(
-            "The terms are no template. Their names and units are the author's claims, and the code can tell a rehearsal \
-             from a real period. Compile their source, and compare the hash of the runtime code with {}.",
+            "The terms are no template. Their names and units are the author's claims, and the code can tell a \
+             rehearsal from a real period. Compile their source, and compare the runtime code's hash with {}.",
             offer.termsHash
         );
         review.findings.add("unknown-terms", Risk::Parties, message);

@@ -172,8 +172,8 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<()
         }
         if controls && !has_referee {
             let message = format!(
-                "The {role} can withhold the readings of {name}, and keep its default share of what is then held. Name a \
-                 referee."
+                "The {role} can withhold the readings of {name}, and keep its default share of what is then held. \
+                 Name a referee."
             );
             review.findings.add("no-referee", side.other, message);
         }

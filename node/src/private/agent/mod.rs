@@ -113,7 +113,7 @@ impl Agent {
         for reporter in all {
             size += reporter.size();
             if size > self.states_max {
-                tracing::warn!(trigger = %reporter.trigger.id, "private triggers need too much memory; starting one over");
+                tracing::warn!(trigger = %reporter.trigger.id, "restarting a private trigger to free memory");
                 problem = reporter.forget(&mut round.head).err().or(problem);
             }
         }

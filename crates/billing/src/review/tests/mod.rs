@@ -54,7 +54,7 @@ fn meter() -> World {
 
 #[test]
 fn the_examples_pass_and_rehearse_exact_amounts() {
-    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. The meter's day has 16 kWh at 0.34 and 8 at 0.21.
+    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. The meter has 16 kWh at 0.34 and 8 at 0.21.
     // It starts at 16:13, so the lost 3 hours are all at night. Its silent day can have 1,032.013 kWh.
     for (world, tolerance, expected) in [
         (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1250.00 + 0.00", "0.00 + 2000.00"][..]),
