@@ -32,10 +32,16 @@ pub(super) fn collect(
     let service = evaluator.api.context.private.as_deref().ok_or(RpcError::NotReader)?;
     let (store, progress) = (service.store(), service.progress().borrow().clone());
     let Some(record) = latest_state(evaluator.api).stream(stream)? else { return Ok(0) };
-    // A node that lacks a tombstone would count readings that the others no longer have.
-    let has_erased_data = store.recorded_tombstones(stream) < record.tombstones && store.statistics(stream).batches > 0;
-    if !progress.is_synced || has_erased_data {
+    if !progress.is_synced {
         return Err(RpcError::PrivateBehind.into());
+    }
+    // Erased readings must not count. Waiting for the follower would let an owner delay a statement with more erasures.
+    if store.statistics(stream).batches > 0 {
+        let all = evaluator.api.tombstones.get(&mut latest_state(evaluator.api), stream, record.tombstones)?;
+        for (index, tombstone) in (0..).zip(all.iter()).skip(store.recorded_tombstones(stream) as usize) {
+            evaluator.deadline.check()?;
+            store.record_tombstone(stream, index, &Tombstone::from(tombstone))?;
+        }
     }
     let (span_ms, tags) = (span_of(devices), BTreeSet::from_iter(devices.keys().copied()));
     let times = span_ms.start() / 1_000..span_ms.end() / 1_000 + 1;

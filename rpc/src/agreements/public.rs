@@ -84,3 +84,40 @@ fn decoded(parts: &[Observed], key: Option<B256>, sequence: Option<u64>) -> Opti
     // The chain accepts each number once, so no one can date a message a second time by its arrival.
     Some(Decoded { provenance, sequence, uses_arrival: false, values: values.collect() })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::Address;
+    use pervade_contracts::{ISemantics, addresses::THINGS_ADDRESS};
+
+    #[test]
+    fn response_or_imitation_does_not_pass_for_a_signed_message() {
+        let (thing, key) = (B256::repeat_byte(1), B256::repeat_byte(2));
+        let event = Published { thing, sequence: 7, payloadHash: B256::ZERO, keyHash: key };
+        let published = |address| Log { address, data: event.encode_log_data() };
+        let observed = |trust| {
+            let event = Observed {
+                source: thing,
+                subject: thing,
+                mappingId: B256::ZERO,
+                timeMs: 0,
+                timeSource: ISemantics::TimeSource::Message,
+                trustLevel: trust,
+                possibleDuplicate: false,
+                values: Vec::new(),
+                data: Vec::new(),
+            };
+            Log { address: SEMANTICS_ADDRESS, data: event.encode_log_data() }
+        };
+        let [signed, response] = [TrustLevel::Device, TrustLevel::Quorum].map(observed);
+        let logs =
+            [published(THINGS_ADDRESS), signed.clone(), signed.clone(), response, published(Address::ZERO), signed];
+        let (mut rest, mut found) = (&logs[..], Vec::new());
+        while let Some((log, following)) = rest.split_first() {
+            rest = following;
+            found.extend(message_at(log, &mut rest).map(|it| (it.provenance.trust, it.provenance.key, it.sequence)));
+        }
+        assert_eq!(found, [(3, Some(key), Some(7)), (2, None, None), (3, None, None)]);
+    }
+}

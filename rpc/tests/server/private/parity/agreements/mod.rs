@@ -223,3 +223,29 @@ async fn query_and_bill_agree_across_a_rollover_and_an_exchange() {
         assert_eq!(market.amounts(id), (57 + 20, 0));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasures_neither_count_as_missing_batches_nor_delay_a_statement() {
+    let mut market = Market::new(READER, FUTURE).await;
+    market.wait_until(61);
+    market.deliver(1, [1]).await;
+    market.fixture.withheld.insert(1);
+    market.fixture.erase(Some(1), (FUTURE / 86_400) as u32).await;
+    market.deliver(1, [2]).await;
+    let (id, node, stream) = (market.agree(PRIVATE, &[1], |_| ()).await, &market.fixture.node, market.fixture.stream);
+    // The follower does not get to see this tombstone.
+    let erase = TxEip1559 {
+        chain_id: CHAIN_ID,
+        nonce: node.storage.latest_view().account(&signer().address()).unwrap().unwrap().nonce,
+        max_fee_per_gas: GAS_PRICE,
+        gas_limit: 1_000_000,
+        to: TxKind::Call(THINGS_ADDRESS),
+        input: IPrivateStreams::eraseCall { stream, device: B256::ZERO, firstDay: DAY, lastDay: DAY }
+            .abi_encode()
+            .into(),
+        ..Default::default()
+    };
+    node.send(node.sign(erase)).await;
+    node.mine();
+    assert_eq!((market.amounts(id), market.fixture.service.store.recorded_tombstones(stream)), ((2, 0), 2));
+}
