@@ -235,9 +235,9 @@ fn content(chain: &mut Recorder) {
     ] {
         chain.send(OTHER, verify(&cid, 0, 0, leaves[..1].to_vec())).any();
     }
-    let largest = bytes(filler(32 << 10));
+    let largest = bytes(filler(288 << 10));
     let cid = content_id(Codec::Raw, HashFunction::Sha2_256, &largest).to_bytes();
-    chain.limit(OTHER, "Limit.Attestation", 32 << 10, |length| verify(&cid, 0, 1, vec![bytes(filler(length))]));
+    chain.limit(OTHER, "Limit.Attestation", 288 << 10, |length| verify(&cid, 0, 1, vec![bytes(filler(length))]));
     chain.block();
 }
 
@@ -263,8 +263,8 @@ fn fetched_content(chain: &mut Recorder, thing: B256) {
     let report = |blocks: Vec<Bytes>| open.report(0, &(blocks,).abi_encode_params(), Vec::new());
     chain.send(OTHER, report(vec![Bytes::new(); 1_025])).gives("Limit.ContentBlocks");
     chain.send(OTHER, report(vec![Bytes::new(); 1_024])).gives("InvalidContent");
-    chain.send(OTHER, open.report(0, &vec![0; (96 << 10) + 1], Vec::new())).gives("Limit.ResultBytes");
-    chain.send(OTHER, open.report(0, &vec![0; 96 << 10], Vec::new())).gives("InvalidContent");
+    chain.send(OTHER, open.report(0, &vec![0; (288 << 10) + 1], Vec::new())).gives("Limit.ResultBytes");
+    chain.send(OTHER, open.report(0, &vec![0; 288 << 10], Vec::new())).gives("InvalidContent");
     chain.send(OTHER, report(vec![block.clone()]));
     for result in sweep::encodings(&(vec![block],).abi_encode_params()) {
         let open = Open { id: chain.get(FETCHER, fetch(valid.clone())), ..open };
