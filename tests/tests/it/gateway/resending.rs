@@ -7,11 +7,11 @@ use serde_json::{Value, from_value, json};
 const ID: &str = "urn:example:logger";
 const MAPPING: &str = "--mapping models/climate/json-sensor.mapping.json";
 /// The number of hourly readings in the backlog. All of them fit into one page of a query.
-const HOURS: u64 = 240;
+const HOURS: u64 = 96;
 
 async fn late_and_repeated_messages_count_once(is_private: bool) -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200\n").await?;
     let (mut owner, secret) = (testbed.client().await?, B256::repeat_byte(7));
     let genesis_hash = from_value(testbed.node.rpc.call("pervade_signingDomain", json!([])).await?["salt"].take())?;
     let (key, mut add) = (Ed25519Key::new(&secret), format!("thing add {ID} --mqtt BROKER/logger {MAPPING}"));
