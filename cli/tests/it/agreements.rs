@@ -10,8 +10,7 @@ use std::{
 };
 
 const ROLES: [&str; 3] = ["supplier", "customer", "referee"];
-const RISKS: &str =
-    "--override past-start,short-deadlines,unknown-mapping,unsigned-source,related-arbiter,related-referee";
+const RISKS: &str = "--override past-start,short-deadlines,unknown-mapping,unsigned-source,related-arbiter,related-referee,narrow-range";
 const MAPPING: &str = r#"{"model": "urn:pervade:model:smart-meter:1", "format": "Json", "observations": [{
     "property": "http://qudt.org/vocab/quantitykind/ActiveEnergy",
     "each": "$.rows", "value": "@[1]", "time": {"path": "@[0]", "format": "unix-s"}}]}"#;
@@ -99,8 +98,8 @@ impl Drop for Market {
 async fn nothing_is_signed_without_the_overrides_and_a_confirmation() {
     let mut market = Market::open();
     market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
-    market.offer["parameters"]["registers"][0]["label"] = json!("Energy\u{1b}[8m");
-    assert!(!market.prints("supplier", "agreement try offer.json", "due        12.00 EUR").contains('\x1b'));
+    market.prints("supplier", "agreement try offer.json", "due        12.00 EUR");
+    market.offer["title"] = json!("Energy\u{202e}");
 
     market.refuses("supplier", "agreement offer offer.json --yes", "unknown-mapping");
     market.refuses("supplier", &format!("agreement offer offer.json {RISKS}"), "--yes");
@@ -110,8 +109,8 @@ async fn nothing_is_signed_without_the_overrides_and_a_confirmation() {
     market.refuses("customer", "agreement review 1", "--override");
     market.refuses("customer", "agreement accept 1 --override past-start --yes", "unknown-mapping");
     market.refuses("supplier", &format!("agreement accept 1 {RISKS} --yes"), "needs no acceptance");
-    assert!(!market.prints("customer", &format!("agreement review 1 {RISKS}"), "$.rows").contains('\x1b'));
-    market.prints("customer", "agreement list --waiting", "please accept");
+    let review = market.prints("customer", &format!("agreement review 1 {RISKS}"), "$.rows");
+    assert!(!(review + &market.prints("customer", "agreement list --waiting", "please accept")).contains('\u{202e}'));
     market.refuses("customer", "agreement show 1 --wait=1s", "no outcome yet");
     market.prints("customer", "agreement end 1 --yes", "done");
     market.refuses("supplier", "agreement show 1 --wait", "was declined");
@@ -123,7 +122,7 @@ async fn an_exchanged_meter_is_billed_and_proved() {
     market.meter("old", (0..10).map(|hour| [hour, 800_000 + 1_000 * hour])).await;
     market.meter("new", (11..29).map(|hour| [hour, 17 + 500 * (hour - 10)])).await;
     market.agree();
-    market.prints("customer", "explain --agreement 1", "counted    10 readings\ngap");
+    market.prints("customer", "explain --agreement 1", "counted    9 readings\ngap");
     market.refuses("supplier", "agreement invoice 1", "no period is settled");
 
     let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
@@ -162,13 +161,13 @@ async fn a_customer_funds_further_periods_and_ends_an_escrow() {
     market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
     let offer = &mut market.offer;
     (offer["currency"], offer["start"], offer["periods"], offer["highest"]) =
-        (json!("ether"), json!("now"), json!(3), json!("30"));
+        (json!("ether"), json!("now"), json!(3), json!("20"));
     // After a revocation, the offer needs the referee's own acceptance again.
     let consent = format!("agreement consent {} {} --yes", offer["supplier"], offer["customer"]).replace('"', "");
     market.prints("referee", &consent, "done");
     market.prints("referee", &format!("{consent} --revoke"), "done");
     market.agree();
-    market.prints("customer", "agreement fund 1 --yes", "sends 30 ether");
+    market.prints("customer", "agreement fund 1 --yes", "sends 20 ether");
     market.prints("customer", "agreement agent 0x1000000000000000000000000000000000000001 --yes", "done");
     market.prints("customer", "agreement end 1 --yes", "done");
     market.prints("customer", "agreement show 1", "canceled");

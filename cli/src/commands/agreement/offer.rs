@@ -84,7 +84,7 @@ fn offered_id(receipt: &Value) -> Option<u64> {
 
 pub(super) async fn review(args: &ReviewArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.party.account).await?;
-    reviewed(&account, args.party.agreement, &args.overrides).await.map(drop)
+    approved(review_of(&account, args.party.agreement, &args.overrides).await?).map(drop)
 }
 
 pub(super) async fn accept(args: &AcceptArgs) -> Result<(), NodeError> {
@@ -92,9 +92,17 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), NodeError> {
     let details = details(&account.node, id, Some(account.address())).await?;
     let action = |kind| details.actions.iter().find(|action| action.kind == kind);
     let transactions = if action(ActionKind::Accept).is_some() {
-        reviewed(&account, id, &args.overrides).await?.transactions
+        approved(review_of(&account, id, &args.overrides).await?)?.transactions
     } else if let Some(consent) = action(ActionKind::Consent) {
-        Report::default().field("offer", &details.summary.title).sections(&details.sections).line("").print();
+        // The node of a neutral member lacks the items of a private offer.
+        match review_of(&account, id, &args.overrides).await {
+            Ok(review) => drop(approved(review)?),
+            Err(error) => {
+                let mut report = Report::default();
+                report.field("offer", &details.summary.title).sections(&details.sections).line("");
+                report.field("no review", &error.to_string()).print();
+            }
+        }
         consent.transactions.clone()
     } else {
         let reason = format!("agreement {id} needs no acceptance from {}. {}", account.address(), details.next_step);
@@ -106,9 +114,9 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), NodeError> {
     Ok(())
 }
 
-async fn reviewed(account: &Account, agreement: u64, overrides: &OverrideArgs) -> Result<AgreementReview, NodeError> {
+async fn review_of(account: &Account, agreement: u64, overrides: &OverrideArgs) -> Result<AgreementReview, NodeError> {
     let query = ReviewRequest { agreement, account: account.address(), overrides: overrides.codes.clone() };
-    approved(request(&account.node, "pervade_reviewAgreement", &query).await?)
+    request(&account.node, "pervade_reviewAgreement", &query).await
 }
 
 /// Prints a review, and fails unless it approves.
