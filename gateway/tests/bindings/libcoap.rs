@@ -110,6 +110,8 @@ fn secure_at(port: u16, path: &str) -> Thing {
 async fn reads_commands_and_observations_work_over_dtls_across_a_restart() {
     let port = pervade_testkit::free_port_range(2).unwrap();
     let (gateway, stored, mut ticks) = (secure_gateway(port, "secret"), secure_at(port, "stored"), None);
+    // An acknowledgment to the closed port would reveal the restart, so the last one waits for the new server.
+    let mut last = None;
     for digit in ["1", "2"] {
         let mut server = secure_server(port);
         with_retries(|| async { read(&gateway, &secure_at(port, "")).await }).await.unwrap();
@@ -120,15 +122,17 @@ async fn reads_commands_and_observations_work_over_dtls_across_a_restart() {
         // Only this server can send a later second than the current one.
         let clock = secure_at(port, "time?ticks");
         let started = read(&gateway, &clock).await.unwrap().body;
+        last.take().into_iter().for_each(pervade_gateway::AckHandle::accept);
         if ticks.is_none() {
             ticks = Some(gateway.subscribe(&clock, Operation::SubscribeEvent, "e", "gateway").await.unwrap());
         }
         loop {
             let tick = message(ticks.as_mut().unwrap()).await;
-            tick.ack_handle.accept();
             if tick.body > started {
+                last = Some(tick.ack_handle);
                 break;
             }
+            tick.ack_handle.accept();
         }
         server.kill().unwrap();
     }

@@ -162,8 +162,15 @@ async fn a_private_message_is_replayed_with_its_signature_unless_that_names_anot
     is_stored.await.unwrap();
 
     order(u64::MAX, None).publish(&stream(B256::repeat_byte(7)), &to, COPY, OWN).await.unwrap();
-    assert!(to.journal.all().await.is_empty());
+    assert!(to.journal.all_private(B256::ZERO).await.is_empty());
     order(u64::MAX, None).publish(&stream(signed_for), &to, COPY, OWN).await.unwrap();
-    let entries: Vec<_> = to.journal.all().await.into_iter().map(|it| (it.mapping, it.payload, it.signature)).collect();
+    let entries: Vec<_> = to
+        .journal
+        .all_private(B256::ZERO)
+        .await
+        .into_iter()
+        .map(|it| it.message)
+        .map(|it| (it.mapping, it.payload, it.signature))
+        .collect();
     assert_eq!(entries, [(signed_for, sent.payload, sent.signature)]);
 }
