@@ -5,12 +5,12 @@ use pervade_client::{
     Account, AgreementClient, HttpRpcClient, Secp256k1Key,
     rpc_types::{AgreementBill, BillQuery},
 };
-use pervade_tests::harness::{DEV_CHAIN_ID, dev_account};
+use pervade_tests::harness::{DEV_CHAIN_ID, dev_account, parse_quantity};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// The development accounts of the supplier and the customer. Each uses the node of another validator.
-const PARTIES: [u32; 2] = [5, 6];
+/// The indexes of the supplier and the customer among the members, which are also those of their accounts and nodes.
+const PARTIES: [u32; 2] = [1, 3];
 const POLL: Duration = Duration::from_millis(250);
 
 /// An agreement that both parties have accepted.
@@ -25,12 +25,15 @@ impl DemoAgreement {
         let keys = PARTIES.map(dev_account);
         (offer["supplier"], offer["customer"]) = (json!(keys[0].address()), json!(keys[1].address()));
         let client = |party: usize| -> eyre::Result<_> {
-            let node = HttpRpcClient::new(network.cluster.node(party).rpc.url())?.with_timeout(WAIT);
+            let node = HttpRpcClient::new(network.cluster.node(PARTIES[party] as usize).rpc.url())?.with_timeout(WAIT);
             Ok(AgreementClient::new(node, Account::new(Secp256k1Key::new(&keys[party].to_bytes())?, DEV_CHAIN_ID)?))
         };
         let (supplier, customer) = (client(0)?, client(1)?);
+        network.cluster.node(PARTIES[0] as usize).wait_for_height(network.head().await?, WAIT).await?;
         let id = supplier.offer(&supplier.draft(&serde_json::from_value(offer)?, overrides).await?).await?;
-        network.cluster.node(1).wait_for_height(network.head().await?, WAIT).await?;
+        let [sender, receiver] = PARTIES.map(|party| network.cluster.node(party as usize));
+        let offered = parse_quantity(&sender.rpc.call("eth_blockNumber", json!([])).await?)?;
+        receiver.wait_for_height(offered.to(), WAIT).await?;
         customer.accept(&customer.review(id, overrides).await?).await?;
         Ok(Self { id, supplier })
     }

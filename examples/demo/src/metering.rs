@@ -32,7 +32,12 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
             { "label": "Export", "counter": counter, "prices": [{ "value": "0.08" }], "isCredit": true },
         ] },
     });
-    let agreement = DemoAgreement::sign(network, offer, &["past-start", "no-referee", "unknown-mapping"]).await?;
+    let agreement = DemoAgreement::sign(
+        network,
+        offer,
+        &["past-start", "unknown-mapping", "unverified-assumption", "unverified-source"],
+    )
+    .await?;
     network
         .narrate("An energy community agrees on a tariff with its supplier. At noon, the price is negative.")
         .await?;

@@ -92,7 +92,10 @@ impl DemoNetwork {
         };
         let [carrier_port] = free_ports()?;
         let mut carriers = Vec::new();
-        let mut cluster = LocalCluster::create(&dir.join("network"), VALIDATORS, PERIOD_MS)?;
+        let mut cluster = LocalCluster::create_with(&dir.join("network"), VALIDATORS, PERIOD_MS, |plan| {
+            plan.members = ["operator", "supplier", "courier", "customer"].map(String::from).to_vec();
+            plan.member_accounts = true;
+        })?;
         for (index, last) in (0..VALIDATORS).zip(10..) {
             let address = Ipv4Addr::new(127, 0, 1, last);
             carriers.push(HttpService::start((address, carrier_port).into(), "420").await?);
