@@ -62,6 +62,8 @@ fn every_node_flag_has_a_configuration_key() {
         "c",
         "--rpc.tls-key",
         "k",
+        "--dev.unlock",
+        "0",
         "--history.chain",
         "1",
     ];

@@ -11,7 +11,7 @@ export type Amount = string;
 /** Terms that are no template. `units` gives the notation of integer parameters, such as `{ price: 'money' }`. */
 export type CustomTerms = { abi: readonly unknown[]; bytecode?: Hex; address?: Hex; units?: Record<string, string> };
 
-export type OfferSource = { device?: string; fleet?: string; property?: string; mapping?: Hex; trust?: 'gateway' | 'quorum' | 'device' };
+export type OfferSource = { device?: string; fleet?: string; property?: string; subject?: string; mapping?: Hex; trust?: 'gateway' | 'quorum' | 'device' };
 
 export type InvoiceParty = { name: string; country: string; street?: string; postalCode?: string; city?: string; vatId?: string; iban?: string };
 
@@ -28,11 +28,12 @@ export type OfferFile = {
   confidential?: boolean;
   timeZone?: string;
   start?: string;
+  expiry?: string;
   period: string;
   periods?: number;
   parameters?: Record<string, unknown>;
   sources?: OfferSource[];
-  items?: { device?: string; sources?: OfferSource[]; parameters?: Record<string, unknown>; payee?: string }[];
+  items?: { name?: string; device?: string; sources?: OfferSource[]; parameters?: Record<string, unknown>; payee?: string }[];
   lowest?: Amount;
   highest?: Amount;
   tolerance?: string;
@@ -140,6 +141,7 @@ export type AgreementDetails = {
   items: number;
   devices: Hex[];
   sections: ReviewSection[];
+  escrow: { supplier: Amount; customer: Amount; fundedPeriods: number } | null;
   periods: AgreementPeriod[];
   actions: AgreementAction[];
 };
@@ -155,7 +157,7 @@ export type ActionRequest =
   | { kind: 'recordPayment'; agreement: number; period?: number; reference?: string }
   | { kind: 'succeed'; agreement: number; successor: { item?: number; source?: number; from: string; to: OfferSource; lastValue?: string; firstValue?: string } };
 
-export type BillQuery = { agreement: number; period?: number; item?: number; device?: Hex };
+export type BillQuery = { agreement: number; period?: number; item?: number; device?: Hex; checkpoint?: number };
 
 export type BillLine = { label: string; quantity: string; unit: string; amount: Amount };
 

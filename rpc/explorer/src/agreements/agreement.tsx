@@ -2,11 +2,13 @@
 import { useState } from "preact/hooks";
 import { Badge, Panel, QueryView } from "../components/layout";
 import { Account, Thing } from "../components/names";
+import { KeyPrompt } from "../components/private";
+import { plural } from "../format";
 import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
 import { Bill, Stage } from "./bill";
-import { type AgreementDetails, between, isNonzero, money, sdk } from "./client";
+import { type AgreementDetails, type AgreementPeriod, between, isNonzero, money, sdk } from "./client";
 import { Status } from "./list";
 import { Review, Sections } from "./review";
 import { Invoice, Steps } from "./steps";
@@ -23,8 +25,11 @@ export function AgreementView({ id, device }: { id: number; device?: Hex }) {
 }
 
 function Agreement({ details, user, device }: { details: AgreementDetails; user?: User; device?: Hex }) {
-  const { summary, nextStep, actions, sections, devices } = details;
+  const { summary, nextStep, actions, sections, devices, escrow, periods, items } = details;
   const { id, status, due, held, currency } = summary;
+  const [chosen, choose] = useState<number>();
+  const started = status === "active" || status === "ended" ? periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled") : [];
+  const period = started.find(({ index }) => index === chosen) ?? started.find(({ stage }) => stage === "held") ?? started.at(-1);
   return (
     <>
       <header class="title">
@@ -35,23 +40,29 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
       <p class="muted">
         Agreement {id}: <Account address={summary.customer.address} /> pays <Account address={summary.supplier.address} />{" "}
         {summary.isOnAccount ? "by invoice. The amount is guaranteed, but its payment is not." : "from an escrow."}
+        {escrow && status === "active" && ` The customer has ${money(escrow.customer, currency)} in it, and ${plural(escrow.fundedPeriods, "period is", "periods are")} funded.`}
       </p>
       {due !== null && (isNonzero(due) || isNonzero(held) || status === "ended") && (
         <dl class="figures amounts">
-          <div><dt>{status === "ended" ? "Final amount" : "Decided so far"}{due.startsWith("-") && ", which the supplier pays"}</dt><dd>{money(due, currency)}</dd></div>
+          <div><dt>{status === "ended" ? "Final amount" : "Decided so far"}{due.startsWith("-") && ", which the supplier pays"}</dt><dd>{money(due, currency)}</dd>{period && periods.length === 1 && <dd class="note">{payment(period)}</dd>}</div>
           {isNonzero(held) && <div><dt>Held</dt><dd>{money(held, currency)}</dd></div>}
         </dl>
       )}
-      <Panel title="What happens next">
-        <p>{nextStep}</p>
-        {user && <Steps details={details} user={user} />}
-      </Panel>
+      {details.arbiter && <KeyPrompt />}
+      <div class="columns">
+        <Panel title="What happens next">
+          <p>{nextStep}</p>
+          {user && <Steps details={details} user={user} />}
+        </Panel>
+        {period?.stage === "settled" && period.due !== null && <Invoice details={details} period={period.index} />}
+      </div>
       {user && actions.some(({ kind }) => kind === "accept") ? (
         // The sections change when unpublished terms reach this node, which needs a new review.
         <Review key={sections.length} label="Sign and accept" load={(overrides) => sdk(user).reviewAgreement({ agreement: id, overrides })} sign={(review, report) => sdk(user, report).acceptAgreement(review)} />
       ) : (
         <>
-          {(status === "active" || status === "ended") && <Periods details={details} device={device} />}
+          {period && periods.length > 1 && <Periods periods={started} currency={currency} selected={period.index} onSelect={choose} />}
+          {period && <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} items={items} />}
           <h2 class="section">{status === "offered" ? "The offer" : "The terms"}</h2>
           <Sections sections={sections} />
         </>
@@ -61,28 +72,22 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
   );
 }
 
-function Periods({ details, device }: { details: AgreementDetails; device?: Hex }) {
-  const { summary: { id, currency }, items } = details;
-  const [chosen, choose] = useState<number>();
-  const started = details.periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled");
-  const period = started.find(({ index }) => index === chosen) ?? started.find(({ stage }) => stage === "held") ?? started.at(-1);
-  if (!period) return null;
+const payment = ({ stage, isPaid }: AgreementPeriod) => stage === "settled" && (isPaid ? "Paid" : "No payment recorded");
+
+function Periods({ periods, currency, selected, onSelect }: { periods: AgreementPeriod[]; currency: string; selected: number; onSelect: (index: number) => void }) {
   return (
-    <>
-      {(details.periods.length > 1 || period.stage === "settled") && (
-        <Panel title="Periods">
-          <ul class="rows agreements">
-            {started.map(({ index, start, end, stage, due, held, isPaid }) => (
-              <li key={index}>
-                <span><button type="button" class="small" aria-pressed={index === period.index} onClick={() => choose(index)}>{between(start, end)}</button> <Stage stage={stage} /></span>
-                <span class="aside">{money(due, currency)}<small class="line">{stage === "settled" ? (isPaid ? "Paid" : "No payment recorded") : isNonzero(held) && `${money(held, currency)} held`}</small></span>
-              </li>
-            ))}
-          </ul>
-        </Panel>
-      )}
-      {period.stage === "settled" && period.due !== null && <Invoice details={details} period={period.index} />}
-      <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} items={items} />
-    </>
+    <Panel title="Periods" more={<small>Select one for its bill and invoice.</small>}>
+      <ul class="rows agreements">
+        {periods.map((period) => {
+          const { index, start, end, stage, due, held } = period;
+          return (
+            <li key={index}>
+              <span><button type="button" class="small" aria-pressed={index === selected} onClick={() => onSelect(index)}>Period {index + 1}: {between(start, end)}</button> <Stage stage={stage} /></span>
+              <span class="aside">{money(due, currency)}<small class="line">{payment(period) || (isNonzero(held) && `${money(held, currency)} held`)}</small></span>
+            </li>
+          );
+        })}
+      </ul>
+    </Panel>
   );
 }

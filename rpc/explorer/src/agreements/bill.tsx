@@ -6,7 +6,7 @@ import { Badge, Empty, Panel, QueryView } from "../components/layout";
 import { KeyForm, needsKey } from "../components/private";
 import { Pages } from "../components/table";
 import { save } from "../download";
-import { count, localized, plural, shortDateTime, span } from "../format";
+import { count, displayed, localized, plural, shortDateTime, span } from "../format";
 import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, between, isNonzero, money, sdk } from "./client";
@@ -21,6 +21,8 @@ const QUANTITY = new Intl.NumberFormat(undefined, { maximumFractionDigits: 3 });
 export const Stage = ({ stage }: { stage: PeriodStage }) => <Badge tone={STAGES[stage][1]}>{STAGES[stage][0]}</Badge>;
 
 export function Lines({ lines, amounts, currency, total = "Total" }: { lines: BillLine[]; amounts: BillAmounts; currency: string; total?: string }) {
+  const isHeld = isNonzero(amounts.held);
+  const isAdjusted = !isHeld && amounts.due !== amounts.estimate;
   return (
     <table class="lines">
       <tbody>
@@ -32,7 +34,8 @@ export function Lines({ lines, amounts, currency, total = "Total" }: { lines: Bi
         ))}
       </tbody>
       <tfoot>
-        <tr><td>{total}{isNonzero(amounts.held) && " (estimated)"}</td><td class="number">{money(amounts.estimate, currency)}</td></tr>
+        <tr><td>{total}{(isHeld || isAdjusted) && " (estimated)"}</td><td class="number">{money(amounts.estimate, currency)}</td></tr>
+        {isAdjusted && <tr><td>Amount due</td><td class="number">{money(amounts.due, currency)}</td></tr>}
       </tfoot>
     </table>
   );
@@ -51,13 +54,13 @@ export function Bill({ request, stage, items = 1, title = "Bill" }: { request: B
   if (needsKey(query.error)) return <KeyForm />;
   const { value } = query;
   return (
-    <>
+    <div class="columns">
       <Panel title={value ? `${title} for ${between(value.start, value.end)}` : title} more={value && <Stage stage={value.stage} />}>
         <QueryView query={query}>
           {(bill) => (
             <div class="stack">
               {bill.failure ? <p class="problem">The terms failed to compute this bill: {bill.failure}</p> : <Lines {...bill} total={bill.asOf === null ? "Total" : `Amount so far, at ${shortDateTime(bill.asOf * 1000)}`} />}
-              {isNonzero(bill.amounts.held) && <p class={bill.stage === "settled" ? "note" : "notice"}>{explainHeld(bill)}</p>}
+              {isNonzero(bill.amounts.held) && <p class="notice">{explainHeld(bill)}</p>}
               {bill.notes.map((note) => <p key={note} class="note">{note}</p>)}
               {isDecided(bill.stage) && <div class="actions"><button type="button" disabled={isRunning} onClick={() => run(() => saveProof(bill))}>Download proof</button>{outcome}</div>}
             </div>
@@ -65,8 +68,8 @@ export function Bill({ request, stage, items = 1, title = "Bill" }: { request: B
         </QueryView>
         <Pages label="Separately billed items" page={item ?? value?.item ?? 0} size={1} total={items} onPage={setItem} />
       </Panel>
-      {value && [...value.series].sort((left, right) => Number(hasChart(right)) - Number(hasChart(left))).map((series, index) => <Source key={index} series={series} bill={value} />)}
-    </>
+      <div>{value && [...value.series].sort((left, right) => Number(hasChart(right)) - Number(hasChart(left))).map((series, index) => <Source key={index} series={series} bill={value} />)}</div>
+    </div>
   );
 }
 
@@ -74,12 +77,18 @@ const isDecided = (stage?: PeriodStage) => stage === "held" || stage === "settle
 const hasChart = ({ kind }: BillSeries) => kind !== "text" && kind !== "position";
 
 function explainHeld({ amounts: { least, most, held }, currency, stage }: AgreementBill): string {
-  const fate = stage === "settled" ? "was held, and has been divided" : stage === "running" || stage === "open" ? "will be held unless more readings arrive" : "is held until it is divided";
+  const fate = stage === "running" || stage === "open" ? "will be held unless more readings arrive" : "is held until it is divided";
   return `The readings prove only that the amount is between ${money(least, currency)} and ${money(most, currency)}. The difference of ${money(held, currency)} ${fate}.`;
 }
 
+function place(position: string): string {
+  const [latitude, longitude] = position.split(",").map(Number);
+  return displayed({ kind: "position", value: { latitude, longitude }, unit: "" });
+}
+
 function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
-  const { label, unit, points, gaps, leftOut } = series;
+  const { label, kind, unit, points, gaps, leftOut } = series;
+  const last = points.at(-1);
   const chart = useMemo(() => ({
     series: { points: points.map(({ time, value }) => ({ timeMs: time * 1000, value: +value, min: +value, max: +value })), gapMs: Infinity },
     limits: series.limits.map(({ label, value }) => ({ label, value: +value, fromMs: 0, toMs: Infinity })),
@@ -87,9 +96,11 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
   }), [series]);
   const changes = points.filter(({ value }, index) => value !== points[index - 1]?.value);
   return (
-    <Panel title={label} more={<small>{plural(series.count, "reading")}</small>}>
-      {points.length === 0 ? <Empty>No readings count for this period.</Empty> : hasChart(series) ? (
-        <Chart {...chart} shaded={[]} unit={unit} label={label} range={[bill.start * 1000, (bill.asOf ?? bill.end) * 1000]} />
+    <Panel title={label.replace(/^geo /, "Position ")} more={<small>{plural(series.count, "reading")}</small>}>
+      {!last ? <Empty>No readings count for this period.</Empty> : hasChart(series) ? (
+        <Chart {...chart} shaded={[]} unit={unit} label={label} range={[bill.start * 1000, Math.max(last.time, gaps.at(-1)?.to ?? 0) * 1000]} />
+      ) : kind === "position" ? (
+        <p>Last seen at {place(last.value)}, {shortDateTime(last.time * 1000)}.</p>
       ) : (
         <ul class="rows">
           {changes.length > LISTED_MAX && <li class="note">The last {LISTED_MAX} changes:</li>}

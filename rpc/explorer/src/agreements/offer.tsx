@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { pageOf, queryCatalog } from "../catalog";
 import { useAction } from "../components/action";
 import { Panel, QueryView } from "../components/layout";
+import { KeyPrompt } from "../components/private";
 import { useRemembered } from "../components/table";
 import { save } from "../download";
 import { propertyName, timeZone } from "../format";
@@ -42,7 +43,7 @@ export function NewOffer() {
         <Review
           key={user.account}
           label="Sign and send the offer"
-          load={(overrides) => sdk(user).draftAgreement({ offer: draft.offer, overrides })}
+          load={(overrides) => sdk(user).draftAgreement({ offer: draft.offer, overrides }).catch((error) => Promise.reject(withLabel(error, draft.form)))}
           sign={async (review, report) => {
             go(link("agreement", await sdk(user, report).offerAgreement(review)));
             setDraft(undefined);
@@ -84,6 +85,7 @@ function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (dra
       <QueryView query={query}>
         {(forms) => <div class="templates">{forms.map((form) => <button key={form.name} type="button" onClick={() => start(form, form.name)}><strong>{form.title}</strong><span class="muted">{form.description}</span></button>)}</div>}
       </QueryView>
+      <KeyPrompt />
       <Panel title="A saved offer, or your own terms">
         <div class="fields">
           <Labeled label="Open a file" help="An offer file, or terms that were compiled with Foundry or Hardhat.">
@@ -102,6 +104,12 @@ const leavesOf = (fields: FormField[], prefix = ""): [path: string, field: FormF
     if (kind === "list") return leavesOf(field.fields.map((element) => ({ ...element, name, label })), prefix);
     return kind === "group" ? leavesOf(field.fields, `${prefix}${name}.`) : [[prefix + name, field]];
   });
+
+/** Replaces the path of a parameter in an error with its label in the form. */
+function withLabel(error: Error, form: TermsForm): Error {
+  const fields = new Map(leavesOf(form.fields, "parameters."));
+  return Object.assign(error, { message: error.message.replace(/parameters\.[\w.[\]]+/, (path) => fields.get(path.replace(/\[\d+\]/g, ""))?.label ?? path) });
+}
 
 /** Asks for the meaning of the integers of custom terms, which an ABI does not have. */
 function Units({ form, place, sources }: { form: TermsForm; place: Place; sources: number }) {
@@ -157,6 +165,7 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
         <details>
           <summary>Deadlines and limits</summary>
           <div class="grid">
+            <Input place={field("expiry")} label="Offer valid until" placeholder="the start, or a day from now" help="A date such as 2027-03-01, or a delay such as +2h." />
             <Input place={field("waitingTime")} label="Wait for late readings" placeholder="4d" />
             <Input place={field("responseTime")} label="Time to confirm a bill" placeholder="1h" />
             <Input place={field("rulingTime")} label="Time to divide a held amount" placeholder="30d" />

@@ -3,14 +3,22 @@ import { useEffect, useState } from "preact/hooks";
 import { useAction } from "../components/action";
 import { DetailList, Panel } from "../components/layout";
 import { KeyForm, needsKey } from "../components/private";
-import { ether, shorten } from "../format";
+import { ether, plural, shorten } from "../format";
 import { Lines } from "./bill";
 import { type AgreementReview, type ReviewSection, isNonzero, money } from "./client";
 
 const CASES: Record<string, string> = { recent: "With the recent readings", perfect: "If all goes well", lossy: "If a few readings are lost", bad: "If it goes badly", silent: "If no readings arrive" };
 
+const TIME_UNITS = { d: "day", h: "hour", m: "minute", s: "second" };
+
+/** Spells out a duration, and sets addresses and hashes in small print. They stay complete, because an abbreviation can be forged. */
+function readable(text: string) {
+  if (/^(\d+ of )?(\d+[dhms] ?)+$/.test(text)) return text.replace(/(\d+)([dhms])/g, (_, number, unit: keyof typeof TIME_UNITS) => plural(Number(number), TIME_UNITS[unit]));
+  return text.split(/(\(?0x[0-9a-f]{40,}\)?)/i).map((part, index) => (index % 2 ? <small key={index} class="hash">{part}</small> : part));
+}
+
 export const Sections = ({ sections }: { sections: ReviewSection[] }) => (
-  <div class="flow">{sections.map(({ title, facts }, index) => <Panel key={index} title={title}><DetailList items={facts.map(({ label, value }) => [label, value])} /></Panel>)}</div>
+  <div class="flow">{sections.map(({ title, facts }, index) => <Panel key={index} title={title}><DetailList items={facts.map(({ label, value }) => [label, readable(value)])} /></Panel>)}</div>
 );
 
 interface ReviewProps {
@@ -52,22 +60,22 @@ export function Review({ load, sign, label }: ReviewProps) {
       <Rehearsals review={review} />
       <Sections sections={review.sections} />
       <Panel title="Whom you must trust">
-        <ul class="steps">{review.trust.map((sentence) => <li key={sentence}>{sentence}</li>)}</ul>
+        <ul class="steps">{review.trust.map((sentence) => <li key={sentence}>{readable(sentence)}</li>)}</ul>
         {review.mappings.map(({ id, name, document, model }) => name ? <p key={id} class="note">Messages are decoded with the bundled mapping {name}.</p> : (
           <details key={id}><summary>How messages are decoded (mapping {shorten(id)})</summary><pre tabIndex={0}>{document}{"\n\n"}{model}</pre></details>
         ))}
       </Panel>
       <Panel title="Your decision">
         <div class="fields" aria-busy={isBusy}>
-          {findings("note").map(({ message }) => <p key={message} class="note">{message}</p>)}
+          {findings("note").map(({ message }) => <p key={message} class="note">{readable(message)}</p>)}
           {risks.length > 0 && <p>To sign, check each risk that you accept.</p>}
           {risks.map((code) => (
             <label key={code} class="check notice">
               <input type="checkbox" name={code} checked={accepted.includes(code)} disabled={isBusy || isRunning} onChange={() => toggle(code)} />
-              <span>{findings("override").filter((finding) => finding.code === code).map(({ message }) => <span key={message} class="line">{message}</span>)}</span>
+              <span>{findings("override").filter((finding) => finding.code === code).map(({ message }) => <span key={message} class="line">{readable(message)}</span>)}</span>
             </label>
           ))}
-          {review.transactions.length > 0 && <ol class="steps" aria-label="Transactions">{review.transactions.map(({ description, value }, index) => <li key={index}>{description}{BigInt(value) > 0n && <small> (sends {ether(value, 18)})</small>}</li>)}</ol>}
+          {review.transactions.length > 0 && <ol class="steps" aria-label="Transactions">{review.transactions.map(({ description, value }, index) => <li key={index}>{readable(description)}{BigInt(value) > 0n && <small> (sends {ether(value, 18)})</small>}</li>)}</ol>}
           {findings("error").length > 0 && <><p>The errors at the top prevent signing.</p>{again}</>}
           <button type="button" class="primary" disabled={isBusy || isRunning || !review.isApproved || !covers(accepted)} onClick={submit}>{label}</button>
         </div>
@@ -84,10 +92,10 @@ function Rehearsals({ review: { rehearsals, currency, tolerance, largestGain } }
       {rehearsals.map(({ name, description, lines, amounts, failure }, index) => (
         <details key={index} class="case">
           <summary>
-            <span>{CASES[name] ?? name}<small class="line">{description}</small></span>
+            <span>{CASES[name] ?? name}<small class="line">{failure ?? description}</small></span>
             <span class="aside">{amounts ? <><strong>{money(amounts.due, currency)}</strong>{isNonzero(amounts.held) && <small class="line">plus {money(amounts.held, currency)} held</small>}</> : <small>Not rehearsed</small>}</span>
           </summary>
-          {amounts ? <Lines lines={lines} amounts={amounts} currency={currency} /> : <p>{failure}</p>}
+          {amounts ? <Lines lines={lines} amounts={amounts} currency={currency} /> : <p>{description}</p>}
         </details>
       ))}
       <p class="note">

@@ -19,9 +19,15 @@ interface StepProps {
 export function Steps({ details, user }: { details: AgreementDetails; user: User }) {
   const { isRunning, run, outcome } = useAction();
   const take: StepProps["take"] = (step) => run((report) => sdk(user, report).actOnAgreement(step).then(() => "Done."));
+  // Nodes proceed by themselves, and the only credit from an agreement on account is a small deposit.
+  const isMinor = ({ kind, isAwaited }: AgreementAction) => !isAwaited && (kind === "proceed" || (kind === "withdraw" && details.summary.isOnAccount));
+  const steps = (minor: boolean) => details.actions.filter((action) => isMinor(action) === minor).map((action) => <Step key={action.label + action.period} {...{ details, action, user, take }} />);
   return (
     <>
-      <fieldset class="stack" disabled={isRunning}>{details.actions.map((action) => <Step key={action.label + action.period} {...{ details, action, user, take }} />)}</fieldset>
+      <fieldset class="stack" disabled={isRunning}>
+        {steps(false)}
+        {details.actions.some(isMinor) && <details><summary>Optional steps</summary>{steps(true)}</details>}
+      </fieldset>
       {outcome}
     </>
   );
@@ -32,8 +38,13 @@ function Step(props: StepProps) {
   if (action.kind === "share") return <Share {...props} />;
   if (action.kind === "recordPayment") return <Payment {...props} />;
   if (action.kind === "accept" || action.transactions.length === 0) return null;
-  if (action.kind === "decline") return <details><summary>{action.label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Yes, decline</button></p></details>;
-  return <p><button type="button" class={action.isAwaited ? "primary" : undefined} onClick={() => take(action)}>{action.label}</button></p>;
+  if (action.kind === "decline") return <details><summary>{action.label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Confirm</button></p></details>;
+  return (
+    <p class="actions">
+      <button type="button" class={action.isAwaited ? "primary" : undefined} onClick={() => take(action)}>{action.label}</button>
+      {action.kind === "withdraw" && <small>This is your credit from all agreements, including returned deposits.</small>}
+    </p>
+  );
 }
 
 /** Returns a percentage of an amount. For a currency on account, it is rounded down to a whole minor unit, as on chain. */
@@ -87,7 +98,7 @@ function Payment({ details, action, take }: StepProps) {
 
 const FORMATS = [["html", "Printable invoice", "html", "text/html"], ["ubl", "E-invoice (UBL)", "xml", "application/xml"], ["csv", "Lines (CSV)", "csv", "text/csv"]] as const;
 
-export function Invoice({ details: { summary, payees }, period }: { details: AgreementDetails; period: number }) {
+export function Invoice({ details: { summary, payees, periods }, period }: { details: AgreementDetails; period: number }) {
   const [value, set] = useState<Partial<InvoiceRequest>>();
   const [isOpen, setOpen] = useState(false);
   const { isRunning, run, outcome } = useAction();
@@ -101,7 +112,7 @@ export function Invoice({ details: { summary, payees }, period }: { details: Agr
     return `${isCreditNote ? "Credit note" : "Invoice"} ${number}: ${money(net, currency)} plus ${money(vat, currency)} VAT makes ${money(gross, currency)}.`;
   };
   return (
-    <Panel title="Invoice">
+    <Panel title={periods.length > 1 ? `Invoice for period ${period + 1}` : "Invoice"}>
       <div class="actions">
         {payees.length > 1 && <select aria-label="Seller" onChange={(event) => set({ ...value, payee: event.currentTarget.selectedIndex })}>{payees.map((payee, index) => <option key={index}>{nameOf(payee)}</option>)}</select>}
         {FORMATS.map((format) => <button key={format[0]} type="button" disabled={isRunning} onClick={() => run(() => download(format))}>{format[1]}</button>)}

@@ -36,6 +36,12 @@ export function KeyForm() {
   );
 }
 
+/** Offers the form for a key, unless the user may already read private data. */
+export function KeyPrompt() {
+  const { error } = useQuery("private access", () => call("pervade_privateStatus"));
+  return needsKey(error) ? <details><summary>Private devices and confidential prices need an API key</summary><KeyForm /></details> : null;
+}
+
 /** Lists the streams that the node's member owns or may read. */
 export function PrivateStreams() {
   const { value, error } = useQuery("private streams", () => call<{ streams: { stream: Hex; id: string | null; missing: number }[] }>("pervade_privateStatus"), false, REFRESH_MS);
