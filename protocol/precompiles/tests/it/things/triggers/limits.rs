@@ -149,15 +149,17 @@ fn default_queue_holds_1024_firings() {
 }
 
 #[test]
-fn public_trigger_on_a_private_stream_may_name_neither_a_property_nor_a_mapping() {
-    use pervade_contracts::IPrivateStreams::{IsPrivate, registerPrivateCall};
+fn trigger_on_a_private_stream_has_a_reporter_if_it_names_a_property_or_a_mapping() {
+    use pervade_contracts::IPrivateStreams::{NotPrivateTrigger, privateTriggerOfCall, registerPrivateCall};
     let (mut world, id) = (World::on(super::private::harness_with_members()), B256::repeat_byte(1));
     let register = registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways: vec![RELAYER] };
     world.thing = world.send(OWNER, &register);
     world.grant(world.thing, CONTRACT, WATCH);
     for trigger in [world.on_temperature(Published), Trigger { mappingId: world.mapping, ..world.on_thing(Published) }]
     {
-        world.assert_reverts(CONTRACT, &createTriggerCall { trigger }, &IsPrivate { thing: world.thing });
+        let id = world.create(trigger);
+        assert_eq!(world.send(OWNER, &privateTriggerOfCall { triggerId: id }).reporting.reporter, 1);
     }
-    world.create(world.on_thing(Published));
+    let id = world.create(world.on_thing(Published));
+    world.assert_reverts(OWNER, &privateTriggerOfCall { triggerId: id }, &NotPrivateTrigger { triggerId: id });
 }
