@@ -80,11 +80,10 @@ async fn meter(market: &Market, hours: i64, seconds: Vec<i64>) -> eyre::Result<(
     Ok(())
 }
 
-/// A session of 10 kWh ends after an hour, and one of 20 kWh at the hour `end`.
+/// A session of 10 kWh ends after an hour, and one of 20 kWh at the hour `end`. Records have the lifetime register.
 async fn session(market: &Market, end: i64, expected: [i128; 2]) -> eyre::Result<()> {
-    let points = [(-1, 100), (1, 110), (end, 130), (9, 135)].map(|(hour, energy)| (hour * HOUR, energy * 1_000));
-    let amounts =
-        bill(market, 4, json!({ "isSessions": true, "counter": { "maxPerHour": "22" } }), points.into()).await?;
+    let points = [(0, 100), (1, 110), (end, 130), (9, 130)].map(|(hour, energy)| (hour * HOUR, energy * 1_000));
+    let amounts = bill(market, 4, json!({ "counter": { "maxPerHour": "22" } }), points.into()).await?;
     ensure!(amounts == expected, "{amounts:?}");
     Ok(())
 }

@@ -140,7 +140,7 @@ async fn new_validator(market: &Market, cluster: &mut LocalCluster) -> eyre::Res
     Change::power(&cluster.signer(3)?, 0).pass(&north.rpc, &voters, SYNC_MAX).await?;
     // Two founders hand their rulings to a key that no node has, so the third needs the newcomer.
     for member in [north, south] {
-        member.run_as_admin(&format!("agreement agent {}", market.retailer.address())).await?;
+        member.run_as_admin(&format!("agreement agent {} --yes", market.retailer.address())).await?;
     }
     cluster.node(0).wait_for_height(north.height().await? + 3, SYNC_MAX).await?;
     for deal in [&first, &second] {
