@@ -166,6 +166,7 @@ export async function testAgreements(binary) {
     await click(carrier, /Propose 72.5%, which is 7.25\sether/);
     await shows(retailer, 'carrier proposes 72.5% for carrier, which is 7.25 ether');
     await shows(retailer, 'No readings for 1 hour');
+    await shows(retailer, 'The next deadline is');
     await audit(retailer, 'held');
     await click(retailer, 'Agree and settle');
     await shows(carrier, 'Final amount\n7.25 ether');

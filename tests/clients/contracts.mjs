@@ -31,7 +31,8 @@ const WATCH = 8;
 
 await step('all contracts compile without a warning', () => {
   for (const directory of ['', 'examples/']) {
-    const files = readdirSync(new URL(directory, library)).filter((file) => file.endsWith('.sol'));
+    // compile.mjs checks Agreements.sol, which has its own settings.
+    const files = readdirSync(new URL(directory, library)).filter((file) => file.endsWith('.sol') && file !== 'Agreements.sol');
     assert.ok(files.length > 2);
     for (const file of files) assert.match(compile(library, directory + file).bytecode, /^0x/);
   }

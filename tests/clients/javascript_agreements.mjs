@@ -32,8 +32,9 @@ await step('takes an agreement from the offer to a recorded payment', async () =
   const agreement = await supplier.offerAgreement(await supplier.draftAgreement({ offer, overrides }));
   const { agreements: [waiting] } = await customer.getAgreements({ account: customer.account.address, waiting: true });
   assert.deepEqual([waiting.id, waiting.waitsFor], [agreement, ['accept']]);
-  await assert.rejects(customer.acceptAgreement(await customer.reviewAgreement({ agreement })), ReviewError);
-  await customer.acceptAgreement(await customer.reviewAgreement({ agreement, overrides }));
+  const review = await customer.reviewAgreement({ agreement });
+  await assert.rejects(customer.acceptAgreement(review), ReviewError);
+  await customer.acceptAgreement(await customer.reviewAgreement({ agreement, overrides: review.findings.map(({ code }) => code) }));
 
   const here = { _type: 'location', lat: 52.52, lon: 13.405, tst: Math.floor(Date.now() / 1000) - 60 };
   for (const device of devices) await supplier.publishMessage(await device.sign(here, { mapping }));

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { Badge, Panel, QueryView } from "../components/layout";
 import { Account, Thing } from "../components/names";
 import { KeyPrompt } from "../components/private";
-import { plural } from "../format";
+import { dateTime, plural } from "../format";
 import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
@@ -29,6 +29,7 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
   const { id, status, due, held, currency } = summary;
   const [chosen, choose] = useState<number>();
   const started = status === "active" || status === "ended" ? periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled") : [];
+  const deadline = Math.min(...started.map(({ stage, deadline }) => (stage !== "settled" && deadline) || Infinity));
   const period = started.find(({ index }) => index === chosen) ?? started.find(({ stage }) => stage === "held") ?? started.at(-1);
   return (
     <>
@@ -51,7 +52,7 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
       {details.arbiter && <KeyPrompt />}
       <div class="columns">
         <Panel title="What happens next">
-          <p>{nextStep}</p>
+          <p>{nextStep}{deadline < Infinity && ` The next deadline is ${dateTime(deadline * 1000)}.`}</p>
           {user && <Steps details={details} user={user} />}
         </Panel>
         {period?.stage === "settled" && period.due !== null && <Invoice details={details} period={period.index} />}

@@ -7,7 +7,7 @@ import { KeyForm, needsKey } from "../components/private";
 import { Pages } from "../components/table";
 import { save } from "../download";
 import { count, displayed, localized, plural, shortDateTime, span } from "../format";
-import { useQuery } from "../live";
+import { useLive, useQuery } from "../live";
 import type { Hex } from "../types";
 import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, between, isNonzero, money, sdk } from "./client";
 import { useAgreements } from "./list";
@@ -47,9 +47,12 @@ export function Bill({ request, stage, items = 1, title = "Bill" }: { request: B
   const selected = item === undefined ? request : { ...request, item, device: undefined };
   const query = useQuery(`bill ${JSON.stringify(selected)} ${stage}`, () => sdk().getAgreementBill(selected), false, isDecided(stage) ? 0 : REFRESH_MS);
   const { isRunning, run, outcome } = useAction();
+  const { status } = useLive();
   const saveProof = async ({ period, item }: AgreementBill) => {
-    save(`agreement ${request.agreement} period ${period + 1} item ${item + 1}`, "proof.jsonl", [await sdk().getAgreementProof({ ...selected, period })], "application/jsonl");
-    return "Anyone can recompute the bill from this file with pervade verify. It contains the prices and the readings.";
+    // A development node has no certificates, so its proofs end at a checkpoint.
+    const checkpoint = status && !status.cluster ? Number(status.number) : undefined;
+    save(`agreement ${request.agreement} period ${period + 1} item ${item + 1}`, "proof.jsonl", [await sdk().getAgreementProof({ ...selected, period, checkpoint })], "application/jsonl");
+    return `Anyone can recompute the bill from this file with pervade verify${checkpoint ? ` --checkpoint ${checkpoint}:${status?.hash}` : ""}. It contains the prices and the readings.`;
   };
   if (needsKey(query.error)) return <KeyForm />;
   const { value } = query;

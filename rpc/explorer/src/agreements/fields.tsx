@@ -72,7 +72,7 @@ export function blank({ kind, fields }: Pick<FormField, "kind" | "fields">): unk
 
 export function Parameter({ field, place, currency, isNeeded = true }: { field: FormField; place: Place; currency: string; isNeeded?: boolean }) {
   const { kind, label, fields } = field;
-  const help = `${field.help}${field.isAssumption ? " The guarantee depends on this assumption." : ""}`.trim();
+  const help = `${field.help}${field.isAssumption ? " The guarantee holds only if this is true." : ""}`.trim();
   const required = isNeeded && !field.isOptional;
   if (kind === "bool") return <Check place={place} label={label} />;
   if (kind !== "group" && kind !== "list") {
@@ -84,11 +84,11 @@ export function Parameter({ field, place, currency, isNeeded = true }: { field: 
     <fieldset class="grid">
       <legend>{label}</legend>
       {help && <small class="whole">{help}</small>}
-      {kind === "group" ? fields.map((member) => <Parameter key={member.name} field={member} place={at(place, member.name)} currency={currency} isNeeded={required} />) : element && (
+      {kind === "group" ? fields.map((member) => <Parameter key={member.name} field={{ ...member, isAssumption: member.isAssumption && !field.isAssumption }} place={at(place, member.name)} currency={currency} isNeeded={required} />) : element && (
         <>
           {values.map((_, index) => (
             <div key={index} class="whole entry">
-              <Parameter field={{ ...element, label: `${element.label || label} ${index + 1}` }} place={at(place, index)} currency={currency} />
+              <Parameter field={{ ...element, label: `${label}: no. ${index + 1}` }} place={at(place, index)} currency={currency} />
               <button type="button" class="small" onClick={() => place.set(values.filter((_, other) => other !== index))}>Remove</button>
             </div>
           ))}

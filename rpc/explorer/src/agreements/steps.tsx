@@ -37,7 +37,8 @@ function Step(props: StepProps) {
   const { action, take } = props;
   if (action.kind === "share") return <Share {...props} />;
   if (action.kind === "recordPayment") return <Payment {...props} />;
-  if (action.kind === "accept" || action.transactions.length === 0) return null;
+  if (action.kind === "accept") return <strong>Read the review below. You can accept the offer at its end.</strong>;
+  if (action.transactions.length === 0) return null;
   if (action.kind === "decline") return <details><summary>{action.label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Confirm</button></p></details>;
   return (
     <p class="actions">
