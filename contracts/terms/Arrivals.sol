@@ -40,7 +40,8 @@ library Arrivals {
     }
 
     /// @notice Returns the first time in a period at which one of the `distances` is zero, or `end + 1` if there is none.
-    /// A gap can hide an arrival if it leaves time for the detour.
+    /// A gap can hide an arrival if it leaves time for the detour. If the first regular report after the period is inside, and the
+    /// speed allows an arrival by the end, that is the time. The phase of the reports thus makes no one late.
     function arrival(Reading[] memory meters, int256 maxStepSeconds, int256 maxMetersPerSecond, int256 start, int256 end)
         internal pure returns (Range memory time)
     {
@@ -54,9 +55,11 @@ library Arrivals {
             if (isGap && from.value() + to.value() <= maxMetersPerSecond * (to.time() - from.time())) {
                 time.least = Math.min(time.least, Math.max(from.time(), start + 1));
             }
-            if (i == meters.length || to.value() != 0 || to.time() > end) continue;
-            time.least = Math.min(time.least, to.time());
-            if (!to.has(Readings.CONFLICT)) return Range(time.least, to.time(), to.time());
+            if (i == meters.length || to.value() != 0) continue;
+            if (to.time() > end && (isGap || from.value() > maxMetersPerSecond * (end - from.time()))) break;
+            int256 reported = Math.min(to.time(), end);
+            time.least = Math.min(time.least, reported);
+            if (!to.has(Readings.CONFLICT)) return Range(time.least, reported, reported);
         }
     }
 

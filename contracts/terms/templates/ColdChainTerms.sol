@@ -13,7 +13,7 @@ import {Sensor, Signal, Signals} from "../Signals.sol";
 contract ColdChainTerms is ITerms {
     /// @param allowedSeconds The time outside the band from `low` to `high` that costs nothing.
     /// @param meanLimit The highest mean kinetic temperature that costs nothing.
-    /// @param frozenSeconds The longest time at or below `freezing` for which any freight is paid.
+    /// @param frozenSeconds The longest time at or below `freezing` for which any freight is paid. That time is rounded to minutes.
     /// @param latePenalty The penalty if the load is not delivered within the period. The terms cannot tell a late load from a lost one.
     /// @param handover The text that the receiver scans. If it is empty, the load is delivered on reaching `destination`.
     /// @param probe The assumptions about the probes. The tracker reports as often as they do.
@@ -66,6 +66,8 @@ contract ColdChainTerms is ITerms {
             mean = mean.max(probe.meanKineticTemperature());
         }
 
+        // Without rounding, a second of jitter in three readings of five minutes would decide the whole freight.
+        frozen = frozen.over(1 minutes).times(1 minutes);
         outside = outside.beyond(p.allowedSeconds);
         bill.add("Freight", exactly(p.price));
         bill.add("Excursions beyond the allowance", outside.estimate * 1e18 / 1 minutes, "min", outside.times(-p.penaltyPerHour).over(1 hours));

@@ -66,6 +66,14 @@ contract ColdChainTest is Fixture {
         _expect(_pay(_set(_trip(0), 10, 14, 0)), 0);
     }
 
+    function test_JitterDoesNotDecideWhetherALoadIsFrozen() external view {
+        Input memory input = _set(_trip(0), 10, 13, 0);
+        input.series[1][13] = Readings.pack(START + 65 minutes + 29, 500, 0);
+        _expect(_pay(input), PRICE);
+        input.series[1][13] = Readings.pack(START + 65 minutes + 30, 500, 0);
+        _expect(_pay(input), 0);
+    }
+
     function test_AFrozenLoadEarnsNothing() external view {
         _expect(_pay(_set(_trip(0), 0, 289, -2_000)), 0);
     }
@@ -76,7 +84,11 @@ contract ColdChainTest is Fixture {
         _expect(bill.amount, PRICE);
         require(bill.completedAt == START + 20 hours && _evaluate(terms, _lose(_trip(0), 20 hours, 1 days)).completedAt == 0, "complete");
         Input memory late = _trip(0);
-        late.end = START + 20 hours - 1;
+        // The last report outside is 5,359 m from the fence, which takes 154 s at the highest speed.
+        late.end = START + 20 hours - 5 minutes + 154;
+        _expect(_pay(late), PRICE);
+        vm.assertEq(_largestGain(terms, late, 0, 12), 0, "gain");
+        late.end--;
         _expect(_pay(late), PRICE - 20_000);
     }
 
