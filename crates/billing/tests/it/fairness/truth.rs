@@ -69,11 +69,19 @@ pub fn shipment(rng: &mut StdRng, boundaries: &[u64]) -> Truth {
 
 /// The ovens run from 03:00 to 09:00, across the change of price.
 pub fn bakery(rng: &mut StdRng, boundaries: &[u64]) -> Truth {
+    supply(rng, boundaries, |hour| if (3..9).contains(&hour) { 2_000..9_000 } else { 100..1_500 })
+}
+
+/// A family uses 4,600 kWh in a year, mostly in the morning and the evening.
+pub fn household(rng: &mut StdRng, boundaries: &[u64]) -> Truth {
+    supply(rng, boundaries, |hour| if matches!(hour, 6..8 | 17..23) { 50..500 } else { 20..100 })
+}
+
+/// `load` has the watt-hours per quarter of each local hour.
+fn supply(rng: &mut StdRng, boundaries: &[u64], load: fn(u64) -> std::ops::Range<u64>) -> Truth {
     let hour = |time: u64| (time / HOUR + if time < WINTER { 2 } else { 1 }) % 24;
     let times = schedule(boundaries, 900);
-    let meter = counter(&times, &mut |time| {
-        rng.random_range(if (3..9).contains(&hour(time)) { 2_000..9_000 } else { 100..1_500 })
-    });
+    let meter = counter(&times, &mut |time| rng.random_range(load(hour(time))));
     let cost = |time: u64| (meter(time + 900) - meter(time)) * if (6..22).contains(&hour(time)) { 34 } else { 21 };
     let bill = |period: &[u64]| 950 + ((period[0]..period[1]).step_by(900).map(cost).sum::<i128>() + 500) / 1_000;
     let owed = boundaries.windows(2).map(bill).sum();
