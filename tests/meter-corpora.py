@@ -118,7 +118,8 @@ def ocmf(root):
     records = {}
     for file in sorted(root.glob("transparenzsoftware/src/test/resources/**/*.xml")):
         for found in re.finditer(r"OCMF\|(\{.*?\})\|(\{.*?\})", file.read_text(errors="replace"), re.S):
-            if not re.search("secp192|secp384|brainpool", found[2]):
+            # These are unsupported curves, and an attack in place of a signature.
+            if not re.search("secp192|secp384|brainpool|jndi:", found[2]):
                 records.setdefault(found[0], (file.name, json.loads(found[1])))
     for text, (name, record) in records.items():
         reading, expected = {}, {}

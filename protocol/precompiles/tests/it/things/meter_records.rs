@@ -141,9 +141,9 @@ fn submitter_cannot_change_what_a_record_means() {
     assert_eq!(station.ingest(scaled, &record), SIGNATURE);
     assert_eq!(station.ingest(unsigned, "5"), SIGNATURE);
     assert_eq!(station.ingest(mapping, &records(2, "T1")[0]), SIGNATURE);
-    // An arrival during the session would use up the number and lose the last reading.
+    // An arrival whose tolerance of a day ends during the session would use up the number and lose the last reading.
     let at = |time: u64| IThings::Message { observedAtMs: time * 1_000, ..message(thing, mapping, &record) };
-    assert_eq!(attest(&mut station.harness, OTHER, &at(END - 60)).0, PAYLOAD);
+    assert_eq!(attest(&mut station.harness, OTHER, &at(END - 86_400 - 60)).0, PAYLOAD);
 
     let harness = &mut station.harness;
     send(harness, OWNER, &IThings::grantCall { thing, consumer: CONTRACT, operations: 8, expiry: u64::MAX }).unwrap();
