@@ -183,7 +183,8 @@ fn links_and_anchors_resolve() {
     let mut broken = Vec::new();
     for document in documents {
         let text = contents(&document);
-        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        let prose: String = text.split("\n```").step_by(2).collect();
+        let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let directory = document.parent().expect("a document is in a directory");
