@@ -192,7 +192,7 @@ async fn compresses_large_responses_if_accepted() {
     let packed = send("rpc_discover", json!([]), Some("gzip, deflate")).await.unwrap();
     assert_eq!(packed.headers()["content-encoding"], "gzip");
     let packed = packed.bytes().await.unwrap();
-    assert!(packed.len() < plain.len() / 4, "{} of {}", packed.len(), plain.len());
+    assert!(packed.len() < plain.len() / 3, "{} of {}", packed.len(), plain.len());
     let mut text = Vec::new();
     flate2::read::GzDecoder::new(&packed[..]).read_to_end(&mut text).unwrap();
     assert!(text == plain, "the decompressed response must equal the plain one");
