@@ -146,7 +146,7 @@ async fn new_validator(market: &Market, cluster: &mut LocalCluster) -> eyre::Res
     for deal in [&first, &second] {
         if deal.id == second.id {
             cluster.stop(added).await?;
-            erase_indexes(&cluster.datadir(added).join("db"))?;
+            erase_indexes(&cluster.datadir(added).join("db/db"))?;
             cluster.restart_in_place(added).await?;
         }
         deal.answer(south, 1, Some(0)).await?;
