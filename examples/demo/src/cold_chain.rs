@@ -35,7 +35,7 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
             "destination": { "latitude": "52.52", "longitude": "13.405" },
         },
     });
-    let agreement = DemoAgreement::sign(network, offer, &["past-start", "unverified-source"]).await?;
+    let agreement = DemoAgreement::sign(network, offer, &["past-start", "unverified-source", "no-referee"]).await?;
     network
         .narrate("The freight is 2,000 EUR. After 10 minutes above 8 °C, each minute costs the carrier 10 EUR.")
         .await?;

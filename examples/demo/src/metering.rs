@@ -35,21 +35,19 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     let agreement = DemoAgreement::sign(
         network,
         offer,
-        &["past-start", "unknown-mapping", "unverified-assumption", "unverified-source"],
+        &["past-start", "unknown-mapping", "unverified-assumption", "unverified-source", "no-referee"],
     )
     .await?;
     network
         .narrate("An energy community agrees on a tariff with its supplier. At noon, the price is negative.")
         .await?;
 
+    // A false reading at a change of price would leave the price of two hours open.
+    let false_zero = if [11, 15].contains(&((first_hour + 16) % 24)) { 17 } else { 16 };
     // The household draws 500 W all day, and feeds in 3 kW from 11:00 to 15:00.
     let message = |step: u64| {
         let hour = first_hour + step;
-        let import = if [2, 19].contains(&(hour % 24)) && (4..24).contains(&step) {
-            0
-        } else {
-            (995_250 + 500 * step) % 1_000_000
-        };
+        let import = if step == false_zero { 0 } else { (995_250 + 500 * step) % 1_000_000 };
         let export = 40_000 + 3_000 * (first_hour..hour).filter(|hour| (11..15).contains(&(hour % 24))).count();
         let payload = json!({ "import": import, "export": export });
         meter.signed_json(step + 1, hour * HOUR * 1_000, mapping, payload.to_string().as_bytes())

@@ -63,7 +63,7 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     }
     network.owner.call(watcher, &IAssetTracking::armCall {}, ether(1)).await?;
     let offer = offer([container.id(), retailer.id()], positions)?;
-    let agreement = DemoAgreement::sign(network, offer, &["unknown-terms", "unverified-source"]).await?;
+    let agreement = DemoAgreement::sign(network, offer, &["unknown-terms", "unverified-source", "no-referee"]).await?;
     network.narrate("A customer puts 3 ether in escrow, to be paid when the container reaches the retailer.").await?;
 
     let started = now_ms() - POSITION_MS * ROUTE.len() as u64;
