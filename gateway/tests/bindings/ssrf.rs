@@ -144,7 +144,7 @@ const ATTEMPTS: &[(&str, &str)] = &[
     ("scheme", "data:text/plain,hello"),
     ("scheme", "javascript:alert(1)"),
     ("scheme", "ws://127.0.0.1:PORT/"),
-    ("scheme", "coaps://127.0.0.1:PORT/"),
+    ("scheme", "coap+tcp://127.0.0.1:PORT/"),
     ("scheme", "http+unix://%2Fvar%2Frun%2Fdocker.sock/info"),
 ];
 
