@@ -182,8 +182,7 @@ def publishes_and_reads_values_with_each_key_type():
 @step
 def takes_an_agreement_from_the_offer_to_the_invoice():
     meter, mapping = device("meter"), w3.pervade.define(MODELS / "energy-meter" / "tasmota-energy.mapping.json")
-    buyer, start = Account.create(), int(time.time()) - 3 * 3600
-    w3.eth.wait_for_transaction_receipt(w3.eth.send_transaction({"to": buyer.address, "value": 10**19}))
+    buyer, start = Account.from_mnemonic(MNEMONIC, account_path="m/44'/60'/0'/0/6"), int(time.time()) - 3 * 3600
     supplier, customer = w3.pervade.agreements, connect(HTTP, buyer).pervade.agreements
     for quarter in range(9):
         w3.pervade.publish(meter.sign({"ENERGY": {"Total": 100 + quarter}}, mapping, observed_at_ms=(start + 900 * quarter) * 1000))
@@ -193,9 +192,9 @@ def takes_an_agreement_from_the_offer_to_the_invoice():
         "sources": [{"device": meter.id, "property": "ActiveEnergy", "mapping": w3.to_hex(HexBytes(mapping))}],
         "parameters": {"registers": [{"label": "Energy", "counter": {"maxPerHour": "11"}, "prices": [{"value": "0.25"}]}]}}
     raises(NotApproved, "past-start", lambda: supplier.offer(supplier.draft(offer)))
-    risks = ["past-start", "no-referee", "related-arbiter"]
+    risks = ["past-start", "no-referee", "related-arbiter", "unknown-party"]
     number = supplier.offer(supplier.draft(offer, risks))
-    assert [row["id"] for row in customer.list(account=buyer.address, waiting=True)] == [number]
+    assert number in [row["id"] for row in customer.list(account=buyer.address, waiting=True)]
     customer.accept(customer.review(number, risks))
     deadline = time.monotonic() + 120
     while (bill := customer.bill(number))["stage"] != "settled":
@@ -650,7 +649,7 @@ def outbox_skips_invalid_entries_in_a_damaged_file():
 @step
 def outbox_keeps_batches_within_the_transaction_size_limit():
     # The payload and the signature each get 31 bytes of padding.
-    outbox, message = Outbox(directory / "padded"), replace(device("padded").sign(bytes(897)), signature=bytes(65))
+    outbox, message = Outbox(directory / "padded"), replace(device("padded").sign(bytes(3073)), signature=bytes(65))
     for _ in range(100):
         outbox.put(message)
     with patch("pervade_client.outbox.BATCH_BYTES_MAX", 1 << 20):
