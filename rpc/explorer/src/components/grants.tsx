@@ -65,8 +65,9 @@ export function Grants({ record }: { record: ThingRecord }) {
           <label>Contract <input name="consumer" required placeholder="0x…" spellcheck={false} autocomplete="off" /></label>
           <fieldset>
             <legend>Operations</legend>
-            {GRANTS.map((name) => <label key={name} class="check"><input type="checkbox" name={name} defaultChecked={name === "read" || name === "watch"} /> {name}</label>)}
+            {GRANTS.map((name) => <label key={name} class="check"><input type="checkbox" name={name} defaultChecked={!record.private && (name === "read" || name === "watch")} /> {name}</label>)}
           </fieldset>
+          {record.private && <p class="note">A contract that may watch this private stream can find out the readings of all its devices with triggers, whose firings every member sees.</p>}
           <label>Until (optional) <input name="until" type="datetime-local" /></label>
           <label class="check"><input type="checkbox" name="binding" /> Binding: the owner cannot withdraw it or change the thing until then</label>
           <button type="submit" class="primary" disabled={isRunning}>Grant with wallet</button>
