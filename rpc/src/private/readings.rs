@@ -5,15 +5,17 @@ use alloy_primitives::{B256, Bytes};
 use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
 use pervade_private_streams::{
-    DeviceMessage, DeviceQuery, Message, MessageFault, Readings, SignedId, Span, Store, StoredMessage,
+    DeviceMessage, DeviceQuery, Message, MessageFault, Page, Position, Readings, SignedId, Span, Store, StoredMessage,
 };
 use pervade_rpc_types::{GapReason, TrustLevel};
 use pervade_semantics::MappingCache;
 use pervade_storage::{ObservationOrigin, ObservationRecord, StateView, StorageError};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The number of messages that the search for the original of a replay reads at once.
-const REPLAY_READ_MESSAGES: usize = 256;
+const REPLAY_READ_MESSAGES: usize = 1_024;
+/// The number of such pages that one call keeps.
+const BACKLOGS_MAX: usize = 4;
 /// The size of the cache of one call.
 const MAPPINGS_BYTES_MAX: usize = 16 << 20;
 
@@ -45,9 +47,41 @@ impl MessageDates {
     }
 }
 
-/// The mappings that one call has loaded most recently.
+/// The possible originals of all messages that a device has in a batch, by batch and device. The search for replays would
+/// otherwise read a backlog again for each of its messages.
 #[derive(Debug, Default)]
-pub struct Mappings(MappingCache<Option<Decoder>, MAPPINGS_BYTES_MAX>);
+struct Backlogs(BTreeMap<(u64, B256), Arc<Page>>);
+
+impl Backlogs {
+    /// Returns the possible originals of a message and its neighbors, unless they exceed a page.
+    fn around(
+        &mut self,
+        store: &Store,
+        stream: B256,
+        at: Position,
+    ) -> Result<Option<Arc<Page>>, pervade_private_streams::Error> {
+        let key = (at.batch, at.device);
+        if !self.0.contains_key(&key) {
+            if self.0.len() >= BACKLOGS_MAX {
+                self.0.clear();
+            }
+            let query = DeviceQuery {
+                batches: at.batch..=at.batch,
+                limit: REPLAY_READ_MESSAGES,
+                ..DeviceQuery::new(at.device)
+            };
+            let own = store.device_messages(stream, &query)?.messages;
+            let Some(span) = own.iter().map(|it| it.span).reduce(Span::join) else { return Ok(None) };
+            let query = DeviceQuery { times_ms: span.times_ms(), batches: 0..=at.batch, ..query };
+            self.0.insert(key, Arc::new(store.device_messages(stream, &query)?));
+        }
+        Ok(self.0.get(&key).filter(|page| !page.has_more).cloned())
+    }
+}
+
+/// The mappings and backlogs that one call has loaded most recently.
+#[derive(Debug, Default)]
+pub struct Mappings(MappingCache<Option<Decoder>, MAPPINGS_BYTES_MAX>, Backlogs);
 
 impl Mappings {
     /// Returns the event times of a message whose mapping has just been loaded.
@@ -73,13 +107,14 @@ impl Mappings {
         // Nothing in its own batch precedes a device's first message, so that batch need not be read again.
         let batches = 0..=at.batch.saturating_sub(u64::from(at.index == 0));
         let mut query = DeviceQuery { times_ms, batches, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
+        let mut backlog = if at.index > 0 { self.1.around(store, stream, at)? } else { None };
         loop {
-            let page = store.device_messages(stream, &query)?;
-            for earlier in page
-                .messages
-                .iter()
-                .filter(|it| it.position < at && it.message.claimed_id() == stored.message.claimed_id())
-            {
+            let page = match backlog.take() {
+                Some(page) => page,
+                None => Arc::new(store.device_messages(stream, &query)?),
+            };
+            let before = page.messages.iter().filter(|it| it.position < at && it.span.overlaps(&query.times_ms));
+            for earlier in before.filter(|it| it.message.claimed_id() == stored.message.claimed_id()) {
                 if self.read(state, domain, earlier)?.is_ok_and(|readings| readings.signed == Some(id)) {
                     return Ok(true);
                 }
