@@ -2,7 +2,7 @@
 pragma solidity ^0.8.28;
 
 import {IGovernance} from "./IGovernance.sol";
-import {Agreement, CUSTOMER, FULL_SHARE, Period, SUPPLIER, Vote} from "./agreements/Escrow.sol";
+import {Agreement, CUSTOMER, FULL_SHARE, Period, SUPPLIER, Vote, min} from "./agreements/Escrow.sol";
 import {Offers} from "./agreements/Offers.sol";
 
 /// @title The contract that holds all agreements
@@ -11,6 +11,8 @@ import {Offers} from "./agreements/Offers.sol";
 /// @dev `make contracts` compiles it to agreements/Agreements.bin. A change to that file changes the genesis block of every chain.
 contract Agreements is Offers {
     uint8 private constant OPEN_STATEMENTS_MAX = 3;
+    /// @dev Nodes read every statement. Without this limit, a party that keeps changing its agent could make an agreement unreadable.
+    uint8 private constant ALL_AGENTS_STATEMENTS_MAX = 16;
     uint256 private constant BASIS_BYTES_MAX = 4_096;
     uint256 private constant NOTE_BYTES_MAX = 140;
 
@@ -29,13 +31,13 @@ contract Agreements is Offers {
         (Agreement storage self, Stage current) = _admit(offer, period, party, statement, basis.length);
         address other = _party(offer, 1 - _side(offer, party));
         require(stage <= Stage.Disputed && (stage == Stage.Open) == (current == Stage.Open), WrongPeriodStage(current));
-        uint8 count = _vote(self, party).count;
-        require(count < _statementsMax(current), TooManyStatements());
+        Vote memory vote = _vote(self, party);
+        require(_remaining(vote, current) != 0, TooManyStatements());
         emit Stated(self.id, period, party, current, statement, basis);
 
         (bytes32 own, bytes32 others) = (_hash(statement), _vote(self, other).statement);
         if (own == others && (current != Stage.Open || !statement.isHeld)) return _decide(self, offer, statement, Decider.Parties);
-        self.votes[party] = Vote(own, agents[party].epoch, count + 1);
+        self.votes[party] = Vote(own, agents[party].epoch, vote.count + 1, vote.total + 1);
         if (own == others) _payAdvance(self, offer, statement);
         else if (current == Stage.Closed && others != 0) _dispute(self, offer);
     }
@@ -114,7 +116,7 @@ contract Agreements is Offers {
     function statementOf(uint64 id, address party) external view returns (bytes32 statement, uint8 remaining) {
         Agreement storage self = _byId(id);
         Vote memory vote = _vote(self, party);
-        return (vote.statement, _statementsMax(self.periods[self.decided].stage) - vote.count);
+        return (vote.statement, _remaining(vote, self.periods[self.decided].stage));
     }
 
     function agentOf(address account) public view returns (address agent) {
@@ -269,7 +271,8 @@ contract Agreements is Offers {
 
     /// @dev Returns a party's statement, or an empty one if the party has changed its agent since.
     function _vote(Agreement storage self, address party) private view returns (Vote memory vote) {
-        if (self.votes[party].epoch == agents[party].epoch) vote = self.votes[party];
+        vote = self.votes[party];
+        if (vote.epoch != agents[party].epoch) (vote.statement, vote.count) = (0, 0);
     }
 
     function _ruling(Agreement storage self, address validator, bytes32 statement) private view returns (bytes32) {
@@ -283,8 +286,8 @@ contract Agreements is Offers {
         return (undisputed, uint256(undisputed - least), uint256(most - undisputed));
     }
 
-    function _statementsMax(Stage stage) private pure returns (uint8) {
-        return stage == Stage.Open ? OPEN_STATEMENTS_MAX : 1;
+    function _remaining(Vote memory vote, Stage stage) private pure returns (uint8) {
+        return uint8(min((stage == Stage.Open ? OPEN_STATEMENTS_MAX : 1) - vote.count, ALL_AGENTS_STATEMENTS_MAX - vote.total));
     }
 
     function _hash(Statement calldata statement) private pure returns (bytes32) {

@@ -14,8 +14,9 @@ uint16 constant FULL_SHARE = 10_000;
 struct Purse { uint256 balance; uint256 held; }
 
 /// @param statement The hash of a party's statement on the first undecided period. It is void unless `epoch` is that of its agent.
-/// @param count The number of its statements at this stage.
-struct Vote { bytes32 statement; uint64 epoch; uint8 count; }
+/// @param count The number of its statements at this stage, with this agent.
+/// @param total The same number with all agents.
+struct Vote { bytes32 statement; uint64 epoch; uint8 count; uint8 total; }
 
 /// @param shares The hash of each party's proposal for a held amount.
 struct Period { IAgreements.Stage stage; uint40 deadline; uint40 closedBlock; int128 amount; bytes32 statement; bytes32[2] shares; }

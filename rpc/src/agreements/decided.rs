@@ -72,7 +72,11 @@ impl History<'_> {
     ) -> Result<Option<T>> {
         let (record, times) = (self.agreement.record(period)?, self.agreement.period(period));
         let Some(decided) = &record.decided else { return Ok(None) };
-        let equal = record.stated.iter().filter(|it| it.statement == decided.event.statement).map(|it| &it.basis);
+        // Each false basis costs an evaluation, so a party gets only one.
+        let latest =
+            |party| record.stated.iter().rfind(|it| it.account == party && it.statement == decided.event.statement);
+        let parties = [self.agreement.offer.supplier, self.agreement.offer.customer];
+        let equal = parties.into_iter().filter_map(latest).map(|it| &it.basis);
         let claimed = equal.chain(&record.ruling_basis).filter_map(|bytes| Basis::from_bytes(bytes));
         let claimed = BTreeSet::from_iter(claimed.filter(|basis| basis.block <= decided.block));
         let block = self.agreement.readings_block(period)?.min(decided.block);

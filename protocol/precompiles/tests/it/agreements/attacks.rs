@@ -96,6 +96,22 @@ fn no_one_speaks_for_another_account_not_even_with_a_key_of_its_member() {
 }
 
 #[test]
+fn changing_the_agent_allows_no_flood_of_statements() {
+    let mut deal = shipment();
+    let lie = deal.bill(0, &[(100, 0)]);
+    for stage in [Stage::Open, Stage::Closed] {
+        deal.run_to(0, stage);
+        for agent in 1..=16 {
+            deal.state(SUPPLIER, 0, &lie).unwrap();
+            deal.set_agent(SUPPLIER, Address::repeat_byte(agent));
+        }
+        fails(deal.state(SUPPLIER, 0, &lie), &abi::TooManyStatements {});
+        let remaining = PARTIES.map(|party| deal.view(&abi::statementOfCall { id: deal.id, party }).remaining > 0);
+        assert_eq!(remaining, [false, true]);
+    }
+}
+
+#[test]
 fn evidence_cannot_be_erased_until_the_held_amount_is_divided() {
     let mut deal = shipment();
     let stream = deal.offer.streams[0].stream;
