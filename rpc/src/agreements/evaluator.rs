@@ -5,18 +5,15 @@ use super::{
     error::{Deadline, Result, invalid},
     logs::{Logged, Lookup},
     private, public,
-    sources::{Budget, Channel, Devices, PASS_VALUES_MAX, Rejections, device_of, want},
+    sources::{Budget, Channel, Devices, PASS_VALUES_MAX, Rejections, device_of, required_by, want},
 };
 use crate::{RpcError, api::Api, private::latest_state};
 use alloy_primitives::B256;
 use pervade_billing::{
     Carry, Evidence, Input, LIMITS, Limits, Period, Terms, in_parallel,
-    series::{self, Exchange, NEIGHBORS_MAX, Provenance, Segment, Series},
+    series::{self, Exchange, NEIGHBORS_MAX, Segment, Series},
 };
-use pervade_contracts::{
-    agreements::{Annex, Offer, Source, Successor, item_hash},
-    key_hash,
-};
+use pervade_contracts::agreements::{Annex, Offer, Source, Successor, item_hash};
 use std::collections::BTreeMap;
 
 /// Bills the items of one offer, which need not be on chain.
@@ -216,8 +213,7 @@ impl<'a> Evaluator<'a> {
                 let device = pass.and_then(|pass| pass.streams.get(&stream)?.get(&device_of(source)));
                 reasons.extend(device.map(|device| device.rejected.clone()).unwrap_or_default());
                 let messages = device.and_then(|device| device.channels.get(&Channel::of(source)));
-                let key = (!source.key.is_empty()).then(|| key_hash(source.keyType as u8, &source.key));
-                let required = Provenance { mapping: source.mappingId, trust: source.minTrustLevel as u8, key };
+                let required = required_by(source);
                 segments.push(Segment { from, required, exchange, messages: messages.cloned().unwrap_or_default() });
             }
             let series = series::build(&segments, window);

@@ -1,7 +1,7 @@
 //! Collects the messages that some items need, in the same way for public and private devices.
 use alloy_primitives::B256;
 use pervade_billing::series::{Message, Provenance, Sample, Window};
-use pervade_contracts::agreements::Source;
+use pervade_contracts::{agreements::Source, key_hash};
 use std::{
     collections::BTreeMap,
     ops::RangeInclusive,
@@ -12,6 +12,18 @@ use std::{
 ///
 /// An item that has more on its own is billed as a failure, so all nodes must have the same limit.
 pub(super) const PASS_VALUES_MAX: usize = 1 << 20;
+/// The most values that a pass keeps only to explain why they do not count.
+///
+/// A device's owner can send any number of replays and of messages with another key. If they counted against
+/// [`PASS_VALUES_MAX`], it could turn a proved breach into a failure of the terms.
+const STRAY_VALUES_MAX: usize = 1 << 16;
+const STRAY_REASON: &str = "the message is one of very many that are replays, or lack the required key, trust or time";
+
+/// Returns what the messages of a source must have.
+pub(super) fn required_by(source: &Source) -> Provenance {
+    let key = (!source.key.is_empty()).then(|| key_hash(source.keyType as u8, &source.key));
+    Provenance { mapping: source.mappingId, trust: source.minTrustLevel as u8, key }
+}
 
 /// Returns the name under which a source's device reports.
 pub(super) fn device_of(source: &Source) -> B256 {
@@ -33,11 +45,14 @@ impl Channel {
 
 /// The number of values that a pass has kept.
 #[derive(Default)]
-pub(super) struct Budget(AtomicUsize);
+pub(super) struct Budget {
+    values: AtomicUsize,
+    strays: AtomicUsize,
+}
 
 impl Budget {
     pub(super) fn is_exceeded(&self) -> bool {
-        self.0.load(Ordering::Relaxed) > PASS_VALUES_MAX
+        self.values.load(Ordering::Relaxed) > PASS_VALUES_MAX
     }
 }
 
@@ -73,6 +88,10 @@ pub(super) struct DeviceMessages {
     pub(super) span_ms: RangeInclusive<u64>,
     pub(super) channels: BTreeMap<Channel, Vec<Message>>,
     pub(super) rejected: BTreeMap<&'static str, Rejections>,
+    /// The least trust that any of its sources requires, by the hash of their key.
+    least_trust: BTreeMap<Option<B256>, u8>,
+    /// The index in each channel of the first authentic message with a sequence number and a time.
+    originals: BTreeMap<Channel, BTreeMap<(u64, u64), usize>>,
 }
 
 /// The devices of one private stream, or the public ones.
@@ -80,10 +99,18 @@ pub(super) type Devices = BTreeMap<B256, DeviceMessages>;
 
 /// Adds a source to the devices whose messages are to be collected.
 pub(super) fn want(devices: &mut Devices, source: &Source, window: Window) {
-    let empty = || DeviceMessages { span_ms: window.span_ms(), channels: BTreeMap::new(), rejected: BTreeMap::new() };
+    let empty = || DeviceMessages {
+        span_ms: window.span_ms(),
+        channels: BTreeMap::new(),
+        rejected: BTreeMap::new(),
+        least_trust: BTreeMap::new(),
+        originals: BTreeMap::new(),
+    };
     let device = devices.entry(device_of(source)).or_insert_with(empty);
     device.span_ms = join(device.span_ms.clone(), window.span_ms());
     device.channels.entry(Channel::of(source)).or_default();
+    let Provenance { key, trust, .. } = required_by(source);
+    device.least_trust.entry(key).and_modify(|least| *least = trust.min(*least)).or_insert(trust);
 }
 
 /// Returns the event times that any of the devices needs, in Unix milliseconds.
@@ -114,16 +141,30 @@ impl DeviceMessages {
             }
         }
         // A numbered message without the property still shows that its number is not missing.
-        if sequence.is_some() && self.span_ms.contains(&time_ms) {
+        if sequence.is_some() && !uses_arrival && self.span_ms.contains(&time_ms) {
             self.channels.keys().for_each(|channel| _ = found.entry(*channel).or_default());
         }
+        let suffices = |key| self.least_trust.get(&key).is_some_and(|least| provenance.trust >= *least);
+        let (is_authentic, mut is_dropped) = (suffices(None) || (!uses_arrival && suffices(provenance.key)), false);
         for (channel, mut samples) in found {
             if samples.is_empty() || samples.iter().any(|it| self.span_ms.contains(&it.time_ms)) {
-                budget.0.fetch_add(samples.len().max(1), Ordering::Relaxed);
+                let (size, kept) = (samples.len().max(1), self.channels.entry(channel).or_default());
                 samples.shrink_to_fit();
                 let message = Message { provenance, sequence, time_ms, uses_arrival, samples };
-                self.channels.entry(channel).or_default().push(message);
+                let originals = self.originals.entry(channel).or_default();
+                let is_replay =
+                    |number| kept.get(*originals.entry((number, time_ms)).or_insert(kept.len())) == Some(&message);
+                if is_authentic && !sequence.is_some_and(is_replay) {
+                    budget.values.fetch_add(size, Ordering::Relaxed);
+                } else if budget.strays.fetch_add(size, Ordering::Relaxed) + size > STRAY_VALUES_MAX {
+                    is_dropped = true;
+                    continue;
+                }
+                kept.push(message);
             }
+        }
+        if is_dropped {
+            self.rejected.entry(STRAY_REASON).or_default().add(time_ms);
         }
     }
 }
@@ -133,18 +174,45 @@ mod tests {
     use super::*;
     use pervade_semantics::TimeSource;
 
+    const CHANNEL: Channel = Channel { subject: B256::ZERO, property: B256::ZERO };
+    const SIGNED: Provenance = Provenance { mapping: B256::ZERO, trust: 3, key: Some(B256::repeat_byte(1)) };
+
+    /// Returns a signing device, and a budget with room for one more value of each kind.
+    fn nearly_full() -> (DeviceMessages, Budget) {
+        let (channels, least_trust) = ([(CHANNEL, Vec::new())].into(), [(SIGNED.key, SIGNED.trust)].into());
+        let (rejected, originals) = Default::default();
+        let budget = Budget { values: (PASS_VALUES_MAX - 1).into(), strays: (STRAY_VALUES_MAX - 1).into() };
+        (DeviceMessages { span_ms: 5..=9, channels, rejected, least_trust, originals }, budget)
+    }
+
+    fn signed(time_ms: u64) -> Decoded {
+        let values = vec![(CHANNEL, Sample { time_ms, time_source: TimeSource::Payload, value: Some(1) })];
+        Decoded { provenance: SIGNED, sequence: Some(time_ms), uses_arrival: false, values }
+    }
+
     #[test]
     fn only_needed_values_count_against_the_limit() {
-        let channel = Channel { subject: B256::ZERO, property: B256::ZERO };
-        let channels = [(channel, Vec::new())].into();
-        let mut device = DeviceMessages { span_ms: 5..=9, channels, rejected: BTreeMap::new() };
-        let budget = Budget((PASS_VALUES_MAX - 1).into());
+        let (mut device, budget) = nearly_full();
         let exceeded = [9, 4, 10, 5, 6].map(|time_ms| {
-            let values = vec![(channel, Sample { time_ms, time_source: TimeSource::Payload, value: Some(1) })];
-            let provenance = Provenance::default();
-            device.add(&Decoded { provenance, sequence: Some(time_ms), uses_arrival: false, values }, &budget);
+            device.add(&signed(time_ms), &budget);
             budget.is_exceeded()
         });
-        assert_eq!((exceeded, device.channels[&channel].len()), ([false, false, false, true, true], 2));
+        assert_eq!((exceeded, device.channels[&CHANNEL].len()), ([false, false, false, true, true], 2));
+    }
+
+    #[test]
+    fn a_flood_without_the_key_cannot_make_the_terms_fail() {
+        for stray in [
+            signed(5),
+            Decoded { uses_arrival: true, ..signed(6) },
+            Decoded { provenance: Provenance { key: Some(B256::ZERO), ..SIGNED }, ..signed(5) },
+            Decoded { provenance: Provenance::default(), sequence: None, ..signed(6) },
+        ] {
+            let (mut device, budget) = nearly_full();
+            [&stray, &stray, &signed(5), &stray].into_iter().for_each(|it| device.add(it, &budget));
+            let kept = &device.channels[&CHANNEL];
+            assert_eq!((budget.is_exceeded(), kept.len(), device.rejected[STRAY_REASON].count), (false, 2, 2));
+            assert_eq!((kept[1].provenance, kept[1].time_ms), (SIGNED, 5));
+        }
     }
 }
