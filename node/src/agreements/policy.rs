@@ -1,5 +1,15 @@
-//! When a party states an open period, as a pure function.
+//! When a party states an open period, and when an arbiter stops waiting, as pure functions.
 use alloy_primitives::B256;
+use std::time::Duration;
+
+/// The most response times for which an arbiter waits for batches that keep arriving. By default, that is four days.
+const FETCH_RESPONSE_TIMES_MAX: u32 = 96;
+
+/// Returns whether an arbiter has waited long enough for batches, given the times since the last one and since it
+/// began. Without the second, an owner could postpone a ruling for years by delivering one batch per hour.
+pub(super) fn has_waited_for_batches(idle: Duration, total: Duration, response: Duration) -> bool {
+    idle >= response || total >= response * FETCH_RESPONSE_TIMES_MAX
+}
 
 /// What the decision needs to know of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +70,13 @@ mod tests {
         others: B256::ZERO,
         remaining: 3,
     };
+
+    #[test]
+    fn a_trickle_of_batches_postpones_a_ruling_by_at_most_four_days() {
+        let seconds = Duration::from_secs;
+        let gives_up = |(idle, total)| has_waited_for_batches(seconds(idle), seconds(total), seconds(3_600));
+        assert_eq!([(3_599, 345_599), (3_600, 3_600), (0, 345_600)].map(gives_up), [false, true, true]);
+    }
 
     #[test]
     fn waits_for_the_neighbors_or_one_response_time_whatever_the_other_party_states() {

@@ -4,7 +4,7 @@ use crate::{
     agreements::{
         Result,
         context::Speaker,
-        policy::{OpenPeriod, Summary},
+        policy::{OpenPeriod, Summary, has_waited_for_batches},
         risks::Risk,
     },
     sender::{Priority, Subject},
@@ -62,6 +62,8 @@ pub(super) struct Billing {
     snapshot: Option<Agreement>,
     /// The number of batches that it lacks, and the time since which that number has not changed.
     lacking: Option<(usize, Instant)>,
+    /// The time at which it first lacked any.
+    first_lacked: Option<Instant>,
     timeouts: u32,
 }
 
@@ -191,12 +193,16 @@ impl Case<'_> {
             let billing = &mut self.task.memory.billing;
             let unchanged = billing.lacking.filter(|(count, _)| *count == batches.len());
             let (_, since) = *billing.lacking.insert(unchanged.unwrap_or_else(|| (batches.len(), Instant::now())));
+            let total = billing.first_lacked.get_or_insert(since).elapsed();
             billing.snapshot = Some(snapshot.clone());
             // The deadline can have passed during an outage of this node, so the node must also have tried itself.
             let (private, time) =
                 (&self.context.private, Duration::from_secs(agreement.offer.timing.responseSeconds.into()));
             let has_tried = |id| private.has_tried(id, if id == *stream { batches } else { &[] }, closed_block, time);
-            if may_give_up && since.elapsed() >= time && self.streams().into_iter().all(has_tried) {
+            if may_give_up
+                && has_waited_for_batches(since.elapsed(), total, time)
+                && self.streams().into_iter().all(has_tried)
+            {
                 tracing::warn!(agreement = agreement.id, %stream, "ruling without the batches that no node has delivered");
                 result = self.evaluate(&snapshot, EvaluationOptions { allows_missing: true, ..Default::default() });
             }
