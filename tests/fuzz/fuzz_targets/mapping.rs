@@ -11,15 +11,19 @@ use std::sync::LazyLock;
 const NOW_MS: u64 = 1_700_000_000_000;
 
 static MODELS: LazyLock<Vec<SemanticModel>> = LazyLock::new(|| {
-    let documents: [&[u8]; 8] = [
+    let documents: [&[u8]; 12] = [
         br#"{"iri":"urn:m","properties":[{"iri":"urn:t","unit":"Cel","exponent":-2}]}"#,
         include_bytes!("../../../contracts/models/lwm2m/model.json"),
         include_bytes!("../../../contracts/models/climate/model.json"),
+        include_bytes!("../../../contracts/models/cold-chain/model.json"),
         include_bytes!("../../../contracts/models/custody/model.json"),
         include_bytes!("../../../contracts/models/energy-meter/model.json"),
+        include_bytes!("../../../contracts/models/energy-price/model.json"),
         include_bytes!("../../../contracts/models/machine-state/model.json"),
         include_bytes!("../../../contracts/models/position/model.json"),
+        include_bytes!("../../../contracts/models/smart-meter/model.json"),
         include_bytes!("../../../contracts/models/water-meter/model.json"),
+        include_bytes!("../../../contracts/models/weather/model.json"),
     ];
     documents.into_iter().map(|document| SemanticModel::parse(document).expect("the model is valid")).collect()
 });
