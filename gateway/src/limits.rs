@@ -86,6 +86,8 @@ pub const WEBHOOK_REQUESTS_MAX: usize = 64;
 pub const WEBHOOK_HEAD_BYTES_MAX: usize = 16 * 1024;
 /// The time that a sender has for each of the TLS handshake, the headers and the body of a webhook request.
 pub const WEBHOOK_READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which a request waits for its webhook, which is missing after a start or a change of the description.
+pub const WEBHOOK_ROUTE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for which a webhook request waits for the journal. ChirpStack gives up after five seconds.
 pub const WEBHOOK_JOURNAL_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time between two samples of a Modbus or OPC UA value, unless its form specifies one.

@@ -36,7 +36,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, convert::Infallible, path::Path, sync::Arc};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::{
+    sync::{Semaphore, mpsc, oneshot, watch},
+    time::{Instant, timeout_at},
+};
 
 /// The start of a webhook form's URL. Its host stands for whichever gateway serves the thing.
 pub const WEBHOOK_BASE: &str = "webhook://gateway";
@@ -215,11 +218,25 @@ struct Route {
 #[derive(Default)]
 struct Hub {
     routes: Mutex<BTreeMap<B256, Vec<Arc<Route>>>>,
+    /// Changes when a route is added.
+    added: watch::Sender<()>,
     /// The result of the server's last attempt to bind its address, once it has made one.
     listening: watch::Sender<Option<Result<(), String>>>,
 }
 
 impl Hub {
+    /// Gives a route a moment to appear, because few senders retry after a 404.
+    async fn wait_for(&self, thing: B256, path: &str) -> Option<(Arc<Route>, Variables)> {
+        let (mut added, deadline) =
+            (self.added.subscribe(), Instant::now().checked_add(limits::WEBHOOK_ROUTE_TIMEOUT)?);
+        loop {
+            if let Some(found) = self.find(thing, path) {
+                return Some(found);
+            }
+            timeout_at(deadline, added.changed()).await.ok()?.ok()?;
+        }
+    }
+
     /// Returns the route for a path below a thing's identifier, with the values of its placeholders.
     fn find(&self, thing: B256, path: &str) -> Option<(Arc<Route>, Variables)> {
         // A route that is being replaced can overlap with its successor, so try the newest first.
@@ -238,6 +255,7 @@ impl Registration {
     fn new(hub: Arc<Hub>, route: Route) -> Self {
         let route = Arc::new(route);
         hub.routes.lock().entry(route.assignment.thing).or_default().push(route.clone());
+        hub.added.send_replace(());
         Self { hub, route }
     }
 }

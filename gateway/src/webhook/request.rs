@@ -78,7 +78,7 @@ pub(super) async fn handle(
     serving: &Mutex<Option<Tenant>>,
 ) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
-    let outcome = match find(hub, &head) {
+    let outcome = match find(hub, &head).await {
         None => Outcome::NotFound,
         Some(matched) if !is_authorized(&matched.route, &head) => Outcome::Unauthorized,
         Some(matched) if !is_allowed(&matched.route, &head.method) => Outcome::WrongMethod,
@@ -100,14 +100,14 @@ struct Matched {
     variables: Variables,
 }
 
-fn find(hub: &Hub, head: &Parts) -> Option<Matched> {
+async fn find(hub: &Hub, head: &Parts) -> Option<Matched> {
     let (thing, path) = head.uri.path().strip_prefix('/')?.split_once('/')?;
     if path.len() > PATH_BYTES_MAX {
         return None;
     }
     // The Things Stack joins its base URL and the path of an event, which leaves a trailing slash if that is `/`.
     let path = String::from_utf8(percent_decoded(path.trim_end_matches('/'))).ok()?;
-    let (route, variables) = hub.find(thing.parse().ok()?, &path)?;
+    let (route, variables) = hub.wait_for(thing.parse().ok()?, &path).await?;
     Some(Matched { route, path, variables })
 }
 

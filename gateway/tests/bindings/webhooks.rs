@@ -101,6 +101,17 @@ async fn responds_with_success_only_after_the_message_is_accepted() {
 }
 
 #[tokio::test]
+async fn a_message_just_before_the_subscription_is_not_lost() {
+    let site = Site::start("").await;
+    let early = site.post(&format!("/{THING}/up"), AUTHORIZED, "early");
+    // The server has read the first request when it has answered a later one.
+    assert_eq!(site.post("/", "", "").await.unwrap(), 404);
+    let mut events = site.subscribe(&plain(), THING, "up").await;
+    message(&mut events).await.ack_handle.accept();
+    assert_eq!(early.await.unwrap(), 200);
+}
+
+#[tokio::test]
 async fn accepts_only_this_gateways_secret_for_this_thing() {
     let site = Site::start("").await;
     let (mut events, path) = (site.subscribe(&plain(), THING, "up").await, format!("/{THING}/up"));
