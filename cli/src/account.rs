@@ -11,7 +11,7 @@ use pervade_node::{NodeError, dev::mnemonic_accounts, keys};
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 
 /// The maximum time to wait for a transaction to be included.
@@ -146,8 +146,7 @@ impl Account {
         let sender = TransactionSender::new(&client, PRICING);
         let (mut call, mut receipt) = (Call { to, value, input, gas_limit: 0 }, Value::Null);
         for _ in 0..ATTEMPTS_MAX {
-            // Estimate at the current time, because the latest block of an idle chain can be old.
-            let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
+            let time = self.node.now().await?;
             let estimate = sender.gas_limit(self.address(), &call, Some(time)).await.map_err(failed)?;
             // The state may have changed back, so another attempt gets more gas in any case.
             call.gas_limit = estimate.max(call.gas_limit * 2).min(TRANSACTION_GAS_MAX);

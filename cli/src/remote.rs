@@ -1,5 +1,5 @@
 //! Calls a node's JSON-RPC API through the SDK's client, and turns failures into messages for the command line.
-use alloy_primitives::{Address, Bytes};
+use alloy_primitives::{Address, Bytes, U64};
 use alloy_sol_types::{SolCall, SolError};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_client::{ClientError, HttpRpcClient, rpc};
@@ -8,7 +8,7 @@ use pervade_node::NodeError;
 use pervade_rpc_types::Capabilities;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use url::{Host, Url};
 
 /// The default timeout of a request.
@@ -131,6 +131,17 @@ impl Remote {
     pub async fn oldest_log_block(&self) -> Result<u64, NodeError> {
         let capabilities: Capabilities = self.call("eth_capabilities", json!([])).await?;
         Ok(capabilities.logs.oldest_block.to())
+    }
+
+    /// Returns the chain's time in Unix seconds. The latest block of an idle chain is behind the clock, and that of a
+    /// development node can be far ahead of it.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn now(&self) -> Result<u64, NodeError> {
+        let head: Value = self.call("eth_getBlockByNumber", json!(["latest", false])).await?;
+        let time = head["timestamp"].as_str().and_then(|it| it.parse::<U64>().ok()).unwrap_or_default();
+        Ok(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().max(time.to::<u64>()))
     }
 
     /// Calls a method and deserializes its result.

@@ -172,3 +172,19 @@ async fn a_customer_funds_further_periods_and_ends_an_escrow() {
     market.prints("customer", "agreement end 1 --yes", "done");
     market.prints("customer", "agreement show 1", "canceled");
 }
+
+#[tokio::test]
+async fn transactions_are_tried_at_the_time_of_a_node_that_has_skipped_ahead() {
+    let mut market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    for (method, params) in [("evm_increaseTime", json!([10 * 365 * 86_400])), ("evm_mine", json!([]))] {
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+        let post = reqwest::Client::new().post(&market.url).header("content-type", "application/json");
+        post.body(body).send().await.unwrap().error_for_status().unwrap();
+    }
+    market.offer["start"] = json!("now");
+    market.agree();
+    market.prints("referee", "thing add urn:example:room --http http://127.0.0.1:1/ --no-check", "");
+    // The gateway may not use this address, but the request reaches it.
+    market.refuses("referee", "thing read urn:example:room --within 20s", "the read failed");
+}

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
     num::NonZeroU64,
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 /// The creation code of `Commander.sol`. Its functions `request` and `commandFleet` have the signatures of
@@ -84,10 +84,6 @@ fn parse_data(text: &str) -> Result<Value, serde_json::Error> {
         .or_else(|error| if text.starts_with(['{', '[', '"']) { Err(error) } else { Ok(text.into()) })
 }
 
-fn now() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
-}
-
 /// Sends the command through a new contract, which has a grant only while the command runs.
 pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), NodeError> {
     if operation == Operation::WriteProperty && args.data.is_none() {
@@ -97,7 +93,7 @@ pub(super) async fn run(args: &CommandArgs, operation: Operation) -> Result<(), 
     let (thing, devices) = recipients(&account, args, operation).await?;
     let code = hex::decode(COMMANDER.trim()).map_err(|error| NodeError::Call { reason: error.to_string() })?;
     let consumer = account.deploy(code.into()).await?;
-    let expiry = now() + args.within.get() / 1_000 + GRACE_SECONDS;
+    let expiry = account.node.now().await?.saturating_add(args.within.get() / 1_000 + GRACE_SECONDS);
     let grant = |operations: u8| IThings::grantCall { thing, consumer, operations, expiry };
     account.send(THINGS_ADDRESS, &grant(1 << operation as u8)).await?;
     let outcome = Box::pin(send(&account, consumer, thing, devices, operation, args)).await;
@@ -146,7 +142,8 @@ async fn send(
     operation: Operation,
     args: &CommandArgs,
 ) -> Result<CommandOutcome, NodeError> {
-    let (node, deadline) = (&account.node, now() + args.within.get() / 1_000);
+    let (node, started, seconds) = (&account.node, Instant::now(), args.within.get() / 1_000);
+    let deadline = node.now().await?.saturating_add(seconds);
     let request_ = IThings::Request {
         thing,
         operation,
@@ -192,7 +189,7 @@ async fn send(
         }
         // The callback releases the deposit.
         let deposit = account.view(THINGS_ADDRESS, &IThings::balanceOfCall { account: contract }).await?.reserved;
-        if !request.is_open() && deposit.is_zero() || now() > deadline + GRACE_SECONDS {
+        if !request.is_open() && deposit.is_zero() || started.elapsed().as_secs() > seconds + GRACE_SECONDS {
             let mut counts = BTreeMap::<String, usize>::new();
             for (name, device) in args.devices.iter().zip(&request.devices) {
                 print_field("device", &format!("{name}: {}", device.status));
