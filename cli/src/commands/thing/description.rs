@@ -208,20 +208,29 @@ pub(super) fn from_file(
     if contains_credentials(&document) {
         return Err(invalid_file(CREDENTIALS_ERROR.into()));
     }
-    let mut subscribable = thing.subscribable();
-    let all = subscribable.iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ");
+    let mut targets = thing.subscribable();
+    // A property that is only read on request needs the mapping too, or its responses become no readings.
+    let properties: Vec<_> = document["properties"].as_object().into_iter().flat_map(|it| it.keys().cloned()).collect();
+    let is_sole = targets.is_empty() && properties.len() == 1;
+    for name in properties {
+        let is_wanted = named.contains(&name) || (is_sole && document["properties"][&name][MAPPING_TERM].is_null());
+        if is_wanted && targets.iter().all(|(_, known)| *known != name) {
+            targets.push((Operation::ReadProperty, name));
+        }
+    }
+    let all = targets.iter().map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ");
     let invalid = |reason: String| Err(NodeError::Setting { setting: "property", reason });
-    if let Some(name) = named.iter().find(|name| subscribable.iter().all(|(_, known)| known != *name)) {
-        return invalid(format!("{name} is not a subscribable property or event: expected one of {all}"));
+    if let Some(name) = named.iter().find(|name| targets.iter().all(|(_, known)| known != *name)) {
+        return invalid(format!("{name} is no property or subscribable event: expected one of {all}"));
     }
     match named {
-        [] => subscribable.retain(|(operation, name)| thing.mapping(*operation, name).is_none()),
-        _ => subscribable.retain(|(_, name)| named.contains(name)),
+        [] => targets.retain(|(operation, name)| thing.mapping(*operation, name).is_none()),
+        _ => targets.retain(|(_, name)| named.contains(name)),
     }
-    if mapping.is_some() && named.is_empty() && subscribable.len() > 1 {
+    if mapping.is_some() && named.is_empty() && targets.len() > 1 {
         return invalid(format!("is required: specify each affordance that the mapping decodes, out of {all}"));
     }
-    for (operation, name) in subscribable {
+    for (operation, name) in targets {
         let kind = if operation == Operation::SubscribeEvent { "events" } else { "properties" };
         if let Some(affordance) = document.get_mut(kind).and_then(|all| all.get_mut(&name)) {
             attach_mapping(affordance, mapping);
@@ -289,6 +298,18 @@ mod tests {
         let thing = Thing::parse(description.as_bytes()).unwrap();
         let mapping = |name| thing.mapping(Operation::SubscribeEvent, name);
         assert_eq!((mapping("a"), mapping("b")), (Some(named), Some(given)));
+    }
+
+    #[test]
+    fn attaches_mapping_to_a_property_that_is_only_read() {
+        let (form, given) = (json!({ "forms": [{ "href": "http://b.example/t", "op": "readproperty" }] }), B256::ZERO);
+        for (properties, named) in [(json!({ "a": form }), vec![]), (json!({ "a": form, "b": form }), vec!["a".into()])]
+        {
+            let text = json!({ "properties": properties }).to_string();
+            let description = from_file(Path::new("td.json"), text.as_bytes(), Some(given), &named).unwrap();
+            let found: Value = serde_json::from_str(&description).unwrap();
+            assert_eq!(["a", "b"].map(|name| found["properties"][name][MAPPING_TERM].is_string()), [true, false]);
+        }
     }
 
     #[test]
