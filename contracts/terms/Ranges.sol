@@ -2,6 +2,7 @@
 pragma solidity ^0.8.24;
 
 import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {LibSort} from "solady/utils/LibSort.sol";
 
 /// @notice A number that missing readings leave open, with `least <= estimate <= most`.
 struct Range {
@@ -83,6 +84,19 @@ library Ranges {
     /// @notice Returns 1 if a number is above a threshold, and 0 otherwise. Multiply by this instead of branching on an estimate.
     function exceeds(Range memory a, int256 threshold) internal pure returns (Range memory) {
         return min(beyond(a, threshold), exactly(1));
+    }
+
+    /// @notice Returns the least of the numbers that at least `percent` of them do not exceed, which is the nearest-rank percentile.
+    function percentile(Range[] memory all, uint256 percent) internal pure returns (Range memory) {
+        require(all.length > 0 && percent > 0 && percent <= 100, "a percentile needs numbers, and a percentage from 1 to 100");
+        int256[] memory values = new int256[](all.length);
+        int256[3] memory found;
+        for (uint256 field = 0; field < 3; field++) {
+            for (uint256 i = 0; i < all.length; i++) values[i] = field == 0 ? all[i].least : field == 1 ? all[i].estimate : all[i].most;
+            LibSort.sort(values);
+            found[field] = values[(all.length * percent - 1) / 100];
+        }
+        return Range(found[0], found[1], found[2]);
     }
 
     /// @notice Returns the median of a few numbers. For an even count, that is the rounded mean of the middle two.

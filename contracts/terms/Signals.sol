@@ -4,6 +4,7 @@ pragma solidity ^0.8.24;
 import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
 import {Range, Ranges, exactly} from "./Ranges.sol";
 import {Reading, Readings} from "./Readings.sol";
+import {Window} from "./Tariffs.sol";
 
 /// @notice The physical assumptions that bound a sampled value while its readings are missing.
 /// @param maxStepSeconds The longest regular time between readings, with jitter. One and a half intervals suit most devices.
@@ -34,6 +35,13 @@ struct Spells {
     Range count;
     Range longestSeconds;
     Range excessSeconds;
+}
+
+/// @notice The condition that a signal's value is from `low` to `high` inclusive.
+struct Condition {
+    Signal signal;
+    int256 low;
+    int256 high;
 }
 
 using Signals for Signal global;
@@ -82,6 +90,38 @@ library Signals {
         return _seconds(signal, low, high, false);
     }
 
+    /// @notice Returns the seconds in which both conditions hold. Their signals must have the same start and end.
+    function secondsOfBoth(Condition memory a, Condition memory b) internal pure returns (Range memory sum) {
+        (int256 time, Range memory end) = (a.signal.start, a.signal.end);
+        require(time == b.signal.start && end.most == b.signal.end.most, "both signals must have the same start and end");
+        Piece memory x;
+        Piece memory y;
+        while ((x.duration.most > 0 || _advance(a.signal, x)) && (y.duration.most > 0 || _advance(b.signal, y))) {
+            int256 step = Math.min(x.duration.most, y.duration.most);
+            int256 certainty = Math.min(_certainty(a, x.value), _certainty(b, y.value));
+            if (certainty > 0) sum.most += step;
+            if (certainty > 1) sum.estimate += Math.clamp(end.estimate - time, 0, step);
+            if (certainty > 2) sum.least += Math.clamp(end.least - time, 0, step);
+            time += step;
+            x.duration.most -= step;
+            y.duration.most -= step;
+        }
+    }
+
+    /// @notice Returns the value as a price, so that `Usages.cost` weights a consumption by it, as for a flow and its concentration.
+    function asTariff(Signal memory signal) internal pure returns (Window[] memory tariff) {
+        tariff = new Window[](signal.series.length + 1);
+        Piece memory piece;
+        (uint256 count, int256 time) = (0, signal.start);
+        while (_advance(signal, piece)) {
+            Window memory window = tariff[count++];
+            (window.end, window.low, window.high) = (time += piece.duration.most, piece.value.least, piece.value.most);
+        }
+        assembly ("memory-safe") {
+            mstore(tariff, count)
+        }
+    }
+
     /// @notice Returns the integral of the part of the value above a base, in value times seconds, as for cooling degree days.
     function areaAbove(Signal memory signal, int256 base) internal pure returns (Range memory area) {
         (area,,) = _integrate(signal, _above, base);
@@ -110,10 +150,10 @@ library Signals {
         (lowest, highest) = (exactly(type(int128).max), exactly(type(int128).min));
         Piece memory piece;
         while (_advance(signal, piece)) _include(lowest, highest, piece);
-        for (uint256 i = 0; i < signal.series.length; i++) {
+        for (uint256 i = _firstAfter(signal.series, signal.start); i < signal.series.length; i++) {
             Reading reading = signal.series[i];
             int256 before = reading.time() - 1;
-            if (before < signal.start || before >= signal.end.most) continue;
+            if (before >= signal.end.most) break;
             piece.value.least = piece.value.estimate = piece.value.most = reading.value();
             piece.duration.least = reading.has(Readings.CONFLICT) ? int256(0) : signal.end.least - before;
             piece.duration.estimate = signal.end.estimate - before;
@@ -207,6 +247,7 @@ library Signals {
     /// @dev Moves to the next piece that has a duration, and returns whether there is one. It allocates no memory.
     function _advance(Signal memory signal, Piece memory piece) private pure returns (bool) {
         (Reading[] memory series, Range memory end) = (signal.series, signal.end);
+        if (piece.next == 0) piece.next = _firstAfter(series, signal.start);
         // Times have 40 bits.
         unchecked {
             while (piece.next <= series.length) {
@@ -224,6 +265,24 @@ library Signals {
             }
         }
         return false;
+    }
+
+    /// @dev Returns the index of the first reading after a time. It bisects, so that terms can afford a signal for each hour.
+    function _firstAfter(Reading[] memory series, int256 time) private pure returns (uint256 low) {
+        unchecked {
+            for (uint256 high = series.length; low < high;) {
+                uint256 middle = (low + high) / 2;
+                if (series[middle].time() <= time) low = middle + 1;
+                else high = middle;
+            }
+        }
+    }
+
+    /// @dev Returns 0 if a condition cannot hold, 1 if it can, 2 if it holds for the estimate, and 3 if it must.
+    function _certainty(Condition memory condition, Range memory value) private pure returns (int256) {
+        if (value.most < condition.low || value.least > condition.high) return 0;
+        if (value.estimate < condition.low || value.estimate > condition.high) return 1;
+        return value.least < condition.low || value.most > condition.high ? int256(2) : int256(3);
     }
 
     /// @dev Bounds the value between two readings.

@@ -4,7 +4,8 @@ pragma solidity ^0.8.24;
 import {Counter} from "pervade/terms/Counters.sol";
 import {EventLog} from "pervade/terms/Events.sol";
 import {Corner, Polygons} from "pervade/terms/Polygons.sol";
-import {Sensor, Signal, Spells} from "pervade/terms/Signals.sol";
+import {Ranges} from "pervade/terms/Ranges.sol";
+import {Condition, Sensor, Signal, Signals, Spells} from "pervade/terms/Signals.sol";
 import {Tariffs} from "pervade/terms/Tariffs.sol";
 import {Usage, Usages} from "pervade/terms/Usages.sol";
 import "./Fixture.sol";
@@ -64,12 +65,34 @@ contract ClausesTest is Fixture {
         _expect(_log(_hourly("[7, 10, 20]"), 3 hours).quantity(), 30, 30, 30 + 101);
     }
 
-    function results(Reading[] memory values, Reading[] memory totals) external pure returns (Range[8] memory all) {
+    function test_TwoSignalsCombineAtDifferentTimes() external pure {
+        // The second condition holds from 0:40 to 4:40.
+        Condition memory other = Condition(_signal(_regular(START, START + 6 hours, 40 minutes, 0, 1), 6 hours), 1, 6);
+        _expect(Signals.secondsOfBoth(Condition(_signal(_hourly("[5, 0, 5, 0, 5, 5, 0]"), 6 hours), 5, 5), other), 2 hours);
+        _expect(Signals.secondsOfBoth(Condition(_signal(_hourly("[5, 0, -1, 0, 5, 5, 0]"), 6 hours), 5, 5), other), 1 hours, 1 hours, 3 hours);
+    }
+
+    function test_ASignalWeightsAConsumption() external pure {
+        (Range memory load,) = _usage(_hourly("[1, 11, 31, 61]"), 3 hours).cost(_signal(_hourly("[2, 0, 7, 9]"), 3 hours).asTariff());
+        _expect(load, 10 * 2 + 30 * 7);
+    }
+
+    function test_APercentileHasTheNearestRank() external pure {
+        Range[] memory increases = _usage(_hourly("[1, 51, 61, 91, 111, 151]"), 5 hours).intervals(1 hours);
+        _expect(Ranges.percentile(increases, 80), 40);
+        _expect(Ranges.percentile(increases, 81), 50);
+    }
+
+    function results(Reading[] memory values, Reading[] memory totals) external pure returns (Range[11] memory all) {
         Spells memory spells = _signal(values, 11 hours).spells(3, 9, 90 minutes);
         (all[0], all[1], all[2]) = (spells.count, spells.longestSeconds, spells.excessSeconds);
         (all[3], all[4]) = _signal(values, 11 hours).extremes();
         (all[5],) = _log(values, 10.5 hours).cost(Tariffs.spot(_regular(START, START + 12 hours, 2 hours, -5, 2), 2 hours, -9, 9, 0));
         (all[6], all[7]) = (_usage(totals, 11 hours).peak(100 minutes), _usage(totals, 11 hours).intervals(40 minutes)[7]);
+        Signal memory total = Signal(totals, Sensor(1 hours, 0, 0, 0, 2000), START, exactly(START + 11 hours));
+        all[8] = Signals.secondsOfBoth(Condition(_signal(values, 11 hours), 3, 7), Condition(total, 100, 400));
+        (all[9],) = _usage(totals, 11 hours).cost(_signal(values, 11 hours).asTariff());
+        all[10] = Ranges.percentile(_usage(totals, 11 hours).intervals(1 hours), 80);
     }
 
     function test_EachRangeContainsTheResultOfCompleteReadings() external view {
@@ -79,9 +102,9 @@ contract ClausesTest is Fixture {
                 values[i] = values[i].withValue(int256(_random(~seed, i) % 10));
                 totals[i] = totals[i].withValue(totals[i - 1].value() + 11 * values[i].value());
             }
-            Range[8] memory truth = this.results(values, totals);
-            Range[8] memory open = this.results(_lossy(values, seed / 2, seed), _lossy(totals, seed / 2, seed));
-            for (uint256 i = 0; i < 8; i++) {
+            Range[11] memory truth = this.results(values, totals);
+            Range[11] memory open = this.results(_lossy(values, seed / 2, seed), _lossy(totals, seed / 2, seed));
+            for (uint256 i = 0; i < truth.length; i++) {
                 _expect(truth[i], truth[i].estimate);
                 require(open[i].least <= truth[i].estimate && truth[i].estimate <= open[i].most, "the range misses the truth");
                 require(open[i].least <= open[i].estimate && open[i].estimate <= open[i].most, "the range misses its estimate");

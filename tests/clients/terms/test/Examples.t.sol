@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+pragma solidity ^0.8.24;
+
+import {DetentionTerms, Geofence} from "pervade/examples/DetentionTerms.sol";
+import {Sensor, SpotCheckTerms} from "pervade/examples/SpotCheckTerms.sol";
+import {Counter, TakeOrPayTerms} from "pervade/examples/TakeOrPayTerms.sol";
+import "./Fixture.sol";
+
+/// @dev The examples of custom terms, with amounts that are calculated by hand.
+contract ExamplesTest is Fixture {
+    function test_EachStayHasItsOwnFreeTime() external {
+        ITerms terms = vm.deployCode("DetentionTerms.sol");
+        Input memory input = _period(abi.encode(DetentionTerms.Parameters(60_00, 600_00, 110 minutes, Geofence(52e7, 13e7, 300), 90 minutes)), 1 days, 1);
+        Reading[] memory track = input.series[0] = _regular(START, START + 1 days, 1 hours, Readings.position(53e7, 13e7), 0);
+        // The stays take one hour and three, which is 70 minutes too long.
+        for (uint256 i = 4; i < 9; i++) if (i != 5) track[i] = track[i].withValue(Readings.position(52e7, 13e7));
+        _expect(_evaluate(terms, input).amount, 75_00);
+        require(_largestGain(terms, input, 0, 60) == 0, "withholding gains");
+    }
+
+    function test_AShortfallIsMadeUpLater() external {
+        ITerms terms = vm.deployCode("TakeOrPayTerms.sol");
+        Input memory input = _period(abi.encode(TakeOrPayTerms.Parameters(20, 48_000, Counter(90 minutes, 10_000, 1, 0))), 1 days, 1);
+        // The days have 24, 60 and 96 kWh, so the last one makes up 12.
+        int256[3] memory watts = [int256(1000), 2500, 4000];
+        for (uint256 day = 0; day < 3; day++) {
+            int256 start = START + int256(day) * 1 days;
+            (input.index, input.start, input.end, input.isLast) = (day, start, start + 1 days, day == 2);
+            input.series[0] = _regular(start, input.end, 1 hours, 1, watts[day]);
+            Bill memory bill = _evaluate(terms, input);
+            _expect(bill.amount, day < 2 ? int256(9_60) : int256(16_80));
+            if (day < 2) input.carry = bill.carry;
+        }
+        require(_largestGain(terms, input, 0, 60) == 0, "withholding gains");
+        input.carry = "";
+        _expect(_evaluate(terms, input).amount, 9_60, 19_20, 19_20);
+    }
+
+    function _checks(int256 length) private pure returns (Input memory input) {
+        input = _period(abi.encode(SpotCheckTerms.Parameters(100_00, 10, 26_00, 6_00, 1 hours, Sensor(15 minutes, 0, 0, -30_00, 50_00))), length, 2);
+        input.series[0] = _regular(START + 30 minutes, input.end, 1 hours, 27_00, 0);
+        // The outdoor temperature reaches 33 °C after five hours.
+        input.series[1] = _regular(START, input.end, 10 minutes, 32_70, 1);
+    }
+
+    function test_AHotDayExcusesAWarmRoom() external {
+        ITerms terms = vm.deployCode("SpotCheckTerms.sol");
+        _expect(_evaluate(terms, _checks(8 hours)).amount, 99_50);
+        require(_largestGain(terms, _checks(8 hours), 0, 60) == 0, "withholding gains");
+    }
+
+    function test_ASignalForEachHourOfAMonthFitsTheGasLimit() external {
+        Input memory input = _checks(31 days);
+        uint256 limit = 10_000_000 + 30_000 * (input.series[0].length + input.series[1].length);
+        _expect(vm.deployCode("SpotCheckTerms.sol").evaluate{gas: limit}(input).amount, 99_50);
+    }
+}
