@@ -68,7 +68,8 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
             return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::SameThing }));
         }
         // The only public messages of a private stream are its commitments, which have no mapping and no readings.
-        if !definition::matches_messages(&config) || !config.mappingId.is_zero() {
+        // A trigger must ask for them, because a gateway's heartbeats would hide the silence of its devices.
+        if config.otherThing != config.thing || !definition::matches_messages(&config) || !config.mappingId.is_zero() {
             if thing.is_private() && *name == config.thing {
                 return private::create_admitted(frame, id, config, Default::default());
             }

@@ -49,7 +49,7 @@ fn commitments(chain: &mut Recorder) {
     chain.send(OWNER, grant(stream, consumer(0)));
     chain.send(OWNER, fund(OWNER)).value(ETHER);
     chain.send(OWNER, IThings::setAllowanceCall { gateway: GATEWAY.address(), value: ETHER.to() });
-    triggers::create(chain, consumer(0), silence(stream));
+    triggers::create(chain, consumer(0), IThings::Trigger { otherThing: stream, ..silence(stream) });
     // The last batch below spans two hours.
     chain.wait(3_600 - chain.now % 3_600);
     let now_ms = chain.now * 1_000;

@@ -149,17 +149,22 @@ fn default_queue_holds_1024_firings() {
 }
 
 #[test]
-fn trigger_on_a_private_stream_has_a_reporter_if_it_names_a_property_or_a_mapping() {
+fn trigger_on_a_private_stream_has_a_reporter_unless_it_asks_for_the_commitments() {
     use pervade_contracts::IPrivateStreams::{NotPrivateTrigger, privateTriggerOfCall, registerPrivateCall};
     let (mut world, id) = (World::on(super::private::harness_with_members()), B256::repeat_byte(1));
     let register = registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways: vec![RELAYER] };
     world.thing = world.send(OWNER, &register);
     world.grant(world.thing, CONTRACT, WATCH);
-    for trigger in [world.on_temperature(Published), Trigger { mappingId: world.mapping, ..world.on_thing(Published) }]
-    {
+    let on_commitments = Trigger { otherThing: world.thing, ..world.on_thing(Published) };
+    for trigger in [
+        world.on_thing(Published),
+        Trigger { duration: 100, ..world.on_thing(Silence) },
+        Trigger { otherThing: world.thing, ..world.on_temperature(Published) },
+        Trigger { mappingId: world.mapping, ..on_commitments.clone() },
+    ] {
         let id = world.create(trigger);
         assert_eq!(world.send(OWNER, &privateTriggerOfCall { triggerId: id }).reporting.reporter, 1);
     }
-    let id = world.create(world.on_thing(Published));
+    let id = world.create(on_commitments);
     world.assert_reverts(OWNER, &privateTriggerOfCall { triggerId: id }, &NotPrivateTrigger { triggerId: id });
 }

@@ -203,7 +203,7 @@ fn an_ordinary_silence_trigger_reports_an_overdue_commitment() {
     let mut fleet = Fleet::new();
     let (stream, trigger) = (fleet.stream, fleet.silence());
     fleet.grant(stream, CONTRACT, WATCH);
-    fleet.create(trigger);
+    fleet.create(Trigger { otherThing: stream, ..trigger });
     assert_eq!(fleet.wait(90), []);
     fleet.send(RELAYER, &heartbeat(stream));
     assert_eq!(fleet.wait(99), []);
