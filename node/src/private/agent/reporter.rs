@@ -2,7 +2,8 @@
 //!
 //! Each firing has a *position*: its block time, and its number within that second. The trigger's cursor on chain is
 //! the position of the last report. After a restart, a node evaluates the recent batches again, and drops the firings
-//! up to the cursor. It keeps nothing on disk, where an erasure would have to reach it.
+//! up to the cursor. It also *recalls* each device's last messages before those batches, however old they are. It keeps
+//! nothing on disk, where an erasure would have to reach it.
 use crate::private::{
     PrivateError, Result,
     chain::{Head, access, scope},
@@ -15,15 +16,24 @@ use pervade_contracts::{
     private::{BatchHeader, DAY_SECONDS},
 };
 use pervade_evm_ext::private::{Decoder, Evaluator, PrivateMessage, PrivateTrigger};
-use pervade_private_streams::{DeviceQuery, Scope, Store, StoredMessage};
+use pervade_private_streams::{DeviceQuery, Order, Scope, Store, StoredMessage};
 use pervade_rpc::{Mappings, PrivateProgress};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::RangeInclusive,
+};
 
 /// The bits of a position that number the firings of one second.
 const NUMBER_BITS: u32 = 24;
 /// The seconds before the cursor that a restart evaluates again, in addition to the trigger's own durations. They
 /// include a reading of a device that reports daily.
 const MEMORY_SECONDS: u64 = 2 * DAY_SECONDS;
+/// The number of messages that a restart recalls of a device that the trigger names.
+const RECALLED_MESSAGES_MAX: usize = 1_024;
+/// The same for each device of a whole fleet, in addition to the trigger's `minReadings`.
+const RECALLED_FLEET_MESSAGES: usize = 8;
+/// The number of tags that take as much memory as one state.
+const TAGS_PER_STATE: usize = 4;
 /// The seconds after which the cursor advances without a firing, which bounds the work of a restart.
 const CHECKPOINT_SECONDS: u64 = DAY_SECONDS;
 /// The batches and messages after which a round pauses, so that a backlog delays no other work.
@@ -36,12 +46,16 @@ struct Feed {
     scope: Scope,
     /// The first batch that has not been evaluated.
     next: u64,
+    /// The batches that count for the trigger, but precede those that are evaluated again.
+    earlier: Option<RangeInclusive<u64>>,
 }
 
 pub(super) struct Reporter {
     pub(super) trigger: PrivateTrigger,
     evaluator: Evaluator,
     feeds: BTreeMap<B256, Feed>,
+    /// The devices whose earlier messages have been evaluated.
+    recalled: BTreeSet<B256>,
     /// The position of the latest firing.
     position: u64,
     /// The block time before which everything has been evaluated.
@@ -52,6 +66,16 @@ pub(super) struct Reporter {
 fn evaluator(head: &mut Head<'_>, trigger: &PrivateTrigger, since: u64) -> Result<Evaluator> {
     let unknown = || PrivateError::Rejected(format!("trigger {} is not private", trigger.id));
     head.state.evaluator(trigger.id, since)?.ok_or_else(unknown)
+}
+
+/// Returns the number of a stream's first batch from a Unix second and a block on, even if it is still to come.
+fn first_batch(head: &mut Head<'_>, stream: B256, time: u64, block: u64) -> Result<u64> {
+    let (mut first, mut end) = (1_u64, head.state.stream(stream)?.map_or(0, |it| it.batches) + 1);
+    while first < end {
+        let batch = head.batch(stream, first.midpoint(end))?;
+        if batch.blockTime < time || batch.blockNumber < block { first = batch.number + 1 } else { end = batch.number }
+    }
+    Ok(first)
 }
 
 impl Reporter {
@@ -72,27 +96,36 @@ impl Reporter {
         }
         let mut feeds = BTreeMap::new();
         for (stream, devices) in devices {
-            let (mut next, mut end) = (1_u64, head.state.stream(stream)?.map_or(0, |it| it.batches) + 1);
-            while next < end {
-                let batch = head.batch(stream, next.midpoint(end))?;
-                let is_early = batch.blockTime < since || batch.blockNumber < trigger.created_block;
-                if is_early { next = batch.number + 1 } else { end = batch.number }
-            }
+            let first = first_batch(head, stream, trigger.active_since, trigger.created_block)?;
+            let next = first_batch(head, stream, since, trigger.created_block)?;
+            let has_old_state = !matches!(config.kind, TriggerKind::Published | TriggerKind::Exposure);
+            let earlier = (has_old_state && first < next).then(|| first..=next - 1);
             let is_whole = devices.contains(&B256::ZERO) || devices.contains(&stream);
-            feeds.insert(stream, Feed { scope: if is_whole { Scope::Whole } else { Scope::Devices(devices) }, next });
+            let scope = if is_whole { Scope::Whole } else { Scope::Devices(devices) };
+            feeds.insert(stream, Feed { scope, next, earlier });
         }
         let evaluator = evaluator(head, &trigger, since)?;
-        Ok(Self { trigger, evaluator, feeds, position: 0, horizon: since, unreported: VecDeque::new() })
+        Ok(Self {
+            trigger,
+            evaluator,
+            feeds,
+            recalled: BTreeSet::new(),
+            position: 0,
+            horizon: since,
+            unreported: VecDeque::new(),
+        })
     }
 
     /// Returns the number of states and firings in memory.
     pub(super) fn size(&self) -> usize {
-        self.evaluator.states() + self.unreported.len()
+        self.evaluator.states() + self.unreported.len() + self.recalled.len() / TAGS_PER_STATE
     }
 
     /// Drops the states and the unreported firings, and tells the contract.
     pub(super) fn forget(&mut self, head: &mut Head<'_>) -> Result<()> {
         self.evaluator = evaluator(head, &self.trigger, self.horizon)?;
+        self.recalled.clear();
+        self.feeds.values_mut().for_each(|feed| feed.earlier = None);
         let lost = std::mem::take(&mut self.unreported).len();
         self.push(self.horizon, Evaluator::skipped(u32::try_from(lost).unwrap_or(u32::MAX).max(1)));
         Ok(())
@@ -116,28 +149,73 @@ impl Reporter {
             }
             steps += 1;
             for stored in self.take(head, store, stream, &batch)? {
-                steps += 1;
-                let domain = head.spec.signing_domain();
-                let Ok(readings) = mappings.read(&mut head.state, domain, &stored)? else { continue };
-                let is_new = match readings.signed {
-                    Some(id) => {
-                        !mappings.is_replay::<PrivateError>(&mut head.state, domain, store, stream, &stored, id)?
-                    }
-                    None => stored.key.is_none(),
-                };
-                if !is_new {
-                    continue;
-                }
-                let (device, mapping) = (stored.position.device, stored.message.mapping);
-                let model = mappings.load(&mut head.state, mapping)?.map(Decoder::model).unwrap_or_default();
-                let message =
-                    PrivateMessage { device, mapping, model, block_time: batch.blockTime, readings: &readings };
-                for firing in head.state.evaluate(&mut self.evaluator, message)? {
+                steps += 1 + self.recall(head, store, &mut mappings, (stream, stored.position.device))?;
+                for firing in self.evaluate(head, store, &mut mappings, stream, &stored)? {
                     self.push(batch.blockTime, firing);
                 }
             }
         }
         Ok(false)
+    }
+
+    /// Returns the firings of a message. Forgeries and replays have none.
+    fn evaluate(
+        &mut self,
+        head: &mut Head<'_>,
+        store: &Store,
+        mappings: &mut Mappings,
+        stream: B256,
+        stored: &StoredMessage,
+    ) -> Result<Vec<Firing>> {
+        let domain = head.spec.signing_domain();
+        let Ok(readings) = mappings.read(&mut head.state, domain, stored)? else { return Ok(Vec::new()) };
+        let is_new = match readings.signed {
+            Some(id) => !mappings.is_replay::<PrivateError>(&mut head.state, domain, store, stream, stored, id)?,
+            None => stored.key.is_none(),
+        };
+        if !is_new {
+            return Ok(Vec::new());
+        }
+        let (device, mapping) = (stored.position.device, stored.message.mapping);
+        let model = mappings.load(&mut head.state, mapping)?.map(Decoder::model).unwrap_or_default();
+        let message = PrivateMessage { device, mapping, model, block_time: stored.block_time, readings: &readings };
+        Ok(head.state.evaluate(&mut self.evaluator, message)?)
+    }
+
+    /// Restores the state of a stream's device and of its partner, unless that has been done. Returns the number of
+    /// messages that it took. Their firings were reported before the restart.
+    fn recall(
+        &mut self,
+        head: &mut Head<'_>,
+        store: &Store,
+        mappings: &mut Mappings,
+        sender: (B256, B256),
+    ) -> Result<usize> {
+        let PrivateTrigger { config, reporting, .. } = &self.trigger;
+        let of_fleet = RECALLED_FLEET_MESSAGES.saturating_add(config.minReadings as usize).min(RECALLED_MESSAGES_MAX);
+        let mut messages = Vec::new();
+        for ((stream, device), limit) in [
+            ((config.thing, reporting.device), RECALLED_MESSAGES_MAX),
+            ((config.otherThing, reporting.otherDevice), RECALLED_MESSAGES_MAX),
+            (sender, of_fleet),
+        ] {
+            if let Some(batches) = self.feeds.get(&stream).and_then(|feed| feed.earlier.clone())
+                && !device.is_zero()
+                && self.recalled.insert(device)
+            {
+                let query = DeviceQuery { batches, order: Order::NewestFirst, limit, ..DeviceQuery::new(device) };
+                messages.extend(store.device_messages(stream, &query)?.messages.into_iter().map(|it| (stream, it)));
+            }
+        }
+        messages
+            .sort_by_key(|(stream, it)| (it.block_number, *stream, it.position.batch, it.message.time_ms, it.position));
+        for (stream, stored) in &messages {
+            self.evaluate(head, store, mappings, *stream, stored)?;
+        }
+        if !messages.is_empty() {
+            head.state.expire_timers(&mut self.evaluator, self.horizon)?;
+        }
+        Ok(messages.len())
     }
 
     fn next_batch(&self, head: &mut Head<'_>) -> Result<Option<(B256, BatchHeader)>> {

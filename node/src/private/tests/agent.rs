@@ -55,6 +55,11 @@ impl Party {
 
 /// Opens a trigger on `a` that [`READER`] reports. Returns its contract with the owner's and the reader's party.
 fn open(network: &Network, kind: TriggerKind) -> (Address, Party, Party) {
+    open_on(network, kind, Some("a"))
+}
+
+/// Like [`open`], but for any device or the whole fleet.
+fn open_on(network: &Network, kind: TriggerKind, device: Option<&str>) -> (Address, Party, Party) {
     let base = Trigger { thing: network.stream, ..Trigger::new(kind, [1, 2, 3, 4], 100_000, FEE) };
     let on_temperature = Trigger {
         model: network.model,
@@ -68,10 +73,11 @@ fn open(network: &Network, kind: TriggerKind) -> (Address, Party, Party) {
         TriggerKind::Silence => Trigger { duration: 500, ..base },
         _ => on_temperature,
     };
-    network.grant(READER, Some("a"), 0, u64::MAX);
+    network.grant(READER, device, 0, u64::MAX);
     let consumer = network.deploy_forwarder(READER);
     network.send(OWNER, &IThings::grantCall { thing: network.stream, consumer, operations: 8, expiry: u64::MAX });
-    let reporting = Reporting { device: network.tag("a"), otherDevice: B256::ZERO, reporter: READER };
+    let device = device.map_or(B256::ZERO, |it| network.tag(it));
+    let reporting = Reporting { device, otherDevice: B256::ZERO, reporter: READER };
     network.transact(
         READER,
         consumer,
@@ -108,6 +114,30 @@ fn only_the_reporter_reports_and_each_excursion_counts_once_across_restarts() {
         reader.agent = Agent::new(reader.node.service.clone());
         reader.act(&network, &[&owner.node]);
         assert_eq!(reader.reported.len(), count);
+    }
+}
+
+#[test]
+fn restarted_reporter_remembers_a_device_that_reports_weekly() {
+    use FiringKind::{Cleared, Triggered};
+    let cases = [
+        (TriggerKind::Threshold, &[Triggered; 2][..]),
+        (TriggerKind::Silence, &[Triggered, Cleared, Triggered, Cleared, Triggered, Cleared, Triggered]),
+    ];
+    for (kind, expected) in cases {
+        for device in [Some("a"), None] {
+            let network = Network::new();
+            let (_, owner, mut reader) = open_on(&network, kind, device);
+            for value in [9, 9, 1, 9] {
+                network.commit(&owner.node, &[("a", value)]);
+                reader.agent = Agent::new(reader.node.service.clone());
+                for seconds in [0, 600, 7 * 86_400, 1] {
+                    network.wait(seconds);
+                    reader.act(&network, &[&owner.node]);
+                }
+            }
+            assert_eq!(Vec::from_iter(reader.reported.iter().map(|it| it.0)), expected, "{kind:?} on {device:?}");
+        }
     }
 }
 
