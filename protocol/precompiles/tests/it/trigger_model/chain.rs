@@ -15,7 +15,9 @@ use pervade_chainspec::{
     params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_contracts::{
-    DeviceMessage, ISemantics,
+    DeviceMessage,
+    IPrivateStreams::{Reporting, createPrivateTriggerCall},
+    ISemantics,
     IThings::{self, KeyType, Trigger, TrustLevel},
     Register, digest,
 };
@@ -52,6 +54,8 @@ fn id_of(trigger: usize) -> U256 {
 /// A chain that starts each history from the same state.
 pub struct Chain {
     pub ids: Ids,
+    /// Whether histories use `createPrivateTrigger`. Only the mock accepts that for these things.
+    pub is_private: bool,
     harness: Harness,
     /// Holds the initial state.
     prepared: Harness,
@@ -91,7 +95,7 @@ impl Chain {
             harness
         });
         let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(1)).unwrap();
-        Self { ids, harness, prepared, is_mock: mock.is_some(), key, sequence: 0 }
+        Self { ids, is_private: false, harness, prepared, is_mock: mock.is_some(), key, sequence: 0 }
     }
 
     fn freeze(mut self) -> Self {
@@ -194,8 +198,16 @@ impl Chain {
     pub fn run(&mut self, setup: &Setup, operations: &[Operation]) -> Vec<Outcome> {
         self.reset();
         for (index, trigger) in setup.triggers.iter().enumerate() {
-            let create = IThings::createTriggerCall { trigger: trigger.clone() };
-            let id = self.harness.send(OWNER, consumer(index), FUNDS, &create);
+            let mut trigger = trigger.clone();
+            let id = if self.is_private && !trigger.thing.is_zero() {
+                let mut reporting = Reporting::default();
+                if self.ids.instances.contains(&trigger.thing) {
+                    (reporting.device, trigger.thing) = (trigger.thing, self.ids.fleet);
+                }
+                self.harness.send(OWNER, consumer(index), FUNDS, &createPrivateTriggerCall { trigger, reporting })
+            } else {
+                self.harness.send(OWNER, consumer(index), FUNDS, &IThings::createTriggerCall { trigger })
+            };
             assert_eq!(id.map_err(|failure| failure.reason()), Ok(id_of(index)));
         }
         let (mut calls, mut block) = (vec![Vec::new(); TRIGGERS], 0);

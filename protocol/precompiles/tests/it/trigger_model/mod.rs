@@ -12,6 +12,7 @@ mod generate;
 mod geometry;
 mod history;
 mod model;
+mod private;
 
 use alloy_primitives::{B256, FixedBytes, U256};
 use chain::Chain;
@@ -38,7 +39,7 @@ fn normalized(mut outcome: Outcome, trigger: &Trigger) -> Outcome {
             outcome.calls.chunk_by_mut(|a, b| a.block == b.block && is_silence(&a.firing) && is_silence(&b.firing))
         {
             let numbers: Vec<_> = run.iter().map(|call| call.firing.number).collect();
-            run.sort_by_key(|call| (call.firing.thing, call.firing.subject));
+            run.sort_by_key(|call| (call.firing.thing, call.firing.subject, call.firing.timeMs));
             run.iter_mut().zip(numbers).for_each(|(call, number)| call.firing.number = number);
         }
     }

@@ -1,0 +1,153 @@
+//! Compares the private triggers of the mock, and a reporter's evaluator, with the model.
+//!
+//! Each private device has the name of its public twin as its tag.
+use super::{
+    assert_matches_model,
+    chain::Chain,
+    generate::Generator,
+    history::{Ids, Message, Operation, Outcome, Reading, Setup},
+    model,
+};
+use alloy_primitives::{Address, B256, I256, U256};
+use pervade_chainspec::{MemberConfig, PervadeConfig, params::THINGS_ADDRESS};
+use pervade_contracts::{
+    IPrivateStreams::{Reporting, createPrivateTriggerCall, registerPrivateCall},
+    IThings::{self, Firing, Trigger, TriggerKind as Kind, TrustLevel},
+};
+use pervade_evm_ext::test_utils::{Harness, START, forwarder};
+use pervade_precompiles::things::private::{Evaluator, PrivateMessage};
+use pervade_readings::{Readings, SignedId};
+use pervade_semantics::{Observation, TimeSource, ValueKind};
+use std::collections::BTreeSet;
+
+const OWNER: Address = Address::repeat_byte(0xa1);
+const CONSUMER: Address = Address::repeat_byte(0xc0);
+
+fn history(seed: u64, ids: Ids) -> (Setup, Vec<Operation>) {
+    let mut generator = Generator::new(seed, ids);
+    (Setup { queries: Vec::new(), ..generator.history() }, generator.split())
+}
+
+/// Returns the model's outcomes without what a private firing hides.
+fn expected(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outcome>> {
+    let mut outcomes = model::run(ids, setup, operations)?;
+    for (outcome, trigger) in outcomes.iter_mut().zip(&setup.triggers).filter(|(_, it)| !it.thing.is_zero()) {
+        for firing in outcome.calls.iter_mut().map(|call| &mut call.firing).filter(|it| it.number != 0) {
+            if trigger.kind != Kind::Exposure {
+                (firing.value, firing.exponent) = (I256::ZERO, 0);
+            }
+            if trigger.otherThing.is_zero() && ![firing.thing, trigger.subject].contains(&firing.subject) {
+                firing.subject = B256::ZERO;
+            }
+        }
+    }
+    Some(outcomes)
+}
+
+fn readings(message: &Message) -> Option<Readings> {
+    use ValueKind::{Bool, Number, Position, Text};
+    let observation = |reading: Reading| Observation {
+        subject: reading.subject,
+        property: reading.rule.property(),
+        kind: [Number, Number, Bool, Position, Text][reading.rule as usize],
+        number: reading.value,
+        exponent: reading.rule.exponent(),
+        data: Vec::new(),
+        unit: String::new(),
+        time_ms: reading.timestamp_ms.unwrap_or(message.time_ms),
+        time_source: if reading.timestamp_ms.is_some() { TimeSource::Payload } else { TimeSource::Message },
+    };
+    Some(Readings {
+        observations: message.accepted_readings()?.into_iter().map(observation).collect(),
+        time_ms: message.time_ms,
+        signed: (message.trust == TrustLevel::Device).then_some(SignedId { sequence: 0, time_ms: message.time_ms }),
+        ..Readings::default()
+    })
+}
+
+/// Returns a chain with two private fleets that [`CONSUMER`] may watch.
+fn private_fleets() -> (Harness, [B256; 2]) {
+    let mut config = PervadeConfig::new(Vec::new(), 200_000_000);
+    config.members = vec![MemberConfig::new("owner", OWNER)].into();
+    let mut chain = Harness::with_code(config, &[OWNER], &[(CONSUMER, &forwarder(THINGS_ADDRESS, 0xf1))]);
+    chain.evm.ctx.block.basefee = super::generate::BASE_FEE;
+    let streams = [1, 2].map(B256::repeat_byte).map(|id| {
+        let register = registerPrivateCall { blindedId: id, isFleet: true, definitionHash: id, gateways: vec![OWNER] };
+        let thing = chain.send(OWNER, THINGS_ADDRESS, U256::ZERO, &register).unwrap();
+        let grant = IThings::grantCall { thing, consumer: CONSUMER, operations: 8, expiry: u64::MAX };
+        chain.send(OWNER, THINGS_ADDRESS, U256::ZERO, &grant).unwrap();
+        thing
+    });
+    (chain, streams)
+}
+
+/// Returns the firings that a reporter finds.
+fn evaluate(
+    (chain, streams): &mut (Harness, [B256; 2]),
+    ids: Ids,
+    twin: &Trigger,
+    operations: &[Operation],
+) -> Vec<Firing> {
+    let device = if twin.thing == ids.fleet { B256::ZERO } else { twin.thing };
+    let create = createPrivateTriggerCall {
+        trigger: Trigger { thing: streams[0], otherThing: streams[1], ..twin.clone() },
+        reporting: Reporting { device, otherDevice: twin.otherThing, reporter: 0 },
+    };
+    let id = chain.send(OWNER, CONSUMER, U256::from(1_u64 << 44), &create).unwrap();
+    let is_watched =
+        |thing| [device, twin.otherThing].contains(&thing) || (device.is_zero() && ids.instances.contains(&thing));
+    let firings = chain.as_protocol(THINGS_ADDRESS, |frame| {
+        let (mut evaluator, mut firings, mut now) = (Evaluator::new(frame, id, START)?, Vec::new(), START);
+        for operation in operations {
+            if let Operation::Publish(messages) = operation {
+                for message in messages.iter().filter(|it| is_watched(it.thing)) {
+                    let (Some(readings), mapping) = (&readings(message), message.mapping()) else { continue };
+                    let (device, model) = (message.thing, mapping.model);
+                    let message = PrivateMessage { device, mapping: mapping.id, model, block_time: now, readings };
+                    firings.extend(evaluator.message(frame, message)?);
+                }
+            } else if let Operation::NextBlock(seconds) = operation {
+                firings.extend(evaluator.expire(frame, now + 1)?.into_iter().map(|(_, firing)| firing));
+                now += seconds;
+            }
+        }
+        Ok(firings)
+    });
+    chain.send(OWNER, CONSUMER, U256::ZERO, &IThings::deleteTriggerCall { triggerId: id }).unwrap();
+    firings.unwrap()
+}
+
+#[test]
+fn reporter_matches_the_model_for_every_kind_on_devices_and_fleets() {
+    let (ids, mut chain, mut covered) = (Chain::precompile().ids, private_fleets(), BTreeSet::new());
+    for seed in 0..1_000 {
+        // Grants, funds and queues are on chain, where private and public triggers share their code.
+        let (mut setup, mut operations) = history(seed, ids);
+        operations.retain(|it| !matches!(it, Operation::Intervene(_)));
+        setup.triggers.retain(|it| !it.thing.is_zero());
+        setup.triggers.iter_mut().for_each(|it| (it.maxFirings, it.maxPending) = (0, 0));
+        for (trigger, outcome) in setup.triggers.iter().zip(expected(ids, &setup, &operations).unwrap_or_default()) {
+            let mut wanted = Vec::from_iter(outcome.calls.into_iter().map(|it| Firing { number: 0, ..it.firing }));
+            let mut found = evaluate(&mut chain, ids, trigger, &operations);
+            // Subjects that fall silent in the same block have no order.
+            for firings in [&mut wanted, &mut found].into_iter().filter(|_| trigger.kind == Kind::Silence) {
+                firings.sort_by_key(|it| (it.thing, it.subject, it.timeMs, it.kind as u8));
+            }
+            assert_eq!(found, wanted, "seed {seed}: {trigger:?}");
+            covered.extend(found.first().map(|_| (trigger.kind as u8, trigger.thing == ids.fleet)));
+        }
+    }
+    assert_eq!(covered.len(), 2 * 8, "{covered:?}");
+}
+
+#[test]
+fn private_triggers_of_the_mock_match_the_model() {
+    let ids = Chain::precompile().ids;
+    let mut mock = Chain::mock(ids);
+    mock.is_private = true;
+    for seed in 0..200 {
+        let (setup, operations) = history(seed, ids);
+        let Some(expected) = expected(ids, &setup, &operations) else { continue };
+        assert_matches_model("private mock", &mock.run(&setup, &operations), &expected, &setup, &operations);
+    }
+}
