@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {IPrivateStreams} from "../IPrivateStreams.sol";
 import {IThings} from "../IThings.sol";
 import {TriggerClient} from "../TriggerClient.sol";
 
@@ -31,11 +32,13 @@ contract Alarm is TriggerClient {
     /// @param property The IRI of the property to watch.
     /// @param limit The limit, in whole units of the model. The alarm resets when the value falls one unit below it.
     function arm(bytes32 thing, bytes32 model, string calldata property, int256 limit) external payable onlyOwner {
-        if (trigger != 0) revert AlreadyArmed();
-        IThings.Trigger memory settings =
-            _thresholdTrigger(thing, Condition(model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0));
-        settings.hysteresis = 1;
-        trigger = _createTrigger(settings, msg.value);
+        trigger = _createTrigger(_settings(thing, model, property, limit), msg.value);
+    }
+
+    /// @notice Like `arm`, for the device of a private fleet that has this tag.
+    function armDevice(bytes32 fleet, bytes32 tag, bytes32 model, string calldata property, int256 limit) external payable onlyOwner {
+        IThings.Trigger memory settings = _settings(fleet, model, property, limit);
+        trigger = IPrivateStreams(address(TRIGGERS)).createPrivateTrigger{value: msg.value}(settings, IPrivateStreams.Reporting(tag, 0, 0));
     }
 
     /// @notice Deletes the trigger and refunds the unused balance. `arm` can then set another limit.
@@ -43,6 +46,12 @@ contract Alarm is TriggerClient {
         _deleteTrigger(trigger);
         trigger = 0;
         _withdrawTriggerFunds(owner);
+    }
+
+    function _settings(bytes32 thing, bytes32 model, string calldata property, int256 limit) private view returns (IThings.Trigger memory settings) {
+        if (trigger != 0) revert AlreadyArmed();
+        settings = _thresholdTrigger(thing, Condition(model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0));
+        settings.hysteresis = 1;
     }
 
     function _onFiring(uint256, IThings.Firing calldata firing) internal override {

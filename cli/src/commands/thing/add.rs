@@ -105,8 +105,8 @@ pub struct AddArgs {
     /// Remove the values that earlier commands have added to the thing, as --description always does
     #[arg(long)]
     pub replace: bool,
-    /// Contract that may read and watch the thing; can be repeated
-    #[arg(long = "grant", value_name = "CONTRACT")]
+    /// Contract that may read and watch the thing; can be repeated. For a private thing, use `pervade thing grant`
+    #[arg(long = "grant", value_name = "CONTRACT", conflicts_with = "private")]
     pub grants: Vec<Address>,
     /// Amount that each gateway may charge you for the gas of your messages, such as 10ether. It is deposited now, and
     /// replaces the gateway's allowance for all of your things [default: unchanged]

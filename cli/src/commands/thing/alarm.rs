@@ -11,11 +11,15 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_gateway::MAPPING_TERM;
 use pervade_node::NodeError;
+use pervade_rpc_types::RegisteredThing;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-sol! { function arm(bytes32 thing, bytes32 model, string property, int256 limit); }
+sol! {
+    function arm(bytes32 thing, bytes32 model, string property, int256 limit);
+    function armDevice(bytes32 fleet, bytes32 tag, bytes32 model, string property, int256 limit);
+}
 
 /// Arguments of `pervade thing alarm`.
 #[derive(Debug, Args)]
@@ -60,7 +64,9 @@ struct NumericProperty {
 pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
-    let properties = numeric_properties(&account, thing).await?;
+    let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
+    let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
+    let properties = numeric_properties(&account, thing, &registered).await?;
     let property = select(&properties, &args.property)?;
     let artifact: Artifact = serde_json::from_str(include_str!("../../../../contracts/examples/Alarm.json"))
         .map_err(|error| NodeError::Call { reason: format!("the bundled Alarm.json is invalid: {error}") })?;
@@ -68,23 +74,34 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
     let contract = account.deploy(artifact.bytecode).await?;
     print_field("contract", &format!("{contract}  Alarm"));
     register_abi::register(&account, contract, "Alarm", &artifact.abi).await?;
-    grant(&account, thing, contract, Operation::Watch.bit(), u64::MAX).await?;
-    let arm = armCall { thing, model: property.model, property: property.iri.clone(), limit: args.above };
-    account.transact(contract, args.value, arm.abi_encode().into()).await?;
+    // The chain has no entry for a device of a private fleet, so the grant is on the fleet.
+    let private_fleet = registered.fleet.filter(|_| registered.private);
+    grant(&account, private_fleet.unwrap_or(thing), contract, Operation::Watch.bit(), u64::MAX).await?;
+    let (model, iri, limit) = (property.model, property.iri.clone(), args.above);
+    let arm = match private_fleet {
+        Some(fleet) => armDeviceCall { fleet, tag: thing, model, property: iri, limit }.abi_encode(),
+        None => armCall { thing, model, property: iri, limit }.abi_encode(),
+    };
+    account.transact(contract, args.value, arm.into()).await?;
     print_field("armed", &format!("{} above {} {}", property.iri, args.above, property.unit));
+    if registered.private {
+        print_field("public", "every member sees the limit, and the time and the device's tag of each alarm");
+    }
     Ok(())
 }
 
+fn invalid(reason: &str) -> NodeError {
+    NodeError::Argument { name: "THING", reason: reason.to_owned() }
+}
+
 /// Returns the numeric properties of the models that a thing's mappings use. There is at least one.
-async fn numeric_properties(account: &Account, thing: B256) -> Result<BTreeSet<NumericProperty>, NodeError> {
-    let invalid = |reason: &str| NodeError::Argument { name: "THING", reason: reason.to_owned() };
-    let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
-    let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
+async fn numeric_properties(
+    account: &Account,
+    thing: B256,
+    registered: &RegisteredThing,
+) -> Result<BTreeSet<NumericProperty>, NodeError> {
     let mut used = mappings(&registered.description);
     if registered.private {
-        if let Some(fleet) = registered.fleet {
-            return Err(invalid(&format!("this contract watches a whole private fleet; name the fleet, {fleet}")));
-        }
         // The description is next to the stream's secret, which should not travel for this.
         let filter = if registered.private_fleet { "fleet" } else { "source" };
         let query = json!([{ filter: thing, "private": true, "order": "newestFirst" }]);

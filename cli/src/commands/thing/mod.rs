@@ -121,6 +121,9 @@ pub struct GrantArgs {
     /// Trust only this version of a service, so that the grant ends at its next upgrade
     #[arg(long, value_name = "NUMBER", conflicts_with = "binding")]
     pub service_version: Option<u32>,
+    /// Allow `watch` on a private thing or fleet, although the contract's triggers can then make any reading public
+    #[arg(long)]
+    pub reveal: bool,
     /// The thing's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -189,6 +192,9 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
                 let bits = args.operations.iter().fold(0, |bits, operation| bits | operation.bit());
+                if args.operations.contains(&Operation::Watch) && !args.reveal {
+                    check_public(&account, thing).await?;
+                }
                 if let Some(version) = args.service_version {
                     let (consumer, expiry) = (args.consumer, args.until);
                     let call = IThings::grantVersionCall { thing, consumer, operations: bits, expiry, version };
@@ -216,6 +222,17 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
             }
         }
     })?
+}
+
+/// Refuses a watch grant on a private stream, because a series of thresholds reveals a value.
+async fn check_public(account: &Account, thing: alloy_primitives::B256) -> Result<(), NodeError> {
+    if !names::get(&account.node, thing).await?.is_some_and(|found| found.private) {
+        return Ok(());
+    }
+    let reason = "it is private. A contract that may watch it can find out the readings of all its devices with \
+                  triggers, which your node reports to every member at your cost. Pass --reveal if you trust the \
+                  contract's code, or use `pervade thing alarm`, or leave `watch` out of --operations";
+    Err(NodeError::Argument { name: "THING", reason: reason.into() })
 }
 
 async fn grant(

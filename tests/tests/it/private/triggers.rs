@@ -4,7 +4,7 @@ use crate::private::{
     devices::{DESTINATION, Device, POSITION, Reading, TEMPERATURE},
     network::now,
 };
-use alloy_primitives::{B256, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, I256, U256, keccak256};
 use alloy_sol_types::SolEvent;
 use eyre::{ContextCompat, ensure};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -21,6 +21,7 @@ alloy_sol_types::sol! {
     function firings(uint256 triggerId) external view returns (uint256);
     /// The state of `Alarm.sol`.
     function alarms() external view returns (uint256);
+    function trigger() external view returns (uint256);
     function number() external view returns (int256);
 }
 
@@ -75,7 +76,10 @@ pub async fn threshold(scene: &Scene) -> eyre::Result<()> {
     let above = Trigger { comparison: Comparison::Greater, threshold: I256::try_from(105)?, exponent: -1, ..base };
     let id = open(scene, &scene.other, above, "is above 10.5 Cel").await?;
     let armed = scene.north.run(&format!("thing alarm {} temperature --above 10", scene.north_fleet.stream)).await?;
-    let alarm = armed.split_whitespace().find_map(|word| word.parse().ok()).wrap_err("no contract")?;
+    let alarm: Address = armed.split_whitespace().find_map(|word| word.parse().ok()).wrap_err("no contract")?;
+    let grant = format!("thing grant {} {alarm}", scene.north_fleet.stream);
+    scene.north.fails(&grant, "Pass --reveal").await?;
+    scene.north.run(&format!("{grant} --reveal")).await?;
     let time = now();
     let readings = [Reading::cold(time - 3).signed(), Reading::warm(time - 2), Reading::warm(time - 1)];
     scene.other.publish(&scene.broker, readings).await?;
@@ -97,7 +101,13 @@ pub async fn geofence(scene: &Scene) -> eyre::Result<()> {
         Trigger { area: vec![center], radiusMeters: 200, ..trigger(scene, TriggerKind::Geofence, Some(POSITION)) };
     let id = open(scene, &scene.honest, circle, "the circle of 200 m around (60, 10)").await?;
     ensure!(firings(scene, id).await? == 0);
+    let armed = scene.north.run(&format!("thing alarm {} temperature --above -100", scene.honest.id)).await?;
+    let alarm = armed.split_whitespace().find_map(|word| word.parse().ok()).wrap_err("no contract")?;
+    let call = IPrivateStreams::privateTriggerOfCall { triggerId: scene.north.view(alarm, &triggerCall {}).await? };
+    let tag = scene.tag(&scene.north, scene.north_fleet, &scene.honest).await?;
+    ensure!(scene.north.view(THINGS_ADDRESS, &call).await?.reporting.device == tag, "the alarm watches one device");
     scene.honest.publish(&scene.broker, [Reading { latitude: DESTINATION, ..Reading::cold(now()) }]).await?;
+    wait_until("the device's alarm", async || Ok(!scene.north.view(alarm, &alarmsCall {}).await?.is_zero())).await?;
     wait_for_firings(scene, id, 1).await
 }
 
