@@ -127,6 +127,11 @@ pub(super) async fn grants(
             grants.insert(Address::from_word(*consumer), grant);
         }
     }
+    // A grant for one version of a service ends without a log of the thing.
+    for (consumer, (operations, _)) in &mut grants {
+        let call = IThings::grantOfCall { thing, consumer: *consumer };
+        *operations = node.view(None, THINGS_ADDRESS, &call).await?.operations;
+    }
     grants.retain(|_, (operations, _)| *operations != 0);
     Ok(grants)
 }
