@@ -9,7 +9,7 @@ import {TriggerClient} from "../TriggerClient.sol";
 /// @title Proof of delivery without satellite positioning, using short-range radio
 /// @notice Each device broadcasts a nonce and signs a message with the other device's ID and the nonce received from
 /// it. The supplier is paid when both devices have recently received each other's nonce. After 30 days, the customer
-/// can claim a refund.
+/// can claim a refund. A device's owner can stop the trigger, so `claim` pays without it.
 contract Encounter is TriggerClient, SemanticClient {
     /// @notice The model of the devices' messages. It has two properties: the nonce that a device sent, whose subject
     /// is the device itself, and the nonce that it received, whose subject is the other device.
@@ -24,11 +24,13 @@ contract Encounter is TriggerClient, SemanticClient {
     address public immutable customer;
     address payable public immutable supplier;
     uint64 public immutable deadline;
+    uint256 private immutable createdMs = block.timestamp * 1000;
     uint256 public trigger;
     bool public delivered;
 
     error NotCustomer(address caller);
     error AlreadyArmed();
+    error NoEncounter();
     error TooEarly(uint64 deadline);
 
     constructor(bytes32 model_, bytes32 courier_, bytes32 door_, address payable supplier_) payable {
@@ -46,6 +48,15 @@ contract Encounter is TriggerClient, SemanticClient {
         trigger = _createTrigger(settings, msg.value);
     }
 
+    /// @notice Pays the supplier if the latest messages of the two devices prove an encounter.
+    function claim() external {
+        uint256 first = SEMANTICS.latest(courier, door, model, RECEIVED).timeMs;
+        uint256 last = SEMANTICS.latest(door, courier, model, RECEIVED).timeMs;
+        if (first > last) (first, last) = (last, first);
+        if (first >= createdMs && last - first <= MAX_GAP * 1000) _payIfNoncesMatch();
+        if (!delivered) revert NoEncounter();
+    }
+
     /// @notice After the deadline, refunds the price if it is still unpaid, and the unused trigger balance.
     function refund() external {
         if (block.timestamp <= deadline) revert TooEarly(deadline);
@@ -55,6 +66,10 @@ contract Encounter is TriggerClient, SemanticClient {
     }
 
     function _onFiring(uint256, IThings.Firing calldata) internal override {
+        _payIfNoncesMatch();
+    }
+
+    function _payIfNoncesMatch() private {
         if (delivered || block.timestamp > deadline) return;
         if (!_receivedNonce(courier, door) || !_receivedNonce(door, courier)) return;
         delivered = true;

@@ -179,6 +179,8 @@ await step('encounter: requires a mutual nonce exchange and ignores one-sided, s
   const supplier = new Wallet(id('the other supplier')).address;
   const price = parseEther('1');
   const contract = await world.deploy('examples/Encounter.sol', [model, courier.thing, door.thing, supplier], { value: price });
+  const unarmed = await world.deploy('examples/Encounter.sol', [model, courier.thing, door.thing, supplier], { value: price });
+  const cannotClaim = () => assert.rejects(unarmed.claim(), revertsWith('NoEncounter', unarmed));
   for (const device of [courier, door]) await world.grant(device, contract, WATCH);
   await (await contract.arm({ value: parseEther('0.5') })).wait();
   const exchange = async (device, other, nonce, received, options = {}) => {
@@ -190,17 +192,21 @@ await step('encounter: requires a mutual nonce exchange and ignores one-sided, s
   const first = await exchange(courier, door, 'a1', 'b1', { ageMs: 40_000 });
   await exchange(door, courier, 'b1', 'a1', { ageMs: 40_000 });
   assert.equal(await fired(), 0n, 'stale');
+  await cannotClaim();
   await assert.rejects(world.publish(first), revertsWith('Replayed'));
   await exchange(courier, door, 'a2', 'b2');
   assert.equal(await fired(), 0n, 'one-sided');
   await exchange(door, courier, 'b2', 'not what the courier sent');
   await until('the firing', async () => (await fired()) === 1n);
   assert.deepEqual([await contract.delivered(), await balance(supplier)], [false, 0n], 'the nonces differ');
+  await cannotClaim();
   await exchange(courier, door, 'a3', 'b3');
   assert.equal(await fired(), 1n, 'the door\'s earlier message was already consumed');
   await exchange(door, courier, 'b3', 'a3');
   await until('the payment', async () => (await balance(supplier)) === price);
   assert.equal(await contract.delivered(), true);
+  await (await unarmed.claim()).wait();
+  assert.equal(await balance(supplier), 2n * price, 'the payment needs no trigger');
   const refund = { to: await contract.getAddress(), data: contract.interface.encodeFunctionData('refund') };
   await assert.rejects(provider.send('eth_call', [refund, 'latest']), 'too early');
   await provider.send('eth_call', [refund, 'latest', {}, { time: '0x' + ((await contract.deadline()) + 1n).toString(16) }]);
