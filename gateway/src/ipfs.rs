@@ -66,6 +66,10 @@ pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> R
     for gateway in &context.policy.config().ipfs {
         match fetch_from(context, gateway, range).await {
             Ok(content) => return Ok(content),
+            Err(failure) if failure.code == FailureCode::TooLarge => {
+                let hint = "a proof has whole chunks, usually of 262144 bytes; request a range within one chunk";
+                last = Failure { reason: format!("{}; {hint}", failure.reason), ..failure };
+            }
             Err(failure) => last = failure,
         }
     }

@@ -180,6 +180,7 @@ async fn enforces_proof_size_limit() {
             Ok(content) => assert_eq!((content.data.len(), bytes), (bytes, limits::CONTENT_BYTES_MAX)),
             Err(failure) => {
                 assert_eq!((failure.code, bytes), (FailureCode::TooLarge, limits::CONTENT_BYTES_MAX + 1));
+                assert!(failure.reason.contains("within one chunk"), "{failure:?}");
             }
         }
     }

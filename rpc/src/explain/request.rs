@@ -71,9 +71,11 @@ fn cause(code: u16, is_read: bool) -> Option<(&'static str, &'static str, &'stat
         (_, false) => ("received", "the command was handed over, but not confirmed", CHECK),
         (1, true) => ("received", "the device did not respond in time", TRY),
         (4, true) => ("decoded", "the request or the response is malformed", TRY),
-        (5, true) => {
-            ("decoded", "the result is too large", "raise maxResultBytes, or reduce the response with a mapping")
-        }
+        (5, true) => (
+            "decoded",
+            "the result is too large",
+            "raise maxResultBytes, reduce the response with a mapping, or split the range of a file",
+        ),
         (6, true) => {
             ("decoded", "the gateways got different responses", "use a mapping, with Median for a measured value")
         }
