@@ -92,7 +92,8 @@ abstract contract TriggerClient {
     }
 
     /// @dev Fires when the condition has held for `minReadings` readings in a row, or for `duration` seconds. One of the
-    /// two may be zero. Set `interval` to limit the time between two readings of a run.
+    /// two may be zero. Set `interval` to limit the time between two readings of a run. Live and late readings form separate
+    /// runs, so an outage can hide an excursion. Use `_exposureTrigger` for a device that sends its backlog after newer readings.
     function _sustainedTrigger(bytes32 thing, Condition memory condition, uint32 minReadings, uint64 duration)
         internal
         view
