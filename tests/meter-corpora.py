@@ -3,8 +3,9 @@
 
     meter-corpora.py PERVADE DIRECTORY
 
-DIRECTORY has checkouts of rscada/libmbus, wmbusmeters/wmbusmeters, ndokter/dsmr_parser, dsmrreader/dsmr-reader, toreamun/amshan and
-SAFE-eV/transparenzsoftware. The reference for an OCMF record is its last good import or export, as this script reads it. Signatures are not checked.
+DIRECTORY has checkouts of rscada/libmbus, wmbusmeters/wmbusmeters, ndokter/dsmr_parser, dsmrreader/dsmr-reader, toreamun/amshan,
+SAFE-eV/transparenzsoftware and OpenChargingCloud/ChargyDesktopApp.
+The reference for an OCMF record is its last good import or export, as this script reads it. Signatures are not checked.
 The reference for all P1 telegrams is dsmr_parser, which needs `pip install dlms-cosem tzdata`. M-Bus inputs without a total are left out.
 
 The script prints each input that is not right. It fails if one is wrong or silently incomplete, or if fewer than 90% of the P1 or
@@ -116,7 +117,8 @@ def p1(root):
 
 def ocmf(root):
     records = {}
-    for file in sorted(root.glob("transparenzsoftware/src/test/resources/**/*.xml")):
+    patterns = ["transparenzsoftware/src/test/resources/**/*.xml", *(f"ChargyDesktopApp/tests/fixtures/**/*.{kind}" for kind in ["xml", "txt"])]
+    for file in sorted(file for pattern in patterns for file in root.glob(pattern)):
         for found in re.finditer(r"OCMF\|(\{.*?\})\|(\{.*?\})", file.read_text(errors="replace"), re.S):
             # These are unsupported curves, and an attack in place of a signature.
             if not re.search("secp192|secp384|brainpool|jndi:", found[2]):
@@ -129,13 +131,14 @@ def ocmf(root):
             if (direction := re.search(r":0?([12])\.0?8\.", code)) and reading["ST"] == "G" and not reading.get("EF"):
                 time = datetime.fromisoformat(reading["TM"].split()[0])
                 expected["ActiveEnergy" if direction[1] == "1" else "ExportedEnergy"] = Reading(float(value) * {"Wh": 1, "kWh": 1000}[unit], time)
+            if ":98.8." in code and reading["TX"] == "E":
+                expected["SessionEnergy"] = Reading(float(value) * {"Wh": 1, "kWh": 1000}[unit])
         if expected:
             yield Case(f"{name} {record['PG']}", OCMF, text.encode(), expected)
 
 
 def decode(pervade, case):
-    # Many of the OCMF records are from meters whose clock is not set.
-    text = (MODELS / f"{case.mapping}.mapping.json").read_text().replace('"S": 1, "I": 1', '"U": 1, "S": 1, "I": 1')
+    text = (MODELS / f"{case.mapping}.mapping.json").read_text()
     document = json.loads(text) | case.settings
     for part in [document, *document["observations"]]:
         if "time" in part:

@@ -2,6 +2,7 @@
 use super::{Format, document::Members};
 use crate::{
     error::Error,
+    json::DocumentValue,
     limits::{
         FUTURE_TOLERANCE_SECONDS, FUTURE_TOLERANCE_SECONDS_MAX, LIVE_SECONDS_MAX, PAST_TOLERANCE_SECONDS,
         PAST_TOLERANCE_SECONDS_MAX,
@@ -109,6 +110,8 @@ pub(crate) struct TimePolicy {
     future_seconds: u64,
     /// Whether a faulty timestamp is replaced or rejected. `None` replaces only missing and old ones.
     fallback: Option<bool>,
+    /// Whether a replaced timestamp counts like the time of a device that has no clock.
+    trusts_message: bool,
 }
 
 impl TimePolicy {
@@ -120,13 +123,14 @@ impl TimePolicy {
         // These formats carry business records, which do not depend on a device's clock and may be of any age.
         let is_record = matches!(format, Format::Epcis | Format::AbiEvent | Format::AbiCall);
         let past_seconds = if is_record { u64::MAX } else { PAST_TOLERANCE_SECONDS };
-        Self { past_seconds, future_seconds: FUTURE_TOLERANCE_SECONDS, fallback: None }
+        Self { past_seconds, future_seconds: FUTURE_TOLERANCE_SECONDS, fallback: None, trusts_message: false }
     }
 
     pub(crate) fn compile(time: Members<'_>, format: Format) -> Result<Self, Error> {
         let mut policy = Self::default_for(format);
         if time.has("fallback") {
-            policy.fallback = Some(time.flag("fallback")?);
+            policy.trusts_message = time.get("fallback").and_then(DocumentValue::as_text) == Some("now");
+            policy.fallback = Some(policy.trusts_message || time.flag("fallback")?);
         }
         let Some(tolerance) = time.get("tolerance") else { return Ok(policy) };
         let at = time.at("tolerance");
@@ -178,7 +182,8 @@ impl TimePolicy {
         if !fault.affects_one_value() || !self.fallback.unwrap_or(by_default) {
             return Err(fault);
         }
-        Ok(ResolvedTime { time: EventTime { ms: clock.now.ms, source: TimeSource::Fallback }, fault: Some(fault) })
+        let source = if self.trusts_message { clock.now.source } else { TimeSource::Fallback };
+        Ok(ResolvedTime { time: EventTime { ms: clock.now.ms, source }, fault: Some(fault) })
     }
 }
 

@@ -46,6 +46,11 @@ impl Explanation {
             (seconds > LIVE_SECONDS_MAX)
                 .then(|| format!("the meter's clock is {seconds} s slow, or the message is that old"))
         };
+        let fix = format!(
+            "; to correct the clock, add {} to the `shift` of each `time` in the mapping",
+            self.clock_offset_seconds.saturating_neg()
+        );
+        let clock = clock.map(|line| if seconds > LIVE_SECONDS_MAX { format!("{line}{fix}") } else { line });
         clock.into_iter().chain(conflicts).chain(unread).map(|line| line.replace(char::is_control, " ")).collect()
     }
 }

@@ -34,6 +34,8 @@ pub(crate) enum Time {
         format: TimeFormat,
         /// Whether a payload without the timestamp is normal, and is timed as if the mapping had no `time`.
         optional: bool,
+        /// The milliseconds that correct a clock which no one can set.
+        shift_ms: i64,
         policy: TimePolicy,
     },
 }
@@ -63,7 +65,8 @@ impl Time {
         if value.as_text().is_some() {
             return Err(Error::mapping(at, "must be \"now\" or an object with path and format"));
         }
-        let known = [&["path", "format", "zone", "optional"][..], &TimePolicy::MEMBERS[..], &OPERAND[..]].concat();
+        let known =
+            [&["path", "format", "zone", "optional", "shift"][..], &TimePolicy::MEMBERS[..], &OPERAND[..]].concat();
         let members = Members::new(value, at, &known)?;
         let policy = TimePolicy::compile(members, context.format)?;
         let has_native_time =
@@ -99,7 +102,10 @@ impl Time {
         if members.has("zone") && matches!(format, TimeFormat::Ago(_)) {
             return Err(members.invalid("zone", "is not allowed with s-ago or ms-ago"));
         }
-        Ok(Self::FromPayload { parts, format, optional: members.flag("optional")?, policy })
+        let shift = members.get("shift").map_or(Some(0), |value| value.as_number().and_then(Decimal::to_i32));
+        let shift = shift.ok_or_else(|| members.invalid("shift", "must be whole seconds from -2^31 to 2^31 - 1"))?;
+        let shift_ms = i64::from(shift).saturating_mul(1_000);
+        Ok(Self::FromPayload { parts, format, optional: members.flag("optional")?, shift_ms, policy })
     }
 
     /// Returns the policy for the timestamps that this reads.
@@ -112,7 +118,7 @@ impl Time {
 
     /// Returns whether the resulting time never depends on the time of the message.
     pub(crate) fn is_absolute(&self) -> bool {
-        let Self::FromPayload { parts, format, optional: false, policy } = self else { return false };
+        let Self::FromPayload { parts, format, optional: false, policy, .. } = self else { return false };
         let is_relative = matches!(format, TimeFormat::Ago(_)) || parts.iter().any(Operand::reads_now);
         !is_relative && policy.rejects_faults() && format.zone().and_then(Zone::seasons).is_none()
     }
@@ -139,13 +145,19 @@ impl Time {
         let (policy, timestamp) = match self {
             Self::Now => return Ok(clock.now.into()),
             Self::Native(policy) => (policy, native),
-            Self::FromPayload { parts, format, optional, policy } => match read(parts, format, scope, clock, work) {
-                Ok(Some(PayloadTime::Certain(timestamp))) => (policy, Some(timestamp)),
-                Ok(Some(PayloadTime::Ambiguous(ms))) => return policy.mark(ms, clock),
-                Ok(None) if *optional => (policy, native),
-                Ok(None) => return policy.replace(Error::TimeNotFound, clock),
-                Err(fault) => return policy.replace(fault, clock),
-            },
+            Self::FromPayload { parts, format, optional, shift_ms, policy } => {
+                match read(parts, format, scope, clock, work) {
+                    Ok(Some(PayloadTime::Certain(timestamp))) => {
+                        (policy, Some(Timestamp { ms: timestamp.ms.saturating_add_signed(*shift_ms), ..timestamp }))
+                    }
+                    Ok(Some(PayloadTime::Ambiguous(ms))) => {
+                        return policy.mark(ms.saturating_add_signed(*shift_ms), clock);
+                    }
+                    Ok(None) if *optional => (policy, native),
+                    Ok(None) => return policy.replace(Error::TimeNotFound, clock),
+                    Err(fault) => return policy.replace(fault, clock),
+                }
+            }
         };
         timestamp.map_or(Ok(clock.now.into()), |timestamp| policy.check(timestamp, clock))
     }

@@ -84,6 +84,29 @@ fn declared_policy_replaces_or_rejects_every_fault() {
 }
 
 #[test]
+fn a_shift_corrects_a_clock_before_the_tolerance_applies() {
+    let shifted = |shift: i64| timed(json!({"shift": shift, "fallback": false}));
+    assert_eq!(time_of(&shifted(1_799_999_000), 400), Ok((NOW - 600, Payload)));
+    assert_eq!(time_of(&shifted(i32::MIN.into()), NOW + (1 << 31)), Ok((NOW, Payload)));
+    assert!(matches!(time_of(&shifted(i32::MAX.into()), 0), Err(Error::TimeAhead { .. })));
+    for shift in [json!(1u32 << 31), json!(0.5), json!("1h")] {
+        let error = compile(Format::Json, &document(json!({"shift": shift}))).unwrap_err();
+        assert!(error.to_string().contains("/time/shift"), "{error}");
+    }
+}
+
+#[test]
+fn a_faulty_clock_can_count_as_none() {
+    let mapping = timed(json!({"fallback": "now"}));
+    assert_eq!(time_of(&mapping, NOW - 9), Ok((NOW - 9, Payload)));
+    for faulty in [json!(4), json!(NOW + 31), json!("soon")] {
+        assert_eq!(time_of(&mapping, faulty), Ok((NOW, Message)));
+    }
+    let substitute = EventTime { source: Fallback, ..MESSAGE };
+    assert_eq!(time_in(&mapping, &json!({"ts": 4, "t": 1}), substitute), Ok((NOW, Fallback)));
+}
+
+#[test]
 fn enforces_tolerance_limits() {
     for (side, max) in [("past", PAST_TOLERANCE_SECONDS_MAX), ("future", FUTURE_TOLERANCE_SECONDS_MAX)] {
         let declare = |seconds| compile(Format::Json, &document(json!({"tolerance": {side: seconds}})));

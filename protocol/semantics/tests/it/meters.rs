@@ -85,7 +85,7 @@ fn only_a_whole_session_without_faults_has_an_energy() {
         series(&edited(r#""TX":"B""#, r#""TX":"X""#).unwrap(), IMPORT).is_empty(),
         "an exception spoils what follows"
     );
-    for (clock, readings) in [(" I\"", 2), (" R\"", 2), (" U\"", 1)] {
+    for (clock, readings) in [(" I\"", 2), (" R\"", 2), (" U\"", 2), (" ?\"", 1)] {
         let decoded = edited(" S\"", clock).unwrap();
         assert_eq!((series(&decoded, IMPORT).len(), decoded.rejected.len()), (readings, 2 - readings), "{clock}");
         assert_eq!(series(&decoded, "SessionEnergy").len(), 1);

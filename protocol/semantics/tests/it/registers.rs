@@ -44,6 +44,7 @@ fn mbus_totals_come_from_the_right_registers() {
         (water, "681c1c6808017201000000b061010701000000041450c3000004947f1e000000f616", "500000 [volume vife 7f]"),
         (water, "01933b09 011307", "7 [volume forward]"),
         (water, "01933b09 01933c02", "9 [volume returned]"),
+        (water, "81101309 81201302", "11"),
         // Wireless frames, whose header must not be read as records.
         (water, "1144 b061 01000000 0107 7a 01000000 011307", "7"),
         (water, "1146 b061 01000000 0107 7a 01000000 011307", "7"),
@@ -136,7 +137,8 @@ fn the_offset_of_a_meter_s_clock_is_shown_even_if_its_reading_is_rejected() {
     let warning = |time: u64| apply(Format::Json, &rule, &json!([1, time])).warnings().concat();
     assert_eq!([NOW + 30, NOW - 300].map(warning), ["", ""]);
     assert_eq!(warning(NOW + 31), "the meter's clock is 31 s fast");
-    assert_eq!(warning(NOW - 301), "the meter's clock is 301 s slow, or the message is that old");
+    assert!(warning(NOW - 301).contains("is 301 s slow, or the message is that old; to correct the clock, add 301 to"));
+    assert!(warning(NOW + 301).contains("is 301 s fast; to correct the clock, add -301 to"));
 }
 
 #[test]
@@ -147,6 +149,22 @@ fn unread_registers_of_a_binary_layout_are_named() {
     let mapping =
         Mapping::compile(bundled("smart-meter/mbus").model(), Format::Binary, document.to_string().as_bytes());
     assert_eq!(summary(&explain(&mapping.unwrap(), &[2, 5, 1, 70, 8, 90])), "70 [v (id is 8)] [reverse]");
+}
+
+#[test]
+fn each_register_of_a_charging_record_is_read_or_named() {
+    let unread = |mut readings: Value| {
+        for (name, value) in [("TM", "2027-01-15T07:00:00,000+0000 S"), ("RU", "kWh"), ("ST", "G")] {
+            readings[0][name] = value.into();
+        }
+        let record = format!(r#"OCMF|{}|{{"SD":"00"}}"#, json!({"PG": "T1", "RD": readings}));
+        explain(&bundled("smart-meter/ocmf"), record.as_bytes()).unread.concat()
+    };
+    assert_eq!(unread(json!([{"TX": "E", "RI": "1-0:98.8.0.FF", "RV": " 9.0"}])), "");
+    assert_eq!(unread(json!([{"TX": "E", "RI": "1-0:99.8.0", "RV": " 9.0"}])), "$.RD[0].RV");
+    let end = json!({"TM": "2027-01-15T08:00:00,000+0000 S", "TX": "E", "RV": 2});
+    let session = json!([{"TX": "B", "RI": "1-0:1.8.0", "RV": 1}, end, {"RI": "1-0:99.8.0", "RV": 3}]);
+    assert_eq!(unread(session), "$.RD[2].RV");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::{
         selector::{Scope, Selector},
     },
     meter::{Work, WorkCounter},
+    number::Decimal,
     raw_value::RawValue,
     senml::{Measurement, Record},
     text::{self, Line},
@@ -27,7 +28,10 @@ impl MappingRun<'_> {
     /// Marks the sources of the value and the time of a rule whose condition holds.
     pub(super) fn mark_as_read(&mut self, rule: &Rule, scope: Scope<'_>) {
         let Some(trace) = &mut self.steps else { return };
-        rule.value.operands().for_each(|operand| trace.mark_operand(operand, scope));
+        // The total of a session passes over all registers of a signed record, but takes only one of them.
+        let is_signed = self.mapping.is_signed();
+        let is_specific = |it: &&Operand| !is_signed || it.aggregate.as_ref().is_none_or(|it| it.over.is_none());
+        rule.value.operands().filter(is_specific).for_each(|operand| trace.mark_operand(operand, scope));
         rule.setting.time.iter().flat_map(|time| time.selectors()).for_each(|selector| trace.mark(selector, scope));
     }
 
@@ -41,7 +45,8 @@ impl MappingRun<'_> {
     }
 
     pub(super) fn list_unread_numbers(&mut self, root: &DocumentValue) {
-        self.list_unread(|trace| trace.add_numbers(root, &mut Path { relative: false, steps: Vec::new() }));
+        let is_meter = self.mapping.reads_counters();
+        self.list_unread(|trace| trace.add_numbers(root, is_meter, &mut Path { relative: false, steps: Vec::new() }));
     }
 
     pub(super) fn list_unread_records(&mut self, pack: &[Record]) {
@@ -130,18 +135,20 @@ impl Trace {
         });
     }
 
-    fn add_numbers(&mut self, value: &DocumentValue, at: &mut Path) {
+    fn add_numbers(&mut self, value: &DocumentValue, is_meter: bool, at: &mut Path) {
         if self.unread.len() > UNREAD_MAX || self.read.contains(&address(value)) {
             return;
         }
-        if value.as_number().is_some() {
+        // Some meters quote their registers.
+        let is_quoted = is_meter && value.as_text().is_some_and(|text| Decimal::parse(text.trim()).is_ok());
+        if is_quoted || value.as_number().is_some() {
             self.add(at.to_string());
         }
         let elements = (0..).map(PathStep::Index).zip(value.as_array().unwrap_or_default());
         let members = value.as_object().into_iter().flatten();
         for (step, inner) in elements.chain(members.map(|(name, member)| (PathStep::Name(name.clone()), member))) {
             at.steps.push(step);
-            self.add_numbers(inner, at);
+            self.add_numbers(inner, is_meter, at);
             at.steps.pop();
         }
     }

@@ -116,13 +116,15 @@ impl PayloadBuilder {
                 }
             }
         }
-        if let (Some(Time::FromPayload { parts, format, .. }), Self::Tree(_) | Self::Packet(_)) =
+        if let (Some(Time::FromPayload { parts, format, shift_ms, .. }), Self::Tree(_) | Self::Packet(_)) =
             (rule.setting.time.as_deref(), &self)
         {
             let [operand] = parts.as_slice() else {
                 return Err(Error::mapping(format!("{at}/time"), "cannot encode a time that has several parts"));
             };
-            let raw_value = match encode_time(format, observation.time_ms, at)? {
+            let time_ms = observation.time_ms.checked_add_signed(shift_ms.saturating_neg());
+            let time_ms = time_ms.ok_or_else(|| Error::mapping(format!("{at}/time"), "the shift is too large"))?;
+            let raw_value = match encode_time(format, time_ms, at)? {
                 RawValue::Number(number) => RawValue::Number(unscaled(operand, number, work)?),
                 other => other,
             };
