@@ -108,7 +108,22 @@ struct Run<'a> {
     page: ConsumptionPage,
 }
 
-/// The readings of one meter with the same property, unit and scale.
+/// The observations of a device that count.
+#[derive(Clone, Copy)]
+struct Meter {
+    device: B256,
+    /// Whether the device has no counter under its own name, as when an envelope names it by its EUI.
+    has_other_subjects: bool,
+}
+
+impl Meter {
+    fn select(self, has_private_role: bool, properties: &[B256], times_ms: Range<u64>) -> HistoryArguments {
+        let own = HistoryArguments::of_device(has_private_role, self.device, properties, times_ms);
+        if self.has_other_subjects { own.with_any_subject() } else { own }
+    }
+}
+
+/// The readings of one subject with the same property, unit and scale.
 #[derive(Default)]
 struct Register {
     series: Series,
@@ -153,19 +168,19 @@ impl Run<'_> {
     /// Returns the first or the last observations of a device in a range of Unix milliseconds.
     fn nearest(
         &self,
-        device: B256,
+        meter: Meter,
         properties: &[B256],
         times_ms: Range<u64>,
         direction: Direction,
     ) -> Result<Vec<IndexedObservation>, RpcError> {
-        let arguments = HistoryArguments::of_device(self.has_private_role, device, properties, times_ms).retained();
+        let arguments = meter.select(self.has_private_role, properties, times_ms).retained();
         let found = arguments.history(self.api)?.search(Search { direction, limit: MARGIN, ..INSIDE })?;
         Ok(found.items.into_iter().map(|found| found.observation).collect())
     }
 
     /// Returns the named property, or else the counters, of the models that a device has used last.
-    fn counters(&self, device: B256) -> Result<Vec<Property>, RpcError> {
-        let newest = self.nearest(device, self.property.as_slice(), 0..self.times.end * 1_000, Direction::Backward)?;
+    fn counters(&self, meter: Meter) -> Result<Vec<Property>, RpcError> {
+        let newest = self.nearest(meter, self.property.as_slice(), 0..self.times.end * 1_000, Direction::Backward)?;
         let mut found = Vec::new();
         for id in BTreeSet::from_iter(newest.iter().map(|found| found.record.mapping_id)) {
             let stored = mapping(self.api.spec(), self.api.storage().latest_view(), id)?;
@@ -194,14 +209,17 @@ impl Run<'_> {
     }
 
     fn add(&mut self, device: B256) -> Result<(), RpcError> {
-        let (counters, times, has_role) = (self.counters(device)?, self.times.clone(), self.has_private_role);
+        let mut meter = Meter { device, has_other_subjects: false };
+        let (mut counters, times, has_role) = (self.counters(meter)?, self.times.clone(), self.has_private_role);
+        if counters.is_empty() {
+            meter.has_other_subjects = true;
+            counters = self.counters(meter)?;
+        }
         let ids = Vec::from_iter(BTreeSet::from_iter(counters.iter().map(|property| property.id)));
-        let select = |device: B256, times: Range<u64>| {
-            HistoryArguments::of_device(has_role, device, &ids, times.start * 1_000..times.end * 1_000)
-        };
+        let select = |times: Range<u64>| meter.select(has_role, &ids, times.start * 1_000..times.end * 1_000);
         if ids.is_empty() {
             // Missing history must not look like a device without counters.
-            let mut history = select(device, times).history(self.api)?;
+            let mut history = select(times).history(self.api)?;
             history.search(Search { limit: 1, ..INSIDE })?;
             self.page.gaps.extend(history.coverage()?.gaps.into_iter().flatten());
             return Ok(());
@@ -211,25 +229,25 @@ impl Run<'_> {
             let time = record.time_ms / 1_000;
             let is_usable = record.kind == ValueKind::Number as u8 && record.time_source != TimeSource::Fallback as u8;
             let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
-            let register = registers.entry((position, record.unit, record.exponent)).or_default();
+            let register = registers.entry((position, record.subject, record.unit, record.exponent)).or_default();
             match u64::try_from(record.number) {
                 Ok(value) if is_usable => register.series.readings.push(Reading { time, value }),
                 _ => register.unusable += usize::from(times.contains(&time)),
             }
         };
         let mut take = |found| insert(&mut registers, found);
-        self.nearest(device, &ids, times.end * 1_000..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
-        let gaps = self.visit(select(device, times.clone()), &mut take)?;
+        self.nearest(meter, &ids, times.end * 1_000..u64::MAX, Direction::Forward)?.into_iter().for_each(&mut take);
+        let gaps = self.visit(select(times.clone()), &mut take)?;
         self.page.gaps.extend(gaps);
         let mut before_ms = Some(times.start * 1_000);
         while let Some(end_ms) = before_ms {
             self.check_time()?;
-            let earlier = self.nearest(device, &ids, 0..end_ms, Direction::Backward)?;
+            let earlier = self.nearest(meter, &ids, 0..end_ms, Direction::Backward)?;
             let oldest_ms = earlier.last().map(|found| found.record.time_ms).filter(|time_ms| *time_ms > 0);
             earlier.into_iter().rev().for_each(|found| insert(&mut registers, found));
             before_ms = oldest_ms.filter(|_| registers.values().any(Register::rises_from_zero));
         }
-        for ((position, unit, exponent), register) in registers {
+        for ((position, _, unit, exponent), register) in registers {
             let (property, iri) = (counters[position].id, Some(counters[position].iri.clone()));
             let installation = self.installations.get(&(device, property)).cloned().unwrap_or_default();
             let (values, rejected) = self.consumption(register, installation);

@@ -126,6 +126,11 @@ impl HistoryArguments {
         Self { has_private_role, source, property, from_time_ms, to_time_ms, ..Self::default() }.with_subject(device)
     }
 
+    /// Also selects the observations about other subjects.
+    pub(crate) fn with_any_subject(self) -> Self {
+        Self { subject: Names(Vec::new()), ..self }
+    }
+
     /// Accepts a history whose start is pruned.
     pub(crate) fn retained(self) -> Self {
         Self { from_block: Some(BlockNumber::Earliest), ..self }

@@ -222,3 +222,20 @@ async fn a_long_run_of_zeros_before_the_range_is_no_baseline() {
         assert_eq!(world.consumption("source", world.device(path, 1), "hour").await[0], [5, 0, 0], "{path}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_meter_counts_under_the_name_that_its_messages_give_it() {
+    let mut document = mapping();
+    document["subject"] = json!({"eui": "$.eui"});
+    let mut world = Community::new(document).await;
+    world.fixture.wait(time(STEPS) - world.fixture.now_ms() / 1_000);
+    let sent = [(1, 1, 0, 100), (1, 1, 2, 107), (2, 2, 0, 10), (2, 3, 0, 500), (2, 2, 2, 11), (2, 3, 2, 520)];
+    let sent = sent.map(|(device, eui, step, value)| {
+        (device, json!({"eui": format!("100000000000000{eui}"), "t": value, "tAt": time(step) * 1_000}).to_string())
+    });
+    world.deliver(world.mapping, &sent).await;
+    for path in [0, 1] {
+        assert_eq!(world.consumption("source", world.device(path, 1), "hour").await[0], [7, 0, 0], "{path}");
+        assert_eq!(world.consumption("source", world.device(path, 2), "hour").await[0], [21, 0, 0], "{path}");
+    }
+}
