@@ -14,6 +14,7 @@ const alarm = compile(library, 'examples/Alarm.sol');
 // 5574: the contract is installed in the genesis state, so the limit on code size does not apply.
 const agreements = compile(library, 'Agreements.sol', { viaIR: true, allowed: ['5574'] });
 const handover = compile(library, 'examples/HandoverTerms.sol');
+const rent = compile(target, 'RentTerms.sol');
 const outputs = {
   // `pervade-chainspec` embeds this file.
   '../../contracts/agreements/Agreements.bin': Buffer.from(agreements.deployed.slice(2), 'hex'),
@@ -39,6 +40,7 @@ const outputs = {
   'DemandResponse.hex': hex(compile(library, 'examples/DemandResponse.sol').bytecode),
   'Echo.hex': hex(compile(target, 'Echo.sol').bytecode),
   'SumTerms.hex': hex(compile(target, 'SumTerms.sol').bytecode),
+  'RentTerms.json': JSON.stringify({ abi: rent.abi, bytecode: rent.bytecode }) + '\n',
   'Reflex.hex': hex(compile(target, 'Reflex.sol').bytecode),
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'HandoverTerms.json': JSON.stringify({ abi: handover.abi, bytecode: handover.bytecode }) + '\n',

@@ -23,6 +23,8 @@ pub struct Column {
     pub kind: Option<ValueKind>,
     /// The decimal places of a number. Further digits are rounded half to even, as by a mapping.
     pub decimals: i32,
+    /// Whether the decimal places are only assumed, so that further digits are an error.
+    pub is_assumed: bool,
 }
 
 /// A fault in a CSV file.
@@ -80,6 +82,13 @@ impl Table {
                     let (column, needed) = (source + 2, notation(kind));
                     return Err(fault(format!("column {column} has {cell:?}, but needs {needed} or an empty cell")));
                 }
+                let Column { decimals, is_assumed, .. } = columns[source];
+                if is_assumed && kind == ValueKind::Number && has_more_places(cell, decimals) {
+                    return Err(fault(format!(
+                        "{cell} would be rounded; set sources[{source}].decimals in the offer file to the decimal \
+                         places of the device's model"
+                    )));
+                }
                 let samples = vec![Sample { time_ms, time_source: TimeSource::Payload, value }];
                 sources[source].messages.push(Message { time_ms, samples, ..Message::default() });
             }
@@ -107,6 +116,10 @@ fn time_ms(cell: &str) -> Option<u64> {
 fn scaled(text: &str, decimals: i32) -> Option<i128> {
     let number = Decimal::parse(text).ok()?.to_rational();
     number.to_scaled(decimals.checked_neg()?, Rounding::HalfEven).ok()?.try_into().ok()
+}
+
+fn has_more_places(text: &str, decimals: i32) -> bool {
+    Decimal::parse(text).is_ok_and(|it| it.to_rational().to_scaled(decimals.saturating_neg(), Rounding::Exact).is_err())
 }
 
 fn apparent_kind(cell: &str) -> ValueKind {

@@ -3,10 +3,11 @@ use super::{
     At, OfferError,
     calendar::{self, DAY, HOUR, parse_time},
     duration, invalid,
+    tolerance::{DEFAULT_POINTS, of_lost_readings},
 };
 use crate::{
     LIMITS, Limits, Terms,
-    money::{Currency, parse_percent},
+    money::{Currency, parse_percent, ucum_of},
     parameters::{Scales, Schema, TemplateKind},
     review::cases::{Cases, Timer, fraction},
 };
@@ -16,7 +17,6 @@ use pervade_contracts::agreements::PERIODS_MAX;
 use pervade_rpc_types::{OfferFile, OfferItem, OfferSource};
 use pervade_semantics::{Property, ValueKind};
 
-const DEFAULT_TOLERANCE: &str = "0.5%";
 /// A counter's neighbors survive an outage over a long weekend.
 const COUNTER_MARGIN: u64 = 4 * DAY;
 
@@ -80,18 +80,31 @@ impl<'a> Plan<'a> {
         }
     }
 
+    pub(super) fn cases<'b>(
+        &'b self,
+        parameters: &Bytes,
+        sources: &'b [Property],
+        timer: Timer<'b>,
+    ) -> Result<Cases<'b>, OfferError> {
+        let scales = Scales { currency: self.currency, zone: &self.zone, sources };
+        Cases::new(self.terms, self.schema, parameters, scales, &self.boundaries, timer)
+    }
+
     pub(super) fn item(
         &self,
         item: &OfferItem,
         sources: &[Property],
         timer: Timer<'_>,
     ) -> Result<ItemTerms, OfferError> {
-        let Self { file, terms, schema, currency, .. } = *self;
+        let Self { file, schema, currency, .. } = *self;
+        if schema.kind.is_none() {
+            check_scales(&self.sources_of(item)?, sources)?;
+        }
         let (scales, mut given) = (Scales { currency, zone: &self.zone, sources }, file.parameters.clone());
         given.extend(item.parameters.clone());
         let raw = schema.parse(given, scales, self.boundaries[0]..=self.boundaries[self.boundaries.len() - 1])?;
         let parameters = schema.encode(&raw)?;
-        let cases = Cases::new(terms, schema, &parameters, scales, &self.boundaries, timer)?;
+        let cases = self.cases(&parameters, sources, timer)?;
 
         let amount =
             |field: &str, text: &Option<String>| text.as_deref().map(|it| currency.parse(it)).transpose().at(field);
@@ -104,11 +117,14 @@ impl<'a> Plan<'a> {
         if lowest > highest {
             return Err(invalid("lowest", format!("it is above the highest amount, {}", currency.show(highest))));
         }
-        let tolerance = match file.tolerance.as_deref().unwrap_or(DEFAULT_TOLERANCE) {
-            share if share.ends_with('%') => {
-                fraction(invented.price(lowest..=highest), parse_percent(share).at("tolerance")?)
+        let price = invented.price(lowest..=highest);
+        let tolerance = match file.tolerance.as_deref() {
+            Some(share) if share.ends_with('%') => fraction(price, parse_percent(share).at("tolerance")?),
+            Some(amount) => currency.parse(amount).at("tolerance")?,
+            None if schema.kind == Some(TemplateKind::Metered) => {
+                fraction(price, DEFAULT_POINTS).max(of_lost_readings(&cases.raw, price))
             }
-            amount => currency.parse(amount).at("tolerance")?,
+            None => fraction(price, DEFAULT_POINTS),
         };
         if tolerance < 0 {
             return Err(invalid("tolerance", "it must not be negative"));
@@ -122,4 +138,20 @@ impl<'a> Plan<'a> {
             parameters,
         })
     }
+}
+
+/// Custom terms see bare integers, so they would bill a device with another scale than their CSV file wrongly.
+fn check_scales(given: &[OfferSource], actual: &[Property]) -> Result<(), OfferError> {
+    for (index, (source, property)) in given.iter().zip(actual).enumerate() {
+        let (unit, decimals) = (&property.unit, property.exponent.saturating_neg());
+        let differs = source.decimals.is_some_and(|it| it != decimals)
+            || source.unit.as_deref().is_some_and(|it| ucum_of(it) != ucum_of(unit));
+        if differs && property.kind == ValueKind::Number {
+            let reason = format!(
+                "the device reports in {unit:?} with {decimals} decimals; write the source and the parameters that way"
+            );
+            return Err(invalid(&format!("sources[{index}]"), reason));
+        }
+    }
+    Ok(())
 }

@@ -52,11 +52,14 @@ fn terms_of(file: &OfferFile) -> Result<(Terms, Schema), OfferError> {
     Schema::of_code(terms.code_hash(), custom(&file.terms)).map(|schema| (terms, schema))
 }
 
+fn sources(file: &OfferFile) -> &[OfferSource] {
+    file.items.first().map(|it| &it.sources).filter(|it| !it.is_empty()).unwrap_or(&file.sources)
+}
+
 fn properties(file: &OfferFile, schema: &Schema) -> Vec<Property> {
     let item = file.items.first().cloned().unwrap_or_default();
     let parameters = Value::Object(file.parameters.clone().into_iter().chain(item.parameters).collect());
-    let sources = if item.sources.is_empty() { &file.sources } else { &item.sources };
-    sources.iter().enumerate().map(|(index, it)| assumed(schema.kind, &parameters, index, it)).collect()
+    sources(file).iter().enumerate().map(|(index, it)| assumed(schema.kind, &parameters, index, it)).collect()
 }
 
 /// Bills the first item for each period that starts before the last row. `now` is the time of the first row.
@@ -65,8 +68,13 @@ fn properties(file: &OfferFile, schema: &Schema) -> Vec<Property> {
 /// Returns an error that names the wrong field or line.
 pub fn bill_csv(file: &OfferFile, csv: &str) -> Result<Vec<AgreementBill>, OfferError> {
     let ((terms, schema), currency) = (terms_of(file)?, named_currency(&file.currency)?);
-    let column = |it: &Property| Column { kind: schema.kind.map(|_| it.kind), decimals: -i32::from(it.exponent) };
-    let table = Table::parse(csv, &properties(file, &schema).iter().map(column).collect::<Vec<_>>()).at("readings")?;
+    let column = |(it, source): (&Property, &OfferSource)| Column {
+        kind: schema.kind.map(|_| it.kind),
+        decimals: -i32::from(it.exponent),
+        is_assumed: schema.kind.is_none() && source.decimals.is_none(),
+    };
+    let columns: Vec<_> = properties(file, &schema).iter().zip(sources(file)).map(column).collect();
+    let table = Table::parse(csv, &columns).at("readings")?;
     let rows = table.span().ok_or("the CSV file has none").at("readings")?;
     let own = OfflineItem::new(file, *rows.start())?;
     let periods: Vec<_> = own.boundaries.windows(2).take_while(|pair| pair[0] < *rows.end()).collect();

@@ -1,17 +1,21 @@
 //! Checks a template's physical assumptions, because a false one voids the tolerance.
 //!
 //! They must be about as cautious as the defaults, and the recent readings must not contradict them.
-use super::{Review, Risk, cases::Cases};
+use super::{
+    Review, Risk,
+    cases::{Cases, hourly_rate, varies},
+};
 use crate::{
     LIMITS,
     offer::{
         OfferError,
         calendar::{DAY, HOUR, MINUTE, format_duration, utc_offsets},
     },
-    parameters::{TemplateKind, int, list, text},
+    parameters::{TemplateKind, count_decimals, int, list, text},
     series::{self, Reading},
 };
 use pervade_contracts::agreements::Item;
+use serde_json::Value;
 use std::ops::RangeInclusive;
 
 /// The longest margin that needs no override. It also widens the time for which private readings are shared.
@@ -20,6 +24,14 @@ const MARGIN_MAX: u64 = 7 * DAY;
 const OUTLIER_RATIO: usize = 20;
 /// The fewest recent readings from which the review draws conclusions.
 const EVIDENCE_MIN: usize = 4;
+/// The most states that count as down. Each takes gas per reading, which a short rehearsal does not run out of.
+const DOWN_STATES_MAX: usize = 32;
+/// The bundled mappings of plugs, which may save their total only now and then.
+const PLUGS: [&str; 4] = ["tasmota-energy", "shelly-switch", "zigbee2mqtt-plug", "milesight-ws523"];
+/// The highest rating from which the review derives a price without any consumption, in kW.
+const UNMEASURED_KILOWATTS_MAX: i128 = 100;
+/// The smallest radius of a destination in which a tracker reliably reports, in meters.
+const RADIUS_MIN: i128 = 25;
 
 pub(super) fn check(
     review: &mut Review<'_>,
@@ -37,6 +49,15 @@ pub(super) fn check(
         let message = format!("Readings count within {margin} around a period. Use a margin of {least} to {most}.");
         add("unusual-margin", Risk::Parties, message);
     }
+    let mut per_period = 0;
+    for readings in recent.iter().filter(|it| it.len() >= EVIDENCE_MIN) {
+        let seconds = (readings[readings.len() - 1].time - readings[0].time).max(HOUR);
+        per_period += cases.longest_period() * readings.len() as u64 / seconds;
+    }
+    if per_period > LIMITS.readings_max as u64 {
+        let message = format!("At the recent rate, a period has {per_period} readings, on which the terms fail.");
+        add("failing-terms", Risk::Parties, message);
+    }
     let Some(kind) = cases.schema.kind else { return Ok(()) };
 
     for (key, plausible, advice) in bounds(cases, kind) {
@@ -47,26 +68,74 @@ pub(super) fn check(
             add("weak-assumption", Risk::Parties, message);
         }
     }
-    let mut per_period = 0;
     for (source, readings) in recent.iter().enumerate() {
         let number = source + 1;
-        if readings.len() >= EVIDENCE_MIN {
-            let seconds = (readings[readings.len() - 1].time - readings[0].time).max(HOUR);
-            per_period += cases.longest_period() * readings.len() as u64 / seconds;
-            if let Some(problem) = contradiction(cases, source, readings) {
-                add("false-assumption", Risk::Parties, format!("The recent readings of source {number} {problem}."));
+        if readings.len() >= EVIDENCE_MIN
+            && let Some(problem) = contradiction(cases, source, readings)
+        {
+            add("false-assumption", Risk::Parties, format!("The recent readings of source {number} {problem}."));
+        }
+        if kind == TemplateKind::Metered && cases.counter(source).is_some() {
+            let mapping = chain.mapping(item.sources[source].mappingId)?.and_then(|it| it.name);
+            if mapping.is_some_and(|name| PLUGS.iter().any(|plug| name.ends_with(plug))) {
+                let message = format!(
+                    "A power cut can return source {number} to a saved total. If it catches up before its readings \
+                     show that, the difference is not billed."
+                );
+                add("volatile-counter", Risk::Nobody, message);
             }
-        } else if kind == TemplateKind::Metered && cases.counter(source).is_some() {
+            if varies(&raw["registers"][source]) && readings.iter().any(|it| it.flags & Reading::GATEWAY_TIME != 0) {
+                let message = format!("Source {number} is dated by its arrival, so a delay can change a price.");
+                add("arrival-time", Risk::Nobody, message);
+            }
             // Whatever exceeds the limit is not billed, so the party that pays for a register gains from a low one.
-            let is_credit = raw["registers"][source]["isCredit"].as_bool() == Some(true);
-            let paid = Risk::Account(if is_credit { offer.customer } else { offer.supplier });
-            let message = format!("No readings confirm the maxPerHour of source {number}. Compare it with the rating.");
-            add("unverified-assumption", if paid == acceptor { paid } else { Risk::Nobody }, message);
+            // Readings cannot confirm it, because a customer can leave its meter idle until the offer is accepted.
+            let is_credit = |it: &Value| it["isCredit"].as_bool() == Some(true);
+            let (own, rating) = (&raw["registers"][source], |it: &Value| int(&it["counter"]["maxPerHour"]));
+            let paid = Risk::Account(if is_credit(own) { offer.customer } else { offer.supplier });
+            let is_measured =
+                if cases.is_sessions(source) { !readings.is_empty() } else { hourly_rate(readings).is_some() };
+            let is_large = |places: u32| rating(own) > UNMEASURED_KILOWATTS_MAX * 10i128.pow(places);
+            if !is_measured
+                && item.tolerance > 0
+                && count_decimals(&cases.scales.sources[source], "kW.h").is_some_and(is_large)
+            {
+                let message =
+                    format!("Only the high maxPerHour of source {number} sets the price. Check the tolerance.");
+                add("high-tolerance", acceptor, message);
+            }
+            let opposite = list(&raw["registers"]).iter().filter(|it| is_credit(it) != is_credit(own));
+            let is_mutual = is_credit(own) && opposite.map(rating).max().is_some_and(|it| it <= rating(own));
+            if readings.len() < EVIDENCE_MIN || (paid == acceptor && !is_mutual) {
+                let message =
+                    format!("Nothing above the maxPerHour of source {number} is billed. Compare it with the rating.");
+                add("unverified-assumption", if paid == acceptor { paid } else { Risk::Nobody }, message);
+            }
+        }
+        // Only a bundled model is known to mark its counters.
+        let is_total = cases.counter(source).is_some() && !cases.is_sessions(source);
+        if is_total
+            && !cases.scales.sources[source].is_counter
+            && chain.mapping(item.sources[source].mappingId)?.is_some_and(|it| it.name.is_some())
+        {
+            let message = format!("Source {number} is no counter, so equal values would bill nothing. Set isSessions.");
+            add("false-assumption", Risk::Parties, message);
         }
     }
-    if per_period > LIMITS.readings_max as u64 {
-        let message = format!("At the recent rate, a period has {per_period} readings, on which the terms fail.");
+    if list(&raw["downStates"]).len() > DOWN_STATES_MAX {
+        let message = format!("With more than {DOWN_STATES_MAX} downStates, a full period can run out of gas.");
         add("failing-terms", Risk::Parties, message);
+    }
+    if kind == TemplateKind::ColdChain && text(&raw["handover"]).is_empty() {
+        if int(&raw["destination"]["radiusMeters"]) < RADIUS_MIN {
+            let message =
+                format!("A tracker can miss so small a destination. Use a radius of at least {RADIUS_MIN} m.");
+            add("false-delivery", Risk::Account(offer.supplier), message);
+        }
+        if starts_at_destination(cases, recent)? {
+            let message = "The tracker is already at the destination, so the freight would be due at the start.";
+            add("false-delivery", Risk::Account(offer.customer), message.into());
+        }
     }
 
     let times = &offer.timing.boundaries;
@@ -95,6 +164,14 @@ pub(super) fn check(
     Ok(())
 }
 
+/// Returns whether a tracker's last position in the hour before the start would count as a delivery.
+fn starts_at_destination(cases: &Cases<'_>, recent: &[Vec<Reading>]) -> Result<bool, OfferError> {
+    let (period, mut series) = (cases.first_period(), vec![Vec::new(); recent.len()]);
+    let last = recent[0].iter().rfind(|it| (it.time..=it.time + HOUR).contains(&period.start));
+    series[0].extend(last.map(|it| Reading { time: period.start + 1, value: it.value, flags: 0 }));
+    Ok(cases.run("The load stays where it is.".into(), cases.input(period, series))?.bill.completed_at.is_some())
+}
+
 /// Returns the plausible raw values of parameters, and the same for people.
 fn bounds(cases: &Cases<'_>, kind: TemplateKind) -> Vec<(&'static str, RangeInclusive<i128>, &'static str)> {
     let raw = &cases.raw;
@@ -121,7 +198,7 @@ fn bounds(cases: &Cases<'_>, kind: TemplateKind) -> Vec<(&'static str, RangeIncl
         TemplateKind::Metered => {
             let registers = list(&raw["registers"]).iter().enumerate();
             let mut counters = registers.filter(|(source, _)| !cases.is_sessions(*source));
-            let varies = counters.any(|(_, it)| list(&it["prices"]).len() > 1 || int(&it["spotFactor"]) > 0);
+            let varies = counters.any(|(_, it)| varies(it));
             let (step, advice) = if varies { (90 * MINUTE, "at most 1h 30m") } else { (2 * DAY, "at most 2d") };
             vec![
                 ("registers.counter.maxStepSeconds", seconds(step), advice),

@@ -23,12 +23,17 @@ pub(crate) fn fraction(amount: i128, points: u16) -> i128 {
     amount / 10_000 * points + amount % 10_000 * points / 10_000
 }
 
+/// Returns whether a register of the template `metered` has more than one price.
+pub(crate) fn varies(register: &Value) -> bool {
+    list(&register["prices"]).len() > 1 || int(&register["spotFactor"]) > 0
+}
+
 /// The terms of one item, with parameters and sources that fit them.
 pub(crate) struct Cases<'a> {
     pub(super) terms: &'a Terms,
     pub(super) schema: &'a Schema,
     pub(super) scales: Scales<'a>,
-    pub(super) raw: Value,
+    pub(crate) raw: Value,
     pub(super) values: Vec<ParameterValue>,
     pub(super) timer: Timer<'a>,
     parameters: Bytes,
@@ -60,7 +65,9 @@ impl Invented {
         self.price.min(limits.start().saturating_abs().max(limits.end().saturating_abs()))
     }
 
+    /// Returns whether both cases bill within the amounts or nearer to zero, as a period that is cut short can.
     pub(crate) fn is_within(&self, amounts: &RangeInclusive<i128>) -> bool {
+        let amounts = (*amounts.start()).min(0)..=(*amounts.end()).max(0);
         [&self.perfect, &self.bad].iter().all(|it| amounts.contains(&it.bill.amount.estimate))
     }
 }
@@ -191,12 +198,25 @@ impl<'a> Cases<'a> {
 
     /// Returns the amounts that any period can have, because a silent one leaves all of them open.
     pub(crate) fn possible(&self) -> Result<RangeInclusive<i128>, OfferError> {
-        let (mut least, mut most) = (i128::MAX, i128::MIN);
+        let (mut least, mut most, mut carry) = (i128::MAX, i128::MIN, Carry::default());
         for (pair, index) in self.boundaries.windows(2).zip(0..) {
-            // Custom terms may expect a carry in every period but the first.
-            if index == 0 || self.schema.kind.is_some() {
-                let amount = self.silent(Period { index, start: pair[0], end: pair[1], is_last: true })?.bill.amount;
-                (least, most) = (least.min(amount.least), most.max(amount.most));
+            let mut run = |is_last| {
+                let period = Period { index, start: pair[0], end: pair[1], is_last };
+                let input = self.input(period, vec![Vec::new(); self.scales.sources.len()]);
+                let description = format!("No reading arrives until the end of period {}.", index + 1);
+                let bill = self.run(description, Input { carry: carry.clone(), ..input })?.bill;
+                (least, most) = (least.min(bill.amount.least), most.max(bill.amount.most));
+                Ok::<_, OfferError>(bill)
+            };
+            // Either party can make any period the last.
+            let last = run(true)?;
+            if self.schema.kind.is_none() && self.boundaries.last() != pair.last() {
+                let bill = run(false)?;
+                if bill.completed_at.is_some() {
+                    break;
+                }
+                // Deferred time brings the limits of its own period along, so it must not raise those of the next.
+                carry.data = if bill.deferred_seconds == 0 { bill.carry } else { last.carry };
             }
         }
         Ok(least..=most)

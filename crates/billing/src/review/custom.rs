@@ -1,10 +1,11 @@
 //! Rehearses terms whose meaning the review does not know. It guesses values that matter from the parameters.
 use super::{
+    Review, Risk,
     cases::{Case, Cases, Invented, STEPS, hourly_rate, sampled},
     invented::without,
 };
 use crate::{
-    Evidence, Input, Limits, Period, Split,
+    Carry, Evidence, Input, LIMITS, Limits, Period, Split,
     money::{format_decimal, unit_label},
     offer::{OfferError, calendar::format_duration, invalid},
     series::{self, Reading},
@@ -14,6 +15,8 @@ use pervade_semantics::ValueKind;
 
 /// The most readings of one invented period. They bound the gas of a call, and a longer period is cut short.
 const READINGS_MAX: u64 = 320;
+/// The most readings of the one long period, which shows whether the gas grows faster than its limit.
+const LONG_READINGS_MAX: u64 = 8_192;
 /// The most values that are tried for a source.
 const LEVELS_MAX: usize = 6;
 /// The most sources that the search withholds one at a time.
@@ -93,6 +96,82 @@ pub(super) fn invent(cases: &Cases<'_>, recent: &[Vec<Reading>]) -> Result<Inven
     };
     let price = perfect.bill.amount.estimate.saturating_abs().max(bad.bill.amount.estimate.saturating_abs());
     Ok(Invented { perfect, bad, price, failure })
+}
+
+/// Runs the perfect case for as long as a real period, if the other cases were cut short.
+pub(super) fn check_length(review: &mut Review<'_>, cases: &Cases<'_>, invented: &Invented) -> Result<(), OfferError> {
+    let (short, whole, sources) = (&invented.perfect.input, cases.first_period(), cases.scales.sources);
+    let (tried, wanted) = (short.period.end - short.period.start, whole.end - whole.start);
+    let Some(step) = cases.max_step(0).filter(|_| tried < wanted) else { return Ok(()) };
+    let (fewest, limit) = (cases.longest_period() / step, LIMITS.readings_max as u64);
+    if fewest > limit {
+        let message = format!("A period has at least {fewest} readings, but terms fail beyond {limit}. Shorten it.");
+        review.findings.add("failing-terms", Risk::Parties, message);
+        return Ok(());
+    }
+    let length = wanted.min(step * (LONG_READINGS_MAX / sources.len().max(1) as u64));
+    let period = Period { end: whole.start + length, ..whole };
+    let series = short.series.iter().zip(sources).map(|(readings, property)| {
+        let last = readings.last().map_or(0, |it| it.value);
+        let rising = |at: u64| last.saturating_mul(at.into()) / i128::from(tried);
+        sampled(period, length.div_ceil(step), |_, at| if property.is_counter { rising(at) } else { last })
+    });
+    (cases.timer)()?;
+    let shown = format_duration(length);
+    if let Err(failure) = cases.terms.evaluate(&cases.input(period, series.collect())) {
+        review.findings.add("failing-terms", Risk::Parties, format!("On the readings of {shown}, {failure}."));
+    } else if length < wanted {
+        let message = format!(
+            "The terms were rehearsed for only {shown}, and could run out of gas in a whole period. Try one with \
+             `pervade agreement try`."
+        );
+        review.findings.add("unknown-terms", Risk::Parties, message);
+    }
+    Ok(())
+}
+
+/// Runs each case after the other, with its carry and without. Returns what is wrong with the second bill.
+///
+/// A party can make a period fail, as with a flood of readings, and must not gain by the loss of its carry.
+pub(super) fn carry_fault(
+    cases: &Cases<'_>,
+    invented: &Invented,
+    tolerance: i128,
+) -> Result<Option<String>, OfferError> {
+    let (perfect, bad) = (&invented.perfect.input, &invented.bad.input);
+    for (first, second) in [(perfect, bad), (bad, perfect)] {
+        (cases.timer)()?;
+        let Period { start, end, .. } = first.period;
+        let (mut next, length) = (second.clone(), end - start);
+        next.period = Period { index: 1, start: end, end: end + length, is_last: true };
+        for ((readings, earlier), property) in next.series.iter_mut().zip(&first.series).zip(cases.scales.sources) {
+            let total = earlier.last().filter(|_| property.is_counter).map_or(0, |it| it.value);
+            for reading in readings {
+                (reading.time, reading.value) = (reading.time + length, reading.value.saturating_add(total));
+            }
+        }
+        let first = Input { period: Period { is_last: false, ..first.period }, ..first.clone() };
+        let carry = match cases.terms.evaluate(&first) {
+            Ok(bill) if bill.completed_at.is_some() || bill.deferred_seconds > 0 => continue,
+            Ok(bill) => Carry { data: bill.carry, ..Carry::default() },
+            Err(failure) => return Ok(Some(format!("In a period that is not the last, {failure}."))),
+        };
+        let lost = cases.terms.evaluate(&next);
+        let (kept, lost) = match (cases.terms.evaluate(&Input { carry, ..next }), lost) {
+            (Ok(kept), Ok(lost)) => (kept.amount, lost.amount),
+            (Err(failure), _) => return Ok(Some(format!("In the second period, {failure}."))),
+            (_, Err(failure)) => return Ok(Some(format!("Without a carry, as after a failed period, {failure}."))),
+        };
+        let gain = lost.least.saturating_sub(kept.most).max(kept.least.saturating_sub(lost.most));
+        if gain > tolerance {
+            return Ok(Some(format!(
+                "A failed period loses its carry, which changes the next bill by {}. After the first period, the terms \
+                 must treat an empty carry as unknown.",
+                cases.scales.currency.show(gain)
+            )));
+        }
+    }
+    Ok(None)
 }
 
 /// Withholds readings in several ways, and returns the most that a party is then certain to get beyond its due.

@@ -2,35 +2,35 @@
 use super::{
     Proposal, Review, Risk, assumptions,
     cases::{Case, Cases, Invented, fraction},
-    custom::largest_gain,
+    custom::{carry_fault, check_length, largest_gain},
     sources,
 };
 use crate::{
     Evidence, Input, LIMITS, Limits, Period,
     offer::{
-        At, OfferError,
+        At, Chain, OfferError,
         calendar::{DAY, format_duration, format_time},
         invalid, properties_of,
     },
     parameters::{Scales, Schema, TemplateKind},
-    series::{Reading, Window},
+    series::{Reading, Series, Window},
     view::{self, visible},
 };
 use alloy_primitives::B256;
-use pervade_contracts::agreements::{Annex, Item, Source};
+use pervade_contracts::agreements::{Annex, Item, Offer, Source};
 use pervade_rpc_types::Rehearsal;
 
 /// The most groups of items with different terms that a review rehearses and shows.
 pub(super) const VARIANTS_MAX: usize = 16;
 /// The highest tolerance that needs no override, in basis points of the price.
-const TOLERANCE_POINTS_MAX: u16 = 500;
+pub(crate) const TOLERANCE_POINTS_MAX: u16 = 500;
 /// The most recent readings that are rehearsed per item.
 const RECENT_READINGS_MAX: usize = 1_000;
 /// The longest time from which recent readings come.
 const RECENT_SECONDS_MAX: u64 = 7 * DAY;
 
 /// Groups the indexes of the items that differ only in their devices and payees. It stops one group beyond the limit.
-pub(super) fn variants(annex: &Annex) -> Vec<Vec<usize>> {
+pub(crate) fn variants(annex: &Annex) -> Vec<Vec<usize>> {
     let meaning = |it: &Source| (it.mappingId, it.property);
     let is_same = |a: &Item, b: &Item| {
         (a.lowest, a.highest, a.tolerance, &a.parameters) == (b.lowest, b.highest, b.tolerance, &b.parameters)
@@ -81,6 +81,14 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema) -> Result<(), Offe
             rehearse(review, &cases, &invented, limits, recent)?;
         }
         if schema.kind.is_none() {
+            if group[0] == 0 {
+                check_length(review, &cases, &invented)?;
+            }
+            if offer.period_count() > 1
+                && let Some(fault) = carry_fault(&cases, &invented, limits.tolerance)?
+            {
+                review.findings.add("failing-terms", Risk::Parties, format!("{prefix}{fault}"));
+            }
             let found = largest_gain(&cases, &invented, limits)?;
             gain = gain.saturating_add(found.saturating_mul(group.len() as i128));
             review.result.largest_gain = Some(currency.format(gain));
@@ -101,17 +109,29 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema) -> Result<(), Offe
 }
 
 /// Returns the latest readings of each source, up to the end of the first period.
-fn recent(review: &mut Review<'_>, cases: &Cases<'_>, item: &Item) -> Result<Vec<Vec<Reading>>, OfferError> {
+pub(crate) fn recent_series(
+    chain: &dyn Chain,
+    offer: &Offer,
+    cases: &Cases<'_>,
+    item: &Item,
+) -> Result<Vec<Series>, OfferError> {
     let (first, each) = (cases.first_period(), RECENT_READINGS_MAX / item.sources.len().max(1));
-    let end = review.chain.now().min(first.end);
+    let end = chain.now().min(first.end);
     let length = if cases.longest_step() == 0 { DAY } else { cases.longest_step() * each as u64 };
     let window = Window { start: end.saturating_sub(length.min(RECENT_SECONDS_MAX)), end, margin: 0 };
+    let mut all = chain.history(offer, &item.sources, window)?;
+    for series in &mut all {
+        series.readings.drain(..series.readings.len().saturating_sub(each));
+    }
+    Ok(all)
+}
+
+/// Checks and returns the latest readings of each source.
+fn recent(review: &mut Review<'_>, cases: &Cases<'_>, item: &Item) -> Result<Vec<Vec<Reading>>, OfferError> {
     let mut all = Vec::new();
-    for (source, mut series) in
-        item.sources.iter().zip(review.chain.history(review.proposal.offer, &item.sources, window)?)
-    {
+    for (source, series) in item.sources.iter().zip(recent_series(review.chain, review.proposal.offer, cases, item)?) {
         sources::check_recent(review, source, &series)?;
-        all.push(series.readings.split_off(series.readings.len().saturating_sub(each)));
+        all.push(series.readings);
     }
     all.resize(item.sources.len(), Vec::new());
     Ok(all)

@@ -4,7 +4,7 @@ use pervade_billing::{
     series::{Window, position, text},
 };
 
-const COLUMN: Column = Column { kind: None, decimals: 2 };
+const COLUMN: Column = Column { kind: None, decimals: 2, is_assumed: false };
 
 #[test]
 fn each_column_is_a_source() {

@@ -1,10 +1,12 @@
 //! The adversary writes the offer. Each trick changes an example that passes without an override.
+mod meters;
+mod mistakes;
 mod world;
 
-use super::{FINDINGS_PER_CODE_MAX, items::VARIANTS_MAX};
+use super::{Concurrent, FINDINGS_PER_CODE_MAX, items::VARIANTS_MAX, successor_warnings};
 use crate::{
     offer::{Draft, TITLE_CHARS_MAX},
-    series::Reading,
+    series::{Reading, position},
     templates,
 };
 use alloy_primitives::{B256, hex, keccak256};
@@ -56,13 +58,16 @@ fn meter() -> World {
 fn the_examples_pass_and_rehearse_exact_amounts() {
     // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. The meter has 16 kWh at 0.34 and 8 at 0.21.
     // It starts at 16:13, so the lost 3 hours are all at night. Its silent day can have 1,032.013 kWh.
+    // Its price varies, so its tolerance is 2.5% of so small a bill.
     for (world, tolerance, expected) in [
         (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1250.00 + 0.00", "0.00 + 2000.00"][..]),
         (World::new("availability"), "25.00", &["5000.00 + 0.00", "3750.00 + 0.00", "3750.00 + 1250.00"]),
         (World::new("index-insurance"), "50.00", &["0.00 + 0.00", "10000.00 + 0.00", "0.00 + 10000.00"]),
-        (meter(), "0.06", &["16.62 + 0.00", "16.62 + 0.00", "16.62 + 0.00", "9.50 + 350.88"]),
+        (meter(), "0.41", &["16.62 + 0.00", "16.62 + 0.00", "16.62 + 0.00", "9.50 + 350.88"]),
     ] {
-        for review in ["seller", "buyer"].map(|it| world.offered_by(it)) {
+        // A supplier must confirm a meter's rating that its customer has written.
+        let authors = if world.file["terms"] == "metered" { 1 } else { 2 };
+        for review in ["seller", "buyer"].iter().take(authors).map(|it| world.offered_by(it)) {
             assert_eq!((objections(&review).as_str(), review.tolerance.as_str()), ("", tolerance), "{review:#?}");
             assert_eq!(amounts(&review), expected);
             assert!(review.mappings[0].name.is_some() && review.largest_gain.is_none());
@@ -78,8 +83,13 @@ fn an_unfair_procedure_needs_an_override() {
         ("seller", json!({"arbiter": "bank", "items": [{"payee": "bank.2"}]}), "related-arbiter"),
         ("seller", json!({"referee": ".2"}), "related-referee"),
         ("seller", json!({"referee": null}), "no-referee"),
-        ("buyer", json!({"referee": null}), ""),
-        ("buyer", json!({"referee": null, "sources.0.subject": "urn:nothing"}), "unverified-source"),
+        ("buyer", json!({"referee": null}), "no-referee"),
+        ("buyer", json!({"arbiter": "auditor.gateway"}), "related-arbiter"),
+        ("seller", json!({"referee": "auditor.gateway"}), "related-referee"),
+        ("seller", json!({"currency": "ether", "start": "+9576h", "period": "24h"}), ""),
+        ("seller", json!({"currency": "ether", "start": "+9577h", "period": "24h"}), "long-deadlines"),
+        ("buyer", json!({"parameters.downStates": vec!["off"; 32]}), ""),
+        ("buyer", json!({"parameters.downStates": vec!["off"; 33]}), "failing-terms"),
         (".2", json!({"supplier": ".2", "arbiter": "seller"}), "unknown-party"),
         ("buyer", json!({"items": [{"payee": "buyer.2"}]}), "other-payee"),
         ("seller", json!({"sources.0.trust": "gateway"}), "unsigned-source"),
@@ -106,6 +116,8 @@ fn an_unfair_procedure_needs_an_override() {
     assert_eq!(["seller", "buyer"].map(|it| objections(&world.offered_by(it))), ["related-arbiter", ""]);
 
     let mut world = World::new("availability").with(json!({"sources.0.trust": "gateway"}));
+    world.device.owner = account("vendor.gateway");
+    assert_eq!(objections(&world.offered_by("seller")), "unsigned-source");
     world.device.owner = account("vendor");
     assert_eq!(objections(&world.offered_by("seller")), "");
     world.device.gateways.push(account("seller.2"));
@@ -143,6 +155,8 @@ fn parameters_that_void_the_tolerance_need_an_override() {
     }
     let tricks = [
         ("buyer", json!({}), "unverified-assumption"),
+        ("seller", json!({"parameters.registers.0.counter.maxPerHour": "100"}), ""),
+        ("seller", json!({"parameters.registers.0.counter.maxPerHour": "100.001"}), "high-tolerance"),
         weak(json!({"parameters.registers.0.counter.maxStepSeconds": "1d"})),
         ("seller", json!({"parameters.utcOffsets": [{"from": 0, "value": 43_200}]}), "wrong-time-zone"),
     ];
@@ -151,11 +165,11 @@ fn parameters_that_void_the_tolerance_need_an_override() {
         ("maxPerHour", "0.9", "false-assumption"),
         ("maxStepSeconds", "14m", "false-assumption"),
         ("modulus", "20", "false-assumption"),
-        // The default tolerance grows with the rating, but the price follows the real consumption.
+        // A tolerance in percent grows with the rating, but the price follows the real consumption.
         ("maxPerHour", "43000", "high-tolerance"),
     ] {
-        let world = meter().with(json!({format!("parameters.registers.0.counter.{name}"): value}));
-        assert_eq!(objections(&world.offered_by("buyer")), expected, "{name}");
+        let world = meter().with(json!({format!("parameters.registers.0.counter.{name}"): value, "tolerance": "0.5%"}));
+        assert_eq!(objections(&world.offered_by("seller")), expected, "{name}");
     }
 }
 
@@ -165,7 +179,7 @@ fn an_offer_that_no_file_can_express_is_refused() {
     let tricks: [(fn(&mut Draft), &str); 9] = [
         (|it| it.annex.details = r#"{"title": "a\nb\u202e", "terms": {"units": {"price": "money 3"}}}"#.into(), ""),
         (|it| it.annex.items[0].sources[1].property = keccak256(HUMIDITY), "invalid-terms"),
-        (|it| it.annex.items[0].sources.truncate(1), "invalid-terms"),
+        (|it| it.annex.items[0].sources.truncate(1), "invalid-terms false-delivery"),
         (
             |it| it.annex.items[0].parameters = [&it.annex.items[0].parameters[..], &[0]].concat().into(),
             "invalid-terms",
@@ -222,6 +236,13 @@ fn custom(code: &[u8], shortest_state: &str) -> World {
 }
 
 #[test]
+fn confidential_custom_terms_say_that_their_code_is_public() {
+    let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
+    let review = custom(&code, "3m").with(json!({"confidential": true, "arbiter": "auditor"})).offered_by("seller");
+    assert!(review.sections.iter().flat_map(|it| &it.facts).any(|it| it.value.contains("with any prices in it")));
+}
+
+#[test]
 fn custom_terms_show_the_gain_from_withholding() {
     let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
     for (shortest, gain, expected) in
@@ -257,6 +278,10 @@ fn no_item_of_a_fleet_escapes_the_review() {
     let review = fleet(300, &|it| if it == 280 { json!({"shortestStateSeconds": "1d"}) } else { json!({}) });
     assert_eq!((objections(&review).as_str(), review.tolerance.as_str()), ("weak-assumption", "7500.00"));
     assert!(review.sections.iter().any(|it| it.title == "Terms of item 281"));
+    let roster = &review.sections.last().unwrap().facts;
+    assert!(
+        (0..300).all(|it: u32| roster[usize::from(it == 280)].value.contains(&keccak256(it.to_string()).to_string()))
+    );
     assert_eq!(objections(&fleet(VARIANTS_MAX, &|it| json!({"fee": 5_000 + it}))), "");
     let review = fleet(VARIANTS_MAX + 1, &|it| json!({"shortestStateSeconds": 5_000 + it}));
     assert_eq!(objections(&review), "mixed-items weak-assumption");
@@ -281,4 +306,65 @@ fn a_draft_names_the_limit_that_it_exceeds() {
         assert!(within.is_ok_and(|it| it.offer.annexBytes == 0 && !it.annex.salt.is_zero()), "{field}");
         assert!(beyond.unwrap_err().to_string().starts_with(field), "{field}");
     }
+}
+
+#[test]
+fn a_payer_cannot_cap_a_meter_by_its_rating_or_bill_sessions_as_a_counter() {
+    let idle = meter().with(json!({"parameters.registers.0.counter.maxPerHour": "1.1"}));
+    assert_eq!(objections(&idle.offered_by("buyer")), "unverified-assumption");
+
+    let ocmf = document(&bundled("smart-meter/ocmf.mapping"), &bundled("smart-meter/model"));
+    let charger = |changes| World { mapping: ocmf.clone(), ..meter() }.with(changes).offered_by("seller");
+    assert_eq!(objections(&charger(json!({"sources.0.property": "SessionEnergy"}))), "false-assumption");
+    let sources = ["ActiveEnergy", "ExportedEnergy"].map(|it| json!({"device": "meter", "property": it}));
+    let register = |most: u8, is_credit: bool| json!({"counter": {"maxPerHour": most}, "prices": [{"value": 1}], "isCredit": is_credit});
+    for (export, expected) in [(43, ""), (42, "unverified-assumption")] {
+        let registers = [register(43, false), register(export, true)];
+        assert_eq!(objections(&charger(json!({"sources": sources, "parameters.registers": registers}))), expected);
+    }
+}
+
+#[test]
+fn no_party_chooses_the_time_of_a_delivery() {
+    let tricks = [
+        ("seller", json!({"sources.0.device": "urn:example:parked"}), "false-delivery"),
+        ("buyer", json!({"parameters.destination.radiusMeters": 24}), "false-delivery"),
+        ("buyer", json!({"parameters.destination.radiusMeters": 25}), ""),
+    ];
+    expect("cold-chain", &tricks);
+    for (age, longitude, expected) in [(3_600, 134_050_000, "false-delivery"), (3_601, 134_050_000, ""), (0, 0, "")] {
+        let readings = vec![Reading { time: NOW - age, value: position(525_200_000, longitude), flags: 0 }];
+        assert_eq!(objections(&World { readings, ..World::new("cold-chain") }.offered_by("seller")), expected);
+    }
+}
+
+#[test]
+fn neither_a_subject_nor_a_successor_hides_a_second_payment() {
+    let on = |device: &str, subject: &str, key: u8| {
+        let mut world =
+            World::new("availability").with(json!({"sources.0.device": device, "sources.0.subject": subject}));
+        world.device.key = B256::repeat_byte(key).into();
+        world
+    };
+    let Draft { offer, annex } = on("press", "left", 1).draft("seller").unwrap();
+    let successors = on("new", "left", 2).draft("seller").unwrap().annex.items.remove(0).sources;
+    let paid = Concurrent { id: 1, offer: offer.into(), annex: Some(annex.into()), successors };
+    for (world, expected) in [
+        (on("press", "right", 1), ""),
+        (on("twin", "twin", 1), "already-paid"),
+        (on("new", "left", 2), "already-paid"),
+        (on("other", "left", 3), ""),
+    ] {
+        assert_eq!(objections(&World { concurrent: vec![paid.clone()], ..world }.offered_by("seller")), expected);
+    }
+}
+
+#[test]
+fn a_successor_that_a_party_can_falsify_has_a_warning() {
+    let mut world = World::new("availability").with(json!({"sources.0.trust": "gateway"}));
+    let Draft { offer, annex } = world.draft("seller").unwrap();
+    let warnings = |world: &World| successor_warnings(world, &offer, &annex.items[0].sources[0]).unwrap().concat();
+    assert!(warnings(&world).contains("The supplier can invent"));
+    world.device.owner = account("vendor");
+    assert_eq!(warnings(&world), "");
 }

@@ -1,0 +1,76 @@
+//! Mistakes of honest authors, which one short period does not show.
+use super::{
+    objections,
+    world::{NOW, World},
+};
+use crate::{offer::bill_csv, series::Reading};
+use serde_json::{Value, json};
+
+/// The enum of `RentTerms.sol`.
+#[derive(Clone, Copy)]
+enum Quirk {
+    None,
+    Deposit,
+    ForgetsBalance,
+    NeedsCarry,
+    FailsInThirdPeriod,
+    Quadratic,
+}
+
+/// Returns a rent of 10.00 a day for February and March.
+fn rent(quirk: Quirk) -> World {
+    let terms: Value = serde_json::from_str(include_str!("../../../../../tests/contracts/RentTerms.json")).unwrap();
+    World::new("cold-chain").with(json!({
+        "terms": terms, "timeZone": "UTC", "start": "2027-02-01", "period": "1 month", "periods": 2,
+        "sources": [{"device": "room", "property": "Temperature"}],
+        "parameters": {"perDay": "1000", "quirk": (quirk as u8).to_string(), "maxStepSeconds": "20m"},
+    }))
+}
+
+#[test]
+fn the_limits_cover_every_period() {
+    for (quirk, expected) in [(Quirk::None, (0, 31_000)), (Quirk::Deposit, (31_000 - 100_000, 28_000 + 100_000))] {
+        let item = rent(quirk).draft("seller").unwrap().annex.items.remove(0);
+        assert_eq!((item.lowest, item.highest), expected);
+    }
+    assert_eq!(objections(&rent(Quirk::None).offered_by("buyer")), "unknown-terms");
+    assert!(
+        objections(&rent(Quirk::None).with(json!({"highest": "280"})).offered_by("buyer")).contains("narrow-range")
+    );
+}
+
+#[test]
+fn the_review_finds_what_fails_only_later() {
+    let every = |step: &str| rent(Quirk::None).with(json!({"parameters.maxStepSeconds": step}));
+    let readings = (0..400).map(|it| Reading { time: NOW - 4_000 + 10 * it, value: 0, flags: 0 }).collect();
+    for (world, expected) in [
+        (rent(Quirk::ForgetsBalance), "changes the next bill by 50.00 EUR"),
+        (rent(Quirk::NeedsCarry), "Without a carry"),
+        (rent(Quirk::Quadratic), "On the readings of 28d, the terms need more"),
+        (every("20s"), "at least 133920 readings"),
+        (every("21s"), "rehearsed for only 1d 23h 47m 12s"),
+        (World { readings, ..rent(Quirk::None) }, "At the recent rate"),
+    ] {
+        let findings = world.offered_by("seller").findings;
+        assert!(findings.iter().any(|it| it.message.contains(expected)), "{expected}: {findings:?}");
+    }
+    let error = rent(Quirk::FailsInThirdPeriod).with(json!({"periods": 3})).draft("seller").unwrap_err();
+    assert!(error.to_string().contains("period 3"), "{error}");
+}
+
+#[test]
+fn a_csv_file_has_the_scale_of_the_device() {
+    let bill = |world: World, cell: &str| {
+        bill_csv(&serde_json::from_value(world.file).unwrap(), &format!("2027-02-02T00:00:00Z,{cell}"))
+    };
+    let scaled = |unit: &str, decimals: u8| {
+        rent(Quirk::None).with(json!({"sources.0.unit": unit, "sources.0.decimals": decimals}))
+    };
+    bill(rent(Quirk::None), "26.0").unwrap();
+    bill(scaled("Cel", 2), "26.456").unwrap();
+    assert!(bill(rent(Quirk::None), "26.4").unwrap_err().to_string().contains("sources[0].decimals"));
+    scaled("Cel", 2).draft("seller").unwrap();
+    for world in [scaled("Cel", 1), scaled("K", 2)] {
+        assert!(world.draft("seller").unwrap_err().to_string().contains("\"Cel\" with 2 decimals"));
+    }
+}
