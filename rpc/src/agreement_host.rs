@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256};
 pub enum AgreementRecord {
     /// The unpublished items with their salt, and the amounts of a confidential offer.
     Items,
-    /// The bills with this Merkle root. They contain the carries, but no readings.
+    /// The bills with this Merkle root. Their only readings are those that the terms carry to the next period.
     Bills(B256),
     /// The inputs of the bills with this root, which contain the readings. They are never sent to a peer.
     Inputs(B256),
@@ -19,7 +19,14 @@ pub enum AgreementRecord {
 pub trait AgreementHost: Send + Sync {
     /// Returns the account with which this node makes statements, if it has one.
     fn agent(&self) -> Option<Address>;
-    /// Stores a record durably, before or after the offer is on chain. The caller has verified it.
+    /// Returns the most blocks that the node keeps for an open agreement, or `None` if it prunes none.
+    fn retained_blocks(&self) -> Option<u64>;
+    /// Stores the items of a draft durably. They are removed unless it is offered by the Unix second `expiry`.
+    ///
+    /// # Errors
+    /// Returns an error if the items cannot be written.
+    fn put_draft(&self, offer: B256, expiry: u64, items: &[u8]) -> Result<(), String>;
+    /// Stores a record durably. The caller has verified it.
     ///
     /// # Errors
     /// Returns an error if the record cannot be written.

@@ -5,6 +5,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::ChainSpec;
 use pervade_node::{
     NodeError,
+    agreements::needed_block,
     ledger::{Certificates, Ledger},
     observer::Observer,
     reserve,
@@ -58,6 +59,9 @@ pub struct PruneArgs {
     /// and their 256 ancestors are never deleted. This command ignores --history.chain
     #[arg(long, value_name = "N")]
     pub keep_blocks: Option<u64>,
+    /// Also delete the blocks that open agreements need. The node cannot bill them or rule on them without these
+    #[arg(long, requires = "keep_blocks")]
+    pub ignore_agreements: bool,
 }
 
 /// Runs `pervade datadir`.
@@ -175,6 +179,10 @@ fn prune(args: &PruneArgs) -> Result<(), NodeError> {
     let (spec, storage) = open(&args.data, false)?;
     // Opening the ledger first recovers any state that a crash lost.
     let ledger = Ledger::open(spec, storage)?;
+    if let Some(blocks) = args.keep_blocks.filter(|_| !args.ignore_agreements) {
+        let needed = needed_block(&args.data.datadir()?)?.map(|block| block.max(ledger.storage().first_block()));
+        check_agreements(needed, ledger.storage().head().number(), blocks)?;
+    }
     if let Some(keep) = args.keep {
         let report = ledger.storage().prune_history(keep)?;
         println!(
@@ -187,6 +195,19 @@ fn prune(args: &PruneArgs) -> Result<(), NodeError> {
         println!("blocks {} and later are kept", ledger.storage().prune_blocks(blocks)?);
     }
     Ok(())
+}
+
+/// Fails unless the latest `kept` blocks include the oldest one that agreements need.
+fn check_agreements(needed: Option<u64>, head: u64, kept: u64) -> Result<(), NodeError> {
+    let least = needed.map_or(0, |block| (head + 1).saturating_sub(block));
+    if kept >= least {
+        return Ok(());
+    }
+    let reason = format!(
+        "open agreements or offers need the latest {least} blocks; keep that many, or pass --ignore-agreements if \
+         another node settles them"
+    );
+    Err(NodeError::Setting { setting: "keep-blocks", reason })
 }
 
 /// Rebuilds the indices. After an interruption, a starting node resumes the work, while this command starts over.
@@ -228,4 +249,15 @@ fn reindex(args: &DataDirArgs) -> Result<(), NodeError> {
     ledger.sync()?;
     println!("indexed {observations} observations of {blocks} blocks, {first} to {last}");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pruning_must_keep_the_blocks_of_open_agreements() {
+        let is_allowed = |(needed, kept)| check_agreements(needed, 100, kept).is_ok();
+        assert_eq!([(Some(91), 10), (Some(91), 9), (None, 0)].map(is_allowed), [true, false, true]);
+    }
 }

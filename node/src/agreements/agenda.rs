@@ -100,10 +100,14 @@ impl Agenda {
         !self.unscanned.is_empty() || !self.mentioned.is_empty()
     }
 
+    /// Returns whether every agreement in which the node has a part has been looked for.
+    pub(super) fn is_complete(&self) -> bool {
+        self.standing.is_some() && !self.has_backlog()
+    }
+
     /// Returns the oldest block that the agent may still need.
     pub(super) fn first_block(&self) -> u64 {
-        let is_known = self.standing.is_some() && !self.has_backlog();
-        self.plans().map(|plan| plan.first_block).fold(if is_known { self.block } else { 0 }, u64::min)
+        self.plans().map(|plan| plan.first_block).fold(if self.is_complete() { self.block } else { 0 }, u64::min)
     }
 
     pub(super) fn problem(&self) -> Option<String> {
@@ -211,6 +215,13 @@ impl Agenda {
         let (member, validators) = (self.context.private.member(), self.context.validators()?);
         if self.standing.as_ref().is_none_or(|known| known.member != member || known.validators != validators) {
             let is_validator = !self.context.speakers(validators.iter().map(|it| it.account))?.is_empty();
+            if self.context.can_validate && !is_validator {
+                tracing::warn!(
+                    "this node is no validator's agent, so it cannot rule on disputed agreements; once its validator \
+                     is in the set, set --private.key and run `pervade agreement agent --rpc THIS_NODE --key \
+                     VALIDATOR_ACCOUNT_KEYSTORE`; add that account to --private.clients unless it is the member's"
+                );
+            }
             self.unscanned = 1..self.context.agreements.view(&agreementCountCall {})? + 1;
             self.standing = Some(Standing { member, validators, is_validator });
             for entry in self.entries.values_mut() {

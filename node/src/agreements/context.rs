@@ -27,6 +27,8 @@ pub(crate) struct Context {
     pub(super) private: Threads,
     /// The accounts whose keys the node has: that of `--private.key`, and that of its validator.
     pub(super) keys: Vec<Address>,
+    /// Whether the node has a consensus key or a remote signer.
+    pub(super) can_validate: bool,
     pub(super) clients: List,
     pub(super) retry_interval: Duration,
     /// The oldest block that an agreement has lacked.

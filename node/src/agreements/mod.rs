@@ -26,6 +26,7 @@ mod turns;
 pub(crate) use context::Context;
 pub(crate) use risks::describe_metrics;
 pub(crate) use run::AgentSetup;
+pub use store::needed_block;
 pub use transport::RecordRequest;
 
 type Result<T, E = pervade_rpc::AgreementError> = std::result::Result<T, E>;

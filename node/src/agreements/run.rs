@@ -20,10 +20,12 @@ use crate::{
 use alloy_primitives::Address;
 use metrics::gauge;
 use pervade_client::{Account, Secp256k1Key};
+use pervade_contracts::agreements::IAgreements::idOfCall;
 use pervade_rpc::RpcHandle;
 use pervade_storage::Storage;
 use pervade_txpool::TxPool;
 use std::{
+    io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, atomic::Ordering, mpsc},
     thread,
@@ -39,6 +41,8 @@ const PAUSE_IDLE: Duration = Duration::from_millis(500);
 const STOP_TIME_MAX: Duration = Duration::from_secs(3);
 /// The time after which an agreement gets another turn if its task has panicked.
 const PANIC_PAUSE_SECONDS: u64 = 600;
+/// The time between two searches for expired drafts.
+const DRAFTS_PAUSE: Duration = Duration::from_secs(60);
 
 /// The agent's keys, store and settings.
 pub(crate) struct AgentSetup {
@@ -50,6 +54,7 @@ pub(crate) struct AgentSetup {
     /// The number of blocks by which agreements may delay pruning.
     held_blocks_max: u64,
     prunes: bool,
+    can_validate: bool,
     /// The block of `--backfill`.
     configured_backfill: Option<u64>,
 }
@@ -71,7 +76,8 @@ impl AgentSetup {
             let reason = format!("`{client}` is not the address of an account");
             return Err(NodeError::Setting { setting: "private.clients", reason });
         }
-        let records = Arc::new(RecordStore::new(datadir.agreements(), agent.as_ref().map(Account::address)));
+        let retained = config.history.chain.map(|blocks| blocks.saturating_add(config.history.agreements));
+        let records = Arc::new(RecordStore::new(datadir.agreements(), agent.as_ref().map(Account::address), retained));
         let mut accounts = Vec::from_iter(agent);
         if let Role::Member { key: Some(key) } = role {
             accounts.push(Account::new(Secp256k1Key::new(&key.to_bytes())?, chain_id)?);
@@ -85,6 +91,7 @@ impl AgentSetup {
             block: storage.head().number(),
             held_blocks_max: config.history.agreements,
             prunes: config.history.chain.is_some(),
+            can_validate: matches!(role, Role::Member { key: Some(_) }) || config.signer().is_some(),
             configured_backfill: config.network.backfill,
         })
     }
@@ -104,6 +111,7 @@ impl AgentSetup {
             records: self.records.clone(),
             private,
             keys: self.accounts.iter().map(Account::address).collect(),
+            can_validate: self.can_validate,
             clients: self.settings.clients.clone(),
             retry_interval: self.settings.retry_interval.0,
             wanted_block: u64::MAX.into(),
@@ -113,7 +121,15 @@ impl AgentSetup {
             |account| Sender::new(account, nonce_lock.clone(), rpc.local.clone(), pool.clone(), &self.settings);
         let senders = self.accounts.iter().cloned().map(sender).collect();
         let agenda = Agenda::new(context.clone(), self.block, !self.prunes);
-        AgreementAgent { context, setup: self, senders, agenda, gauges: RiskGauges::default(), backfill: None }
+        AgreementAgent {
+            context,
+            setup: self,
+            senders,
+            agenda,
+            gauges: RiskGauges::default(),
+            backfill: None,
+            swept: None,
+        }
     }
 }
 
@@ -126,6 +142,8 @@ pub(crate) struct AgreementAgent {
     agenda: Agenda,
     gauges: RiskGauges,
     backfill: Option<JoinHandle<()>>,
+    /// The time of the last search for expired drafts.
+    swept: Option<Instant>,
 }
 
 impl AgreementAgent {
@@ -151,8 +169,9 @@ impl AgreementAgent {
             if second != unix_seconds() && private.has_started() {
                 second = unix_seconds();
                 self.maintain();
+                let unstored = self.maintain_store().err().map(|error| format!("failed to update its files: {error}"));
                 let error = self.agenda.tick(second).and(followed).err().map(|error| error.to_string());
-                let problem = error.or_else(|| unsent.clone()).or_else(|| self.agenda.problem());
+                let problem = error.or_else(|| unsent.clone()).or_else(|| self.agenda.problem()).or(unstored);
                 if let Some(error) = problem.as_ref().filter(|_| !was_failing) {
                     tracing::warn!(%error, "the agent cannot settle agreements; retrying");
                 }
@@ -180,6 +199,22 @@ impl AgreementAgent {
             problem = self.context.private.wait(sender.send(actions, time)).flatten().or(problem);
         }
         problem
+    }
+
+    /// Removes expired drafts, and notes which blocks `pervade datadir prune` must keep.
+    fn maintain_store(&mut self) -> io::Result<()> {
+        let Context { ledger, agreements, records, .. } = &*self.context;
+        if self.swept.is_none_or(|time| time.elapsed() >= DRAFTS_PAUSE) {
+            self.swept = Some(Instant::now());
+            records.remove_drafts(ledger.storage().head().header().timestamp, |hash| {
+                let id = agreements.view(&idOfCall { offerHash: hash });
+                id.map(|id| id != 0).map_err(|error| io::Error::other(error.to_string()))
+            })?;
+        }
+        if self.agenda.is_complete() {
+            records.set_needed_block(self.agenda.plans().map(|plan| plan.first_block).min())?;
+        }
+        Ok(())
     }
 
     /// Updates the metrics and the hold on pruning, and starts a backfill if an agreement needs one.

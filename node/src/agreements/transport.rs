@@ -83,12 +83,15 @@ impl Context {
     }
 
     fn page(&self, peer: NodeId, request: &RecordRequest) -> Option<Vec<u8>> {
-        let agreement = self.agreements.get(request.agreement).ok()?;
-        if !agreement.offer.is_public() {
-            self.nodes_of(&recipients(&agreement, request.bills)).ok().filter(|nodes| nodes.contains(&peer))?;
+        let offer = self.agreements.offer(request.agreement).ok()?;
+        if !offer.is_public() {
+            let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
+            // Reading the history is expensive, so an outsider must not be able to cause it.
+            admit(&[offer.supplier, offer.customer, offer.arbiter, offer.referee])?;
+            admit(&recipients(&self.agreements.get(request.agreement).ok()?, request.bills))?;
         }
         let length = PAGE_BYTES as u64;
-        self.records.read(agreement.hash, request.record(), u64::from(request.page) * length, length).ok()
+        self.records.read(offer.offer_hash(), request.record(), u64::from(request.page) * length, length).ok()
     }
 
     /// Asks the nodes that may have a record until one delivers it. It is no error if none does.

@@ -40,6 +40,11 @@ impl Threads {
         (Some(node) != self.service.identity.node).then(|| self.request(node, request).ok()).flatten()
     }
 
+    /// Returns whether the node fetches nothing of a stream because its owner has reached the quota.
+    pub(crate) fn is_over_quota(&self, id: B256) -> bool {
+        self.service.report().over_quota.contains(&id)
+    }
+
     /// Returns whether the node has been able to fetch a stream for `time`, and has asked in vain for `batches` and for
     /// all others up to a block that it lacks. A full quota or disk is the node's own fault, and does not count.
     pub(crate) fn has_tried(&self, id: B256, batches: &[u64], block: u64, time: Duration) -> bool {

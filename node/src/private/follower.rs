@@ -291,7 +291,9 @@ impl Follower {
         gauge!("pervade_private_missing_batches").set(missing as f64);
         gauge!("pervade_private_missing_seconds").set(missing_seconds as f64);
         gauge!("pervade_private_store_bytes").set(bytes as f64);
-        self.service.publish(progress, Report { streams, has_caught_up: self.has_caught_up, problem });
+        let over_quota =
+            self.streams.iter().filter(|(_, it)| self.full.contains(&it.owner())).map(|(id, _)| *id).collect();
+        self.service.publish(progress, Report { streams, over_quota, has_caught_up: self.has_caught_up, problem });
         Ok(())
     }
 

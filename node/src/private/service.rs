@@ -21,7 +21,10 @@ use pervade_contracts::private::PrivateStream;
 use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
 use pervade_rpc::{MessageDates, PrivateProgress, PrivateStreams};
 use pervade_storage::Storage;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::sync::watch;
 
 /// The number of devices that are read from the store at once.
@@ -31,6 +34,8 @@ const DEVICES_PER_PAGE: usize = 1_024;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Report {
     pub(super) streams: BTreeMap<B256, StreamReport>,
+    /// The streams whose owners have reached their quota.
+    pub(super) over_quota: BTreeSet<B256>,
     /// Whether the node has caught up with the chain since it started. A stream may still have tombstones to apply.
     pub(super) has_caught_up: bool,
     /// The reason why the store cannot be updated.
@@ -185,7 +190,8 @@ impl PrivateService {
         let (stream, member) = (head.state.stream(id)?.ok_or_else(|| unknown(id))?, self.progress.borrow().member);
         let is_owner = member == Some(stream.member);
         let definition = registered_definition(&self.store, id, &stream)?.filter(|_| is_owner);
-        let readers = head.state.readers(id)?.into_iter().filter(|reader| reader.from_time < reader.to_time);
+        let readers = self.readers.get(head, id, &stream)?;
+        let readers = readers.iter().filter(|reader| reader.from_time < reader.to_time);
         let readers = readers.map(|reader| PrivateReader {
             member: reader.member,
             device: tag(reader.device),

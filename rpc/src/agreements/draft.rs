@@ -9,7 +9,7 @@ use super::{
     registry::Registry,
     review::{base_fee, examine, signing, validators},
 };
-use crate::{AgreementRecord, RpcError, api::Api, params::Arguments};
+use crate::{RpcError, api::Api, params::Arguments};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_billing::{
     Carry, Period, Terms,
@@ -80,6 +80,7 @@ pub(super) fn draft(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementRev
         both.map_err(|error| invalid(format!("invoice.{error}")))?;
     }
     let mut draft = Draft::new(&registry, &file, &terms, &currency(api, &file)?)?;
+    draft.disclose(&file, registry.prove_devices(&draft.offer)?)?;
     let encoded = draft.seal(&registry, &file, account, B256::new(rand::random()))?;
     let Draft { mut offer, annex } = draft;
     if !offer.is_public() && !registry.has_private_role {
@@ -95,7 +96,7 @@ pub(super) fn draft(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementRev
     }
     if !offer.is_public() {
         let host = api.context.agreements.as_ref().ok_or(RpcError::NotReader)?;
-        host.put(offer.offer_hash(), AgreementRecord::Items, &encoded).map_err(invalid)?;
+        host.put_draft(offer.offer_hash(), offer.timing.expiry, &encoded).map_err(invalid)?;
     }
     let mut parts = encoded[..offer.annexBytes as usize].chunks(ANNEX_PART_BYTES).map(Bytes::copy_from_slice);
     let first = parts.next().unwrap_or_default();

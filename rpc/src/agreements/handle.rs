@@ -5,8 +5,9 @@ use super::{
     decided::{History, parse_bills},
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::Billed,
-    logs::Lookup,
+    logs::{Lookup, header},
     record::{Head, contract, terms},
+    retention,
 };
 use crate::{AgreementRecord, api::Api};
 use alloy_primitives::Bytes;
@@ -83,6 +84,13 @@ impl Agreements {
     /// Returns an agreement's annex, which has been checked against its offer.
     pub fn annex(&self, agreement: &Agreement) -> Result<Arc<Annex>> {
         agreement.annex_by(&self.0, true, Deadline(None))
+    }
+
+    /// Returns a warning if the node may prune an agreement's blocks before it ends.
+    pub fn retention_warning(&self, agreement: &Agreement) -> Option<String> {
+        let offered_at =
+            header(self.0.storage(), agreement.state.offeredBlock).map_or(agreement.time, |it| it.timestamp);
+        retention::warning(&self.0, &agreement.offer.timing, offered_at)
     }
 
     /// Verifies a record from a peer, and stores it.

@@ -30,6 +30,7 @@ mod proof;
 mod public;
 mod record;
 mod registry;
+mod retention;
 mod review;
 mod sources;
 mod successors;

@@ -7,6 +7,7 @@ use super::{
     names::currency_of,
     record::{Head, contract, ids_of_customer, terms},
     registry::Registry,
+    retention,
 };
 use crate::{api::Api, params::Arguments};
 use alloy_primitives::{Address, U256};
@@ -78,6 +79,7 @@ pub(super) fn examine(
     overrides: &[String],
 ) -> Result<AgreementReview> {
     let api = registry.api;
+    registry.learn_devices(offer, annex);
     let offered = agreement.map(|it| header(api.storage(), it.state.offeredBlock)).transpose()?;
     let others = if account == offer.customer { concurrent(registry, offer, agreement) } else { Ok(Vec::new()) };
     let others = match others {
@@ -94,7 +96,12 @@ pub(super) fn examine(
         validators: &validators(api)?,
         concurrent: others.as_deref(),
     };
-    Ok(review::review(registry, proposal, account, overrides)?)
+    let warning = retention::warning(api, &offer.timing, proposal.offered_at);
+    let mut review = review::review(registry, proposal, account, overrides)?;
+    if let Some(warning) = warning {
+        retention::add_finding(&mut review, warning, overrides);
+    }
+    Ok(review)
 }
 
 /// Returns the other agreements that the customer has signed for some of an offer's time.
@@ -112,9 +119,11 @@ fn concurrent(registry: &Registry<'_>, offer: &Offer, own: Option<&Agreement>) -
         if !overlaps || other.state.customerPeriods == 0 || other.status() == AgreementStatus::Declined {
             continue;
         }
+        if has_ended || other.state.successors > 0 {
+            other = other.with_history(&head, deadline)?;
+        }
         if has_ended {
             // After an early arrival, the truck is free for its next load.
-            other = other.with_history(&head, deadline)?;
             let decided = other.record(last)?.decided.as_ref().map(|it| header(api.storage(), it.block)).transpose()?;
             if decided.is_some_and(|it| it.timestamp <= times[0]) {
                 continue;
@@ -125,7 +134,8 @@ fn concurrent(registry: &Registry<'_>, offer: &Offer, own: Option<&Agreement>) -
         if bytes > CONCURRENT_BYTES_MAX {
             return Err(AgreementError::Timeout);
         }
-        found.push(Concurrent { id, offer: other.offer, annex });
+        let successors = other.successors.into_iter().map(|it| it.event.next).collect();
+        found.push(Concurrent { id, offer: other.offer, annex, successors });
     }
     Ok(found)
 }

@@ -151,7 +151,9 @@ impl PrivateView<'_> {
         for device in devices.chain(scan.selection.devices.is_empty().then_some(None)) {
             let mut start_ms = 0;
             for reader in readers.iter().filter(|reader| reader.device.is_zero() || Some(reader.device) == device) {
-                gaps.push(gap(GapReason::NotReader, device, start_ms..reader.from_time.saturating_mul(1_000)));
+                // Thousands of holds can overlap, and must not each take memory for every device.
+                let before = start_ms..reader.from_time.saturating_mul(1_000);
+                gaps.extend((!before.is_empty()).then(|| gap(GapReason::NotReader, device, before)));
                 start_ms = start_ms.max(reader.to_time.saturating_mul(1_000));
             }
             gaps.push(gap(GapReason::NotReader, device, start_ms..u64::MAX));

@@ -15,6 +15,9 @@ use pervade_contracts::{
 use pervade_node::NodeError;
 use serde_json::json;
 
+const KEPT_BY_AGREEMENTS: &str =
+    "the bills of agreements, with their totals, each counter's last billed reading, and what custom terms put there";
+
 /// Arguments of `pervade private erase`.
 #[derive(Debug, Args)]
 pub struct EraseArgs {
@@ -84,6 +87,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
     let scope = args.device.as_deref().unwrap_or("the whole stream");
     print_field("erases", &format!("the readings of {scope}, {}", describe_days(call.firstDay, call.lastDay)));
     print_field("keeps", "messages not committed yet, backups, exports, and copies that a reader has made");
+    print_field("keeps", KEPT_BY_AGREEMENTS);
     let warning = "a broker may hold copies for an earlier topic or gateway of the stream, which are published if it \
                    returns there; delete those sessions or queues at the broker";
     print_field("warning", warning);
@@ -108,6 +112,7 @@ pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), NodeError>
     if args.days != 0 && (current == 0 || args.days < current) {
         let first_kept = format_day(day_of(now()).saturating_sub(args.days));
         print_field("erases", &format!("the readings before {first_kept} UTC, and one more day every day"));
+        print_field("keeps", KEPT_BY_AGREEMENTS);
         confirm("Erase them? This cannot be undone.", args.yes)?;
     }
     account.send(THINGS_ADDRESS, &call).await?;

@@ -302,7 +302,7 @@ impl Store {
     ) -> Result<usize, Error> {
         let tags: BTreeSet<_> = Contents::decode(stream, bytes)?.evidence.proofs.into_keys().collect();
         let scope = if tags.is_empty() { Scope::Whole } else { Scope::Devices(tags) };
-        let (kind, mut contents, _) = self.verified(stream, commitment, &scope, &Access::default(), bytes)?;
+        let (kind, mut contents) = self.verified(stream, commitment, &scope, &Access::default(), bytes)?;
         if kind == Kind::Scoped {
             // A peer could fill the disk by proving that made-up devices are absent.
             let present: BTreeSet<_> = contents.entries.iter().map(|entry| entry.device.tag).collect();
@@ -326,23 +326,8 @@ impl Store {
         access: &Access,
         bytes: &[u8],
     ) -> Result<usize, Error> {
-        let (kind, contents, _) = self.verified(stream, commitment, scope, access, bytes)?;
+        let (kind, contents) = self.verified(stream, commitment, scope, access, bytes)?;
         self.stream_or_create(stream)?.add(commitment, kind, self.with_verdicts(contents))
-    }
-
-    /// Like [`Self::import`], but returns the messages that `access` allows and writes nothing.
-    pub fn inspect(
-        &self,
-        stream: B256,
-        commitment: &Commitment,
-        scope: &Scope,
-        access: &Access,
-        bytes: &[u8],
-    ) -> Result<Vec<StoredMessage>, Error> {
-        let (_, mut contents, erasure) = self.verified(stream, commitment, scope, access, bytes)?;
-        contents.hide(|tag, dated| erasure.covers(tag, dated.span) || !access.allows(tag, dated.span));
-        let entries = contents.entries.into_iter();
-        Ok(entries.flat_map(|entry| query::describe(*commitment, &entry.device, entry.messages.list)).collect())
     }
 
     fn verified(
@@ -352,7 +337,7 @@ impl Store {
         scope: &Scope,
         access: &Access,
         bytes: &[u8],
-    ) -> Result<(Kind, Contents, Erasure), Error> {
+    ) -> Result<(Kind, Contents), Error> {
         scope.check()?;
         let contents = Contents::decode(stream, bytes)?;
         contents.verify(&commitment.header, scope)?;
@@ -368,7 +353,7 @@ impl Store {
             Scope::Whole if evidence.withheld(&erasure).next().is_some() => Kind::Redacted,
             Scope::Whole => Kind::Whole,
         };
-        Ok((kind, contents, erasure))
+        Ok((kind, contents))
     }
 
     /// Returns the batches that are held. It does not read from disk.

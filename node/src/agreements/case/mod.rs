@@ -40,6 +40,7 @@ const BACKFILL_STEP_BLOCKS: u64 = 16_384;
 pub(super) struct Memory {
     billing: Billing,
     failures: u32,
+    has_checked_retention: bool,
     /// The number of decided periods, and the time at which the agent first saw it.
     progress: Option<(u16, u64)>,
     /// The record that the next turn fetches.
@@ -156,6 +157,11 @@ impl Case<'_> {
         }
         self.fetch_wanted()?;
         if phase == Phase::Active {
+            if !std::mem::replace(&mut self.task.memory.has_checked_retention, true)
+                && let Some(problem) = context.agreements.retention_warning(agreement)
+            {
+                tracing::warn!(agreement = agreement.id, %problem, "an agreement can outlast the node's blocks");
+            }
             self.examine_periods(is_party)?;
         }
         self.plan.is_over = phase == Phase::Ended;

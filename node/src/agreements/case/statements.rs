@@ -4,7 +4,7 @@ use crate::{
     agreements::{
         Result,
         context::Speaker,
-        policy::{OpenPeriod, Summary, has_waited_for_batches},
+        policy::{OpenPeriod, Summary, has_waited_for_batches, has_waited_for_quota},
         risks::Risk,
     },
     sender::{Priority, Subject},
@@ -64,6 +64,8 @@ pub(super) struct Billing {
     lacking: Option<(usize, Instant)>,
     /// The time at which it first lacked any.
     first_lacked: Option<Instant>,
+    /// The time at which a full quota first kept the node from fetching them.
+    first_blocked: Option<Instant>,
     timeouts: u32,
 }
 
@@ -190,7 +192,17 @@ impl Case<'_> {
             result = self.evaluate(&snapshot, EvaluationOptions::default());
         }
         if let Err(AgreementError::NoBatches { stream, batches, .. }) = &result {
+            let is_blocked = self.streams().into_iter().any(|id| self.context.private.is_over_quota(id));
             let billing = &mut self.task.memory.billing;
+            if is_blocked && billing.first_blocked.is_none() {
+                billing.first_blocked = Some(Instant::now());
+                tracing::error!(
+                    agreement = agreement.id,
+                    "cannot fetch an agreement's readings; raise --private.owner-quota, or a party makes no \
+                     statement, and an arbiter may rule without them after four days"
+                );
+            }
+            let blocked = billing.first_blocked.map(|time| time.elapsed()).unwrap_or_default();
             let unchanged = billing.lacking.filter(|(count, _)| *count == batches.len());
             let (_, since) = *billing.lacking.insert(unchanged.unwrap_or_else(|| (batches.len(), Instant::now())));
             let total = billing.first_lacked.get_or_insert(since).elapsed();
@@ -198,7 +210,10 @@ impl Case<'_> {
             // The deadline can have passed during an outage of this node, so the node must also have tried itself.
             let (private, time) =
                 (&self.context.private, Duration::from_secs(agreement.offer.timing.responseSeconds.into()));
-            let has_tried = |id| private.has_tried(id, if id == *stream { batches } else { &[] }, closed_block, time);
+            let has_tried = |id| {
+                private.has_tried(id, if id == *stream { batches } else { &[] }, closed_block, time)
+                    || (has_waited_for_quota(blocked, time) && private.is_over_quota(id))
+            };
             if may_give_up
                 && has_waited_for_batches(since.elapsed(), total, time)
                 && self.streams().into_iter().all(has_tried)

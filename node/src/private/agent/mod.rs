@@ -203,7 +203,7 @@ impl Round<'_> {
         if challenges.is_empty() && report.failed.is_empty() {
             return Ok(());
         }
-        let readers = self.head.state.readers(id)?;
+        let readers = service.readers.get(&mut self.head, id, stream)?;
         let mut open = Vec::new();
         for challenge in challenges {
             let header = self.head.batch(id, challenge.batch)?;

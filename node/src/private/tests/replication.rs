@@ -395,11 +395,13 @@ fn reader_stops_fetching_at_the_quota_of_an_owner() {
         network.sync(&reader, &[&owner]);
     }
     assert_eq!((reader.status().held, reader.status().missing), (2, 1));
+    assert_eq!(reader.service.report().over_quota.len(), 1);
     drop(reader);
     for node in [network.node_with(READER, 0, with_quota(2)), network.node_with(OWNER, 1, with_quota(0))] {
         network.sync(&node, &[&owner]);
         assert_eq!(node.status().held, 3);
     }
+    assert!(owner.service.report().over_quota.is_empty());
 }
 
 #[test]

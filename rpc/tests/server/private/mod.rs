@@ -118,6 +118,12 @@ impl AgreementHost for Records {
     fn agent(&self) -> Option<Address> {
         Some(signer().address())
     }
+    fn retained_blocks(&self) -> Option<u64> {
+        None
+    }
+    fn put_draft(&self, offer: B256, _: u64, items: &[u8]) -> Result<(), String> {
+        self.put(offer, AgreementRecord::Items, items)
+    }
     fn put(&self, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<(), String> {
         self.0.lock().insert((offer, record), bytes.to_vec());
         Ok(())

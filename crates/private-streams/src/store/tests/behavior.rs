@@ -144,7 +144,7 @@ fn recorded_tombstones_hide_messages_during_another_erasure_and_after_a_restart(
         export(&store)
     };
     assert_eq!((store.recorded_tombstones(stream), store.tombstone_count(stream)), (2, 0));
-    assert_eq!(reader.inspect(stream, &batch, &Scope::Whole, &Access::all(), &masked).unwrap().len(), 1);
+    assert_eq!(reader.import(stream, &batch, &Scope::Whole, &Access::all(), &masked).unwrap(), 1);
 
     drop(store);
     let store = Store::open(directory.path()).unwrap();
@@ -188,7 +188,7 @@ fn recording_tombstones_early_keeps_the_trie_value_of_a_partly_erased_device() {
     store.record_tombstone(stream, 1, &other).unwrap();
     store.apply_tombstone(stream, 2, &Tombstone { first_day: 0, ..partial }).unwrap();
     let bytes = store.export(stream, 1, &Scope::Whole, &Access::all()).unwrap().unwrap();
-    assert_eq!(store.inspect(stream, &batch, &Scope::Whole, &Access::all(), &bytes).unwrap(), []);
+    assert_eq!(store.import(stream, &batch, &Scope::Whole, &Access::all(), &bytes).unwrap(), 0);
 }
 
 #[test]

@@ -44,6 +44,23 @@ async fn prepared_steps_take_an_escrow_from_the_offer_to_the_withdrawal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_advance_that_the_escrow_cannot_return_is_reported() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(PUBLIC, &[SIGNING], |offer| offer.money.currency = Default::default()).await;
+    market.wait_until(61);
+    market.deliver(SIGNING, [0, 1, 3]).await;
+    let mut evaluation = market.evaluate(id, Default::default()).unwrap();
+    for (due, held) in [(50, 1), (43, 0)] {
+        let statement = &mut evaluation.statement;
+        (statement.amounts[0].due, statement.amounts[0].held) = (due, held);
+        statement.isHeld = held > 0;
+        market.state(id, &evaluation).await;
+    }
+    let text = market.details(id, &reader_key()).await.next_step;
+    assert!(text.contains("could not pay 0.000000000000000007 ether to reader"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn lists_find_agreements_by_account_and_device() {
     let mut market = Market::new(OWNER, FUTURE).await;
     for (path, device) in [(PUBLIC, 1), (PRIVATE, 1), (PRIVATE, SIGNING), (PUBLIC, SIGNING)] {
@@ -81,7 +98,7 @@ async fn successor_counts_once_both_parties_approve_it() {
         market.take(&signer(), json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
         assert_eq!(market.amounts(id), (6, 0));
         let label = market.take(&reader_key(), json!({"kind": "succeed", "agreement": id})).await;
-        assert!(label.contains("it needs no signature") && !label.contains("mapping"), "{label}");
+        assert!(label.contains("it needs no signature") && !label.contains("its mapping is"), "{label}");
         assert_eq!(market.amounts(id), (1 + 2 + 5, 100));
     }
 }

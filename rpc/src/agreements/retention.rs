@@ -1,0 +1,65 @@
+//! Compares the length of an agreement with the time for which the node keeps blocks.
+use crate::api::Api;
+use pervade_contracts::agreements::IAgreements::Timing;
+use pervade_rpc_types::{AgreementReview, FindingSeverity, ReviewFinding};
+
+const CODE: &str = "short-retention";
+
+/// Returns a warning if the node may prune blocks that an offer from the Unix second `offered_at` still needs.
+pub(super) fn warning(api: &Api, timing: &Timing, offered_at: u64) -> Option<String> {
+    let kept = api.context.agreements.as_ref()?.retained_blocks()?;
+    let needed = needed_blocks(timing, offered_at, api.spec().pervade()?.block_period_ms)?;
+    let lacking = needed.saturating_sub(kept);
+    (lacking > 0).then(|| {
+        format!(
+            "The agreement can last for {needed} blocks, but this node keeps at most {kept}, and cannot bill it after \
+             that. Raise --history.agreements by at least {lacking}, or remove --history.chain."
+        )
+    })
+}
+
+/// Returns the blocks of a busy chain from the offer or the first reading until the last deadline.
+fn needed_blocks(timing: &Timing, offered_at: u64, block_period_ms: u64) -> Option<u64> {
+    let first = timing.boundaries.first()?.saturating_sub(timing.marginSeconds.into()).min(offered_at);
+    // A response time passes before the waiting time, after it, and in a dispute.
+    let deadlines =
+        3 * u64::from(timing.responseSeconds) + u64::from(timing.waitingSeconds) + u64::from(timing.rulingSeconds);
+    let last = offered_at.max(*timing.boundaries.last()?).saturating_add(deadlines);
+    Some((last - first).saturating_mul(1_000).div_ceil(block_period_ms.max(1)))
+}
+
+/// Adds the warning to a review, as a finding that needs an override.
+pub(super) fn add_finding(review: &mut AgreementReview, message: String, overrides: &[String]) {
+    let is_overridden = overrides.iter().any(|code| code == CODE);
+    let index = review.findings.partition_point(|it| it.severity == FindingSeverity::Error);
+    let finding = ReviewFinding { code: CODE.into(), severity: FindingSeverity::Override, message, is_overridden };
+    review.findings.insert(index, finding);
+    review.is_approved &= is_overridden;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocks_are_needed_from_the_offer_or_the_margin_until_the_last_deadline() {
+        let timing = Timing {
+            expiry: 0,
+            boundaries: vec![1_000, 2_000, 3_000],
+            marginSeconds: 100,
+            waitingSeconds: 20,
+            responseSeconds: 10,
+            rulingSeconds: 50,
+        };
+        assert_eq!([0, 1_500, 4_000].map(|time| needed_blocks(&timing, time, 500).unwrap()), [6_200, 4_400, 6_400]);
+    }
+
+    #[test]
+    fn a_short_retention_needs_its_override() {
+        for (code, is_approved) in [("past-start", false), ("short-retention", true)] {
+            let mut review = AgreementReview { is_approved: true, ..AgreementReview::default() };
+            add_finding(&mut review, String::new(), &[code.into()]);
+            assert_eq!((review.is_approved, review.findings.len()), (is_approved, 1));
+        }
+    }
+}
