@@ -16,7 +16,7 @@ use pervade_p2p::load_or_create_node_key;
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
@@ -134,7 +134,9 @@ impl Testnet {
             write_new(&node_dir.join(GENESIS_FILE), &genesis, 0o644)?;
             dirs.push(ValidatorDir { dir: node_dir, account: signer.address() });
         }
-        write_new(&dir.join("compose.yaml"), compose_yaml(plan.validators).as_bytes(), 0o644)?;
+        let first = validator_dir(dir, 0);
+        let owner = first.metadata().map_err(NodeError::file("read", &first))?;
+        write_new(&dir.join("compose.yaml"), compose_yaml(plan, owner.uid(), owner.gid()).as_bytes(), 0o644)?;
         // Write this file last, because its presence marks the network as complete.
         write_new(&dir.join(GENESIS_FILE), &genesis, 0o644)?;
         Ok(Self { dir: dir.to_owned(), spec, validators: dirs })

@@ -206,25 +206,29 @@ allow-unprotected-txs = true
     )
 }
 
-/// Renders a Docker Compose file for the whole network. It mounts the host's binary, so no image has to be built.
-pub(super) fn compose_yaml(validators: usize) -> String {
+/// Renders a Docker Compose file for the whole network. The nodes run as the user and group that own their keys.
+pub(super) fn compose_yaml(plan: &TestnetPlan, user: u32, group: u32) -> String {
     let mut text = String::from(
-        "# Run the whole network with `docker compose up`. PERVADE is the path of a binary that runs on Debian 12.
+        "# Run the whole network with `docker compose up`. PERVADE_IMAGE names the image built from deploy/Dockerfile.
 services:
 ",
     );
-    for index in 0..validators {
+    for index in 0..plan.validators {
+        let metrics_port = plan.endpoints(index).metrics_port;
         text.push_str(&format!(
             "  node{index}:
-    image: debian:12-slim
+    image: ${{PERVADE_IMAGE:-pervade}}
+    user: \"{user}:{group}\"
     network_mode: host
     working_dir: /node
-    command: /usr/local/bin/pervade node --config node.toml
+    command: node --config node.toml
+    environment:
+      PERVADE_DATADIR: {DATA_DIR}
+      PERVADE_METRICS: 127.0.0.1:{metrics_port}
     restart: on-failure
     stop_grace_period: 60s
     volumes:
       - ./node{index}:/node
-      - ${{PERVADE:-/usr/local/bin/pervade}}:/usr/local/bin/pervade:ro
 "
         ));
     }

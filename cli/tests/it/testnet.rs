@@ -142,6 +142,7 @@ fn init_prints_summary_and_writes_files() {
     );
     let compose = fs::read_to_string(dir.path().join("network/compose.yaml")).unwrap();
     assert!(compose.contains("  node1:") && !compose.contains("  node2:"));
+    assert_eq!(compose.matches("image: ${PERVADE_IMAGE:-pervade}").count(), 2);
     let again = run(dir.path(), &["testnet", "init", "--dir", "network"]);
     assert_eq!(again.status.code(), Some(1));
     // `devnet` does not resume a network of a different size.
