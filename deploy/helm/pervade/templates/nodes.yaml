@@ -1,0 +1,20 @@
+{{- $nodes := dict "validator" .Values.validator }}
+{{- if .Values.second.secret }}
+  {{- if eq .Values.second.secret .Values.validator.secret }}
+    {{- fail "second.secret would run the validator's key twice; use the files from `pervade member second-node`" }}
+  {{- end }}
+  {{- $_ := set $nodes "second" .Values.second }}
+{{- end }}
+
+{{- range $name, $values := $nodes }}
+  {{- $p2p := $values.ports.p2p }}
+  {{- $rpc := toString $values.ports.rpc }}
+  {{- $command := list "pervade" "node" "--config" "node.toml" "--port" (toString $p2p) }}
+  {{- $command = concat $command (list "--http.addr" "0.0.0.0" "--http.port" $rpc "--ws.addr" "0.0.0.0" "--ws.port" $rpc) }}
+  {{- /* Every request needs a key, so the node can accept all the names that a Service has. */}}
+  {{- $command = concat $command (list "--rpc.auth" "--http.vhosts" "*") }}
+  {{- include "pervade.workload" (dict "root" $ "name" $name "values" $values "command" $command) }}
+
+  {{- $ports := list (dict "name" "tcp" "port" $p2p "protocol" "TCP") (dict "name" "quic" "port" $p2p "protocol" "UDP") }}
+  {{- include "pervade.externalService" (dict "root" $ "name" $name "values" $values "suffix" "p2p" "ports" $ports) }}
+{{- end }}
