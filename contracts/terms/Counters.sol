@@ -121,11 +121,13 @@ library Counters {
     }
 
     /// @dev Returns whether the readings that a span passes over keep counting after a single break. A meter does that if a power cut
-    /// returns it to a saved value, but so does a gateway that repeats old values.
+    /// returns it to a saved value, but so does a gateway that repeats old values. After a silence, one lower value is enough.
     function _mayHaveFallen(Counter memory counter, Reading[] memory series, uint256 from, uint256 to) private pure returns (bool) {
         uint256 breaks;
         for (uint256 i = from; i < to; i++) if (!_follows(counter, series[i], series[i + 1])) breaks++;
-        return breaks == 1 && series[from + 1].value() != series[to - 1].value();
+        (Reading last, Reading next) = (series[from], series[from + 1]);
+        bool returnsLower = next.time() - last.time() > counter.maxStepSeconds && next.value() > 0 && next.value() < last.value() - counter.resolution;
+        return breaks == 1 && (returnsLower || next.value() != series[to - 1].value());
     }
 
     function _trace(Counter memory counter, Reading[] memory series, int256[] memory links, uint256 last) private pure returns (Reading[] memory path) {

@@ -66,7 +66,7 @@ library Usages {
     }
 
     /// @notice Returns the sum of each increase times its price, and the estimated increase. An increase across a gap can have any of
-    /// the prices in the gap. The tariff must reach the end of the usage.
+    /// the prices in the gap, as far as the counter's limit allows. The tariff must reach the end of the usage.
     function cost(Usage memory usage, Window[] memory tariff) internal pure returns (Range memory, int256) {
         Tally memory tally;
         tally.tariff = tariff;
@@ -155,8 +155,24 @@ library Usages {
             return;
         }
         bool isGap = first.hasGapUntil(second, usage.counter.maxStepSeconds) || first.has(Readings.CONFLICT);
-        if (isGap) _addExtremes(tally, Math.min(to, usage.to), increase, isCut);
+        if (isGap) _addExtremes(tally, Math.min(to, usage.to), _addForced(usage, tally, from, to, increase), isCut);
         _spread(usage, tally, from, to, increase, isGap);
+    }
+
+    /// @dev Gives each window of a gap the part of the increase that the rest of the gap has no room for. Returns what remains.
+    function _addForced(Usage memory usage, Tally memory tally, int256 from, int256 to, int256 increase) private pure returns (int256 rest) {
+        rest = increase;
+        int256 length = to - from;
+        (from, to) = (Math.max(from, usage.from), Math.min(to, usage.to));
+        for (uint256 i = tally.window; from < to; i++) {
+            Window memory window = tally.tariff[i];
+            int256 forced = usage.counter.limit(length + from - Math.min(window.end, to));
+            (forced, from) = (increase - forced, window.end);
+            if (forced <= 0) continue;
+            tally.cost.least += forced * window.low;
+            tally.cost.most += forced * window.high;
+            rest -= forced;
+        }
     }
 
     /// @dev Divides an increase among its windows. Rounding the running sum makes the shares of windows and periods add up.

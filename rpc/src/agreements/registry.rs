@@ -18,17 +18,18 @@ use crate::{
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_billing::{
     Carry, Period, Terms,
-    offer::{Chain, Device, MappingDocument, OfferError, Report},
+    offer::{Chain, Description, Device, MappingDocument, OfferError, Report},
     series::{Series, Window},
 };
 use pervade_contracts::{
     IGovernance, ISemantics,
     IThings::{KeyType, TrustLevel},
     addresses::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS},
-    agreements::{Annex, Item, Offer, Source},
+    agreements::{Annex, Item, Offer, STREAMS_MAX, Source},
     fleet::instance_name,
 };
 use pervade_private_streams::Definition;
+use pervade_rpc_types::ProvedDevice;
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::SystemTime};
 
 /// The number of a device's newest values that are examined.
@@ -78,14 +79,55 @@ pub(super) struct Registry<'a> {
     mappings: Cache<B256, Option<Rc<MappingDocument>>>,
     /// The private devices that the call has found by their IDs. The store knows a tag only after its first message.
     found: Cache<B256, pervade_private_streams::Device>,
+    /// The IDs that the offer under review proves, by stream and tag.
+    proved: Cache<(B256, B256), String>,
+}
+
+/// Derives a tag from each claim in each stream. A false claim gives a tag that no source has.
+fn proved_ids(streams: impl Iterator<Item = B256>, claims: &[ProvedDevice]) -> BTreeMap<(B256, B256), String> {
+    let mut ids = BTreeMap::new();
+    for stream in streams {
+        for ProvedDevice { id, salt, owner, key } in claims.iter().take(STREAMS_MAX) {
+            let device = pervade_private_streams::Device::derive(stream, *owner, id.clone(), *salt, key.as_deref());
+            ids.extend(device.ok().map(|it| ((stream, it.tag), it.id)));
+        }
+    }
+    ids
 }
 
 impl<'a> Registry<'a> {
     pub(super) fn new(api: &'a Api, has_private_role: bool) -> Self {
-        let (names, members, things, definitions, mappings, found) = Default::default();
+        let (names, members, things, definitions, mappings, found, proved) = Default::default();
         let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let (now, deadline) = (clock.max(api.storage().head().header().timestamp), Deadline::of_call(api));
-        Self { api, has_private_role, deadline, now, names, members, things, definitions, mappings, found }
+        Self { api, has_private_role, deadline, now, names, members, things, definitions, mappings, found, proved }
+    }
+
+    /// Returns what proves the IDs of the private devices that an offer shares one by one.
+    pub(super) fn prove_devices(&self, offer: &Offer) -> Result<Vec<ProvedDevice>> {
+        let mut all = Vec::new();
+        for shared in &offer.streams {
+            let name = if shared.device.is_zero() { shared.stream } else { shared.device };
+            if let Some(it) = self.private_device(shared.stream, name)? {
+                let key = it.key.map(|key| key.to_text());
+                all.push(ProvedDevice { id: it.id, salt: it.salt, owner: it.owner, key });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Learns the IDs of private devices from an offer.
+    pub(super) fn learn_devices(&self, offer: &Offer, annex: &Annex) {
+        let claims = Description::parse(annex.details.as_bytes()).devices;
+        self.proved.replace(proved_ids(offer.streams.iter().map(|it| it.stream), &claims));
+    }
+
+    /// Returns the texts among the newest values of a source's device.
+    pub(super) fn recent_texts(&self, source: &Source) -> Result<Vec<String>> {
+        let (api, has_role) = (self.api, self.has_private_role);
+        let thing = find_thing(api, &api.storage().latest_view(), device_of(source), has_role)?;
+        let (found, _) = thing.and_then(|it| recent(api, has_role, &it, REPORTS_MAX).ok()).unwrap_or_default();
+        Ok(found.iter().filter_map(|it| std::str::from_utf8(&it.record.data).ok()).map(str::to_owned).collect())
     }
 
     fn private(&self) -> Option<PrivateView<'a>> {
@@ -131,6 +173,7 @@ impl<'a> Registry<'a> {
                 tag: B256::ZERO,
                 fleet: it.fleet,
                 id: (!it.private).then_some(it.id),
+                proved_id: None,
                 is_private: it.private,
                 owner: it.owner,
                 gateways: it.gateways,
@@ -153,18 +196,25 @@ impl<'a> Registry<'a> {
     fn device_in(&self, thing: B256, name: B256) -> Result<Option<Device>> {
         let Some(mut device) = self.thing(thing)?.filter(|it| it.is_private || name == thing) else { return Ok(None) };
         device.tag = if name == thing { B256::ZERO } else { name };
-        let Some(view) = self.private().filter(|it| device.is_private && !it.progress.erasing.contains(&thing)) else {
+        if !device.is_private {
             return Ok(Some(device));
-        };
-        let known = match self.definition(thing)?.filter(|it| !it.is_fleet && name == thing) {
-            Some(definition) => Some(view.store().defined_device(&definition, &definition.id)?),
-            None => view.store().device(thing, name)?.or_else(|| self.found.borrow().get(&name).cloned()),
-        };
+        }
+        device.proved_id = self.proved.borrow().get(&(thing, name)).cloned();
+        let known = self.private_device(thing, name)?;
         if let Some(key) = known.as_ref().and_then(|it| it.key.as_ref()) {
             device.key_type = KeyType::try_from(key.key_type() as u8).map_err(internal)?;
             device.key = Bytes::copy_from_slice(key.as_bytes());
         }
         Ok(Some(Device { id: known.map(|it| it.id), ..device }))
+    }
+
+    /// Returns a private device, if the client may read it.
+    fn private_device(&self, stream: B256, name: B256) -> Result<Option<pervade_private_streams::Device>> {
+        let Some(view) = self.private().filter(|it| !it.progress.erasing.contains(&stream)) else { return Ok(None) };
+        Ok(match self.definition(stream)?.filter(|it| !it.is_fleet && name == stream) {
+            Some(definition) => Some(view.store().defined_device(&definition, &definition.id)?),
+            None => view.store().device(stream, name)?.or_else(|| self.found.borrow().get(&name).cloned()),
+        })
     }
 
     fn locate(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>> {
@@ -257,11 +307,33 @@ impl Chain for Registry<'_> {
         };
         // A node need not have an index of observations. The series, which come from receipts, are checked anyway.
         let (found, _) = recent(api, self.has_private_role, &thing, REPORTS_MAX).unwrap_or_default();
-        let records = found.into_iter().map(|it| it.record);
-        Ok(records.map(|it| Report { mapping: it.mapping_id, subject: it.subject, property: it.property }).collect())
+        let reports = found.into_iter().map(|found| {
+            let (it, arrival) =
+                (found.record, super::logs::header(api.storage(), found.block).map_or(0, |it| it.timestamp));
+            let delay_seconds = arrival.saturating_sub(it.time_ms / 1_000);
+            Report { mapping: it.mapping_id, subject: it.subject, property: it.property, delay_seconds }
+        });
+        Ok(reports.collect())
     }
 
     fn history(&self, offer: &Offer, sources: &[Source], window: Window) -> Result<Vec<Series>, OfferError> {
         Ok(self.series(offer, sources, window)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pervade_contracts::private::instance_tag;
+
+    #[test]
+    fn an_offer_cannot_give_a_private_device_another_id() {
+        let (stream, salt) = (B256::repeat_byte(1), B256::repeat_byte(2));
+        let name = (stream, instance_tag(stream, salt, "urn:truck:7"));
+        let claim = |id: &str| ProvedDevice { id: id.into(), salt, owner: None, key: None };
+        for (lies, expected) in [(STREAMS_MAX - 1, Some("urn:truck:7")), (STREAMS_MAX, None)] {
+            let claims = [vec![claim("urn:truck:8"); lies], vec![claim("urn:truck:7")]].concat();
+            assert_eq!(proved_ids([stream].into_iter(), &claims).get(&name).map(String::as_str), expected);
+        }
     }
 }

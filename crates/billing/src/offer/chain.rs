@@ -46,6 +46,8 @@ pub struct Device {
     pub fleet: Option<B256>,
     /// The ID. It is `None` for a private device that the client may not read, whose key is then unknown too.
     pub id: Option<String>,
+    /// The ID that the offer under review proves for a private device.
+    pub proved_id: Option<String>,
     /// Whether the readings are off chain.
     pub is_private: bool,
     /// The owner.
@@ -71,6 +73,8 @@ pub struct Report {
     pub subject: B256,
     /// The property's ID.
     pub property: B256,
+    /// The seconds from the value's own time to its block.
+    pub delay_seconds: u64,
 }
 
 /// A mapping with the properties of its model.
@@ -124,6 +128,23 @@ impl MappingDocument {
     /// Returns whether any rule yields a property.
     pub(crate) fn reads(&self, property: &Property) -> bool {
         self.rules.contains_key(&property.iri)
+    }
+
+    /// Returns whether a bundled mapping reads a property of the device itself, and also of its further channels.
+    pub(crate) fn has_channels(&self, property: &Property) -> bool {
+        let subjects = || self.rules.get(&property.iri).into_iter().flatten().map(|rule| rule.get("subject"));
+        self.name.is_some()
+            && subjects().any(|it| it.is_none())
+            && subjects().flatten().any(|it| it.get("part").is_some())
+    }
+
+    /// Returns the texts into which the rules translate codes.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
+        let values = self.rules.values().flatten().filter_map(|rule| match rule.get("enum") {
+            Some(DocumentValue::Object(codes)) => Some(codes.values().chain(rule.get("otherwise"))),
+            _ => None,
+        });
+        values.flatten().filter_map(DocumentValue::as_text)
     }
 
     /// Returns whether a rule can yield a text. Only a rule that translates codes excludes any.

@@ -4,6 +4,7 @@ mod chain;
 mod items;
 mod offline;
 mod sources;
+mod tolerance;
 
 pub use chain::{Chain, Device, MappingDocument, Report, bundled_models};
 pub use offline::{OfflineItem, bill_csv};
@@ -13,7 +14,7 @@ pub(crate) use sources::{last_segment, properties_of};
 use crate::{
     Terms,
     money::{Currency, parse_percent},
-    parameters::{Schema, is_check},
+    parameters::{Schema, TemplateKind, is_check},
     templates,
     view::visible,
 };
@@ -24,7 +25,7 @@ use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{
     Annex, FULL_SHARE, ITEMS_MAX, Item, Money, Offer, PAYEES_MAX, STREAMS_MAX, SharedStream, THINGS_MAX, Timing,
 };
-use pervade_rpc_types::{CustomTerms, InvoiceSettings, OfferFile, OfferItem, OfferSource, TermsChoice};
+use pervade_rpc_types::{CustomTerms, InvoiceSettings, OfferFile, OfferItem, OfferSource, ProvedDevice, TermsChoice};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -106,6 +107,9 @@ pub struct Description {
     /// The details of invoices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invoice: Option<InvoiceSettings>,
+    /// What proves the IDs of the private devices that the offer shares one by one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub devices: Vec<ProvedDevice>,
 }
 
 impl Description {
@@ -140,7 +144,8 @@ impl Description {
             ..CustomTerms::default()
         });
         let (title, order_reference) = (file.title.clone(), file.order_reference.clone());
-        Ok(Self { title, order_reference, time_zone: file.time_zone.clone(), terms, invoice: file.invoice.clone() })
+        let (time_zone, invoice) = (file.time_zone.clone(), file.invoice.clone());
+        Ok(Self { title, order_reference, time_zone, terms, invoice, devices: Vec::new() })
     }
 }
 
@@ -244,7 +249,20 @@ impl Draft {
             timing: timing(&plan, chain.now(), margin)?,
             money: money(file, &annex)?,
         };
-        Ok(Self { offer, annex })
+        let mut draft = Self { offer, annex };
+        if file.tolerance.is_none() && schema.kind == Some(TemplateKind::Metered) {
+            tolerance::fit(chain, &plan, &mut draft)?;
+        }
+        Ok(draft)
+    }
+
+    /// Names private devices to the other party, which may not read them before it accepts.
+    ///
+    /// # Errors
+    /// Returns an error that names the wrong field.
+    pub fn disclose(&mut self, file: &OfferFile, devices: Vec<ProvedDevice>) -> Result<(), OfferError> {
+        self.annex.details = serde_json::to_string(&Description { devices, ..Description::of(file)? }).at("sources")?;
+        Ok(())
     }
 
     /// Adds the accounts, commits the offer to the annex, and returns the encoded annex. `salt` must be random.

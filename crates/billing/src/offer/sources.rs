@@ -44,11 +44,15 @@ pub(super) fn resolve(
     for id in mappings {
         let mapping = chain.mapping(id)?.ok_or_else(|| invalid("mapping", format!("{id} is not defined")))?;
         for property in mapping.properties.iter().filter(|it| mapping.reads(it)) {
-            found.extend(is_wanted(property).then_some((id, property.id)));
+            found.extend(is_wanted(property).then_some((
+                id,
+                property.id,
+                property.is_counter && mapping.has_channels(property),
+            )));
             names.push(last_segment(property).to_owned());
         }
     }
-    let [(mapping, property)] = found[..] else {
+    let [(mapping, property, has_channels)] = found[..] else {
         let names = names.join(", ");
         return Err(invalid("property", format!("name one of {names}, and the mapping if several of them read it")));
     };
@@ -61,7 +65,7 @@ pub(super) fn resolve(
         thing: device.thing,
         device: device.tag,
         mappingId: mapping,
-        subject: given.subject.as_deref().map_or(B256::ZERO, subject),
+        subject: given.subject.as_deref().map_or(if has_channels { own } else { B256::ZERO }, subject),
         property,
         minTrustLevel: trust,
         keyType: if is_signed { device.key_type } else { KeyType::None },

@@ -8,13 +8,13 @@ pub(crate) mod cases;
 mod custom;
 mod facts;
 mod invented;
-mod items;
+pub(crate) mod items;
 mod procedure;
 mod sources;
 #[cfg(test)]
 mod tests;
 
-pub use facts::{chart_limits, sections};
+pub use facts::{chart_limits, known_texts, sections};
 
 use crate::{
     Terms,
@@ -25,7 +25,7 @@ use crate::{
 };
 use alloy_primitives::Address;
 use jiff::tz::TimeZone;
-use pervade_contracts::agreements::{Annex, Offer};
+use pervade_contracts::agreements::{Annex, Offer, Source};
 use pervade_rpc_types::{AgreementReview, FindingSeverity, ReviewFinding};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -65,6 +65,8 @@ pub struct Concurrent {
     pub offer: Arc<Offer>,
     /// The items, if the client may read them.
     pub annex: Option<Arc<Annex>>,
+    /// The sources that have replaced some of the items' own.
+    pub successors: Vec<Source>,
 }
 
 /// Who can lose by a finding. For anyone else, the finding is a note.
@@ -134,7 +136,34 @@ struct Side {
     other: Risk,
 }
 
-impl Review<'_> {
+impl<'a> Review<'a> {
+    fn new(
+        chain: &'a dyn Chain,
+        proposal: Proposal<'a>,
+        zone: &'a TimeZone,
+        account: Address,
+    ) -> Result<Self, OfferError> {
+        let offer = proposal.offer;
+        let is_party = [offer.supplier, offer.customer].contains(&account);
+        let findings = Findings { account, is_party, listed: Vec::new(), counts: BTreeMap::new() };
+        let paid_members = offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?;
+        Ok(Self { chain, proposal, zone, paid_members, findings, result: AgreementReview::default() })
+    }
+
+    /// Objects to a trusted account that is not its member's admin. A stolen gateway key has the member's name too.
+    fn require_admin(&mut self, code: &'static str, office: &str, account: Address) -> Result<(), OfferError> {
+        let is_party = self.sides().iter().any(|side| side.account == account);
+        let Some(member) = self.chain.member(account)?.filter(|_| !is_party) else { return Ok(()) };
+        if self.chain.account(&member)? != Some(account) {
+            let message = format!(
+                "The {office} is {account}, which is not the admin of {member} and could be the key of a gateway. \
+                 Use the admin's account, or ask {member} who holds this key."
+            );
+            self.findings.add(code, self.acceptor(), message);
+        }
+        Ok(())
+    }
+
     fn sides(&self) -> [Side; 2] {
         let Offer { supplier, customer, .. } = *self.proposal.offer;
         let side = |role, account, other| Side { role, account, other: Risk::Account(other) };
@@ -176,11 +205,8 @@ pub fn review(
         tolerance: currency.format(facts::tolerance(annex)),
         ..AgreementReview::default()
     };
-    let is_party = [offer.supplier, offer.customer].contains(&account);
-    let findings = Findings { account, is_party, listed: Vec::new(), counts: BTreeMap::new() };
     let zone = description.zone();
-    let paid_members = offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?;
-    let mut review = Review { chain, proposal, zone: &zone, paid_members, findings, result };
+    let mut review = Review { result, ..Review::new(chain, proposal, &zone, account)? };
     procedure::check(&mut review)?;
     match schema.and_then(|schema| items::check(&mut review, &schema)) {
         Err(error @ OfferError::Invalid { .. }) => review.findings.add("invalid-terms", Risk::Fatal, error.to_string()),
@@ -191,4 +217,24 @@ pub fn review(
     let findings = review.findings.finish(overrides);
     let is_approved = findings.iter().all(|it| it.is_overridden || it.severity == FindingSeverity::Note);
     Ok(AgreementReview { findings, is_approved, ..review.result })
+}
+
+/// Returns how a source that is to replace another could be falsified, or fail to count.
+///
+/// # Errors
+/// Returns an error if the chain cannot be read in time.
+pub fn successor_warnings(chain: &dyn Chain, offer: &Offer, next: &Source) -> Result<Vec<String>, OfferError> {
+    let (Some(device), Some(mapping)) = (chain.device(next)?, chain.mapping(next.mappingId)?) else {
+        return Ok(vec!["The device or its mapping is not registered, so no one can check it.".into()]);
+    };
+    // These checks depend only on the accounts of the offer.
+    let (annex, terms, currency) = (&Annex::default(), &Terms::new(Default::default()), &Currency::ether());
+    let proposal =
+        Proposal { offer, annex, terms, currency, offered_at: 0, base_fee: 0, validators: &[], concurrent: None };
+    let zone = TimeZone::UTC;
+    let mut review = Review::new(chain, proposal, &zone, Address::ZERO)?;
+    sources::show_mapping(&mut review, next.mappingId, &mapping);
+    sources::check_counting(&mut review, next, &device, &mapping);
+    sources::trust(&mut review, next, &device)?;
+    Ok(review.findings.listed.into_iter().map(|it| it.message).collect())
 }

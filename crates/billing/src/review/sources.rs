@@ -1,11 +1,14 @@
 //! Checks that the sources will count, who can falsify them, and that none is paid for twice.
 use super::{
     Proposal, Review, Risk,
-    facts::{account_name, device_name},
+    facts::{account_name, device_name, roster},
 };
 use crate::{
     money::format_decimal,
-    offer::{Device, MappingDocument, OfferError, Report},
+    offer::{
+        Device, MappingDocument, OfferError,
+        calendar::{DAY, format_duration},
+    },
     parameters::{Schema, TemplateKind, list},
     series::{Reason, Series},
     view::visible,
@@ -16,7 +19,7 @@ use pervade_contracts::{
     agreements::{Item, Source},
 };
 use pervade_rpc_types::ReviewedMapping;
-use pervade_semantics::Property;
+use pervade_semantics::{Property, ValueKind};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +31,10 @@ const TRUST_SENTENCES_MAX: usize = 32;
 pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
     let (chain, Proposal { offer, annex, .. }) = (review.chain, review.proposal);
     let (mut origins, mut private) = (BTreeSet::new(), BTreeMap::new());
-    for source in annex.items.iter().flat_map(|item| &item.sources) {
+    let mut devices = vec![Vec::new(); annex.items.len()];
+    for (index, source) in
+        annex.items.iter().enumerate().flat_map(|(index, it)| it.sources.iter().map(move |it| (index, it)))
+    {
         chain.check_time()?;
         let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
             let message = format!("The thing {} or its mapping is not registered.", source.thing);
@@ -48,36 +54,61 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
             let message = format!("The offer must share {} exactly if it is private.", device_name(&device));
             review.findings.add("invalid-source", Risk::Fatal, message);
         }
-        if let Some(problem) = why_silent(source, &device, &mapping) {
-            let message = format!("No reading of {} would count, because {problem}.", device_name(&device));
-            review.findings.add("silent-source", Risk::Parties, message);
-        }
-        // A source that never counts holds the whole amount, of which each side keeps half unless someone rules.
-        let is_unlisted = device.id.is_some() && (device.mappings.is_empty() || !source.subject.is_zero());
-        let confirms = |it: &Report| {
-            (it.mapping, it.property) == (source.mappingId, source.property)
-                && [B256::ZERO, it.subject].contains(&source.subject)
-        };
-        if offer.referee.is_zero() && is_unlisted && !chain.reports(&device)?.iter().any(confirms) {
-            let name = device_name(&device);
-            let message = format!("No reading confirms the mapping and the subject of {name}. Name a referee.");
-            review.findings.add("unverified-source", review.acceptor(), message);
-        }
+        devices[index]
+            .push((chain.member(device.owner)?.unwrap_or_else(|| device.owner.to_string()), device_name(&device)));
+        check_counting(review, source, &device, &mapping);
         if origins.insert((device.owner, device.gateways.clone(), source.key.is_empty(), device.id.is_some())) {
             trust(review, source, &device)?;
         }
         private.extend(device.is_private.then_some(((source.thing, source.device), device.owner)));
     }
+    review.result.sections.extend(roster(annex, &devices));
     for shared in offer.streams.iter().filter(|it| !private.contains_key(&(it.stream, it.device))) {
         let owner = private.iter().find(|(name, _)| name.0 == shared.stream).map(|(_, owner)| *owner);
         let message =
             format!("The offer lets both parties read more of the private stream {} than it bills.", shared.stream);
         review.findings.add("wide-access", Risk::Account(owner.unwrap_or(review.findings.account)), message);
     }
+    if Schema::of_code(offer.termsHash, None).is_ok_and(|it| it.kind == Some(TemplateKind::ColdChain)) {
+        annex.items.iter().try_for_each(|item| delivery(review, item))?;
+    }
     paid_twice(review)
 }
 
-fn show_mapping(review: &mut Review<'_>, id: B256, mapping: &MappingDocument) {
+/// Checks that no party decides when a load counts as delivered. That needs no forgery, so a key does not prevent it.
+fn delivery(review: &mut Review<'_>, item: &Item) -> Result<(), OfferError> {
+    let (chain, Some((source, probes))) = (review.chain, item.sources.split_first()) else { return Ok(()) };
+    chain.check_time()?;
+    let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
+        return Ok(());
+    };
+    let is_tracker = mapping.properties.iter().any(|it| it.id == source.property && it.kind == ValueKind::Position);
+    if source.key.is_empty()
+        || (is_tracker && probes.iter().any(|it| (it.thing, it.device) == (source.thing, source.device)))
+    {
+        return Ok(());
+    }
+    for side in review.sides() {
+        if review.may_control(&side, device.owner)? {
+            let (role, name) = (side.role, device_name(&device));
+            let message = format!(
+                "With {name}, the {role} can choose when the load counts as delivered, and so which temperatures \
+                 count. Use the position of a probe, or a third member's device."
+            );
+            review.findings.add("false-delivery", side.other, message);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn check_counting(review: &mut Review<'_>, source: &Source, device: &Device, mapping: &MappingDocument) {
+    if let Some(problem) = why_silent(source, device, mapping) {
+        let message = format!("No reading of {} would count, because {problem}.", device_name(device));
+        review.findings.add("silent-source", Risk::Parties, message);
+    }
+}
+
+pub(super) fn show_mapping(review: &mut Review<'_>, id: B256, mapping: &MappingDocument) {
     if let Some(name) = mapping.name {
         return review.result.mappings.push(ReviewedMapping {
             id,
@@ -141,6 +172,12 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
         let message = format!("{name} reports values, but not the property and the subject that the offer names.");
         review.findings.add("silent-source", Risk::Parties, message);
     }
+    let delay = reports.iter().filter(|it| it.property == source.property).map(|it| it.delay_seconds).min();
+    if let Some(delay) = delay.filter(|it| counted.is_none() && *it > DAY).map(format_duration) {
+        let message =
+            format!("The readings of {name} arrive {delay} late. For a slow clock, set the mapping's `shift`.");
+        review.findings.add("silent-source", Risk::Parties, message);
+    }
     if source.subject.is_zero() && subjects.len() > 1 {
         let message = format!("{name} reports on several subjects, whose readings would mix. Name the subject.");
         review.findings.add("mixed-subjects", Risk::Parties, message);
@@ -148,7 +185,7 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
     Ok(())
 }
 
-fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<(), OfferError> {
+pub(super) fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<(), OfferError> {
     let (name, owner) = (device_name(device), account_name(review.chain, device.owner)?);
     let (is_signed, has_referee) = (!source.key.is_empty(), !review.proposal.offer.referee.is_zero());
     if review.result.trust.len() < TRUST_SENTENCES_MAX {
@@ -157,6 +194,9 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<()
         } else {
             format!("Both sides trust {owner} and its gateways to report the unsigned readings of {name} truly.")
         });
+    }
+    if !is_signed {
+        review.require_admin("unsigned-source", &format!("owner of {name}"), device.owner)?;
     }
     for side in review.sides() {
         let (role, mut controls) = (side.role, review.may_control(&side, device.owner)?);
@@ -179,8 +219,8 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<()
         }
     }
     if device.id.is_none() {
-        let message =
-            format!("You may not read {name} yet, so the review cannot confirm that its readings will count.");
+        let doubt = if device.proved_id.is_some() { "its readings will count" } else { "it is the right device" };
+        let message = format!("You may not read {name} yet, so nothing confirms that {doubt}. Ask {owner}.");
         review.findings.add("unverified-source", if has_referee { Risk::Nobody } else { review.acceptor() }, message);
     }
     Ok(())
@@ -210,7 +250,11 @@ fn paid_twice(review: &mut Review<'_>) -> Result<(), OfferError> {
     let (customer, template) = (Risk::Account(offer.customer), Schema::of_code(offer.termsHash, None).ok());
     // An insurer covers many farmers on the same gauges, but none twice.
     let is_index = template.as_ref().is_some_and(|it| it.kind == Some(TemplateKind::IndexInsurance));
-    let overlap = |a: &Source, b: &Source| a.subject.is_zero() || b.subject.is_zero() || a.subject == b.subject;
+    // Under another thing or mapping, the same signed record has another subject.
+    let overlap = |a: &Source, b: &Source| {
+        let is_comparable = (a.thing, a.device, a.mappingId) == (b.thing, b.device, b.mappingId);
+        !is_comparable || a.subject.is_zero() || b.subject.is_zero() || a.subject == b.subject
+    };
     let mut paid = BTreeMap::<B256, Vec<(usize, &Source)>>::new();
     for (index, item) in annex.items.iter().enumerate() {
         review.chain.check_time()?;
@@ -252,7 +296,7 @@ fn paid_twice(review: &mut Review<'_>) -> Result<(), OfferError> {
                 (is_named || other.offer.supplier == offer.supplier, "may already pay")
             }
         };
-        if found {
+        if found || other.successors.iter().any(is_paid) {
             let message = format!("In agreement {}, the customer {verb} for the same device and time.", other.id);
             review.findings.add("already-paid", customer, message);
         }

@@ -1,5 +1,5 @@
 //! The layouts and faults of real meters, from payloads through the bundled mappings to a bill of 10.00.
-use crate::support::{Agreement, DAY, HOUR, START};
+use crate::support::{Agreement, DAY, HOUR, START, message};
 use alloy_primitives::{B256, hex};
 use pervade_billing::series::{Message, Sample};
 use pervade_semantics::{EventTime, Format, Mapping, SemanticModel, WorkCounter, write_rfc3339};
@@ -129,9 +129,23 @@ fn a_wrong_clock_loses_nothing_and_a_replay_adds_nothing() {
     }
     assert_eq!(pay(&ocmf, "ActiveEnergy", sessions(60, lifetime).map(bytes)), TEN);
 
-    let unset = telegrams(|time| time - 9_000 * DAY);
-    assert!(matches!(pay(&dsmr, "ActiveEnergy", unset.clone()), (0, 1_000..)), "the amount is held");
-    assert_eq!(pay(&mapping("smart-meter/dsmr", |it| it["time"] = json!("now")), "ActiveEnergy", unset), TEN);
+    assert_eq!(pay(&dsmr, "ActiveEnergy", telegrams(|time| time - 9_000 * DAY)), TEN);
+    assert_eq!(pay(&dsmr, "ActiveEnergy", telegrams(|time| time + 2 * DAY)), TEN);
+}
+
+#[test]
+fn a_signing_meter_whose_clock_was_never_set() {
+    let records = |year: &str, delay: u64| {
+        let edit = |text: String| text.replace(" S\"", " U\"").replace("2026-", year);
+        sessions(0, lifetime).map(|(second, text)| bytes((second + delay, edit(text))))
+    };
+    let ocmf = mapping("smart-meter/ocmf", |_| ());
+    assert_eq!(pay(&ocmf, "ActiveEnergy", records("2026-", 0)), TEN);
+    assert!(matches!(pay(&ocmf, "ActiveEnergy", records("2002-", 0)), (0, 1_000..)), "the amount is held");
+    let shifted = mapping("smart-meter/ocmf", |it| it["time"]["shift"] = json!((24 * 365 + 6) * DAY));
+    for delay in [0, 3 * DAY] {
+        assert_eq!(pay(&shifted, "ActiveEnergy", records("2002-", delay)), TEN);
+    }
 }
 
 #[test]
@@ -166,6 +180,12 @@ fn a_plug_that_falls_back_after_a_power_cut_holds_what_it_cannot_prove() {
     assert_eq!(falling(0), TEN);
     assert!(matches!(falling(4_000), (975, 25..)), "{:?}", falling(4_000));
     assert!(matches!(falling(1_500), (925, 75..)), "{:?}", falling(1_500));
+
+    // After two silent hours, only one reading is lower.
+    let total = |n: u64| 47_000 + 500 * n - if n >= 10 { 2_700 } else { 0 };
+    let mut cut = day(|_, n| json!({"aenergy": {"total": total(n)}}).to_string().into_bytes());
+    cut.drain(14..18);
+    assert!(matches!(pay(&plug, "ActiveEnergy", cut), (865, 135..)));
 }
 
 #[test]
@@ -181,4 +201,14 @@ fn a_single_lorawan_meter() {
             .into_bytes()
     });
     assert_eq!(pay(&wrapped, "LiquidVolume", uplinks), TEN);
+}
+
+#[test]
+fn the_rating_bounds_what_a_lost_reading_leaves_open() {
+    let prices = json!([{"from": "06:00", "value": "0.50"}, {"from": "22:00", "value": "0"}]);
+    let agreement = Agreement::metered(prices, 1, |file| file["tolerance"] = json!("0"));
+    // Of 20 kWh from 05:45 to 06:15, either quarter of an hour has room for 10.763, which allows for one more second.
+    let sent = (0..=96).filter(|n| *n != 24).map(|n| message(n, START + 900 * n, if n < 24 { 1 } else { 20_001 }));
+    let (due, held) = agreement.pay(&[sent.collect()]);
+    assert_eq!((due, due + held), (462, 538));
 }

@@ -3,7 +3,7 @@ use crate::{
     Terms,
     money::Currency,
     offer::{self, Chain, Device, Draft, MappingDocument, OfferError, Report, creation_code},
-    review::{Proposal, review},
+    review::{Concurrent, Proposal, review},
     series::{Reading, Series, Window},
 };
 use alloy_primitives::{Address, B256, keccak256};
@@ -29,11 +29,13 @@ pub(super) fn bundled(path: &str) -> String {
 
 pub(super) struct World {
     pub file: Value,
-    /// What all devices share. Each has its own key.
+    /// What all devices share. Each has its own key, unless this has one.
     pub device: Device,
     pub mapping: Rc<MappingDocument>,
     pub readings: Vec<Reading>,
+    pub reports: Vec<Report>,
     pub validators: Vec<(Address, u64)>,
+    pub concurrent: Vec<Concurrent>,
 }
 
 impl World {
@@ -46,6 +48,7 @@ impl World {
             tag: B256::ZERO,
             fleet: None,
             id: None,
+            proved_id: None,
             is_private: false,
             owner: account("seller"),
             gateways: Vec::new(),
@@ -62,7 +65,15 @@ impl World {
             _ => of("weather", "json-rain-gauge"),
         };
         let validators = ["seller", "buyer", "auditor"].map(|it| (account(it), 1)).into();
-        Self { file, device, mapping: document(&program, &model), readings: Vec::new(), validators }
+        Self {
+            file,
+            device,
+            mapping: document(&program, &model),
+            readings: Vec::new(),
+            reports: Vec::new(),
+            validators,
+            concurrent: Vec::new(),
+        }
     }
 
     /// Sets members of the offer file by paths such as `parameters.registers.0.label`.
@@ -90,14 +101,16 @@ impl World {
 
     /// Reviews a draft for the party that has not written it.
     pub fn review(&self, Draft { offer, annex }: &Draft, overrides: &[String]) -> AgreementReview {
-        let ((_, terms, currency), validators, concurrent) = (&self.parsed(), &self.validators, Some(&[][..]));
+        let ((_, terms, currency), validators, concurrent) =
+            (&self.parsed(), &self.validators, Some(&self.concurrent[..]));
         let proposal = Proposal { offer, annex, terms, currency, offered_at: NOW, base_fee: 7, validators, concurrent };
         let reviewer = if offer.proposer == offer.supplier { offer.customer } else { offer.supplier };
         review(self, proposal, reviewer, overrides).unwrap()
     }
 
     fn named(&self, thing: B256) -> Device {
-        Device { thing, id: Some("device".into()), key: keccak256(thing).into(), ..self.device.clone() }
+        let key = if self.device.key.is_empty() { keccak256(thing).into() } else { self.device.key.clone() };
+        Device { thing, id: Some(thing.to_string()), key, ..self.device.clone() }
     }
 }
 
@@ -137,7 +150,7 @@ impl Chain for World {
     }
 
     fn reports(&self, _: &Device) -> Result<Vec<Report>, OfferError> {
-        Ok(Vec::new())
+        Ok(self.reports.clone())
     }
 
     fn history(&self, _: &Offer, sources: &[Source], _: Window) -> Result<Vec<Series>, OfferError> {

@@ -74,7 +74,7 @@ fn settle(agreement: &Agreement, sent: &[Vec<(u64, Message)>]) -> Vec<Evidence> 
 
 #[derive(Default, Clone, Copy)]
 struct Tally {
-    /// The periods that should settle by themselves, and those that did, with the agreement's sum within 0.5%.
+    /// The agreements that should settle by themselves, and those of them that did, within 0.5%.
     promised: usize,
     kept: usize,
     held_periods: usize,
@@ -85,16 +85,12 @@ struct Tally {
 fn check(name: &str, periods: usize) {
     let (simulate, period, count): (fn(&mut StdRng, &[u64]) -> Truth, _, usize) = match name {
         "cold-chain" => (truth::shipment, "24h", 1),
-        "metered" => (truth::household, "7 days", 4),
-        "bakery" => (truth::bakery, "7 days", 4),
+        "household" => (truth::household, "7 days", 4),
+        "metered" => (truth::bakery, "7 days", 4),
         "availability" => (truth::press, "24h", 1),
         _ => (truth::rain, "30 days", 1),
     };
-    let agreement = Agreement::example(if name == "bakery" { "metered" } else { name }, |file| {
-        // The default tolerance suits a household. A busy meter needs 0.5% of its own bill.
-        if name == "bakery" {
-            file["tolerance"] = json!("1.90");
-        }
+    let agreement = Agreement::example(if name == "household" { "metered" } else { name }, |file| {
         (file["period"], file["periods"]) = (json!(period), json!(count));
         for gauge in file["sources"].as_array_mut().unwrap().iter_mut().filter(|_| name == "index-insurance") {
             (gauge["unit"], gauge["decimals"]) = (json!("mm"), json!(2));
@@ -121,8 +117,8 @@ fn check(name: &str, periods: usize) {
             }
             let held_periods = bills.iter().filter(|it| it.split().held > 0).count();
             if faults.loss_percent == 1 && (faults.resends || truth.is_well_within) {
-                tally.promised += count;
-                tally.kept += if (due - owed).abs() * 200 <= owed { count - held_periods } else { 0 };
+                tally.promised += 1;
+                tally.kept += usize::from(held == 0 && (due - owed).abs() * 200 <= owed);
             }
             tally.held_periods += held_periods;
             (tally.held, tally.owed) = (tally.held + held, tally.owed + owed);
@@ -154,8 +150,8 @@ fn slow_metered_is_fair_in_1000_periods() {
 }
 
 #[test]
-fn slow_a_busy_meter_is_fair_in_1000_periods() {
-    check("bakery", 1_000);
+fn slow_a_household_is_fair_in_1000_periods() {
+    check("household", 1_000);
 }
 
 #[test]

@@ -1,0 +1,47 @@
+//! The defaults and findings that depend on the kind of meter and on its load.
+use super::{NOW, World, bundled, document, objections};
+use crate::{offer::Report, series::Reading};
+use alloy_primitives::B256;
+use serde_json::json;
+
+/// Returns a meter that has drawn a steady power, for 30 days at a mean price of 0.30.
+fn meter(watts: u64, flags: u8) -> World {
+    let prices = json!([{"from": "06:00", "value": "0.36"}, {"from": "18:00", "value": "0.24"}]);
+    let changes = json!({"period": "30d", "parameters.standingCharge": "0", "parameters.registers.0.prices": prices});
+    let reading = |n: u64| Reading { time: NOW - 9_000 + 900 * n, value: (watts * n / 4).into(), flags };
+    World { readings: (0..10).map(reading).collect(), ..World::new("metered").with(changes) }
+}
+
+fn notes(world: &World, code: &str) -> bool {
+    world.offered_by("seller").findings.iter().any(|it| it.code == code)
+}
+
+#[test]
+fn the_default_tolerance_fits_the_load_and_needs_no_override() {
+    // Two lost readings can misplace 10.75 kWh, or 1.29. The other amounts are 2.5% of 8.64, and 0.5% of 2,160.00.
+    let new = World { readings: Vec::new(), ..meter(0, 0) };
+    for (world, cents) in [(new, 129), (meter(40, 0), 21), (meter(500, 0), 129), (meter(10_000, 0), 1_080)] {
+        assert_eq!(world.draft("seller").unwrap().annex.items[0].tolerance, cents);
+        assert_eq!(objections(&world.offered_by("seller")), "");
+    }
+}
+
+#[test]
+fn a_clock_that_cannot_date_a_bill_is_pointed_out() {
+    assert_eq!([0, Reading::GATEWAY_TIME].map(|flags| notes(&meter(500, flags), "arrival-time")), [false, true]);
+    let mut world = World::new("metered");
+    let property = world.mapping.properties[0].id;
+    for (delay_seconds, expected) in [(86_400, ""), (86_401, "silent-source")] {
+        world.reports = vec![Report { mapping: B256::ZERO, subject: B256::ZERO, property, delay_seconds }];
+        assert_eq!(objections(&world.offered_by("seller")), expected);
+    }
+}
+
+#[test]
+fn a_plug_bills_its_first_channel_and_can_lose_its_total() {
+    let mapping = document(&bundled("energy-meter/shelly-switch.mapping"), &bundled("energy-meter/model"));
+    for (world, is_plug) in [(World { mapping, ..World::new("metered") }, true), (World::new("metered"), false)] {
+        let source = world.draft("seller").unwrap().annex.items[0].sources[0].clone();
+        assert_eq!((source.subject == source.thing, notes(&world, "volatile-counter")), (is_plug, is_plug));
+    }
+}
