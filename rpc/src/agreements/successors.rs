@@ -7,12 +7,13 @@ use super::{
     error::{Result, invalid},
     logs::recent,
     names::{device_name, property_of},
+    registry::Registry,
     sources::device_of,
 };
 use crate::{api::Api, private::latest_state};
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_sol_types::SolValue;
-use pervade_billing::money::parse_decimal;
+use pervade_billing::{money::parse_decimal, review::successor_warnings};
 use pervade_contracts::agreements::{
     IAgreements::{SuccessorApproved, succeedCall},
     Source, Stage, Successor,
@@ -104,6 +105,10 @@ fn approve(actor: &Actor<'_>, successor: Successor) -> Result<AgreementAction> {
         let (exponent, unit) = property.as_ref().map_or((0, ""), |it| (it.exponent, it.unit.as_str()));
         let [last, first] = [successor.lastValue, successor.firstValue].map(|value| decimal(value, exponent));
         parts.push(format!("the old counter ends at {last} {unit}, and the new one starts at {first} {unit}"));
+    } else if property.as_ref().is_some_and(|it| it.is_counter)
+        && changes(|old, next| device_of(old) != device_of(next))
+    {
+        parts.push("no values are declared, so the difference between the two counters can be billed".into());
     }
     if changes(|old, next| (old.keyType, &old.key) != (next.keyType, &next.key)) {
         parts.push(if next.key.is_empty() {
@@ -123,5 +128,7 @@ fn approve(actor: &Actor<'_>, successor: Successor) -> Result<AgreementAction> {
     if changes(|old, next| old.mappingId != next.mappingId) {
         parts.push(format!("its mapping is {}, which can change every value, so check it first", next.mappingId));
     }
-    Ok(action(ActionKind::Succeed, parts.join("; "), &succeedCall { offer: actor.offer(), successor }))
+    let warnings = successor_warnings(&Registry::new(api, actor.has_private_role), &actor.agreement.offer, next)?;
+    let warning = if warnings.is_empty() { String::new() } else { format!(". WARNING: {}", warnings.join(" ")) };
+    Ok(action(ActionKind::Succeed, parts.join("; ") + &warning, &succeedCall { offer: actor.offer(), successor }))
 }

@@ -15,8 +15,9 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use pervade_contracts::agreements::{Annex, Item, Offer, Source};
 use pervade_rpc_types::{ChartLimit, InvoiceParty, ReviewFact, ReviewSection};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The most sources that are listed. The checks cover all of them.
+/// The most sources that are listed in full. A review names the devices of the others.
 const LISTED_SOURCES_MAX: usize = 256;
 
 fn fact(label: &str, value: impl AsRef<str>) -> ReviewFact {
@@ -29,7 +30,7 @@ pub(super) fn account_name(chain: &dyn Chain, account: Address) -> Result<String
 
 pub(super) fn device_name(device: &Device) -> String {
     let name = if device.tag.is_zero() { device.thing } else { device.tag };
-    device.id.as_deref().map_or_else(|| format!("the private device {name}"), visible)
+    device.id.as_deref().or(device.proved_id.as_deref()).map_or_else(|| format!("the private device {name}"), visible)
 }
 
 /// Returns the sum of the items' tolerances.
@@ -133,6 +134,9 @@ fn money(offer: &Offer, annex: Option<&Annex>, currency: &Currency, description:
         token => format!("from an escrow in the token {token}, with {} decimals", currency.decimals),
     };
     let visibility = match (offer.isConfidential, offer.is_public()) {
+        (true, _) if templates::by_code_hash(offer.termsHash).is_none() => {
+            "the code of the terms with any prices in it, but neither parameters nor amounts"
+        }
         (true, _) => "neither prices nor amounts",
         (_, true) => "prices and amounts",
         _ => "amounts, but no prices",
@@ -183,6 +187,24 @@ fn sources(chain: &dyn Chain, offer: &Offer, items: &[Item]) -> Result<Vec<Revie
     Ok(facts)
 }
 
+/// Names every device by its terms, its payee and its owner, unless [`sections`] already shows all of that.
+pub(super) fn roster(annex: &Annex, devices: &[Vec<(String, String)>]) -> Option<ReviewSection> {
+    let (groups, mut names) = (variants(annex), BTreeMap::<_, BTreeSet<&str>>::new());
+    for (first, index) in groups.iter().flat_map(|group| group.iter().map(|index| (group[0], *index))) {
+        for (owner, name) in &devices[index] {
+            names.entry((first + 1, annex.items[index].payee + 1, owner)).or_default().insert(name);
+        }
+    }
+    let facts = names.into_iter().map(|((item, payee, owner), names)| {
+        fact(
+            &format!("Like item {item}"),
+            format!("of {owner}, for payee {payee}: {}", Vec::from_iter(names).join(", ")),
+        )
+    });
+    let is_needed = groups.len() > 1 || devices.iter().map(Vec::len).sum::<usize>() > LISTED_SOURCES_MAX;
+    is_needed.then(|| ReviewSection { title: "All devices".into(), facts: facts.collect() })
+}
+
 fn describe(chain: &dyn Chain, source: &Source) -> Result<String, OfferError> {
     let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
         return Ok(format!("{}, which is not registered", source.thing));
@@ -198,6 +220,21 @@ fn describe(chain: &dyn Chain, source: &Source) -> Result<String, OfferError> {
         format!("signed with the key {}", source.key)
     };
     Ok(format!("{property}{subject} from {} of {owner}, by the mapping {mapping}, {proof}", device_name(&device)))
+}
+
+/// Returns the texts that an item's parameters and a source's mapping mention. A series has only the hashes of texts.
+pub fn known_texts(chain: &dyn Chain, offer: &Offer, annex: &Annex, item: &Item, source: &Source) -> Vec<String> {
+    let description = Description::parse(annex.details.as_bytes());
+    let of_parameters = || {
+        let schema = Schema::of_code(offer.termsHash, description.terms.as_ref()).ok()?;
+        let properties = properties_of(chain, &item.sources).ok()??;
+        let scales = Scales { currency: &Currency::ether(), zone: &description.zone(), sources: &properties };
+        let values = schema.values(&schema.decode(&item.parameters)?, scales);
+        Some(Vec::from_iter(values.into_iter().filter_map(|it| it.text)))
+    };
+    let (mut texts, mapping) = (of_parameters().unwrap_or_default(), chain.mapping(source.mappingId).ok().flatten());
+    texts.extend(mapping.iter().flat_map(|it| it.texts()).map(str::to_owned));
+    texts
 }
 
 /// Returns the thresholds that an item's parameters set for one of its sources, or `None` if they are unreadable.

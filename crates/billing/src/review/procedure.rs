@@ -13,6 +13,8 @@ use pervade_contracts::agreements::FULL_SHARE;
 const BACKDATING_MAX: u64 = 15 * MINUTE;
 /// How long after its start an offer can stay open.
 const LATE_ACCEPTANCE_MAX: u64 = 2 * DAY;
+/// How long after an offer the first period of an escrow can end. Neither party can leave before that.
+const FIRST_PERIOD_END_MAX: u64 = 400 * DAY;
 /// The highest plausible arbitration deposit, as a multiple of the least one.
 const DEPOSIT_FACTOR_MAX: u128 = 20;
 const GWEI: u128 = 1_000_000_000;
@@ -26,13 +28,16 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
 
 fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
     let (chain, Proposal { offer, validators, .. }) = (review.chain, review.proposal);
+    let neutrals = [("related-arbiter", "arbiter", offer.arbiter), ("related-referee", "referee", offer.referee)];
+    for (code, office, account) in neutrals.into_iter().filter(|it| !it.2.is_zero()) {
+        review.require_admin(code, office, account)?;
+    }
     for side in review.sides() {
         let (role, member) = (side.role, chain.member(side.account)?);
         if member.is_none() {
             let message = format!("The {role} belongs to no member, so it could secretly be the arbiter or a source.");
             review.findings.add("unknown-party", side.other, message);
         }
-        let neutrals = [("related-arbiter", "arbiter", offer.arbiter), ("related-referee", "referee", offer.referee)];
         for (code, office, account) in neutrals {
             if !account.is_zero() && review.may_control(&side, account)? {
                 let name = account_name(chain, account)?;
@@ -62,7 +67,11 @@ fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
     } else {
         format!("Both sides trust {} to state a disputed bill honestly.", account_name(chain, offer.arbiter)?)
     });
-    if !offer.referee.is_zero() {
+    if offer.referee.is_zero() {
+        // The author needs no source for that. It can choose parameters that turn each step into a gap.
+        let message = "By staying silent, the other party keeps its default share of any held amount. Name a referee.";
+        review.findings.add("no-referee", review.acceptor(), message);
+    } else {
         let (name, time) = (account_name(chain, offer.referee)?, format_duration(offer.timing.rulingSeconds.into()));
         review.result.trust.push(format!("Both sides trust {name} to divide a held amount rightly, within {time}."));
     }
@@ -86,6 +95,11 @@ fn times(review: &mut Review<'_>) {
                 format!("With a {name} of {value}, silence delays a payment for long. Use at most {longest}.");
             review.findings.add("long-deadlines", Risk::Parties, message);
         }
+    }
+    if !offer.is_on_account() && timing.boundaries[1] > offered_at + FIRST_PERIOD_END_MAX {
+        let end = format_time(timing.boundaries[1], review.zone);
+        let message = format!("The escrow keeps the funds of the first period until {end}. Let it end within a year.");
+        review.findings.add("long-deadlines", Risk::Parties, message);
     }
     let start = timing.boundaries[0];
     if start + BACKDATING_MAX < offered_at {
