@@ -1,7 +1,12 @@
 //! The development network: one validator, and one member with funded accounts from a well-known mnemonic.
 //!
 //! The genesis is a pure function of the settings, so a data directory can be reopened with the same settings.
-use crate::{NodeError, config::DevConfig, keys::compressed_public_key, pacing::Pacing};
+use crate::{
+    NodeError,
+    config::{DevConfig, List, NodeConfig},
+    keys::compressed_public_key,
+    pacing::Pacing,
+};
 use alloy_primitives::{Address, U256, hex, keccak256};
 use alloy_signer_local::{LocalSignerError, MnemonicBuilder, PrivateKeySigner};
 use pervade_chainspec::{
@@ -13,6 +18,8 @@ use std::fmt::Write;
 
 /// The mnemonic that Ethereum development tools share.
 pub const MNEMONIC: &str = "test test test test test test test test test test test junk";
+/// The most members of a devnet that have a development account.
+const TEST_MEMBERS_MAX: u32 = 10;
 /// The ID of the member that a development node acts for. Its admin is the [`validator`], and it has the funded
 /// accounts.
 pub const MEMBER_ID: u32 = 1;
@@ -96,17 +103,46 @@ pub fn mnemonic_accounts(count: u32) -> Result<Vec<PrivateKeySigner>, NodeError>
     (0..count).into_par_iter().map(|index| Ok(key.child(index).map_err(failed)?.signer())).collect()
 }
 
+/// Refuses `--dev.unlock` if another host or a foreign web page could use the node without an API key.
+pub(crate) fn check_unlock(config: &NodeConfig) -> Result<(), NodeError> {
+    let NodeConfig { dev, http, ws, rpc, .. } = config;
+    let is_foreign = |names: &List| names.0.iter().any(|name| name != "localhost");
+    let openings = [
+        ("http.addr", !http.addr.to_canonical().is_loopback()),
+        ("ws.addr", !ws.addr.to_canonical().is_loopback()),
+        ("http.corsdomain", is_foreign(&http.corsdomain)),
+        ("http.vhosts", is_foreign(&http.vhosts)),
+        ("ws.origins", is_foreign(&ws.origins)),
+        ("rpc.proxies", !rpc.proxies.0.is_empty()),
+    ];
+    match openings.into_iter().find(|(_, is_open)| *is_open && dev.unlock.is_some() && !rpc.auth) {
+        Some((setting, _)) => Err(NodeError::Setting {
+            setting,
+            reason: "would let others sign and read private data, because of --dev.unlock, which `pervade devnet` \
+                     sets; remove this setting, or set --rpc.auth and --rpc.keys"
+                .into(),
+        }),
+        None => Ok(()),
+    }
+}
+
 /// Returns the development account for `--dev.unlock`.
 ///
 /// # Errors
-/// Returns an error unless the genesis file gives that account to a member, which only a test network does.
+/// Returns an error unless the genesis file gives that account to a member, and each of the first members has such an
+/// account. One careless member does not make a consortium a test network.
 pub(crate) fn unlock(spec: &ChainSpec, index: u8) -> Result<PrivateKeySigner, NodeError> {
+    let public = Vec::from_iter(mnemonic_accounts(TEST_MEMBERS_MAX)?.iter().map(PrivateKeySigner::address));
+    let is_test = |member: &MemberConfig| member.all_accounts().any(|account| public.contains(&account));
     let is_member = |account: &PrivateKeySigner| {
-        spec.pervade().is_some_and(|chain| chain.members.id_of(account.address()).is_some())
+        spec.pervade().is_some_and(|chain| {
+            let mut first = (1..=TEST_MEMBERS_MAX).filter_map(|id| chain.members.with_id(id));
+            chain.members.id_of(account.address()).is_some() && first.all(is_test)
+        })
     };
     mnemonic_accounts(u32::from(index) + 1)?.pop().filter(is_member).ok_or_else(|| NodeError::Setting {
         setting: "dev.unlock",
-        reason: format!("no member in the genesis file has development account {index}; remove this setting"),
+        reason: format!("this is no test network with the development account {index}; remove this setting"),
     })
 }
 
@@ -188,6 +224,11 @@ mod tests {
         let network = network(2);
         assert_eq!(unlock(&network.spec, 1).unwrap().address(), network.accounts[1].address());
         assert!(unlock(&network.spec, 2).unwrap_err().to_string().contains("dev.unlock"));
+
+        let mut genesis: serde_json::Value = serde_json::from_slice(&network.genesis_json).unwrap();
+        let real = serde_json::to_value(MemberConfig::new("real", Address::repeat_byte(7))).unwrap();
+        genesis["config"]["pervade"]["members"].as_array_mut().unwrap().push(real);
+        assert!(unlock(&ChainSpec::from_json("genesis.json", genesis.to_string().as_bytes()).unwrap(), 1).is_err());
     }
 
     #[test]

@@ -266,6 +266,7 @@ impl NodeConfig {
                 "conflicts with --history.chain, which would prune the downloaded blocks; remove one of them".into(),
             );
         }
+        crate::dev::check_unlock(self)?;
         if self.dev.accounts > DEV_ACCOUNTS_MAX {
             return invalid("dev.accounts", format!("{} exceeds the maximum of {DEV_ACCOUNTS_MAX}", self.dev.accounts));
         }
