@@ -6,8 +6,10 @@ import json
 import sys
 from decimal import ROUND_HALF_UP, Decimal
 from importlib.resources import files
+from tempfile import NamedTemporaryFile
 
 import facturx
+from einvoice.parser import build_model, parse_file
 from lxml import etree
 from saxonche import PySaxonProcessor
 
@@ -26,8 +28,10 @@ def check(document, saxon, rules):
         product = Decimal(line.find("*[@unitCode]").text) * Decimal(line.findtext(".//{*}PriceAmount"))
         if product.quantize(Decimal("0.01"), ROUND_HALF_UP) != Decimal(line.findtext("{*}LineExtensionAmount")):
             violated.add("quantity times price")
-    terms = facturx.parse_ubl_cii_xml(document.encode())
-    return {"kind": kind, "violated": sorted(violated), "net": f"{Decimal(terms['BT-109']):.2f}", "gross": f"{Decimal(terms['BT-112']):.2f}"}
+    with NamedTemporaryFile(buffering=0) as file:
+        file.write(document.encode())
+        read = build_model(parse_file(file.name))
+    return {"kind": kind, "violated": sorted(violated), "net": read.tax_exclusive_amount, "gross": read.tax_inclusive_amount}
 
 
 with PySaxonProcessor(license=False) as processor:
