@@ -3,10 +3,12 @@ use super::{
     Evaluator,
     choice::Choice,
     decided::History,
+    details::if_known,
     error::Result,
     evaluator::Billed,
     names::{currency_of, device_name, property_of},
     record::terms,
+    registry::Registry,
     review::chart_limits,
     sources::{Rejections, device_of},
 };
@@ -15,7 +17,8 @@ use alloy_primitives::I256;
 use pervade_billing::{
     ItemBill, Period,
     money::{Currency, format_percent, unit_label},
-    series::{Reading, Series},
+    review::known_texts,
+    series::{Reading, Series, text},
     view,
 };
 use pervade_contracts::agreements::Amount;
@@ -28,6 +31,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The most points of a chart.
 const POINTS_MAX: usize = 1_024;
+/// The longest text that a point shows instead of its hash.
+const TEXT_BYTES_MAX: usize = 64;
 /// The most gaps that are shown. They are the longest ones.
 const GAPS_MAX: usize = 256;
 /// The multiple of a source's median interval beyond which a chart shows a gap. The terms have their own rule.
@@ -96,14 +101,25 @@ pub(super) fn show(evaluator: &Evaluator<'_>, item: usize, billed: &Billed) -> R
         let (kind, exponent) = property.as_ref().map_or((SeriesKind::Number, 0), |it| (kind_of(it), it.exponent));
         let inside =
             Vec::from_iter(series.readings.iter().copied().filter(|it| (period.start..=end).contains(&it.time)));
-        let point = |it: Reading| SeriesPoint { time: it.time, value: format_value(kind, exponent, it.value) };
+        let mut texts = BTreeMap::new();
+        if matches!(kind, SeriesKind::Text) {
+            let registry = Registry::new(api, has_private_role);
+            let known = known_texts(&registry, offer, annex, &annex.items[item], source);
+            let all = known.into_iter().chain(if_known(registry.recent_texts(source))?.unwrap_or_default());
+            texts.extend(all.filter(|it| it.len() <= TEXT_BYTES_MAX).map(|it| (text(&it), view::visible(&it))));
+        }
+        let point = |Reading { time, value, .. }| SeriesPoint {
+            time,
+            value: texts.get(&value).cloned().unwrap_or_else(|| format_value(kind, exponent, value)),
+        };
+        let points = if matches!(kind, SeriesKind::Text) { changes(&inside) } else { thinned(&inside) };
         shown.series.push(BillSeries {
             label: format!("{name} of {device}"),
             device: device_of(source),
             kind,
             unit: property.as_ref().map(|it| unit_label(&it.unit)).unwrap_or_default(),
             count: inside.iter().filter(|it| it.time > period.start).count() as u64,
-            points: thinned(&inside).into_iter().map(point).collect(),
+            points: points.into_iter().map(point).collect(),
             limits: chart_limits(api, offer, annex, item, index),
             gaps: gaps(&series.readings, period.start, end),
             left_out: left_out(series, billed.rejected.get(index)),
@@ -143,6 +159,13 @@ fn format_value(kind: SeriesKind, exponent: i8, value: i128) -> String {
         SeriesKind::Text => format!("{value:#034x}"),
         SeriesKind::Position => [value >> 64, i128::from(value as i64)].map(|degrees| decimal(degrees, -7)).join(","),
     }
+}
+
+/// Keeps the latest changes of a state. Thinning would move or lose them, because texts have no order.
+fn changes(readings: &[Reading]) -> Vec<Reading> {
+    let mut all = readings.to_vec();
+    all.dedup_by_key(|it| it.value);
+    all.split_off(all.len().saturating_sub(POINTS_MAX))
 }
 
 /// Keeps the first, the lowest, the highest and the last reading of each part of a series, as M4 aggregation does.
@@ -202,6 +225,15 @@ mod tests {
         let kept = thinned(&all);
         assert!(kept.len() <= POINTS_MAX && kept.is_sorted_by_key(|it| it.time));
         assert!([0, 101, 102, POINTS_MAX].iter().all(|index| kept.contains(&all[*index])));
+    }
+
+    #[test]
+    fn states_keep_the_times_of_their_latest_changes() {
+        let mut all = steady(10 * POINTS_MAX, 0);
+        (all[1].value, all[3].value) = (9, 7);
+        assert_eq!(Vec::from_iter(changes(&all).iter().map(|it| it.time)), [10, 20, 30, 40, 50]);
+        all.iter_mut().for_each(|it| it.value = it.time.into());
+        assert_eq!(changes(&all[..=POINTS_MAX]), all[1..=POINTS_MAX]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use alloy_sol_types::SolEvent;
 use pervade_billing::{money::format_percent, offer::Description, templates};
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS, Annex,
-    IAgreements::{self, Involved, PaymentRecorded, SharesProposed},
+    IAgreements::{self, Involved, PaymentRecorded, SharesProposed, Shortfall},
     Offer, Phase, Stage,
 };
 use pervade_evm_ext::things;
@@ -123,7 +123,9 @@ fn row(
     let actions = actor.filter(|_| !is_customer).map(|actor| actor.actions()).transpose()?.unwrap_or_default();
     let mut waits_for = Vec::from_iter(actions.iter().filter(|it| it.is_awaited).map(|it| it.kind));
     waits_for.dedup();
-    if (filter.waiting && waits_for.is_empty()) || (is_customer && agreement.offer.isConfidential) {
+    // Anyone can make an offer that names a device, and it must not pass for that device's bill.
+    let is_billed = matches!(agreement.state.phase, Phase::Active | Phase::Ended) && !agreement.offer.isConfidential;
+    if (filter.waiting && waits_for.is_empty()) || (is_customer && !is_billed) {
         return Ok(None);
     }
     let overview = Overview::new(api, &agreement, has_private_role)?;
@@ -149,7 +151,7 @@ pub(super) fn details(api: &Api, arguments: &Arguments<'_>) -> Result<AgreementD
     let optional = |account: Address| (!account.is_zero()).then(|| named(api, account)).transpose();
     Ok(AgreementDetails {
         summary: AgreementSummary { waits_for, ..overview.summary()? },
-        next_step: overview.next_step()?,
+        next_step: overview.next_step()? + &overview.shortfalls()?,
         arbiter: optional(offer.arbiter)?,
         referee: optional(offer.referee)?,
         payees: offer.payees.iter().map(|payee| named(api, *payee)).collect::<Result<_>>()?,
@@ -255,6 +257,21 @@ impl<'a> Overview<'a> {
             });
         }
         Ok(periods)
+    }
+
+    /// Returns a sentence for each account that the escrow could not pay in full.
+    fn shortfalls(&self) -> Result<String> {
+        let mut owed = BTreeMap::<Address, i128>::new();
+        for it in if_known(recent::<Shortfall>(self.api.storage(), self.agreement.id, None))?.unwrap_or_default() {
+            let sum = owed.entry(it.creditor).or_default();
+            *sum = sum.saturating_add(it.amount.saturating_to());
+        }
+        let sentence = |(creditor, amount): (Address, i128)| -> Result<String> {
+            let amount = currency_of(self.api, &self.agreement.offer)?.show(amount);
+            let name = named(self.api, creditor)?.member.unwrap_or_else(|| creditor.to_string());
+            Ok(format!(" The escrow could not pay {amount} to {name}, who must collect it in another way."))
+        };
+        owed.into_iter().map(sentence).collect()
     }
 
     fn next_step(&self) -> Result<String> {
