@@ -17,19 +17,19 @@ const [WAIT_MS_MAX, STEP_MS_MAX] = [90_000, 400_000];
 const DEADLINES = { 'Wait for late readings': '1s', 'Time to confirm a bill': '5m' };
 const MAPPING = 'models/cold-chain/json-tracker.mapping.json';
 
-const shows = (page, expected) => showsWithin(page, expected, WAIT_MS_MAX);
-const click = (page, name) => page.getByRole('button', { name }).click({ timeout: WAIT_MS_MAX });
+export const shows = (page, expected) => showsWithin(page, expected, WAIT_MS_MAX);
+export const click = (page, name) => page.getByRole('button', { name }).click({ timeout: WAIT_MS_MAX });
 const expand = (page, name) => page.locator('summary', { hasText: name }).click();
 const group = (page, name) => page.getByRole('group', { name, exact: true });
-const minutesAgo = (minutes) => Math.floor(Date.now() / 60_000 - minutes) * 60;
-const localTime = (seconds) => new Date(seconds * 1000).toISOString().slice(0, 16);
+export const minutesAgo = (minutes) => Math.floor(Date.now() / 60_000 - minutes) * 60;
+export const localTime = (seconds) => new Date(seconds * 1000).toISOString().slice(0, 16);
 
 /// Returns a trip's readings every five minutes, from before its start until after its arrival in the 150th minute.
 const trip = (start, degrees) => Array.from({ length: 36 }, (_, index) => index - 1).map((step) => (
   { ts: start + step * 300, temperature: degrees(step) ?? 4 + (step % 3) / 2, lat: 52.52, lon: +(13.405 - Math.max(0, 30 - step) * 0.08).toFixed(3) }
 ));
 
-async function fill(scope, values) {
+export async function fill(scope, values) {
   for (const [label, value] of Object.entries(values)) await scope.getByLabel(label, { exact: true }).fill(value);
 }
 
@@ -38,7 +38,7 @@ async function choose(page, values) {
 }
 
 /// Checks that each risk of a review blocks the signature, and then signs. `expected` must be among the risks.
-async function sign(page, name, expected) {
+export async function sign(page, name, expected) {
   await shows(page, 'What one period would pay');
   const risks = await page.getByRole('checkbox').evaluateAll((boxes) => boxes.map((box) => box.name));
   assert.ok(!expected || risks.includes(expected), `the review demands only ${risks}`);
@@ -104,6 +104,7 @@ export async function testAgreements(binary) {
     await openWaiting(other, 'Medicine');
     await shows(other, 'If all goes well');
     assert.match(await other.locator('summary', { hasText: 'If all goes well' }).innerText(), /2,000\.00\sEUR/);
+    await shows(other, `Temperature from ${truck} of carrier`);
     await audit(other, 'review');
     await sign(other, 'Sign and accept', 'unsigned-source');
     await choose(other, { 'Acting as': 'auditor (test member)' });

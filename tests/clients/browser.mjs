@@ -10,6 +10,7 @@ import { testAgreements } from './agreement.mjs';
 import { testOperations } from './operations.mjs';
 import { SIZES, audit, browser, done, open, shows, step } from './pages.mjs';
 import { MNEMONIC, assert, finish, until } from './report.mjs';
+import { testTemplates } from './templates.mjs';
 import { World } from './world.mjs';
 
 const { PERVADE_URL: url, PERVADE_BIN: binary } = process.env;
@@ -257,6 +258,7 @@ await node.kill();
 rmSync(node.directory, { recursive: true });
 await testOperations(binary);
 await testAgreements(binary);
+await testTemplates(binary);
 await browser.close();
 provider.destroy();
 finish();

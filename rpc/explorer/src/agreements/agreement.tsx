@@ -8,7 +8,7 @@ import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
 import { Bill, Stage } from "./bill";
-import { type AgreementDetails, type AgreementPeriod, between, isNonzero, money, sdk } from "./client";
+import { type AgreementDetails, type AgreementPeriod, between, isInsurance, isNonzero, money, sdk } from "./client";
 import { Status } from "./list";
 import { Review, Sections } from "./review";
 import { Invoice, Steps } from "./steps";
@@ -40,7 +40,7 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
       </header>
       <p class="muted">
         Agreement {id}: <Account address={summary.customer.address} /> pays <Account address={summary.supplier.address} />{" "}
-        {summary.isOnAccount ? "by invoice. The amount is guaranteed, but its payment is not." : "from an escrow."}
+        {summary.isOnAccount ? `${isInsurance(summary.template) ? "by bank transfer" : "by invoice"}. The amount is guaranteed, but its payment is not.` : "from an escrow."}
         {escrow && status === "active" && ` The customer has ${money(escrow.customer, currency)} in it, and ${plural(escrow.fundedPeriods, "period is", "periods are")} funded.`}
       </p>
       {due !== null && (isNonzero(due) || isNonzero(held) || status === "ended") && (
@@ -55,7 +55,7 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
           <p>{nextStep}{deadline < Infinity && ` The next deadline is ${dateTime(deadline * 1000)}.`}</p>
           {user && <Steps details={details} user={user} />}
         </Panel>
-        {period?.stage === "settled" && period.due !== null && <Invoice details={details} period={period.index} />}
+        {period?.stage === "settled" && period.due !== null && !isInsurance(summary.template) && <Invoice details={details} period={period.index} />}
       </div>
       {user && actions.some(({ kind }) => kind === "accept") ? (
         // The sections change when unpublished terms reach this node, which needs a new review.

@@ -3,14 +3,14 @@ import { useMemo, useState } from "preact/hooks";
 import { useAction } from "../components/action";
 import { Chart } from "../components/chart";
 import { Badge, Empty, Panel, QueryView } from "../components/layout";
-import { KeyForm, needsKey } from "../components/private";
+import { PriceKeyForm, needsKey } from "../components/private";
 import { Pages } from "../components/table";
 import { save } from "../download";
 import { count, displayed, localized, plural, shortDateTime, span } from "../format";
 import { useLive, useQuery } from "../live";
 import type { Hex } from "../types";
 import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, between, isNonzero, money, sdk } from "./client";
-import { useAgreements } from "./list";
+import { nameOf, useAgreements } from "./list";
 
 /** The interval at which the node evaluates an undecided bill again. */
 const REFRESH_MS = 15_000;
@@ -54,7 +54,7 @@ export function Bill({ request, stage, items = 1, title = "Bill" }: { request: B
     save(`agreement ${request.agreement} period ${period + 1} item ${item + 1}`, "proof.jsonl", [await sdk().getAgreementProof({ ...selected, period, checkpoint })], "application/jsonl");
     return `Anyone can recompute the bill from this file with pervade verify${checkpoint ? ` --checkpoint ${checkpoint}:${status?.hash}` : ""}. It contains the prices and the readings.`;
   };
-  if (needsKey(query.error)) return <KeyForm />;
+  if (needsKey(query.error)) return <PriceKeyForm />;
   const { value } = query;
   return (
     <div class="columns">
@@ -91,6 +91,7 @@ function place(position: string): string {
 
 function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
   const { label, kind, unit, points, gaps, leftOut } = series;
+  const [isExpanded, expand] = useState(false);
   const last = points.at(-1);
   const chart = useMemo(() => ({
     series: { points: points.map(({ time, value }) => ({ timeMs: time * 1000, value: +value, min: +value, max: +value })), gapMs: Infinity },
@@ -106,8 +107,8 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
         <p>Last seen at {place(last.value)}, {shortDateTime(last.time * 1000)}.</p>
       ) : (
         <ul class="rows">
-          {changes.length > LISTED_MAX && <li class="note">The last {LISTED_MAX} changes:</li>}
-          {changes.slice(-LISTED_MAX).map(({ time, value }, index) => <li key={index}><span>{value}</span><span class="timestamp">{shortDateTime(time * 1000)}</span></li>)}
+          {changes.length > LISTED_MAX && !isExpanded && <li><button type="button" class="small" onClick={() => expand(true)}>Show the last {count(changes.length)} changes</button></li>}
+          {changes.slice(isExpanded ? 0 : -LISTED_MAX).map(({ time, value }, index) => <li key={index}><span>{value}</span><span class="timestamp">{shortDateTime(time * 1000)}</span></li>)}
         </ul>
       )}
       {gaps.slice(0, LISTED_MAX).map(({ from, to }) => <p key={from} class="note gap">No readings for {span(to - from)}: {between(from, to)}</p>)}
@@ -121,7 +122,13 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
 export function DeviceBills({ device }: { device: Hex }) {
   const { query, pages } = useAgreements({ device }, 1);
   const agreement = query.value?.agreements[0];
-  return <>{agreement && <Periods key={agreement.id} request={{ agreement: agreement.id, device }} />}{pages}</>;
+  return (
+    <>
+      {agreement && <p class="muted">Agreement {agreement.id}: {nameOf(agreement.customer)} pays {nameOf(agreement.supplier)}.</p>}
+      {agreement && <Periods key={agreement.id} request={{ agreement: agreement.id, device }} />}
+      {pages}
+    </>
+  );
 }
 
 function Periods({ request }: { request: BillQuery }) {

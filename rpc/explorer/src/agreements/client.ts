@@ -23,6 +23,9 @@ export const sdk = (user?: User, report?: (progress: string) => void) =>
 /** Formats an amount with all its decimals and its currency. */
 export const money = (amount: Amount | null, currency: string): string => (amount === null ? "–" : `${localized(amount)}\u00a0${currency}`);
 
+/** A payout is no sale, so it has no invoice, and its "supplier" is the insured. */
+export const isInsurance = (template: unknown): boolean => template === "index-insurance";
+
 export const isNonzero = (amount: Amount | null): amount is Amount => /[1-9]/.test(amount ?? "");
 
 export const STAGES: Record<PeriodStage, [string, Tone]> = {

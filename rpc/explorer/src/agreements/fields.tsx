@@ -88,7 +88,7 @@ export function Parameter({ field, place, currency, isNeeded = true }: { field: 
         <>
           {values.map((_, index) => (
             <div key={index} class="whole entry">
-              <Parameter field={{ ...element, label: `${label}: no. ${index + 1}` }} place={at(place, index)} currency={currency} />
+              <Parameter field={{ ...element, help: "", label: `${label}: no. ${index + 1}` }} place={at(place, index)} currency={currency} />
               <button type="button" class="small" onClick={() => place.set(values.filter((_, other) => other !== index))}>Remove</button>
             </div>
           ))}

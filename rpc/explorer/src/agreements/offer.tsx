@@ -4,17 +4,17 @@ import { pageOf, queryCatalog } from "../catalog";
 import { useAction } from "../components/action";
 import { Panel, QueryView } from "../components/layout";
 import { KeyPrompt } from "../components/private";
-import { useRemembered } from "../components/table";
 import { save } from "../download";
 import { propertyName, timeZone } from "../format";
 import { useQuery } from "../live";
 import { go, link } from "../router";
 import { useUser } from "../wallet";
-import { type FormField, type OfferFile, type TermsForm, sdk } from "./client";
+import { type FormField, type OfferFile, type TermsForm, isInsurance, sdk } from "./client";
 import { Check, Input, InvoiceFields, Labeled, Parameter, type Place, at, blank, listOf } from "./fields";
 import { Review } from "./review";
 import { UserChoice, useKnownAccounts } from "./user";
 
+const DRAFT_KEY = "pervade.offer";
 const SUGGESTIONS = 10;
 /** The longest text for which the catalog searches. */
 const SEARCH_MAX = 64;
@@ -24,9 +24,30 @@ interface Draft {
   offer: OfferFile;
 }
 
+/** Keeps the draft until the tab is closed, because entering an API key reloads the page. */
+function useDraft(): [Draft | undefined, (draft?: Draft) => void] {
+  const [draft, setDraft] = useState<Draft | undefined>(() => {
+    try {
+      return JSON.parse(sessionStorage.getItem(DRAFT_KEY) ?? "null") ?? undefined;
+    } catch {
+      return undefined;
+    }
+  });
+  const set = (next?: Draft) => {
+    setDraft(next);
+    try {
+      sessionStorage.removeItem(DRAFT_KEY);
+      if (next) sessionStorage.setItem(DRAFT_KEY, JSON.stringify(next));
+    } catch {
+      // The storage is blocked or full, so the draft lasts as long as the view.
+    }
+  };
+  return [draft, set];
+}
+
 export function NewOffer() {
   const { user } = useUser();
-  const [draft, setDraft] = useRemembered<Draft | undefined>("offer", undefined);
+  const [draft, setDraft] = useDraft();
   const [isReviewing, setReviewing] = useState(false);
   const show = (review: boolean) => {
     setReviewing(review);
@@ -39,6 +60,7 @@ export function NewOffer() {
         {draft && <button type="button" onClick={() => (isReviewing ? show(false) : setDraft(undefined))}>{isReviewing ? "Back to the form" : "Start over"}</button>}
         <UserChoice />
       </header>
+      {!isReviewing && <KeyPrompt />}
       {!draft ? <TermsChoice supplier={user?.account} onChoice={setDraft} /> : isReviewing && user ? (
         <Review
           key={user.account}
@@ -68,7 +90,7 @@ function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (dra
   const { run, outcome } = useAction();
   const start = (form: TermsForm, terms: OfferFile["terms"]) => {
     const { currency = "EUR", period = "1 month", periods, parameters = blank({ ...form, kind: "group" }) as OfferFile["parameters"], sources = [{}] } = form.example ?? {};
-    onChoice({ form, offer: { terms, supplier, currency, timeZone, period, periods, parameters, sources: sources.map(() => ({})) } });
+    onChoice({ form, offer: { terms, title: form.title, supplier: isInsurance(terms) ? undefined : supplier, currency, timeZone, period, periods, parameters, sources: sources.map(() => ({})) } });
   };
   const open = async (file: File) => {
     const json = JSON.parse(await file.text());
@@ -85,7 +107,6 @@ function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (dra
       <QueryView query={query}>
         {(forms) => <div class="templates">{forms.map((form) => <button key={form.name} type="button" onClick={() => start(form, form.name)}><strong>{form.title}</strong><span class="muted">{form.description}</span></button>)}</div>}
       </QueryView>
-      <KeyPrompt />
       <Panel title="A saved offer, or your own terms">
         <div class="fields">
           <Labeled label="Open a file" help="An offer file, or terms that were compiled with Foundry or Hardhat.">
@@ -137,15 +158,15 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
     <>
       <Panel title="Parties">
         <div class="grid">
-          <AccountField place={field("supplier")} label="Supplier" help="Is paid." />
-          <AccountField place={field("customer")} label="Customer" help="Pays." />
+          <AccountField place={field("supplier")} label="Supplier" help={isInsurance(offer.terms) ? "The insured, who gets the payout." : "Is paid."} />
+          <AccountField place={field("customer")} label="Customer" help={isInsurance(offer.terms) ? "The insurer, who pays." : "Pays."} />
           <AccountField place={field("referee")} label="Referee" none="No one" help="A person who divides an amount that the readings leave open." />
           <AccountField place={field("arbiter")} label="Arbiter" none="The validators" help="Recomputes a disputed bill. Private devices and confidential prices need a member." />
         </div>
       </Panel>
       <Panel title="Order">
         <div class="grid">
-          <Input place={field("title")} label="Title" placeholder={form.title} />
+          <Input place={field("title")} label="Title" />
           <Input place={field("orderReference")} label="Order number" />
           <Input place={field("start")} label="Start" type={/^(\d{4}-..-..T..:..(:..)?)?$/.test(offer.start ?? "") ? "datetime-local" : undefined} help={`Time in ${offer.timeZone ?? "UTC"}. Leave it empty to start now.`} />
           <Input place={field("period")} label="Length of a period" required help="Such as 24h or 1 month. Each period has its own bill." />
@@ -176,8 +197,9 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
             <Input place={field("timeZone")} label="Time zone" placeholder="UTC" />
           </div>
         </details>
-        <details>
+        <details hidden={isInsurance(offer.terms)}>
           <summary>Invoice details</summary>
+          {!offer.confidential && <p class="notice">Unless a device is private, every member can read these details, and no one can erase them. You can also add the names and addresses when you download an invoice.</p>}
           <div class="grid">
             <Check place={at(field("invoice"), "includesVat")} label="The prices include VAT" />
             <Input place={at(field("invoice"), "paymentDays")} label="Days to pay" type="number" placeholder="30" />

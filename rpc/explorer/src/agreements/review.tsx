@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { useAction } from "../components/action";
 import { DetailList, Panel } from "../components/layout";
-import { KeyForm, needsKey } from "../components/private";
+import { PriceKeyForm, needsKey } from "../components/private";
 import { ether, plural, shorten } from "../format";
 import { Lines } from "./bill";
 import { type AgreementReview, type ReviewSection, isNonzero, money } from "./client";
@@ -17,8 +17,18 @@ function readable(text: string) {
   return text.split(/(\(?0x[0-9a-f]{40,}\)?)/i).map((part, index) => (index % 2 ? <small key={index} class="hash">{part}</small> : part));
 }
 
+/** Lists facts. The path that nested parameters share, such as "Registers / Counter", becomes their heading. */
+function Facts({ facts }: Pick<ReviewSection, "facts">) {
+  const groups = new Map<string, ReviewSection["facts"]>([["", []]]);
+  for (const { label, value } of facts) {
+    const [, path = "", name = label] = /^(.+) \/ (.+)$/.exec(label) ?? [];
+    groups.set(path, [...(groups.get(path) ?? []), { label: name, value }]);
+  }
+  return <>{[...groups].map(([path, own]) => <div key={path}>{path && <h3 class="group">{path}</h3>}<DetailList items={own.map(({ label, value }) => [label, readable(value)])} /></div>)}</>;
+}
+
 export const Sections = ({ sections }: { sections: ReviewSection[] }) => (
-  <div class="flow">{sections.map(({ title, facts }, index) => <Panel key={index} title={title}><DetailList items={facts.map(({ label, value }) => [label, readable(value)])} /></Panel>)}</div>
+  <div class="flow">{sections.map(({ title, facts }, index) => <Panel key={index} title={title}><Facts facts={facts} /></Panel>)}</div>
 );
 
 interface ReviewProps {
@@ -40,7 +50,7 @@ export function Review({ load, sign, label }: ReviewProps) {
   };
   useEffect(() => void reload([]), []);
   const again = <p><button type="button" disabled={isBusy} onClick={() => reload(accepted)}>Review again</button></p>;
-  if (needsKey(error)) return <KeyForm />;
+  if (needsKey(error)) return <PriceKeyForm />;
   if (error) return <><p class="problem" role="alert">{error.message}</p>{again}</>;
   if (!review) return <div class="loading" role="status" aria-label="Rehearsing the offer" />;
 

@@ -15,7 +15,7 @@ const REASONS = { fetching: "not received yet", disputed: "not delivered, and di
 
 export const needsKey = (error?: Error): boolean => error instanceof NodeError && error.code === ROLE_REQUIRED;
 
-export function KeyForm() {
+export function KeyForm({ title = "Private streams", action = "Show private readings" }) {
   const { isRunning, run, outcome } = useAction();
   const submit = (event: Event) => {
     event.preventDefault();
@@ -26,20 +26,22 @@ export function KeyForm() {
     });
   };
   return (
-    <Panel title="Private streams">
+    <Panel title={title}>
       <form class="actions" onSubmit={submit}>
         <label>API key or token <input type="password" name="key" required autocomplete="off" /></label>
-        <button type="submit" disabled={isRunning}>Show private readings</button>
+        <button type="submit" disabled={isRunning}>{action}</button>
         {outcome}
       </form>
     </Panel>
   );
 }
 
+export const PriceKeyForm = () => <KeyForm title="Private prices and readings" action="Use this key" />;
+
 /** Offers the form for a key, unless the user may already read private data. */
 export function KeyPrompt() {
   const { error } = useQuery("private access", () => call("pervade_privateStatus"));
-  return needsKey(error) ? <details><summary>Private devices and confidential prices need an API key</summary><KeyForm /></details> : null;
+  return needsKey(error) ? <details><summary>Private devices and confidential prices need an API key</summary><PriceKeyForm /></details> : null;
 }
 
 /** Lists the streams that the node's member owns or may read. */
