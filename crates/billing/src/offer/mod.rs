@@ -107,7 +107,7 @@ pub struct Description {
     /// The details of invoices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invoice: Option<InvoiceSettings>,
-    /// What proves the IDs of the private devices that the offer shares one by one.
+    /// What proves the IDs of the private devices that the offer mentions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<ProvedDevice>,
 }
@@ -256,11 +256,14 @@ impl Draft {
         Ok(draft)
     }
 
-    /// Names private devices to the other party, which may not read them before it accepts.
+    /// Proves the IDs of private devices to the other party, which may not read them before it accepts. No erasure
+    /// reaches an annex, so this covers only the IDs that the title or the name of an item has anyway.
     ///
     /// # Errors
     /// Returns an error that names the wrong field.
-    pub fn disclose(&mut self, file: &OfferFile, devices: Vec<ProvedDevice>) -> Result<(), OfferError> {
+    pub fn disclose(&mut self, file: &OfferFile, mut devices: Vec<ProvedDevice>) -> Result<(), OfferError> {
+        let texts = || file.title.iter().chain(self.annex.items.iter().map(|it| &it.name));
+        devices.retain(|it| texts().flat_map(|text| text.split([' ', ',', '(', ')'])).any(|word| word == it.id));
         self.annex.details = serde_json::to_string(&Description { devices, ..Description::of(file)? }).at("sources")?;
         Ok(())
     }

@@ -220,7 +220,8 @@ pub(super) fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -
     }
     if device.id.is_none() {
         let doubt = if device.proved_id.is_some() { "its readings will count" } else { "it is the right device" };
-        let message = format!("You may not read {name} yet, so nothing confirms that {doubt}. Ask {owner}.");
+        let fix = if device.proved_id.is_some() { "" } else { " for an offer with its ID in the title" };
+        let message = format!("You may not read {name} yet, so nothing confirms that {doubt}. Ask {owner}{fix}.");
         review.findings.add("unverified-source", if has_referee { Risk::Nobody } else { review.acceptor() }, message);
     }
     Ok(())

@@ -166,7 +166,7 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
       </Panel>
       <Panel title="Order">
         <div class="grid">
-          <Input place={field("title")} label="Title" />
+          <Input place={field("title")} label="Title" help="Include the ID of a private device, so that the other party can verify it. A title cannot be erased." />
           <Input place={field("orderReference")} label="Order number" />
           <Input place={field("start")} label="Start" type={/^(\d{4}-..-..T..:..(:..)?)?$/.test(offer.start ?? "") ? "datetime-local" : undefined} help={`Time in ${offer.timeZone ?? "UTC"}. Leave it empty to start now.`} />
           <Input place={field("period")} label="Length of a period" required help="Such as 24h or 1 month. Each period has its own bill." />
