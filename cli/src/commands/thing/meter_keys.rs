@@ -86,6 +86,24 @@ pub(super) fn check(args: &AddArgs) -> Result<(), NodeError> {
     }
 }
 
+/// Warns the owner of a private stream if it has meters that sign.
+pub(super) fn warn_of_fixed_mapping(args: &AddArgs) {
+    if !args.meter_keys.is_empty() {
+        eprintln!(
+            "warning: a private meter that signs keeps its mapping, so the records that the mapping rejects cannot \
+             be replayed. Try a fresh record with `pervade mapping run` before you connect the meter"
+        );
+    }
+}
+
+/// Returns the error for a private meter that is added again with another key or mapping.
+pub(super) fn fixed_identity() -> NodeError {
+    invalid(
+        "the key and its mapping are part of a private meter's identity. Add the meter under a new ID, and send its \
+         records again. Retiring this thing erases its dead letters",
+    )
+}
+
 /// Sets the keys of a public thing or of a public fleet's devices.
 pub(super) async fn register(account: &Account, args: &AddArgs, owned: B256, mapping: B256) -> Result<(), NodeError> {
     for meter in &args.meter_keys {

@@ -129,12 +129,7 @@ impl Registration {
     pub(super) fn add_meter_keys(&mut self, args: &AddArgs, mapping: B256) -> Result<(), NodeError> {
         let meters = Vec::from_iter(args.meter_keys.iter().map(|key| key.device_key(mapping)));
         self.keys = device_keys(args, &meters, self.known.as_ref())?;
-        if !meters.is_empty() {
-            eprintln!(
-                "warning: a private meter that signs keeps its mapping, so the records that the mapping rejects cannot \
-                 be replayed. Try a fresh record with `pervade mapping run` before you connect the meter"
-            );
-        }
+        super::meter_keys::warn_of_fixed_mapping(args);
         Ok(())
     }
 
@@ -249,9 +244,7 @@ fn device_keys(
         let key = DeviceKey::parse(key).ok_or_else(|| invalid("device-key", Invalid::Key.to_string()))?;
         if keys.insert(id.to_owned(), key.clone()) != Some(key) && !is_fleet && registered.is_some() {
             if meters.contains(text) {
-                let reason = "the key and its mapping are part of a private meter's identity. Add the meter under a new \
-                              ID, and send its records again. Retiring this thing erases its dead letters";
-                return Err(invalid("meter-key", reason));
+                return Err(super::meter_keys::fixed_identity());
             }
             return Err(invalid("device-key", "the key is part of the thing's identity; retire it and add it again"));
         }
