@@ -48,6 +48,7 @@ fn bill_200_households(offer: &OfferFile, period: Range<i64>) {
     for household in 0..200 {
         let import = if household == 0 { MODULUS - 3_000 } else { random.random_range(1_000_000..9_000_000) };
         let (mut values, mut cost, mut csv) = ([import, 500_000], 0, "time,import,export\n".to_owned());
+        let mut undecided = 0;
         for time in (period.start..=period.end).step_by(QUARTER as usize) {
             let [import, export] = match (household, (time - ELEVEN).abs() / QUARTER) {
                 (1, 1) | (2, 0) | (3, 2..=9) => [0; 2],
@@ -60,6 +61,9 @@ fn bill_200_households(offer: &OfferFile, period: Range<i64>) {
             for (register, used) in used.into_iter().enumerate().filter(|_| time < period.end) {
                 values[register] = (values[register] + used) % MODULUS;
                 cost += used * prices(time)[register];
+                if (ELEVEN - QUARTER..=ELEVEN).contains(&time) {
+                    undecided += used * (prices(ELEVEN)[register] - prices(ELEVEN - QUARTER)[register]).abs();
+                }
             }
         }
         let bill = bill_csv(offer, &csv).unwrap().remove(0);
@@ -67,8 +71,9 @@ fn bill_200_households(offer: &OfferFile, period: Range<i64>) {
         let [due, held] = [&bill.amounts.due, &bill.amounts.held].map(|it| it.replace('.', "").parse::<i64>().unwrap());
         let owed = (cost as f64 / 100_000.0).round() as i64;
         if household == 2 {
-            // Without the reading at 11:00, up to 600 Wh could have had either price.
-            assert!((due..=due + held).contains(&owed) && (1..=22).contains(&held), "{owed}: {:?}", bill.amounts);
+            // Without the reading at 11:00, the half hour around it could have had either price.
+            assert!((due..=due + held).contains(&owed), "{owed}: {:?}", bill.amounts);
+            assert!((held * 100_000 - undecided).abs() < 100_000, "{undecided}: {:?}", bill.amounts);
         } else {
             assert_eq!((due, held), (owed, 0), "household {household}");
         }
