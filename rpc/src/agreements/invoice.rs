@@ -2,7 +2,7 @@
 use super::{
     Agreement, decided,
     error::{Result, invalid},
-    logs::header,
+    logs::{header, recent},
     names::currency_of,
 };
 use crate::{api::Api, params::Arguments};
@@ -14,6 +14,7 @@ use pervade_billing::{
     offer::{Description, calendar::timestamp},
     templates,
 };
+use pervade_contracts::agreements::IAgreements::Shortfall;
 use pervade_invoices::{Charge, Invoice};
 use pervade_rpc_types::{InvoiceFiles, InvoiceRequest};
 use pervade_semantics::from_i256;
@@ -33,6 +34,9 @@ pub(super) fn invoice(api: &Api, arguments: &Arguments<'_>) -> Result<InvoiceFil
     let bills = decided::bills(api, &agreement, index, has_role)?;
     let settled = agreement.final_amounts(api, index, has_role)?.and_then(|all| all.get(payee).copied());
     let settled = settled.ok_or_else(|| invalid(format!("payee: the agreement has {} payees", offer.payees.len())))?;
+    if recent::<Shortfall>(api.storage(), id, None)?.iter().any(|it| offer.payees.get(payee) == Some(&it.creditor)) {
+        return Err(invalid("payee: the escrow has not paid in full; write the invoice by hand from the bill"));
+    }
 
     let paid_in = currency_of(api, offer)?;
     let code = if offer.is_on_account() { Some(&paid_in.code) } else { request.currency.as_ref() };
