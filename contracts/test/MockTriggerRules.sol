@@ -33,13 +33,21 @@ struct MockMessage {
 abstract contract MockTriggerRules is MockTriggerQueues {
     bytes32 private constant DEATH_CERTIFICATE = bytes32(uint256(1));
 
+    /// @dev Consecutive readings beyond the limit. An empty run has the time of the reading that was not.
+    struct Run { uint32 count; uint64 firstMs; uint64 lastMs; }
+
     /// @dev The live or the late state of a Threshold, Sustained or Geofence trigger.
-    struct Latch { bool fired; uint32 runReadings; uint64 runStartMs; uint64 runLatestMs; }
+    struct Latch { bool fired; Run run; }
+
+    /// @dev The live state before a backlog and the live run after it. `older` readings of the current live run precede `next`.
+    struct Outage { Latch before; Run next; uint32 older; uint64 breakMs; }
 
     /// @dev The state of a trigger for one thing and subject.
     struct Track {
         Latch live;
         Latch late;
+        Latch previous;                     // The live state at the previous watermark.
+        Outage outage;
         uint64 watermarkMs;
         uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
         mapping(uint256 slot => bool) covered;
@@ -169,7 +177,7 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         else if (t.kind == IThings.TriggerKind.Colocated) fires = _colocated(_states[record.id], t, firing);
         else if (t.kind == IThings.TriggerKind.Encountered) fires = _encountered(_states[record.id], t, firing);
         else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(t, _latch(track, firing), firing);
-        else fires = _threshold(t, _latch(track, firing), firing, reading.timeMs != 0);
+        else fires = _threshold(t, track, firing, reading.timeMs != 0);
         if (fires) _fire(record, firing);
     }
 
@@ -177,33 +185,73 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     function _latch(Track storage track, IThings.Firing memory firing) private returns (Latch storage) {
         firing.late = firing.timeMs < track.watermarkMs;
         if (!firing.late) {
+            if (firing.timeMs > track.watermarkMs) track.previous = track.live;
             track.watermarkMs = firing.timeMs;
             return track.live;
         }
         if (firing.timeMs > track.backlogMarkMs) {
             delete track.late;
+            delete track.outage;
+            track.outage.before = track.previous;
+            if (track.previous.fired) track.outage.before.run.count = 0;
+            if (track.live.run.firstMs < track.watermarkMs) track.outage.older = track.previous.run.count;
             track.backlogMarkMs = track.watermarkMs;
         }
         return track.late;
     }
 
     /// @dev Evaluates Threshold and Sustained triggers.
-    function _threshold(IThings.Trigger storage t, Latch storage latch, IThings.Firing memory firing, bool timestamped) private returns (bool) {
+    function _threshold(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool timestamped) private returns (bool) {
+        Latch storage latch = _latch(track, firing);
         (bool beyond, bool back) = _compare(t, firing);
-        if (!beyond) latch.runReadings = 0;
         if (back) latch.fired = false;
-        if (!beyond || latch.fired) return false;
         if (t.kind == IThings.TriggerKind.Sustained) {
-            if (latch.runReadings == 0 || !_isWithinGap(t, firing.timeMs, latch.runLatestMs)) {
-                (latch.runReadings, latch.runStartMs) = (1, firing.timeMs);
-            } else if (!timestamped || firing.timeMs != latch.runLatestMs) {
-                latch.runReadings++;
+            Run memory run = latch.run;
+            if (!beyond || run.count == 0 || !_isWithinGap(t, firing.timeMs, run.lastMs)) {
+                latch.run = Run(beyond ? 1 : 0, firing.timeMs, firing.timeMs);
+            } else if (!timestamped || firing.timeMs != run.lastMs) {
+                latch.run = Run(run.count + 1, run.firstMs, firing.timeMs);
             }
-            latch.runLatestMs = firing.timeMs;
-            bool longEnough = t.duration != 0 && _difference(firing.timeMs, latch.runStartMs) >= t.duration * 1000;
-            if (!longEnough && (t.minReadings == 0 || latch.runReadings < t.minReadings)) return false;
+            if (firing.late) run = _joinLate(t, track, _inTimeOrder(run), back);
+            else run = latch.run;
+            bool longEnough = t.duration != 0 && run.lastMs - run.firstMs >= t.duration * 1000;
+            if (!longEnough && (t.minReadings == 0 || run.count < t.minReadings)) return false;
         }
+        if (!beyond || latch.fired) return false;
         return latch.fired = true;
+    }
+
+    /// @dev Returns the late run together with the live readings next to it, and corrects the live state.
+    function _joinLate(IThings.Trigger storage t, Track storage track, Run memory previous, bool back) private returns (Run memory run) {
+        (Outage storage outage, Run memory live, uint64 timeMs) = (track.outage, track.live.run, track.late.run.lastMs);
+        bool ongoing = live.count != 0 && live.firstMs <= track.backlogMarkMs;
+        if (ongoing) outage.next = Run(live.count > outage.older ? live.count - outage.older : 1, track.backlogMarkMs, live.lastMs);
+        run = _inTimeOrder(track.late.run);
+        if (timeMs <= outage.before.run.lastMs || timeMs >= track.backlogMarkMs) return run;
+        if (run.count == 0) {
+            outage.breakMs = timeMs;
+            if (back && outage.before.fired) (track.live.fired, outage.before.fired) = (false, false);
+            if (live.firstMs >= timeMs) return run;
+            live = outage.next;
+            if (previous.firstMs > timeMs && _meet(t, previous, live)) live = _join(previous, live);
+        } else {
+            if ((outage.breakMs == 0 || outage.breakMs > timeMs) && _meet(t, outage.before.run, run)) run = _join(outage.before.run, run);
+            if (outage.breakMs >= timeMs || !_meet(t, run, outage.next)) return run;
+            live = run = _join(run, outage.next);
+        }
+        if (ongoing) (track.live.run, outage.older) = (live, live.count - outage.next.count);
+    }
+
+    function _meet(IThings.Trigger storage t, Run memory a, Run memory b) private view returns (bool) {
+        return a.count != 0 && b.count != 0 && a.lastMs < b.firstMs && _isWithinGap(t, a.lastMs, b.firstMs);
+    }
+
+    function _join(Run memory a, Run memory b) private pure returns (Run memory) {
+        return Run(a.count + b.count, a.firstMs, b.lastMs);
+    }
+
+    function _inTimeOrder(Run memory run) private pure returns (Run memory) {
+        return run.firstMs <= run.lastMs ? run : Run(run.count, run.lastMs, run.firstMs);
     }
 
     function _exposure(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing) private returns (bool) {

@@ -2,14 +2,15 @@
 //!
 //! ```text
 //! State of a subject:
-//!   Threshold, Sustained, Geofence   +0 live Track, +1 late Track
+//!   Threshold, Geofence              +0 live Track, +1 late Track
+//!   Sustained                        +0 LiveRun, +1 and +2 Backlog
 //!   Exposure                         +0 number of exposed slots, +1 onward Bitmap
 //!   Silence                          see timers.rs
 //! State of a pair: in the shared slot, or for an instance of a fleet, in its slot for the subject `otherThing`
 //! ```
 use super::{
     inbox::AcceptedMessage,
-    kinds::{Area, Bitmap, Colocation, Encounter, Monitor, Period, Reading, Side, Track},
+    kinds::{Area, Backlog, Bitmap, Colocation, Encounter, LiveRun, Monitor, Period, Reading, Side, Track},
     record::Trigger,
     timers,
 };
@@ -59,7 +60,8 @@ pub(super) fn evaluate(
 pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
     Ok(match trigger.config.kind {
         TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)),
-        TriggerKind::Threshold | TriggerKind::Sustained => {
+        TriggerKind::Sustained => sustain(frame, trigger, thing, reading)?,
+        TriggerKind::Threshold => {
             let side = side_of_value(frame, trigger, reading)?;
             track(frame, trigger, thing, reading, side)?
         }
@@ -103,7 +105,8 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
     Ok(match config.kind {
         _ if trigger.status == IThings::TriggerStatus::Ended => false,
-        TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Geofence => Track::from_word(state).has_fired(),
+        TriggerKind::Sustained => LiveRun::from_word(state).has_fired(),
+        TriggerKind::Threshold | TriggerKind::Geofence => Track::from_word(state).has_fired(),
         TriggerKind::Exposure => {
             config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
         }
@@ -128,9 +131,30 @@ fn track(
             (slot, Track::from_word(frame.load(THINGS_ADDRESS, slot)?).for_late(live, reading))
         }
     };
-    let kind = state.step(&trigger.config, reading, side);
+    let kind = state.step(&trigger.config, side);
     frame.store(THINGS_ADDRESS, slot, state.word())?;
     Ok(kind.map(|kind| Firing { late: slot != live_slot, ..firing_of(kind, thing, reading) }))
+}
+
+fn sustain(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
+    let side = side_of_value(frame, trigger, reading)?;
+    let slot = state_slot(frame, trigger, thing, reading.subject)?;
+    let mut live = LiveRun::from_word(frame.load(THINGS_ADDRESS, slot)?);
+    let late = live.is_late(reading);
+    let fires = if late {
+        let slots = [offset(slot, 1), offset(slot, 2)];
+        let words = [frame.load(THINGS_ADDRESS, slots[0])?, frame.load(THINGS_ADDRESS, slots[1])?];
+        let mut backlog = Backlog::from_words(words);
+        let fires = backlog.step(&mut live, &trigger.config, reading, side);
+        for (slot, word) in slots.into_iter().zip(backlog.words()) {
+            frame.store(THINGS_ADDRESS, slot, word)?;
+        }
+        fires
+    } else {
+        live.step(&trigger.config, reading, side)
+    };
+    frame.store(THINGS_ADDRESS, slot, live.word())?;
+    Ok(fires.then(|| Firing { late, ..firing_of(FiringKind::Triggered, thing, reading) }))
 }
 
 fn bitmap_slot(state: U256, index: u64) -> U256 {

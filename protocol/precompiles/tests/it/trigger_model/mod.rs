@@ -13,6 +13,7 @@ mod geometry;
 mod history;
 mod model;
 mod private;
+mod runs;
 
 use alloy_primitives::{B256, FixedBytes, U256};
 use chain::Chain;

@@ -2,6 +2,7 @@
 use crate::trigger_model::{
     geometry::{chord, distance_outside},
     history::{Call, Content, Ids, Intervention, Message, Operation, Outcome, Point, Query, Reading, Rule, Setup},
+    runs::{Latch, Outage, oldest_first},
 };
 use alloy_primitives::{B256, I256};
 use pervade_contracts::{
@@ -33,20 +34,14 @@ pub fn run(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outc
     setup.triggers.iter().enumerate().map(outcome).collect()
 }
 
-/// The live or the late state.
-#[derive(Default)]
-struct Latch {
-    has_fired: bool,
-    /// The times of the readings in the current run, without duplicates.
-    run: Vec<u64>,
-}
-
 /// The state for one thing and subject.
 #[derive(Default)]
 struct Subject {
     latches: [Latch; 2],
     watermark: u64,
     watermark_at_reset: u64,
+    outage: Outage,
+    next_outage: Outage,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
     /// The block time from which silence is measured.
@@ -212,9 +207,21 @@ impl Model {
 
         let subject = s.subjects.entry(key).or_default();
         reading.late = time < subject.watermark;
+        if time > subject.watermark {
+            let before = subject.latches[0].clone();
+            subject.next_outage = Outage { start: subject.watermark, before, ..Outage::default() };
+        }
         subject.watermark = subject.watermark.max(time);
         if reading.late && time > subject.watermark_at_reset {
             (subject.latches[1], subject.watermark_at_reset) = (Latch::default(), subject.watermark);
+            subject.outage = subject.next_outage.clone();
+            let Outage { before, older, .. } = &mut subject.outage;
+            if subject.latches[0].run.first().is_some_and(|first| *first < subject.watermark) {
+                *older = before.run.len();
+            }
+            if before.has_fired {
+                before.run.clear();
+            }
         }
         let latch = &mut subject.latches[usize::from(reading.late)];
         let had_fired = latch.has_fired;
@@ -230,20 +237,24 @@ impl Model {
             return (latch.has_fired != had_fired).then_some(Firing { kind, ..reading });
         }
         let Verdict { is_beyond, is_back } = compare(t, &reading);
-        if had_fired || !is_beyond {
-            *latch = Latch { has_fired: had_fired && !is_back, run: Vec::new() };
-            return None;
-        }
-        if latch.run.last().is_some_and(|previous| !is_within_gap(*previous)) {
+        let previous = oldest_first(&latch.run);
+        if !is_beyond || latch.run.last().is_some_and(|previous| !is_within_gap(*previous)) {
             latch.run.clear();
         }
-        if !(has_timestamp && latch.run.last() == Some(&time)) {
+        if is_beyond && !(has_timestamp && latch.run.last() == Some(&time)) {
             latch.run.push(time);
         }
-        latch.has_fired = t.kind == Kind::Threshold
-            || (t.minReadings != 0 && latch.run.len() >= t.minReadings as usize)
-            || (t.duration != 0 && latch.run[0].abs_diff(time) >= t.duration * 1_000);
-        latch.has_fired.then_some(reading)
+        let mut run = oldest_first(&latch.run);
+        if reading.late && t.kind == Kind::Sustained {
+            let Subject { latches: [live, _], outage, watermark_at_reset: end, .. } = &mut *subject;
+            outage.receive(t, live, *end, (time, is_back), &previous, &mut run);
+        }
+        let is_complete = is_beyond
+            && (t.kind == Kind::Threshold
+                || (t.minReadings != 0 && run.len() >= t.minReadings as usize)
+                || (t.duration != 0 && run[run.len() - 1] - run[0] >= t.duration * 1_000));
+        subject.latches[usize::from(reading.late)].has_fired = is_complete || (had_fired && !is_back);
+        (is_complete && !had_fired).then_some(reading)
     }
 
     fn exposure(&self, query: &Query) -> [u64; 3] {

@@ -1,6 +1,6 @@
 //! The rules of each kind of trigger, as pure state machines.
 //!
-//! Each state fits in one storage word, and the zero word is the initial state. Times in milliseconds take 50 bits,
+//! Each state fits in one or two storage words, and zero is the initial state. Times in milliseconds take 50 bits,
 //! which covers every block time that the timer wheel does.
 mod area;
 mod exposure;
@@ -8,6 +8,7 @@ mod limit;
 mod pair;
 mod schedule;
 mod silence;
+mod sustained;
 mod track;
 
 pub(super) use area::Area;
@@ -16,6 +17,7 @@ pub(super) use limit::Side;
 pub(super) use pair::{Colocation, Encounter};
 pub(super) use schedule::Schedule;
 pub(super) use silence::{Monitor, TimerCheck};
+pub(super) use sustained::{Backlog, LiveRun};
 pub(super) use track::Track;
 
 use super::to_ms;

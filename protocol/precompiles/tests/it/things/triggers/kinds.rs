@@ -129,6 +129,15 @@ fn sustained_fires_when_a_run_lasts_for_its_duration() {
 }
 
 #[test]
+fn sustained_joins_a_backlog_to_the_live_readings_around_it() {
+    let mut world = World::new();
+    world.create(Trigger { minReadings: 3, ..world.on_temperature(TriggerKind::Sustained) });
+    world.report(&[(1, 9), (2, 9), (5, 4), (3, 10), (4, 4)]);
+    world.report(&[(8, 9), (7, 9), (6, 4), (9, 11)]);
+    assert_eq!(degrees(&world.deliver()), [10, 11]);
+}
+
+#[test]
 fn exposure_is_independent_of_order_and_duplicates() {
     let readings = [(0, 9), (9, 4), (10, 4), (1_275, 9), (1_280, 9), (1_289, 9), (2_999, 9), (3_000, 9)];
     for order in [[0, 1, 2, 3, 4, 5, 6, 7, 7, 7], [7, 6, 5, 4, 4, 3, 2, 1, 0, 0]] {
