@@ -21,7 +21,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     chain.send(consumer(0), create(pair.clone(), B256::ZERO, CARRIER)).gives("InvalidDevice");
     let paired = chain.get(consumer(0), create(pair, word(2), CARRIER));
     let whole = triggers::create(chain, consumer(0), Trigger { property: word(1), ..triggers::published(thing) });
-    let public = triggers::create(chain, consumer(0), triggers::published(thing));
+    let public = triggers::create(chain, consumer(0), Trigger { otherThing: thing, ..triggers::published(thing) });
     chain.send(OTHER, privateTriggerOfCall { triggerId: whole });
     chain.send(OTHER, privateTriggerOfCall { triggerId: public }).gives("NotPrivateTrigger");
 
