@@ -31,7 +31,7 @@ demo: ## Run the paper's use cases and two agreements on four validators, with r
 	$(TARGET_DIR)/release/demo $(STORY)
 
 ##@ Testing
-.PHONY: test test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-triggers test-fresh test-abuse sim mutants fuzz clients clients-more browser screenshots conformance conformance-iot
+.PHONY: test test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-archive test-triggers test-fresh test-abuse sim mutants fuzz fuzz-costs clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
 # Many tests wait for nodes and servers, so more of them run at once than there are cores.
@@ -75,6 +75,9 @@ KILLS ?= 100
 test-sink-kills: test-deps build ## Check the sinks' guarantees while they, the node and their targets are killed: KILLS=100 SEED=N
 	tests/sinks/run.sh $(TEST_BIN)/pervade kills --kills $(KILLS) $(if $(SEED),--seed $(SEED))
 
+test-archive: test-deps maxperf ## Check the archive with SeaweedFS, DuckDB and ClickHouse while it is killed: READINGS=10000000 SEED=N
+	tests/sinks/run.sh $(TARGET_DIR)/maxperf/pervade archive $(READINGS:%=--readings %) $(SEED:%=--seed %)
+
 test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
 	TRIGGER_SEED=$(SEED) $(TEST_CARGO) test $(TEST_FLAGS) --test it -- trigger_model::slow_ --nocapture
 
@@ -117,6 +120,19 @@ fuzz: deps ## Run the fuzzers: make fuzz FUZZ=payload FUZZ_SECONDS=600
 			-timeout=10 -print_final_stats=1; \
 	done
 
+# The directory of the cost fuzzer. A later run continues from its inputs.
+COSTS ?= $(TARGET_DIR)/costs
+# `--workspace` selects the features with which the dependencies are already compiled.
+fuzz-costs: deps ## Search for inputs that cost a node more than their gas: make fuzz-costs FUZZ_SECONDS=3600
+	cargo build --release --workspace --bin costs
+	RUSTC_WORKSPACE_WRAPPER=$(abspath tests/costs/instrument) \
+		cargo build --release --workspace --bin cost-fuzzer --features pervade-costs/libfuzzer-sys
+	$(TARGET_DIR)/release/costs $(COSTS) prepare
+	cd $(COSTS) && $(abspath $(TARGET_DIR))/release/cost-fuzzer corpus seeds -max_total_time=$(FUZZ_SECONDS) -max_len=500000 \
+		-timeout=60 -rss_limit_mb=4096 -entropic_scale_per_exec_time=1 -verbosity=0 -print_funcs=0 -print_final_stats=1
+	$(TARGET_DIR)/release/costs $(COSTS) climb $$(($(FUZZ_SECONDS) / 10))
+	$(TARGET_DIR)/release/costs $(COSTS) report
+
 clients: build ## Test third-party clients: ethers, viem, web3.py, Foundry, Hardhat, Safe, node-wot, wotpy
 	tests/clients/run.sh $(TEST_BIN)/pervade
 
@@ -144,15 +160,17 @@ conformance-iot: build ## Run third-party test suites for IoT formats: make conf
 
 ##@ Benchmarks
 BENCHES = scaling components gateway client scheduled gas explorer
-.PHONY: bench bench-all bench-build bench-site bench-sink bench-fleet-soak bench-fleet-private $(BENCHES:%=bench-%)
+.PHONY: bench bench-all bench-build bench-site bench-sink bench-fleet-soak bench-speed bench-hostile-member $(BENCHES:%=bench-%)
 # An older `pervade` binary to compare with, and further options of the benchmark.
 BASELINE ?=
 BENCH_OPTIONS ?=
-bench: test-deps bench-build ## Compare with an older binary, PostgreSQL and anvil: make bench BASELINE=FILE [ONLY=fleet,sums]
-	anvil="$$(tests/install-anvil.sh)"; status=0; \
-	$(TARGET_DIR)/maxperf/bench speed --anvil "$$anvil" $(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS) || status=1; \
-	[ -n "$(ONLY)" ] || $(MAKE) --no-print-directory bench-site BENCH_OPTIONS=; \
-	exit $$status
+bench: test-deps maxperf ## Measure signing devices, private fleets and agreements: make bench [BASELINE=FILE] [ONLY=carrier]
+	tests/clients/run.sh --install
+	"$${PERVADE_CLIENTS_VENV:-tests/clients/.venv}/bin/python" tests/users/bench.py $(TARGET_DIR)/maxperf/pervade \
+		$(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
+
+bench-speed: test-deps bench-build ## Compare unsigned fleets, reads and transfers with BASELINE, PostgreSQL and anvil
+	$(TARGET_DIR)/maxperf/bench speed --anvil "$$(tests/install-anvil.sh)" $(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
 
 bench-all: bench-build ## Run all other benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \
@@ -193,8 +211,9 @@ MINUTES ?= 30
 bench-fleet-soak: bench-build ## Run 100,000 watched devices for MINUTES, and check backlog, fees, memory and state growth
 	$(TARGET_DIR)/maxperf/bench fleet-soak --minutes $(MINUTES) $(BENCH_OPTIONS)
 
-bench-fleet-private: bench-build ## Run 1,000,000 private devices on one gateway and one validator for ten minutes
-	$(TARGET_DIR)/maxperf/bench fleet-private $(BENCH_OPTIONS)
+bench-hostile-member: deps ## Check memory and delays on four validators while one member sends the worst inputs for ten minutes
+	cargo build --release --package pervade-cli --package pervade-tests --bins
+	$(TARGET_DIR)/release/bench hostile-member $(addprefix --attacks ,$(wildcard $(COSTS)/attacks.json)) $(BENCH_OPTIONS)
 
 bench-explorer: test-deps bench-build ## Measure the explorer with 100,000 things and 1,200,000 readings
 	tests/clients/run.sh --install
@@ -212,8 +231,8 @@ build: deps ## Build all binaries and tests
 release: deps ## Build the release binary
 	cargo build --package pervade-cli --release
 
-maxperf: deps ## Build target/maxperf/pervade and pervade-gateway with whole-program optimization
-	cargo build --package pervade-cli --package pervade-gatewayd --profile maxperf
+maxperf: deps ## Build target/maxperf/pervade, pervade-gateway and pervade-archiver with whole-program optimization
+	cargo build --package pervade-cli --package pervade-gatewayd --package pervade-archiver --profile maxperf
 
 dist: maxperf ## Build the tarball, Debian packages, SBOM and checksums in target/dist
 	@scripts/install-deps.sh --dist

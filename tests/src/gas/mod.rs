@@ -6,7 +6,6 @@
 //! ```text
 //! state of N accounts ──► reference loops ───────────► ns/gas: the baseline
 //!                    └──► cases of each precompile ──► ns/gas ──► ratio
-//! searches over arguments, payloads and mappings ────► ns/gas ──► ratio
 //! ```
 mod attestation;
 mod bench_chain;
@@ -19,7 +18,6 @@ mod ingest;
 mod private;
 mod protobuf;
 mod readings;
-mod search;
 mod semantics;
 mod settlement;
 mod size;
@@ -27,11 +25,10 @@ mod solidity;
 mod things;
 mod triggers;
 
-use crate::{journey::worst_case, load::table};
+use crate::load::table;
 use alloy_primitives::{Address, Bytes};
 use bench_chain::{GasBench, Measurement, REPEATS_MIN, StorageLoop};
-use search::ArgumentSearch;
-use std::{path::PathBuf, time::Duration};
+use std::path::PathBuf;
 
 /// The maximum ratio of a function's time per gas to that of the reference loop.
 const RATIO_MAX: f64 = 3.0;
@@ -51,12 +48,6 @@ pub struct GasOptions {
     /// of evaluating them
     #[arg(long, default_value = "")]
     pub only: String,
-    /// Approximate time for each of the two searches for worst-case inputs, in seconds
-    #[arg(long, default_value_t = 60)]
-    pub search_seconds: u64,
-    /// Seed of the search
-    #[arg(long, default_value_t = 1)]
-    pub seed: u64,
     /// Fail if a function takes more than three times as long per gas as the reference loops
     #[arg(long)]
     pub strict: bool,
@@ -195,7 +186,6 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     );
     println!("{}\n", print_loops(&reference));
     let (mut rows, mut failures) = (Vec::new(), 0);
-    let mut search = ArgumentSearch::new(options.seed, Duration::from_secs(options.search_seconds))?;
     for cases in [
         database::cases,
         semantics::cases,
@@ -209,7 +199,7 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     ] {
         for case in cases(&mut bench)? {
             if options.only.split(',').any(|part| case.function.contains(part)) {
-                match run(&mut bench, &reference, &mut search, case) {
+                match run(&mut bench, &reference, case) {
                     Ok(row) => rows.push(row),
                     Err(error) => {
                         println!("not measured: {error:#}");
@@ -225,30 +215,7 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
         println!("Contract Database compared with contract storage\n{}\n", solidity::measure(&mut bench)?);
         println!("10 rows compared with {} rows\n{}\n", options.rows, size::measure(&mut bench, options.rows)?);
     }
-    let mut underpriced: Vec<_> = rows.iter().filter(|row| row.ratio > RATIO_MAX).map(CaseResult::name).collect();
-    if options.only.is_empty() && options.search_seconds > 0 {
-        println!("worst-case arguments of every function, without the time to commit");
-        for (signature, worst) in search.finish(&bench)? {
-            let name = signature.split('(').next().unwrap_or_default();
-            let ratio = worst.ns_per_gas / reference.load.ns_per_gas();
-            println!("{ratio:>5.2} {name:<24} {:>9} gas {:>7} bytes", worst.gas, worst.bytes);
-            if ratio > RATIO_MAX {
-                underpriced.push(format!("{name} (found): {ratio:.1}"));
-            }
-        }
-        let found = worst_case::search(options.seed, Duration::from_secs(options.search_seconds));
-        println!(
-            "worst-case Semantics inputs after a search of {} s with seed {}",
-            options.search_seconds, options.seed
-        );
-        for input in &found {
-            let ratio = input.ns_per_gas() / reference.load.ns_per_gas();
-            println!("{ratio:>5.2} {input}");
-            if ratio > RATIO_MAX {
-                underpriced.push(format!("semantics.{} (found): {ratio:.1}", input.function));
-            }
-        }
-    }
+    let underpriced: Vec<_> = rows.iter().filter(|row| row.ratio > RATIO_MAX).map(CaseResult::name).collect();
     for name in &underpriced {
         println!("underpriced: {name} times the reference time per gas");
     }
@@ -257,21 +224,13 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
     Ok(())
 }
 
-fn run(
-    bench: &mut GasBench,
-    reference: &ReferenceLoops,
-    search: &mut ArgumentSearch,
-    mut case: GasCase,
-) -> eyre::Result<CaseResult> {
+fn run(bench: &mut GasBench, reference: &ReferenceLoops, mut case: GasCase) -> eyre::Result<CaseResult> {
     eprint!("\r\x1b[K{} ({})", case.function, case.input);
     let before = std::mem::take(&mut case.before);
     if !before.is_empty() {
         bench.call(case.to, &before, case.per_transaction)?;
     }
     let sender = case.sender.unwrap_or(if case.by_voter { bench.voter } else { bench.caller });
-    if let Some(input) = case.calls.first().filter(|_| !case.is_direct) {
-        search.explore(bench, sender, case.to, input)?;
-    }
     let caller = if case.reverts { bench.deploy_tolerant_caller()? } else { sender };
     let measured = match case.is_direct {
         true => bench.transactions(case.to, case.calls.clone()),

@@ -6,14 +6,12 @@
 //!                              signing devices, tiny bytecode contracts
 //! ```
 //!
-//! The scenarios test execution, storage and the index together, without processes or networking. [`worst_case`]
-//! searches for inputs that the Semantics precompile underprices.
+//! The scenarios test execution, storage and the index together, without processes or networking.
 mod chain;
 mod contracts;
 mod device;
 mod requests;
 pub(crate) mod samples;
-pub mod worst_case;
 
 pub use chain::{HistoryEntry, InProcessChain, definition_id, events, model_call};
 pub use contracts::{carrier_contract, commander, customs_contract, deploy, retailer_contract};

@@ -17,7 +17,7 @@ use std::{
 };
 
 /// The crates from the bottom layer to the top. A crate may depend only on earlier crates.
-const LAYERS: [&str; 33] = [
+const LAYERS: [&str; 35] = [
     "pervade-allocator",
     "pervade-testkit",
     "pervade-fs",
@@ -44,11 +44,13 @@ const LAYERS: [&str; 33] = [
     "pervade-gateway",
     "pervade-gatewayd",
     "pervade-sinks",
+    "pervade-archiver",
     "pervade-invoices",
     "pervade-rpc",
     "pervade-node",
     "pervade-cli",
     "pervade-examples",
+    "pervade-costs",
     "pervade-tests",
     "pervade-demo",
 ];
@@ -143,6 +145,13 @@ fn dependencies() -> BTreeMap<String, Vec<String>> {
 fn layer(name: &str) -> usize {
     let found = LAYERS.iter().position(|layer| *layer == name);
     found.unwrap_or_else(|| panic!("{name} is not assigned to a layer; add it to LAYERS and to ARCHITECTURE.md"))
+}
+
+#[test]
+fn no_other_binary_compiles_the_archiver() {
+    for (name, dependencies) in dependencies() {
+        assert!(!dependencies.iter().any(|it| it == "pervade-archiver"), "{name} would compile Parquet");
+    }
 }
 
 #[test]

@@ -23,6 +23,12 @@ const COMPILED_BYTES_MAX: usize = 128 << 20;
 static COMPILED: Mutex<MappingCache<(MappingSource, Arc<Mapping>), COMPILED_BYTES_MAX>> =
     Mutex::new(MappingCache::new());
 
+/// Empties the cache of compiled mappings. Any account can do the same by using many mappings, so a measurement of the
+/// worst case starts with this.
+pub fn clear_mapping_cache() {
+    *COMPILED.lock() = MappingCache::new();
+}
+
 /// The input from which a cached mapping was compiled.
 ///
 /// A cache hit must match it, because with state overrides an ID need not be the hash of the stored document.

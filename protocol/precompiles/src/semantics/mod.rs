@@ -32,8 +32,10 @@ mod responses;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use observations::Provenance;
-pub use queries::{StoredMapping, binding, mapping, mapping_documents};
+pub(crate) use latest::PreviousTimes;
+pub use mappings::clear_mapping_cache;
+pub(crate) use observations::{Provenance, count_logs};
+pub use queries::{StoredMapping, binding, mapping, mapping_bytes, mapping_documents};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 
 use crate::{Access, Frame, Precompile, PrecompileError, slots::Field};

@@ -1,0 +1,100 @@
+//! The inputs of the fuzzer. They are stored as JSON, so that a finding can be read and edited.
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
+use alloy_sol_types::SolCall;
+use pervade_contracts::ISemantics::{defineMappingCall, defineModelCall};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::{fs, path::Path};
+
+/// The gas limit of a transaction.
+pub(crate) const GAS_LIMIT: u64 = 16_000_000;
+/// The gas of a loop unless a mutation changes it. Short loops keep the search fast.
+pub(crate) const LOOP_GAS: u64 = 150_000;
+
+/// A continuation of a replay chain.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Input {
+    pub(crate) chain: String,
+    /// The last recorded block before the steps.
+    pub(crate) block: u64,
+    pub(crate) steps: Vec<Step>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// Consecutive calls share a block.
+    Call(Call),
+    /// A block without user transactions after some seconds, and up to `blocks` more, each as soon as it is due.
+    Wait { seconds: u64, blocks: u64 },
+    /// A reader decodes a private message, and evaluates a trigger on it if the trigger exists.
+    Private { mapping: B256, payload: Bytes, trigger: u64 },
+    /// A party's node evaluates payment terms. Each series has pairs of the seconds since the last reading and a value.
+    Terms { code: Bytes, parameters: Bytes, start: u64, end: u64, series: Vec<Vec<(u32, i64)>> },
+    /// A request to a node that has the whole replay chain.
+    Rpc { method: String, params: Vec<Value> },
+    /// A request that executes the calls so far. Each override selects one of the slots that they have read, and flips
+    /// bits in it.
+    Simulate { method: String, overrides: Vec<(usize, U256)> },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Call {
+    pub(crate) from: Address,
+    pub(crate) to: Address,
+    pub(crate) value: U256,
+    pub(crate) data: Bytes,
+    pub(crate) mode: Mode,
+}
+
+/// The way in which a call is repeated. For a loop, the sender delegates to the looper (EIP-7702), and keeps its rights.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Mode {
+    Transactions(u64),
+    Loop {
+        gas: u64,
+        gas_each: u64,
+    },
+    /// The sender emits the data in logs, and calls nothing.
+    Logs {
+        gas: u64,
+        topic: B256,
+    },
+}
+
+impl Call {
+    pub(crate) fn new(from: Address, to: Address, data: impl Into<Bytes>) -> Self {
+        Self { from, to, value: U256::ZERO, data: data.into(), mode: Mode::Transactions(1) }
+    }
+
+    pub(crate) fn looped(self, gas: u64) -> Self {
+        Self { mode: Mode::Loop { gas, gas_each: GAS_LIMIT }, ..self }
+    }
+
+    /// Returns the ID of the model or mapping that the call defines.
+    pub(crate) fn defined_id(&self) -> Option<B256> {
+        let (selector, arguments) = self.data.split_first_chunk::<4>()?;
+        [defineModelCall::SELECTOR, defineMappingCall::SELECTOR].contains(selector).then(|| keccak256(arguments))
+    }
+}
+
+impl Input {
+    pub(crate) fn calls(&self) -> impl DoubleEndedIterator<Item = &Call> {
+        self.steps.iter().filter_map(|step| if let Step::Call(call) = step { Some(call) } else { None })
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("an input is JSON")
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
+    }
+
+    pub(crate) fn read_all(directory: &Path) -> eyre::Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            all.extend(Self::decode(&fs::read(entry?.path())?));
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,119 @@
+//! Changes payloads, mappings, descriptions and other documents, without knowing their grammars.
+use super::{Dictionary, Mutator, replaced, values::ITEMS_LEARNED_MAX};
+use alloy_dyn_abi::DynSolType;
+use rand::{
+    Rng,
+    seq::{IndexedRandom, IteratorRandom},
+};
+use serde_json::Value;
+
+/// The size beyond which a document does not grow. It is that of the largest payload.
+const DOCUMENT_BYTES_MAX: usize = pervade_contracts::Rules::LATEST.mapping.payload_bytes_max;
+
+impl Dictionary {
+    pub(super) fn learn_json(&mut self, parent: &str, value: &Value) {
+        for item in value.as_array().into_iter().flatten().take(ITEMS_LEARNED_MAX) {
+            self.learn_json(parent, item);
+        }
+        for (name, member) in value.as_object().into_iter().flatten().take(ITEMS_LEARNED_MAX) {
+            let known = self.members.entry(parent.into()).or_default().entry(name.clone()).or_default();
+            if !known.contains(member) {
+                known.push(member.clone());
+                self.learn_json(name, member);
+            }
+        }
+    }
+}
+
+impl Mutator {
+    pub(super) fn document(&mut self, bytes: &[u8]) -> Vec<u8> {
+        match serde_json::from_slice::<Value>(bytes) {
+            Ok(mut json) if self.random.random_bool(0.8) => {
+                self.change_json("", &mut json, DOCUMENT_BYTES_MAX.saturating_sub(bytes.len()));
+                json.to_string().into_bytes()
+            }
+            _ => self.unstructured(bytes),
+        }
+    }
+
+    pub(super) fn text(&mut self, text: &str) -> String {
+        String::from_utf8_lossy(&self.unstructured(text.as_bytes())).into_owned()
+    }
+
+    /// Applies one of the fuzzing engine's own mutations.
+    pub(super) fn raw(&mut self, bytes: &[u8]) -> Vec<u8> {
+        let mut buffer = [bytes, &[0; 32]].concat();
+        let size = (self.mutate_bytes)(&mut buffer, bytes.len(), bytes.len() + 32);
+        buffer.truncate(size);
+        buffer
+    }
+
+    fn unstructured(&mut self, bytes: &[u8]) -> Vec<u8> {
+        let digits = bytes.split(|byte| !byte.is_ascii_digit()).filter(|it| !it.is_empty()).choose(&mut self.random);
+        let mut result = bytes.to_vec();
+        // All occurrences change, because a change to one of many equal items would be lost in the noise.
+        match (self.random.random_range(0..8), digits) {
+            (0..3, Some(digits)) => result = replaced(bytes, digits, self.decimal().as_bytes()).into(),
+            (3, _) if !bytes.is_empty() => {
+                result = replaced(bytes, &[self.pick(bytes)], &[self.random.random()]).into()
+            }
+            (4, _) => {
+                let separator = self.pick(&["", ",", ".", "+", "*", "/", "&&", "\n"]).as_bytes();
+                result = vec![bytes; self.copies(DOCUMENT_BYTES_MAX / (bytes.len() + 2))].join(separator);
+            }
+            (0 | 5 | 6, _) => self.repeat_part(&mut result, DOCUMENT_BYTES_MAX),
+            _ => result = self.raw(bytes),
+        }
+        result.truncate(2 * DOCUMENT_BYTES_MAX);
+        result
+    }
+
+    fn decimal(&mut self) -> String {
+        let (small, large, exponent) = (self.number(16), self.number(256), self.number(12));
+        let long = large.to_string().repeat(self.pick(&[1, 4, 12]));
+        self.pick(&[small.to_string(), long, format!("0.{large}"), format!("7e{exponent}"), format!("7e-{exponent}")])
+    }
+
+    /// Changes a value that occurs under the name `parent`, and may grow by about `room` bytes.
+    pub(super) fn change_json(&mut self, parent: &str, value: &mut Value, room: usize) {
+        let descends = self.random.random_bool(0.7);
+        match value {
+            Value::Array(items) if !items.is_empty() => {
+                let index = self.random.random_range(0..items.len());
+                let (old, mut new) = (items[index].clone(), items[index].clone());
+                if descends {
+                    self.change_json(parent, &mut new, room / items.len());
+                    items.iter_mut().filter(|item| **item == old).for_each(|item| *item = new.clone());
+                } else {
+                    let copies = self.copies(room / (old.to_string().len() + 1));
+                    items.splice(index..=index, vec![old; copies]);
+                }
+            }
+            Value::Object(members) => {
+                let weight =
+                    |(_, member): &(&String, &Value)| if member.is_array() || member.is_object() { 4 } else { 1 };
+                let chosen = Vec::from_iter(&*members).choose_weighted(&mut self.random, weight).map(|it| it.0.clone());
+                match (chosen, self.random.random_range(0..6)) {
+                    (Ok(name), _) if descends => self.change_json(&name, &mut members[&name], room),
+                    (Ok(name), 0) => drop(members.remove(&name)),
+                    (Ok(name), 1) => {
+                        let member = members[&name].clone();
+                        let copies = self.copies(room / (name.len() + member.to_string().len() + 8));
+                        members.extend((0..copies).map(|index| (format!("{name}{index}"), member.clone())));
+                    }
+                    _ => {
+                        let known = self.global.members.get(parent).and_then(|it| it.iter().choose(&mut self.random));
+                        members.extend(
+                            known.and_then(|(name, it)| Some((name.clone(), it.choose(&mut self.random)?.clone()))),
+                        );
+                    }
+                }
+            }
+            Value::String(text) if descends => *text = self.text(text),
+            Value::String(_) => *value = self.generate(&DynSolType::String).as_str().into(),
+            Value::Bool(flag) => *flag = !*flag,
+            _ if descends => *value = self.number(64).to::<u64>().into(),
+            _ => *value = self.decimal().into(),
+        }
+    }
+}

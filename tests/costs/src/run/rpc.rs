@@ -1,0 +1,108 @@
+//! Sends requests to the node's RPC methods, in process.
+use super::Run;
+use crate::{
+    chain::Chain,
+    cost::{Kind, Usage},
+    input::Call,
+};
+use alloy_primitives::{B256, U64, U256};
+use cpu_time::ProcessTime;
+use pervade_rpc::{RpcConfig, RpcContext, RpcHandle, RpcLimits, serve};
+use pervade_storage::StateReader;
+use pervade_txpool::{PoolConfig, TxPool};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tempfile::TempDir;
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::broadcast,
+};
+
+/// The methods that execute calls with state overrides.
+pub(crate) const SIMULATIONS: [&str; 4] = ["eth_call", "eth_estimateGas", "eth_simulateV1", "debug_traceCall"];
+/// The deadline of a call. It is shorter than a node's default, to keep the search fast.
+const CALL_TIME_MAX: Duration = Duration::from_millis(500);
+
+pub(crate) struct Server {
+    handle: RpcHandle,
+    runtime: Runtime,
+    _pool: TempDir,
+}
+
+impl Server {
+    fn start(chain: &Chain) -> eyre::Result<Self> {
+        let (runtime, pool) = (Builder::new_current_thread().enable_all().build()?, TempDir::new()?);
+        let context = RpcContext {
+            spec: chain.spec.clone(),
+            storage: chain.storage.clone(),
+            pool: TxPool::open(
+                &pool.path().join("pool"),
+                chain.spec.clone(),
+                chain.storage.clone(),
+                PoolConfig::default(),
+            )?,
+            heads: broadcast::Sender::new(1),
+            observed: broadcast::Sender::new(1),
+            cluster: None,
+            control: None,
+            operator: None,
+            dev: None,
+            relay: None,
+            gateway: None,
+            sinks: None,
+            private: None,
+            agreements: None,
+            accounts: Vec::new(),
+            client_version: String::new(),
+            health: Default::default(),
+            ready: Default::default(),
+        };
+        // No block will come, so no method should wait for one.
+        let limits = RpcLimits {
+            call_time_max: CALL_TIME_MAX,
+            receipt_time_max: Duration::ZERO,
+            sync_time_default: Duration::ZERO,
+            sync_time_max: Duration::ZERO,
+            ..RpcLimits::default()
+        };
+        let handle = runtime.block_on(serve(RpcConfig { limits, explorer: true, ..RpcConfig::default() }, context))?;
+        Ok(Self { handle, runtime, _pool: pool })
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn request(&mut self, method: &str, params: &Value) -> eyre::Result<()> {
+        let server = self.chain.server.get_or_init(|| Server::start(self.chain).expect("the server starts"));
+        // The server has threads of its own.
+        let started = ProcessTime::now();
+        let (response, usage) = Usage::of(|| server.runtime.block_on(server.handle.local.call(method, params)));
+        self.outcome.costs.add(Kind::RpcTime, method, started.elapsed().div_duration_f64(CALL_TIME_MAX));
+        self.outcome.costs.add(Kind::RpcMemory, method, usage.peak_bytes / f64::from(1 << 20));
+        if response?.get().starts_with(r#"{"jsonrpc":"2.0","id":1,"result""#) {
+            self.outcome.succeeded.insert(method.to_owned());
+        }
+        Ok(())
+    }
+
+    pub(super) fn simulate(&mut self, method: &str, calls: &[&Call], overrides: &[(usize, U256)]) -> eyre::Result<()> {
+        let (mut slots, mut state) = (self.state.reads.lock().clone(), json!({}));
+        slots.sort_unstable();
+        slots.dedup();
+        for (index, bits) in overrides.iter().filter(|_| !slots.is_empty()) {
+            let (address, slot) = slots[index % slots.len()];
+            let value = B256::from(self.state.base.storage(&address, &slot)? ^ *bits);
+            state[address.to_string()]["stateDiff"][B256::from(slot).to_string()] = json!(value);
+        }
+        let object =
+            |call: &&Call| json!({ "from": call.from, "to": call.to, "value": call.value, "input": call.data });
+        let (calls, block) = (Vec::from_iter(calls.iter().map(object)), U64::from(self.state.base.number()));
+        let params = match method {
+            "eth_simulateV1" => {
+                json!([{ "blockStateCalls": [{ "stateOverrides": state, "calls": calls }, {}] }, block])
+            }
+            "debug_traceCall" => json!([calls.last(), block, { "stateOverrides": state, "tracer": "callTracer" }]),
+            _ => json!([calls.last(), block, state]),
+        };
+        self.request(method, &params)
+    }
+}
