@@ -2,9 +2,10 @@
 use clap::{Parser, Subcommand};
 use pervade_allocator as _;
 use pervade_tests::{
+    cluster::{HostileMemberOptions, hostile_member},
     components::{ComponentOptions, ScheduledOptions, measure, measure_scheduled},
     explorer::{ExplorerOptions, bench_explorer},
-    fleet_cost::{self, CapacityOptions, SoakOptions},
+    fleet_cost::{self, SoakOptions},
     gas::{GasOptions, measure as measure_gas},
     speed::{self, ScalingOptions, SpeedOptions},
 };
@@ -32,8 +33,8 @@ enum Command {
     Explorer(ExplorerOptions),
     /// Run a large fleet with a threshold and a silence trigger, and check backlog, base fee, memory and state growth
     FleetSoak(SoakOptions),
-    /// Check that one gateway and one validator sustain a large private fleet without losing a message
-    FleetPrivate(CapacityOptions),
+    /// Check the memory of four validators and the delay of readings while one member sends the most costly inputs
+    HostileMember(HostileMemberOptions),
 }
 
 fn main() -> eyre::Result<()> {
@@ -44,7 +45,7 @@ fn main() -> eyre::Result<()> {
         Command::Scheduled(options) => measure_scheduled(&options),
         Command::Gas(options) => measure_gas(&options),
         Command::Explorer(options) => tokio::runtime::Runtime::new()?.block_on(bench_explorer(&options)),
-        Command::FleetPrivate(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::capacity(&options)),
+        Command::HostileMember(options) => tokio::runtime::Runtime::new()?.block_on(hostile_member(&options)),
         Command::FleetSoak(options) => tokio::runtime::Runtime::new()?.block_on(fleet_cost::soak(&options)),
     }
 }
