@@ -15,7 +15,8 @@ use crate::{
     },
 };
 use alloy_primitives::Bytes;
-use pervade_semantics::{EventTime, WorkCounter};
+use pervade_contracts::Rules;
+use pervade_semantics::{EventTime, PrivateMeter, WorkCounter};
 use std::{ops::Range, sync::atomic::Ordering};
 
 /// The size up to which decoding a payload costs less than passing it to another thread.
@@ -27,6 +28,8 @@ pub(super) const INDIVISIBLE: &str =
     "the message exceeds the chain's limits and cannot be split; send fewer readings at a time";
 const UNDECODABLE: &str = "the mapping cannot decode the payload";
 const FLAWED: &str = "only a part of the payload counts; try one with `pervade mapping run --explain`";
+const OTHER_MAPPING: &str =
+    "the device signs for another mapping than the thing has; if that one is wrong, run `pervade thing replay`";
 const UNMATCHED: &str = "the payload matches no rule of the mapping";
 
 /// The result of decoding a message.
@@ -39,6 +42,8 @@ pub(crate) enum Decoded {
     TooLarge,
     Unmatched,
     Invalid(String),
+    /// A private device has signed for another mapping, but the subscription's also yields readings.
+    OtherMapping,
     /// The gateway has not been able to read the mapping.
     Unknown,
 }
@@ -59,17 +64,26 @@ pub(super) struct Unpublishable {
 
 pub(crate) fn decode(feed: &Feed, body: &[u8], arrived_ms: u64, journal: &Journal) -> Decoded {
     let signed = envelope::read(body, feed.source).ok();
+    let names_other = signed.as_ref().is_some_and(|it| it.mappingId != feed.mapping && !it.mappingId.is_zero());
+    let is_remappable = names_other && feed.private.is_some();
     let (payload, time_ms) = match &signed {
-        Some(signed) if signed.mappingId == feed.mapping => (&signed.payload[..], signed.observedAtMs),
+        Some(signed) if signed.mappingId == feed.mapping || is_remappable => (&signed.payload[..], signed.observedAtMs),
         None if feed.accepts_unsigned.load(Ordering::Relaxed) => (body, arrived_ms),
         _ => return Decoded::Usable(Vec::new()),
     };
     let Some(mapping) = feed.decoder.get() else { return Decoded::Unknown };
     let time = EventTime::of_message(time_ms, arrived_ms);
-    let read = |payload: &[u8]| mapping.read_message(feed.source, payload, time, &mut WorkCounter::default());
+    let read = |payload: &[u8]| match feed.private {
+        Some(_) => mapping.read_message(feed.source, payload, time, &mut PrivateMeter::new(Rules::LATEST, payload)),
+        None => mapping.read_message(feed.source, payload, time, &mut WorkCounter::default()),
+    };
     let (mut result, mut parts) = (read(payload), Vec::new());
+    if is_remappable {
+        let has_readings = result.is_ok_and(|decoded| !decoded.observations.is_empty());
+        return if has_readings { Decoded::OtherMapping } else { Decoded::Usable(parts) };
+    }
     if signed.is_none() && !result.as_ref().is_ok_and(|decoded| decoded.rejected.is_empty()) {
-        match split::fit(mapping, payload) {
+        match split::fit(&mapping, payload) {
             Fit::Whole => {}
             // A clock that is behind would put all of their readings in the future.
             Fit::Parts(found) if !journal.is_clock_set() => return Decoded::Usable(found),
@@ -127,7 +141,7 @@ impl Intake {
         // Without a clock, the gateway may find a timestamp implausible that the chain accepts.
         let may_count = (!self.to.journal.is_clock_set() && matches!(decoded, Decoded::Invalid(_)))
             || verdict != DeliveryStatus::New
-            || matches!(decoded, Decoded::TooLarge | Decoded::Unknown);
+            || matches!(decoded, Decoded::TooLarge | Decoded::Unknown | Decoded::OtherMapping);
         self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count)
     }
 
@@ -151,6 +165,7 @@ impl Intake {
                 }
                 return self.count(String::new());
             }
+            Decoded::OtherMapping => (OTHER_MAPPING, None),
             Decoded::TooLarge => (INDIVISIBLE, None),
             Decoded::Unmatched => (UNMATCHED, Some(quote(&message.body))),
             Decoded::Invalid(error) => (UNDECODABLE, Some(error.clone())),

@@ -11,7 +11,7 @@ use crate::{
     registry::locate,
     service::{
         chain::{Chain, RegisteredThing},
-        diagnosis::{compile_definition, fetch_definition},
+        diagnosis::fetch_definition,
         ownership::OwnedThing,
         private::PrivateFeed,
     },
@@ -37,6 +37,8 @@ struct StoredThing {
     /// The salt of a private stream, and whether it is a fleet.
     #[serde(skip_serializing_if = "Option::is_none")]
     feed: Option<(B256, bool)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    handover: Vec<Vec<Address>>,
 }
 
 fn mapping_key(feed: &Feed) -> B512 {
@@ -59,9 +61,7 @@ pub(super) async fn load_mapping(feed: &Feed, journal: &Journal, chain: &watch::
     if feed.mapping.is_zero() {
         return true;
     }
-    let install = |definition: &[u8]| {
-        compile_definition(definition).map(|mapping| feed.decoder.get_or_init(|| mapping)).is_some()
-    };
+    let install = |definition: &[u8]| feed.decoder.install(definition.to_vec());
     let (key, is_private) = (mapping_key(feed), feed.private.is_some());
     let load = move |transaction: &mut Transaction<'_>| match is_private {
         true => Ok(transaction.secrets(key.as_slice())?.pop().map(|row| row.value)),
@@ -97,6 +97,9 @@ pub(super) struct Assignments {
 impl SubscriptionManager {
     /// Applies a thing's registration, and notes the changes for the next save.
     pub(super) fn update(&mut self, id: B256, thing: Option<OwnedThing>, private: Option<Arc<PrivateFeed>>) {
+        if let Some((running, later)) = self.things.get(&id).and_then(|it| it.private.as_ref()).zip(private.as_ref()) {
+            running.follow(later);
+        }
         let before = self.sessions_in_use(id);
         self.apply(id, thing, private);
         let after = self.sessions_in_use(id);
@@ -168,14 +171,16 @@ impl SubscriptionManager {
     }
 
     /// Subscribes to a stored thing.
-    fn set_stored(&mut self, id: B256, StoredThing { mut registered, feed }: StoredThing) {
+    fn set_stored(&mut self, id: B256, StoredThing { mut registered, feed, handover }: StoredThing) {
         let former = self.former_accounts();
         if !registered.gateways.contains(&self.own) {
             registered.gateways.iter_mut().filter(|one| former.contains(one)).for_each(|one| *one = self.own);
         }
         let split = self.bindings.private_settings().split;
-        let private =
-            feed.map(|(salt, is_fleet)| PrivateFeed::with_salt(self.own, &registered.gateways, split, salt, is_fleet));
+        let private = feed.map(|(salt, is_fleet)| {
+            PrivateFeed::with_salt(self.own, &registered.gateways, split, salt, is_fleet)
+                .with_handover(handover, former)
+        });
         let thing = OwnedThing { principal: self.bindings.tenants().principal(registered.owner), registered };
         self.update(id, Some(thing), private.map(Arc::new));
     }
@@ -199,6 +204,7 @@ impl SubscriptionManager {
                     thing.map(|thing| StoredThing {
                         registered: thing.registered.clone(),
                         feed: thing.private.as_ref().map(|private| (private.salt, private.is_fleet)),
+                        handover: thing.handover(),
                     }),
                 ));
             }

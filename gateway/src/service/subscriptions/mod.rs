@@ -1,5 +1,7 @@
 //! Maintains subscriptions to the events and properties of all things that name this gateway.
 mod assignments;
+mod mapping;
+mod progress;
 mod shares;
 mod task;
 mod unpublished;
@@ -18,14 +20,14 @@ use crate::{
     journal::FeedId,
 };
 use alloy_primitives::{Address, B256, keccak256};
+use mapping::FeedMapping;
 use pervade_contracts::fleet;
 use pervade_rpc_types::TrustLevel;
-use pervade_semantics::Mapping;
 use schnellru::{ByLength, LruMap};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -57,7 +59,7 @@ pub(crate) struct Feed {
     /// The mapping that the description specifies, which applies to unsigned payloads.
     pub(crate) mapping: B256,
     /// That mapping, once it has been read from the chain.
-    pub(crate) decoder: OnceLock<Mapping>,
+    pub(crate) decoder: FeedMapping,
     /// The marked copy of the mapping, if the owner has ordered a replay.
     pub(crate) replay_mapping: Option<B256>,
     /// Whether a message that repeats a recent one, including its timestamps, is dropped.
@@ -75,6 +77,8 @@ pub(crate) struct Feed {
     pub(crate) is_waiting: AtomicBool,
     /// The time before which every message of the source has been journaled or will never arrive, in Unix milliseconds.
     pub(crate) complete_until_ms: AtomicU64,
+    /// The arrival time of the last message that no other gateway receives, in Unix milliseconds.
+    pub(crate) exclusive_at_ms: AtomicU64,
     /// The settings of the source, if it is a private stream.
     pub(crate) private: Option<Arc<PrivateFeed>>,
     /// The name of the subscription in the status and the log. For a private stream, it is only a number.
@@ -181,24 +185,7 @@ impl SubscriptionManager {
         self.looked_up.clone()
     }
 
-    /// Returns, for each subscribed public thing or fleet, the time before which all of its messages have been journaled or
-    /// will never arrive. It is in Unix milliseconds, and 0 while it is unknown.
-    pub(crate) fn progress(&self) -> BTreeMap<B256, u64> {
-        let complete_until_ms = |subscribed: &SubscribedThing| {
-            let feeds = subscribed.tasks.iter().map(|running| running.feed.complete_until_ms.load(Ordering::Relaxed));
-            feeds.min().unwrap_or_default()
-        };
-        let public = self.things.iter().filter(|(_, subscribed)| subscribed.private.is_none());
-        public.map(|(id, subscribed)| (*id, complete_until_ms(subscribed))).collect()
-    }
-
-    /// Returns the things and fleets that have a message waiting for space in the journal.
-    pub(crate) fn waiting(&self) -> BTreeSet<B256> {
-        let feeds = self.things.values().flat_map(|subscribed| &subscribed.tasks).map(|running| &running.feed);
-        feeds.filter(|feed| feed.is_waiting.load(Ordering::Relaxed)).map(|feed| feed.source).collect()
-    }
-
-    /// Returns the things, fleets and private streams that their owners have declared urgent.
+    /// Returns the things, fleets and private streams that are urgent.
     pub(crate) fn urgent(&self) -> BTreeSet<B256> {
         self.things.iter().filter(|(_, subscribed)| subscribed.registered.urgent).map(|(id, _)| *id).collect()
     }
@@ -405,7 +392,7 @@ impl SubscriptionManager {
                 affordance: affordance.as_str().into(),
                 mapping,
                 replay_mapping: ReplayOrder::of(&thing).and_then(|order| order.mappings.get(&mapping).copied()),
-                decoder: OnceLock::new(),
+                decoder: FeedMapping::default(),
                 drops_repeats: thing
                     .member(operation.affordances())
                     .and_then(|all| all.get(&affordance)?.get("pervade:dropRepeats")?.as_bool())
@@ -417,6 +404,7 @@ impl SubscriptionManager {
                 is_urgent: subscribed.registered.urgent.into(),
                 is_waiting: AtomicBool::new(false),
                 complete_until_ms: AtomicU64::new(0),
+                exclusive_at_ms: AtomicU64::new(0),
                 private: private.cloned(),
                 state: self.status.sources().add(id, label.clone()),
                 label,
