@@ -1,6 +1,6 @@
 use super::{
     CanonicalBlock, CanonicalContext, bindings_of, interpret_block,
-    mappings::{BlockMappings, LOADED_BYTES_MAX, RESERVE_BYTES},
+    mappings::{BlockMappings, LOADED_BYTES_MAX},
     value_json,
 };
 use alloy_consensus::{Header, Signed, TxLegacy, TxType};
@@ -296,19 +296,17 @@ fn budget_depends_only_on_the_gas_of_its_own_transaction() {
 }
 
 #[test]
-fn loads_only_the_mappings_that_gas_or_the_reserve_of_the_block_pays_for() {
-    let (own, reserve) = ((60_000 / CANONICAL_GAS_PER_PROGRAM_BYTE) as usize, RESERVE_BYTES as usize);
-    for (shop_bytes, carrier_bytes, loads, skipped) in [
-        (reserve, own, 1 + 2, vec![]),
-        (reserve, own + 1, 1, vec![CARRIER; 4]),
-        (reserve + 1, own + 1, 1, vec![SHOP; 2]),
-    ] {
+fn each_transaction_loads_only_the_mappings_that_its_own_gas_pays_for() {
+    let own = (60_000 / CANONICAL_GAS_PER_PROGRAM_BYTE) as usize;
+    let largest = pervade_contracts::Rules::LATEST.limits.bound_mapping_bytes_max;
+    for (shop_bytes, loads, skipped) in [(own, 2 + 2, vec![]), (own + 1, 2, vec![SHOP; 2])] {
         let mut context = context();
         context.bindings.insert((SHOP, Listed::SIGNATURE_HASH), GREEDY);
         context.mappings.get_mut(&GREEDY).unwrap().program_bytes = shop_bytes;
-        context.mappings.get_mut(&SEALED).unwrap().program_bytes = carrier_bytes;
-        let logs = vec![log(SHOP, &Listed { values: vec![1] }), sealed(CARRIER, 280), sealed(CARRIER, 290)];
-        let block = read(&mut context, vec![sent(SHOP, [], logs.clone()), sent(SHOP, [], logs)]);
+        context.mappings.get_mut(&SEALED).unwrap().program_bytes = largest;
+        let greedy = || sent(SHOP, [], vec![log(SHOP, &Listed { values: vec![1] })]);
+        let smallest = || TestTransaction { gas_used: 21_000, ..sent(CARRIER, [], vec![sealed(CARRIER, 280); 2]) };
+        let block = read(&mut context, vec![greedy(), smallest(), greedy(), smallest()]);
         let reported = block.failures.iter().filter(|failure| failure.is_over_budget());
         assert_eq!(reported.map(|failure| Address::from_word(failure.source)).collect::<Vec<_>>(), skipped);
         assert_eq!((context.loads, summarize(&block).len()), (loads, 6 - skipped.len()));
@@ -326,7 +324,7 @@ fn plain_events_pay_for_their_own_decoding() {
 fn limits_the_memory_of_the_mappings_of_a_transaction() {
     let (mut context, mut mappings) = (context(), BlockMappings::new());
     mappings.start_transaction(u64::MAX);
-    let stored = StoredMapping { program_bytes: RESERVE_BYTES as usize + 1, ..context.mappings[&SEALED].clone() };
+    let stored = context.mappings[&SEALED].clone();
     let count = LOADED_BYTES_MAX.div_ceil(stored.mapping.memory_bytes());
     for index in 0..=count {
         let id = B256::from(U256::from(index));

@@ -30,16 +30,16 @@ pub fn mapping(spec: &ChainSpec, state: impl StateReader, id: B256) -> Result<Op
     Ok(found?)
 }
 
-/// Returns the size of a mapping's stored document in bytes, or zero if it does not exist. It is not compiled.
+/// Returns the size that loading a mapping is charged for, or zero if it does not exist. It is not compiled.
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
 pub fn mapping_bytes(spec: &ChainSpec, state: impl StateReader, id: B256) -> Result<usize, StorageError> {
     let mut state = BlockState::new(state);
-    let documents = protocol_step(spec, &mut state, SEMANTICS_ADDRESS, StepBlock::default(), |frame| {
-        semantics::mapping_documents(frame, id)
+    let bytes = protocol_step(spec, &mut state, SEMANTICS_ADDRESS, StepBlock::default(), |frame| {
+        semantics::mapping_bytes(frame, id)
     })?;
-    Ok(documents.first().map_or(0, Vec::len))
+    Ok(bytes)
 }
 
 /// Returns the ID of the mapping that is bound to a contract's event (`key` is topic 0) or function (`key` is the

@@ -4,10 +4,15 @@ use super::{
     ISemantics::{self, BindingFault},
     mappings::{self, LoadedMapping},
 };
-use crate::{Frame, PrecompileError, error::not_authorized, slots::word};
+use crate::{
+    Frame, PrecompileError,
+    error::{check_limit, not_authorized},
+    slots::word,
+};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS};
+use pervade_contracts::IPrecompile::Limit;
 use pervade_semantics::Format;
 
 pub(super) fn bind_event(
@@ -15,7 +20,7 @@ pub(super) fn bind_event(
     call: ISemantics::bindEventCall,
 ) -> Result<ISemantics::bindEventReturn, PrecompileError> {
     authorize(frame, call.emitter, &call.deployment)?;
-    let loaded = mappings::load(frame, call.mappingId)?;
+    let loaded = load_small(frame, call.mappingId)?;
     let hash = signature_hash(&loaded, Format::AbiEvent)?;
     if hash != call.topic0 {
         return Err(invalid_binding(BindingFault::OtherEvent));
@@ -30,7 +35,7 @@ pub(super) fn bind_call(
     call: ISemantics::bindCallCall,
 ) -> Result<ISemantics::bindCallReturn, PrecompileError> {
     authorize(frame, call.target, &call.deployment)?;
-    let loaded = mappings::load(frame, call.mappingId)?;
+    let loaded = load_small(frame, call.mappingId)?;
     let hash = signature_hash(&loaded, Format::AbiCall)?;
     if hash.get(..4) != Some(call.selector.as_slice()) {
         return Err(invalid_binding(BindingFault::OtherFunction));
@@ -89,6 +94,13 @@ fn authorize(frame: &mut Frame<'_>, contract: Address, deployment: &Bytes) -> Re
         Some(address) if address == contract => Ok(()),
         _ => Err(not_authorized(caller)),
     }
+}
+
+/// Loads a mapping, and reverts unless the gas of any transaction lets the observation index compile it.
+fn load_small(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, PrecompileError> {
+    let bytes = super::mapping_bytes(frame, id)?;
+    check_limit(Limit::MappingBytes, bytes, frame.rules().limits.bound_mapping_bytes_max)?;
+    mappings::load(frame, id)
 }
 
 fn signature_hash(loaded: &LoadedMapping, format: Format) -> Result<B256, PrecompileError> {

@@ -43,6 +43,18 @@ pub fn mapping_documents(frame: &mut Frame<'_>, id: B256) -> Result<Vec<Vec<u8>>
     Ok([mapping].into_iter().chain(model).map(|document| document.bytes.to_vec()).collect())
 }
 
+/// Returns the size by which the observation index charges for loading a mapping, or zero if it does not exist.
+///
+/// It is that of the mapping's document plus one byte per word of its model, which takes about as long to load.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn mapping_bytes(frame: &mut Frame<'_>, id: B256) -> Result<usize, PrecompileError> {
+    let documents = mapping_documents(frame, id)?;
+    let [mapping, model] = documents.as_slice() else { return Ok(0) };
+    Ok(mapping.len().saturating_add(model.len().div_ceil(32)))
+}
+
 /// Returns the mapping that is bound to a contract's event (by topic 0) or function (by selector), or zero.
 ///
 /// # Errors
