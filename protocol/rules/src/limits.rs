@@ -73,6 +73,12 @@ parameters! {
         requester_requests_max: u64,
         /// The maximum lifetime of a request in seconds (30 days).
         request_seconds_max: u64,
+        /// The age in days at which a finished request, or the header of an expired private batch, leaves the state.
+        finished_days: u32,
+        /// The maximum number of requests that a block removes, and of batch headers that one `expire` removes.
+        removals_max: u64,
+        /// The maximum size of a mapping that is bound to an event or a call. The smallest transaction pays for it.
+        bound_mapping_bytes_max: usize,
         /// The maximum number of gateways of a request. A report can contain a signature from each of them.
         request_gateways_max: usize,
         /// The maximum number of devices of a fleet command, and of updates in one call.
@@ -243,8 +249,12 @@ parameters! {
         /// The maximum number of steps per payload. Each field, expression node, condition, record and element is one
         /// step.
         steps_max: u64,
-        /// The maximum work per payload. It also binds gateways and private readers, which pay no gas.
+        /// The maximum work per payload. It also binds gateways, which pay no gas.
         work_max: u64,
+        /// The work that any private payload may take.
+        private_work_base: u64,
+        /// The further work per byte of a private payload. Its readers allow an owner bytes, and get no gas.
+        private_work_per_byte: u64,
         /// The maximum number of variables without a `with` entry in the rules and conditions of one document.
         variables_max: usize,
         /// The maximum number of rules in a mapping.

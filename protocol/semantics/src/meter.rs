@@ -36,6 +36,32 @@ impl Meter for WorkCounter {
     }
 }
 
+/// The [`Meter`] of a private payload, which allows work in proportion to the payload's size.
+pub struct PrivateMeter {
+    rules: &'static Rules,
+    spent: u64,
+    limit: u64,
+}
+
+impl PrivateMeter {
+    /// Creates the meter for one payload.
+    pub fn new(rules: &'static Rules, payload: &[u8]) -> Self {
+        let for_bytes = rules.mapping.private_work_per_byte.saturating_mul(payload.len() as u64);
+        Self { rules, spent: 0, limit: rules.mapping.private_work_base.saturating_add(for_bytes) }
+    }
+}
+
+impl Meter for PrivateMeter {
+    fn spend(&mut self, work: u64) -> Result<(), Error> {
+        self.spent = self.spent.saturating_add(work);
+        if self.spent > self.limit { Err(Error::LimitExceeded { what: WORK, limit: self.limit }) } else { Ok(()) }
+    }
+
+    fn rules(&self) -> &'static Rules {
+        self.rules
+    }
+}
+
 /// A meter that passes charges on until their sum exceeds a limit.
 struct LimitedMeter<'a> {
     payer: &'a mut dyn Meter,
@@ -184,5 +210,11 @@ mod tests {
             Work::new(&mut meter).number_size(bits).unwrap();
             assert_eq!(meter.work, square * Rules::LATEST.work.number_words, "{bits}");
         }
+    }
+
+    #[test]
+    fn private_work_grows_with_the_payload() {
+        let (mut meter, limit) = (PrivateMeter::new(Rules::LATEST, &[0; 10]), 131_072 + 20_480);
+        assert_eq!([limit, 1].map(|work| meter.spend(work)), [Ok(()), Err(Error::LimitExceeded { what: WORK, limit })]);
     }
 }

@@ -2,7 +2,7 @@
 use crate::{Frame, semantics::PayloadDecoder, things::Result};
 use alloy_primitives::B256;
 use pervade_contracts::Rules;
-use pervade_semantics::{DecodedPayload, Error, EventTime, Meter};
+use pervade_semantics::{DecodedPayload, Error, EventTime, PrivateMeter};
 use std::fmt;
 
 /// A compiled mapping. It needs no state once it is loaded, and is cheap to clone.
@@ -15,19 +15,6 @@ pub struct Decoder {
 impl fmt::Debug for Decoder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Decoder").field("model", &self.model()).finish_non_exhaustive()
-    }
-}
-
-/// A meter that charges nothing. The limits of the mapping still bound the work.
-struct Unmetered(&'static Rules);
-
-impl Meter for Unmetered {
-    fn spend(&mut self, _work: u64) -> std::result::Result<(), Error> {
-        Ok(())
-    }
-
-    fn rules(&self) -> &'static Rules {
-        self.0
     }
 }
 
@@ -60,6 +47,6 @@ impl Decoder {
     /// # Errors
     /// Returns the reason if the mapping rejects the payload. It can quote the payload.
     pub fn decode(&self, tag: B256, time: EventTime, payload: &[u8]) -> std::result::Result<DecodedPayload, Error> {
-        self.mapping.compiled().read_message(tag, payload, time, &mut Unmetered(self.rules))
+        self.mapping.compiled().read_message(tag, payload, time, &mut PrivateMeter::new(self.rules, payload))
     }
 }

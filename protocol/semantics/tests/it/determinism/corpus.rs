@@ -11,7 +11,7 @@ use crate::determinism::{
 };
 use alloy_primitives::keccak256;
 use pervade_rules::Rules;
-use pervade_semantics::{Format, Mapping, SemanticModel, cefact, senml};
+use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter, cefact, senml};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::PathBuf};
 
@@ -116,6 +116,20 @@ fn mappings_of_real_devices_keep_their_results() {
 #[test]
 fn mappings_of_real_meters_keep_their_results() {
     assert_device_results("meters");
+}
+
+#[test]
+fn real_payloads_take_at_most_half_of_the_work_of_a_private_message() {
+    let limits = &Rules::LATEST.mapping;
+    for DeviceSample { number, model, line } in ["devices", "meters"].into_iter().flat_map(device_samples) {
+        let mapping = Mapping::compile(&model, format_of(&line), line["mapping"].as_str().unwrap().as_bytes()).unwrap();
+        for payload in line["payloads"].as_array().unwrap() {
+            let (payload, mut meter) = (hex::decode(payload.as_str().unwrap()).unwrap(), WorkCounter::default());
+            _ = mapping.read(Default::default(), &payload, 1_800_000_000_000, &mut meter);
+            let allowed = limits.private_work_base + limits.private_work_per_byte * payload.len() as u64;
+            assert!(2 * meter.work <= allowed, "line {number}: {} of {allowed}", meter.work);
+        }
+    }
 }
 
 fn assert_device_results(file: &str) {
