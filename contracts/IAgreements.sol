@@ -55,7 +55,7 @@ interface IAgreements {
         Streams,
         /// There must be 2 to 121 ascending boundaries below 2^36.
         Boundaries,
-        /// The waiting, response and ruling times must be 1 second to 366 days, and the margin at most 366 days.
+        /// The waiting, response and ruling times must be 1 second to 366 days, the margin at most 366 days, and the expiry within 60 days.
         Durations,
         /// An agreement on account has no token, and any other token must be a contract.
         Currency,

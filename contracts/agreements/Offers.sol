@@ -22,6 +22,8 @@ abstract contract Offers is Escrow {
     uint256 private constant ANNEX_BYTES_MAX = 4 << 20;
     uint256 private constant PART_BYTES_MIN = 16 << 10;
     uint256 private constant DURATION_MAX = 366 days;
+    /// @dev Nodes keep the block of an offer until it expires, although they have not consented to it.
+    uint256 private constant OFFER_DURATION_MAX = 60 days;
     uint256 private constant TIME_MAX = 2 ** 36 - 1;
     uint256 private constant AMOUNT_MAX = 2 ** 120 - 1;
 
@@ -274,6 +276,7 @@ abstract contract Offers is Escrow {
         for (uint256 i = 1; i < times.length; i++) _check(times[i - 1] < times[i] && times[i] <= TIME_MAX, OfferFault.Boundaries);
         _check(_isCount(timing.waitingSeconds, DURATION_MAX) && _isCount(timing.responseSeconds, DURATION_MAX), OfferFault.Durations);
         _check(_isCount(timing.rulingSeconds, DURATION_MAX) && timing.marginSeconds <= DURATION_MAX, OfferFault.Durations);
+        _check(timing.expiry <= block.timestamp + OFFER_DURATION_MAX, OfferFault.Durations);
         // This reverts on a chain without the Things precompile, where no deadline could ever free the funds.
         _hasPassed(1);
     }

@@ -94,7 +94,9 @@ mod web3;
 pub use access::AccessLists;
 pub use access_log::ACCESS_LOG_TARGET;
 pub use agreement_host::{AgreementHost, AgreementRecord};
-pub use agreements::{Agreement, AgreementError, Agreements, Evaluation, EvaluationOptions, Logged, PeriodRecord};
+pub use agreements::{
+    Agreement, AgreementError, Agreements, Evaluation, EvaluationOptions, Logged, PeriodOutline, PeriodRecord,
+};
 pub use cluster::{Cluster, ClusterStatus, ClusterView, PeerStatus, ProposerStatus, StallStatus, SyncProgress};
 pub use config::RpcConfig;
 pub use context::{
@@ -107,10 +109,11 @@ pub use ipc::bind_private;
 pub use limits::RpcLimits;
 pub use local::LocalCalls;
 pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, SignedStreamMessage};
-pub use private::{Mappings, MessageDates};
+pub use private::{Mappings, MessageDates, ReaderCache};
 pub use private_admin::{PrivateProgress, PrivateStreams};
 pub use protocol::protocol_status;
 pub use roles::{ApiKey, Role, Roles};
 pub use server::{NAMESPACES, RpcHandle, serve};
+pub use threads::lower_priority_for_heavy_work;
 pub use time_travel::DevControl;
 pub use tokens::{KeySetError, TokenIssuer};

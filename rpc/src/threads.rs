@@ -46,7 +46,7 @@ pub(crate) fn threads() -> usize {
 }
 
 /// Lowers the priority of a thread that only runs heavy calls. Repeated calls do nothing.
-pub(crate) fn lower_priority_for_heavy_work() {
+pub fn lower_priority_for_heavy_work() {
     thread_local!(static DONE: () = lower_priority(NICENESS_HEAVY));
     DONE.with(|()| ());
 }

@@ -10,9 +10,16 @@ use revm::{
         InterpreterAction, SharedMemory, instruction_table,
         instructions::gas_table_spec,
         interpreter::{EthInterpreter, ExtBytecode},
-        interpreter_types::Jumps,
+        interpreter_types::{Jumps, LoopControl},
     },
     primitives::hardfork::SpecId,
+};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Instant,
 };
 
 /// The limits of one call.
@@ -95,12 +102,27 @@ pub(crate) const fn within(what: &'static str, found: usize, limit: usize) -> Re
 pub struct Terms {
     code: Bytecode,
     hash: B256,
+    timer: Option<Arc<Timer>>,
+}
+
+#[derive(Debug)]
+struct Timer {
+    deadline: Instant,
+    has_interrupted: AtomicBool,
 }
 
 impl Terms {
     /// Analyzes runtime code.
     pub fn new(code: Bytes) -> Self {
-        Self { hash: keccak256(&code), code: Bytecode::new_legacy(code) }
+        Self { hash: keccak256(&code), code: Bytecode::new_legacy(code), timer: None }
+    }
+
+    /// Runs `work` with terms that read the clock once per `gas_base`, and stop at a deadline. Returns `None` if they
+    /// have stopped, so that no bill ever depends on the clock.
+    pub fn until<T>(&self, deadline: Option<Instant>, work: impl FnOnce(&Self) -> T) -> Option<T> {
+        let timer = deadline.map(|deadline| Arc::new(Timer { deadline, has_interrupted: false.into() }));
+        let result = work(&Self { timer: timer.clone(), ..self.clone() });
+        timer.is_none_or(|timer| !timer.has_interrupted.load(Ordering::Relaxed)).then_some(result)
     }
 
     /// Runs a pure constructor, and returns the terms that it would deploy.
@@ -133,7 +155,23 @@ impl Terms {
         let input = InputsImpl { input: CallInput::Bytes(calldata), ..Default::default() };
         let code = ExtBytecode::new_with_hash(self.code.clone(), self.hash);
         let mut interpreter = Interpreter::<EthInterpreter>::new(SharedMemory::new(), code, input, true, SPEC, gas);
-        let action = interpreter.run_plain(&INSTRUCTIONS, &GAS, &mut DummyHost::new(SPEC));
+        let (mut host, mut next_check) = (DummyHost::new(SPEC), gas.saturating_sub(LIMITS.gas_base));
+        let result = loop {
+            if let Err(result) = interpreter.step(&INSTRUCTIONS, &GAS, &mut host) {
+                break result;
+            }
+            if interpreter.gas.remaining() < next_check {
+                next_check = interpreter.gas.remaining().saturating_sub(LIMITS.gas_base);
+                if let Some(timer) = self.timer.as_ref().filter(|timer| Instant::now() >= timer.deadline) {
+                    timer.has_interrupted.store(true, Ordering::Relaxed);
+                    return Err(Failure::OutOfGas(gas - interpreter.gas.remaining()));
+                }
+            }
+        };
+        if interpreter.bytecode.action().is_none() {
+            interpreter.halt(result);
+        }
+        let action = interpreter.take_next_action();
         let InterpreterAction::Return(end) = action else { return Err(Failure::Forbidden("CALL")) };
         match end.result {
             InstructionResult::Return | InstructionResult::Stop => {

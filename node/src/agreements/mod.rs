@@ -16,6 +16,7 @@
 mod agenda;
 mod case;
 mod context;
+mod leases;
 mod policy;
 mod risks;
 mod run;

@@ -1,5 +1,6 @@
 //! When a party states an open period, and when an arbiter stops waiting, as pure functions.
 use alloy_primitives::B256;
+use pervade_contracts::agreements::Phase;
 use std::time::Duration;
 
 /// The most response times for which an arbiter waits for batches that keep arriving. By default, that is four days.
@@ -18,6 +19,20 @@ const QUOTA_TIME_MIN: Duration = Duration::from_secs(4 * 86_400);
 /// without an end would let it prevent the ruling.
 pub(super) fn has_waited_for_quota(waited: Duration, response: Duration) -> bool {
     waited >= QUOTA_TIME_MIN.max(response * FETCH_RESPONSE_TIMES_MAX)
+}
+
+/// The time before an offer for which the node keeps blocks although it has not consented, in seconds.
+const UNASKED_HISTORY_SECONDS: u64 = 30 * 86_400;
+
+/// Returns the Unix second from which the node keeps blocks for another member's pending offer.
+pub(super) fn first_time_of_offer(first_time: u64, offered_at: u64) -> u64 {
+    first_time.max(offered_at.saturating_sub(UNASKED_HISTORY_SECONDS))
+}
+
+/// Returns the seconds until the next attempt. Anyone can make an offer, so its pauses keep growing.
+pub(super) fn retry_seconds(phase: Phase, failures: u32, interval: Duration) -> u64 {
+    let seconds = 2_u64.saturating_pow(failures / 2);
+    if phase == Phase::Offered { seconds } else { seconds.min(interval.as_secs().max(1)) }
 }
 
 /// What the decision needs to know of a statement.
@@ -127,5 +142,12 @@ mod tests {
             OpenPeriod { has_waited: true, computed: summary(1, is_held), remaining, ..ENDED }.should_state()
         };
         assert_eq!([states(true, 2), states(true, 1), states(false, 1), states(false, 0)], [true, false, true, false]);
+    }
+
+    #[test]
+    fn an_offer_causes_at_most_43_attempts_and_holds_30_days_of_earlier_blocks() {
+        let span = |phase| (0..43).map(|failures| retry_seconds(phase, failures, Duration::from_secs(1))).sum::<u64>();
+        assert!(span(Phase::Offered) > 60 * 86_400 && span(Phase::Active) == 43);
+        assert_eq!([0, 7, 8].map(|time| first_time_of_offer(time, 30 * 86_400 + 7)), [7, 7, 8]);
     }
 }

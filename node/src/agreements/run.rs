@@ -5,6 +5,7 @@ use super::{
     case::{Plan, Task},
     risks::{Risk, RiskGauges},
     store::RecordStore,
+    turns::Work,
 };
 use crate::{
     NodeError,
@@ -20,7 +21,7 @@ use crate::{
 use alloy_primitives::Address;
 use metrics::gauge;
 use pervade_client::{Account, Secp256k1Key};
-use pervade_contracts::agreements::IAgreements::idOfCall;
+use pervade_contracts::agreements::IAgreements::{agreementOfCall, idOfCall};
 use pervade_rpc::RpcHandle;
 use pervade_storage::Storage;
 use pervade_txpool::TxPool;
@@ -37,12 +38,12 @@ use tokio::{sync::Mutex, task::JoinHandle};
 const PAUSE: Duration = Duration::from_millis(100);
 /// The pause while it has none.
 const PAUSE_IDLE: Duration = Duration::from_millis(500);
-/// The time for which a shutdown waits for each running task. Terms cannot be interrupted.
+/// The time for which a shutdown waits for each running task.
 const STOP_TIME_MAX: Duration = Duration::from_secs(3);
 /// The time after which an agreement gets another turn if its task has panicked.
 const PANIC_PAUSE_SECONDS: u64 = 600;
-/// The time between two searches for expired drafts.
-const DRAFTS_PAUSE: Duration = Duration::from_secs(60);
+/// The time between two searches for expired leases.
+const LEASES_PAUSE: Duration = Duration::from_secs(60);
 
 /// The agent's keys, store and settings.
 pub(crate) struct AgentSetup {
@@ -76,8 +77,9 @@ impl AgentSetup {
             let reason = format!("`{client}` is not the address of an account");
             return Err(NodeError::Setting { setting: "private.clients", reason });
         }
-        let retained = config.history.chain.map(|blocks| blocks.saturating_add(config.history.agreements));
-        let records = Arc::new(RecordStore::new(datadir.agreements(), agent.as_ref().map(Account::address), retained));
+        let retained = config.history.blocks_kept().map(|blocks| blocks.saturating_add(config.history.agreements));
+        let records = RecordStore::open(datadir.agreements(), agent.as_ref().map(Account::address), retained);
+        let records = Arc::new(records.map_err(NodeError::file("read", &datadir.agreements()))?);
         let mut accounts = Vec::from_iter(agent);
         if let Role::Member { key: Some(key) } = role {
             accounts.push(Account::new(Secp256k1Key::new(&key.to_bytes())?, chain_id)?);
@@ -90,7 +92,7 @@ impl AgentSetup {
             settings: config.private.clone(),
             block: storage.head().number(),
             held_blocks_max: config.history.agreements,
-            prunes: config.history.chain.is_some(),
+            prunes: config.history.blocks_kept().is_some(),
             can_validate: matches!(role, Role::Member { key: Some(_) }) || config.signer().is_some(),
             configured_backfill: config.network.backfill,
         })
@@ -142,7 +144,7 @@ pub(crate) struct AgreementAgent {
     agenda: Agenda,
     gauges: RiskGauges,
     backfill: Option<JoinHandle<()>>,
-    /// The time of the last search for expired drafts.
+    /// The time of the last search for expired leases.
     swept: Option<Instant>,
 }
 
@@ -201,14 +203,15 @@ impl AgreementAgent {
         problem
     }
 
-    /// Removes expired drafts, and notes which blocks `pervade datadir prune` must keep.
+    /// Acts on expired leases, and notes which blocks `pervade datadir prune` must keep.
     fn maintain_store(&mut self) -> io::Result<()> {
         let Context { ledger, agreements, records, .. } = &*self.context;
-        if self.swept.is_none_or(|time| time.elapsed() >= DRAFTS_PAUSE) {
+        if self.swept.is_none_or(|time| time.elapsed() >= LEASES_PAUSE) {
             self.swept = Some(Instant::now());
-            records.remove_drafts(ledger.storage().head().header().timestamp, |hash| {
+            records.expire(ledger.storage().head().header().timestamp, |hash| {
                 let id = agreements.view(&idOfCall { offerHash: hash });
-                id.map(|id| id != 0).map_err(|error| io::Error::other(error.to_string()))
+                let state = id.and_then(|id| agreements.view(&agreementOfCall { id }));
+                state.map(|state| state.phase).map_err(|error| io::Error::other(error.to_string()))
             })?;
         }
         if self.agenda.is_complete() {
@@ -240,6 +243,10 @@ impl AgreementAgent {
 
 /// Runs a task. A panic affects only its own agreement.
 fn work(context: Arc<Context>, mut task: Task) -> (Task, Plan, Duration) {
+    if matches!(task.turn.work, Work::Slow(2..)) {
+        // Each task has a thread of its own, whose priority the threads of its terms inherit.
+        pervade_rpc::lower_priority_for_heavy_work();
+    }
     let started = Instant::now();
     let plan = catch_unwind(AssertUnwindSafe(|| task.run(&context))).unwrap_or_else(|_| {
         let mut plan = Plan { wake: Some(unix_seconds() + PANIC_PAUSE_SECONDS), ..Plan::default() };

@@ -1,21 +1,28 @@
 //! Keeps each record of an agreement in a file. Readers check the contents against the hashes on chain.
+use super::leases::{self, Fate, Lease, Purpose, RULING_SECONDS};
 use crate::{NodeError, datadir::DataDir};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
+use pervade_contracts::agreements::Phase;
 use pervade_rpc::{AgreementHost, AgreementRecord};
 use std::{
+    collections::BTreeMap,
     fs::{self, DirBuilder, File},
     io::{self, ErrorKind, Read, Seek, SeekFrom},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
-/// The directory with an empty file `EXPIRY-OFFER_HASH` for each draft that has not expired.
-const DRAFTS: &str = "drafts";
+/// The directory with the leases.
+const LEASES: &str = "leases";
+/// The most bytes of drafts that have not been offered, which is enough for 40,000 shipments.
+const DRAFTS_BYTES_MAX: u64 = 512 << 20;
+/// The disk space of a draft besides its items: a directory, a lease and the rest of a block.
+const DRAFT_OVERHEAD_BYTES: u64 = 12 << 10;
 /// The file with the number of the oldest block that an open agreement needs. It is empty or absent if none is open.
 const NEEDED_BLOCK: &str = "needed-block";
-/// The most expired drafts that are handled at once.
-const EXPIRED_DRAFTS_MAX: usize = 256;
+/// The most expired leases that are handled at once.
+const EXPIRED_LEASES_MAX: usize = 256;
 
 /// Returns the oldest block that the node's offers and agreements needed when it last ran.
 ///
@@ -41,11 +48,14 @@ pub(crate) struct RecordStore {
     retained_blocks: Option<u64>,
     /// A file can have only one writer at a time.
     writer: Mutex<()>,
+    /// A copy of the stored leases. Lock it before `writer`.
+    leases: Mutex<BTreeMap<B256, Lease>>,
 }
 
 impl RecordStore {
-    pub(super) fn new(directory: PathBuf, agent: Option<Address>, retained_blocks: Option<u64>) -> Self {
-        Self { directory, agent, retained_blocks, writer: Mutex::default() }
+    pub(super) fn open(directory: PathBuf, agent: Option<Address>, retained_blocks: Option<u64>) -> io::Result<Self> {
+        let leases = leases::read_all(&directory.join(LEASES))?.into();
+        Ok(Self { directory, agent, retained_blocks, writer: Mutex::default(), leases })
     }
 
     fn path(&self, offer: B256, record: AgreementRecord) -> PathBuf {
@@ -68,32 +78,61 @@ impl RecordStore {
         file.take(length).read_to_end(&mut bytes).map(|_| bytes)
     }
 
-    /// Removes the records of an offer that has never come into force.
+    /// Removes the records of an offer.
     pub(super) fn remove(&self, offer: B256) {
         let _writer = self.writer.lock();
         let removed = fs::remove_dir_all(pervade_fs::parent(&self.path(offer, AgreementRecord::Items)));
         if let Some(error) = removed.err().filter(|error| error.kind() != ErrorKind::NotFound) {
-            tracing::warn!(%offer, %error, "failed to remove the items of a canceled offer");
+            tracing::warn!(%offer, %error, "failed to remove the records of an offer");
         }
     }
 
-    /// Removes the drafts that have expired by the block time `time` without having been offered.
-    pub(super) fn remove_drafts(&self, time: u64, is_offered: impl Fn(B256) -> io::Result<bool>) -> io::Result<()> {
-        let entries = match fs::read_dir(self.directory.join(DRAFTS)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            entries => entries?,
-        };
-        let expired = entries.filter_map(|entry| {
-            let path = entry.ok()?.path();
-            let (expiry, offer) = path.file_name()?.to_str()?.split_once('-')?;
-            let (expiry, offer) = (expiry.parse::<u64>().ok()?, offer.parse::<B256>().ok()?);
-            (expiry < time).then_some((path, offer))
-        });
-        for (path, offer) in expired.take(EXPIRED_DRAFTS_MAX) {
-            if !is_offered(offer)? {
-                self.remove(offer);
+    fn set_lease(&self, leases: &mut BTreeMap<B256, Lease>, offer: B256, lease: Option<Lease>) -> io::Result<()> {
+        let path = self.directory.join(LEASES).join(format!("{offer:x}"));
+        match lease {
+            _ if leases.get(&offer) == lease.as_ref() => {}
+            Some(lease) => {
+                self.write(&path, &serde_json::to_vec(&lease)?)?;
+                leases.insert(offer, lease);
             }
-            fs::remove_file(path)?;
+            None => {
+                leases.remove(&offer);
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts or renews a lease before records are stored. It never affects those that have another purpose.
+    pub(super) fn lease(&self, offer: B256, lease: Lease) -> io::Result<()> {
+        let leases = &mut *self.leases.lock();
+        let applies = match leases.get(&offer) {
+            Some(known) => known.purpose == lease.purpose,
+            None => !pervade_fs::parent(&self.path(offer, AgreementRecord::Items)).try_exists()?,
+        };
+        if applies { self.set_lease(leases, offer, Some(lease)) } else { Ok(()) }
+    }
+
+    /// Keeps the records of an offer without a time limit.
+    pub(super) fn keep(&self, offer: B256) -> io::Result<()> {
+        self.set_lease(&mut self.leases.lock(), offer, None)
+    }
+
+    /// Acts on the leases that have expired by the block time `time`.
+    pub(super) fn expire(&self, time: u64, phase_of: impl Fn(B256) -> io::Result<Phase>) -> io::Result<()> {
+        let leases = &mut *self.leases.lock();
+        let expired = leases.iter().filter(|(_, lease)| lease.expiry < time).map(|(offer, lease)| (*offer, *lease));
+        let expired: Vec<_> = expired.take(EXPIRED_LEASES_MAX).collect();
+        for (offer, lease) in expired {
+            let next = match lease.fate(phase_of(offer)?) {
+                Fate::Keep => None,
+                Fate::Renew => Some(Lease { expiry: time + RULING_SECONDS, ..lease }),
+                Fate::Remove => {
+                    self.remove(offer);
+                    None
+                }
+            };
+            self.set_lease(leases, offer, next)?;
         }
         Ok(())
     }
@@ -127,8 +166,14 @@ impl AgreementHost for RecordStore {
     }
 
     fn put_draft(&self, offer: B256, expiry: u64, items: &[u8]) -> Result<(), String> {
-        let marker = self.directory.join(DRAFTS).join(format!("{expiry}-{offer:x}"));
-        self.write(&marker, &[]).map_err(|error| format!("failed to store a draft: {error}"))?;
+        let (mut leases, bytes) = (self.leases.lock(), items.len() as u64 + DRAFT_OVERHEAD_BYTES);
+        if leases.values().map(Lease::draft_bytes).sum::<u64>() + bytes > DRAFTS_BYTES_MAX {
+            let most = DRAFTS_BYTES_MAX >> 20;
+            return Err(format!("this node keeps at most {most} MiB of drafts; offer some, or wait until they expire"));
+        }
+        let lease = Some(Lease { purpose: Purpose::Draft(bytes), expiry });
+        self.set_lease(&mut leases, offer, lease).map_err(|error| format!("failed to store a draft: {error}"))?;
+        drop(leases);
         self.put(offer, AgreementRecord::Items, items)
     }
 
@@ -152,16 +197,17 @@ mod tests {
     #[test]
     fn a_draft_is_removed_only_if_it_is_known_to_have_expired_without_an_offer() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, offers) = (RecordStore::new(directory.path().into(), None, None), [1, 2, 3].map(B256::repeat_byte));
+        let (store, offers) =
+            (RecordStore::open(directory.path().into(), None, None).unwrap(), [1, 2, 3].map(B256::repeat_byte));
         for (offer, expiry) in offers.into_iter().zip([99, 99, 100]) {
             store.put_draft(offer, expiry, b"items").unwrap();
         }
         let stored = || offers.map(|offer| store.size(offer, AgreementRecord::Items).is_some());
-        store.remove_drafts(100, |_| Err(io::Error::other("no state"))).unwrap_err();
+        store.expire(100, |_| Err(io::Error::other("no state"))).unwrap_err();
         assert_eq!(stored(), [true; 3]);
-        store.remove_drafts(100, |offer| Ok(offer == offers[0])).unwrap();
+        store.expire(100, |offer| Ok(if offer == offers[0] { Phase::Offered } else { Phase::None })).unwrap();
         assert_eq!(stored(), [true, false, true]);
-        assert_eq!(fs::read_dir(directory.path().join(DRAFTS)).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(directory.path().join(LEASES)).unwrap().count(), 1);
     }
 
     #[test]
@@ -169,7 +215,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let datadir = DataDir::new(directory.path().join("data"));
         for block in [None, Some(7), Some(0), None] {
-            RecordStore::new(datadir.agreements(), None, None).set_needed_block(block).unwrap();
+            RecordStore::open(datadir.agreements(), None, None).unwrap().set_needed_block(block).unwrap();
             assert_eq!(needed_block(&datadir).unwrap(), block);
         }
     }
@@ -177,7 +223,7 @@ mod tests {
     #[test]
     fn records_belong_to_one_offer_and_only_the_nodes_user_can_read_them() {
         let directory = tempfile::tempdir().unwrap();
-        let open = || RecordStore::new(directory.path().join("agreements"), None, None);
+        let open = || RecordStore::open(directory.path().join("agreements"), None, None).unwrap();
         let (offer, root) = (B256::repeat_byte(0xaa), B256::repeat_byte(0xbb));
         let bills = AgreementRecord::Bills(root);
         open().put(offer, bills, b"bills").unwrap();
@@ -188,5 +234,45 @@ mod tests {
         assert_eq!([open().get(root, bills), open().get(offer, AgreementRecord::Inputs(root))], [Ok(None), Ok(None)]);
         open().remove(offer);
         assert_eq!(open().size(offer, bills), None);
+    }
+
+    #[test]
+    fn drafts_share_a_limit_across_restarts_until_they_are_offered() {
+        let (directory, [large, small, next]) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(B256::repeat_byte));
+        let open = || RecordStore::open(directory.path().into(), None, None).unwrap();
+        let purpose = Purpose::Draft(DRAFTS_BYTES_MAX - DRAFT_OVERHEAD_BYTES - 5);
+        open().lease(large, Lease { purpose, expiry: 9 }).unwrap();
+        assert!(open().put_draft(small, 9, b"123456").unwrap_err().contains("512 MiB"));
+        open().put_draft(small, 9, b"12345").unwrap();
+        open().put_draft(next, 9, b"").unwrap_err();
+        open().keep(small).unwrap();
+        open().put_draft(next, 9, b"12345").unwrap();
+    }
+
+    #[test]
+    fn records_of_other_members_go_even_if_the_node_has_missed_the_end() {
+        use {
+            Phase::{Active, Canceled, Ended},
+            Purpose::{Review, Ruling},
+        };
+        for (purpose, was_stored, phases, sizes) in [
+            (Review, false, [Canceled, Canceled], [0, 0]),
+            (Review, false, [Active, Ended], [5, 5]),
+            (Ruling, false, [Active, Ended], [5, 0]),
+            (Ruling, true, [Ended, Ended], [5, 5]),
+        ] {
+            let (directory, offer, mut time) = (tempfile::tempdir().unwrap(), B256::ZERO, 0);
+            let open = || RecordStore::open(directory.path().into(), None, None).unwrap();
+            let put = || open().put(offer, AgreementRecord::Items, b"items").unwrap();
+            was_stored.then(put);
+            open().lease(offer, Lease { purpose, expiry: RULING_SECONDS }).unwrap();
+            put();
+            let found = phases.map(|phase| {
+                time += RULING_SECONDS + 1;
+                open().expire(time, |_| Ok(phase)).unwrap();
+                open().size(offer, AgreementRecord::Items).unwrap_or_default()
+            });
+            assert_eq!((found, open().leases.lock().len()), (sizes, 0), "{purpose:?}");
+        }
     }
 }

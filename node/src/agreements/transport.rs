@@ -12,8 +12,8 @@ use crate::private::{append_item, decode_response};
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
 use pervade_chainspec::NodeId;
-use pervade_contracts::agreements::{ANNEX_BYTES_MAX, Stage};
-use pervade_rpc::{Agreement, AgreementError, AgreementRecord};
+use pervade_contracts::agreements::{ANNEX_BYTES_MAX, Offer, Stage};
+use pervade_rpc::{Agreement, AgreementError, AgreementRecord, PeriodOutline};
 use std::time::{Duration, Instant};
 
 const KIND: u8 = 16;
@@ -21,7 +21,7 @@ const KIND: u8 = 16;
 const PAGE_BYTES: usize = 1 << 20;
 /// The largest bills that are fetched, which is 8 KiB for each item of the largest offer.
 const BILLS_BYTES_MAX: usize = 128 << 20;
-/// The time after which a peer is asked for no further page.
+/// The time after which a peer is asked for no further page, and after which the work on its own request ends.
 const PEER_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// A request for one page of a record.
@@ -56,16 +56,13 @@ impl RecordRequest {
 }
 
 /// Returns the accounts whose members may have the items, or the bills with a root, at this time.
-fn recipients(agreement: &Agreement, bills: Option<B256>) -> Vec<Address> {
-    let (offer, periods) = (&agreement.offer, &agreement.periods);
-    let is_of = |index: Option<usize>| {
-        bills.is_none() || bills == index.and_then(|index| Some(periods[index].decided.as_ref()?.event.statement.bills))
-    };
+fn recipients(offer: &Offer, periods: &[PeriodOutline], bills: Option<B256>) -> Vec<Address> {
+    let is_of = |index: Option<usize>| bills.is_none() || bills == index.and_then(|index| periods[index].bills);
     let mut accounts = Vec::new();
     if (0..periods.len()).any(|index| is_of(Some(index))) {
         accounts.extend([offer.supplier, offer.customer]);
     }
-    accounts.extend(periods.iter().enumerate().filter_map(|(index, period)| match period.state.stage {
+    accounts.extend(periods.iter().enumerate().filter_map(|(index, period)| match period.stage {
         // The arbiter needs the carries of the previous period.
         Stage::Disputed if is_of(index.checked_sub(1)) => Some(offer.arbiter),
         Stage::Held if is_of(Some(index)) => Some(offer.referee),
@@ -88,7 +85,9 @@ impl Context {
             let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
             // Reading the history is expensive, so an outsider must not be able to cause it.
             admit(&[offer.supplier, offer.customer, offer.arbiter, offer.referee])?;
-            admit(&recipients(&self.agreements.get(request.agreement).ok()?, request.bills))?;
+            self.records.size(offer.offer_hash(), request.record())?;
+            let periods = self.agreements.outline(request.agreement, Instant::now() + PEER_TIME_MAX).ok()?;
+            admit(&recipients(&offer, &periods, request.bills))?;
         }
         let length = PAGE_BYTES as u64;
         self.records.read(offer.offer_hash(), request.record(), u64::from(request.page) * length, length).ok()

@@ -18,12 +18,19 @@ const REST_DEBT_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Work {
     Quick,
-    /// An agreement whose evaluation has exceeded its first time limit.
-    Slow,
+    /// An agreement whose evaluation has exceeded this many time limits. It waits only for tasks with the same limit.
+    Slow(u32),
     /// A request to peers.
     Fetch,
     /// The same for an offer, which anyone can make.
     Offer,
+}
+
+impl Work {
+    /// Returns the most tasks that run at once. A long one uses all cores, so a second would only take memory.
+    const fn tasks_max(self) -> usize {
+        if matches!(self, Self::Slow(2..)) { 1 } else { TASKS_MAX }
+    }
 }
 
 /// The members of a supplier and its customer. Accounts without a member count as member zero.
@@ -80,7 +87,7 @@ impl Lane {
 pub(super) struct Turns {
     lanes: BTreeMap<(Work, Pair), Lane>,
     /// The number of running tasks by [`Work`].
-    running: [usize; 4],
+    running: BTreeMap<Work, usize>,
 }
 
 impl Turns {
@@ -91,19 +98,22 @@ impl Turns {
 
     /// Starts a turn of the lane that has waited longest.
     pub(super) fn start(&mut self, now: Instant) -> Option<Turn> {
-        let free = self.lanes.iter_mut().filter(|((work, _), _)| self.running[*work as usize] < TASKS_MAX);
+        let free = self
+            .lanes
+            .iter_mut()
+            .filter(|((work, _), _)| self.running.get(work).is_none_or(|count| *count < work.tasks_max()));
         let ready = free.filter_map(|(key, lane)| Some((*key, lane.next_cause(now)?, lane)));
         let ((work, pair), cause, lane) = ready.min_by_key(|(_, _, lane)| lane.served)?;
         let queue = &mut lane.queues[cause as usize];
         let id = queue.order.pop_front()?;
         queue.ids.remove(&id);
         lane.is_busy = true;
-        self.running[work as usize] += 1;
+        *self.running.entry(work).or_default() += 1;
         Some(Turn { id, pair, work, cause })
     }
 
     pub(super) fn finish(&mut self, turn: Turn, took: Duration, now: Instant) {
-        self.running[turn.work as usize] -= 1;
+        self.running.entry(turn.work).and_modify(|count| *count -= 1);
         let lane = self.lanes.entry((turn.work, turn.pair)).or_default();
         (lane.is_busy, lane.served) = (false, Some(now));
         if turn.cause == Cause::Readings {
@@ -123,13 +133,13 @@ mod tests {
     #[test]
     fn long_work_of_any_number_of_pairs_leaves_room_for_a_quick_bill() {
         let (mut turns, now) = (Turns::default(), Instant::now());
-        (0..100).for_each(|id| turns.push(turn(id, id as u32 % 5, Work::Slow)));
+        (0..100).for_each(|id| turns.push(turn(id, id as u32 % 5, Work::Slow(1))));
         let running = Vec::from_iter(std::iter::from_fn(|| turns.start(now)));
         assert_eq!(Vec::from_iter(running.iter().map(|turn| turn.id)), [0, 1, 2, 3]);
         turns.push(turn(100, 0, Work::Quick));
         assert_eq!(turns.start(now), Some(turn(100, 0, Work::Quick)));
         turns.finish(running[0], Duration::ZERO, now);
-        assert_eq!(turns.start(now), Some(turn(4, 4, Work::Slow)), "the fifth pair comes before a second turn");
+        assert_eq!(turns.start(now), Some(turn(4, 4, Work::Slow(1))), "the fifth pair comes before a second turn");
     }
 
     #[test]
@@ -142,5 +152,16 @@ mod tests {
             turns.finish(turn, took, now);
         }
         assert_eq!([19, 20].map(|seconds| turns.start(now + seconds * second)), [None, Some(readings)]);
+    }
+
+    #[test]
+    fn endless_disputes_take_one_thread_and_do_not_delay_a_shorter_bill() {
+        let (mut turns, now) = (Turns::default(), Instant::now());
+        (0..100).for_each(|id| turns.push(turn(id, id as u32, Work::Slow(6))));
+        assert_eq!(std::iter::from_fn(|| turns.start(now)).count(), 1);
+        for timeouts in 1..6 {
+            turns.push(turn(100, 0, Work::Slow(timeouts)));
+            assert_eq!(turns.start(now), Some(turn(100, 0, Work::Slow(timeouts))));
+        }
     }
 }

@@ -68,6 +68,9 @@ section! {
         /// Number of recent blocks to keep with --gcmode full. Older blocks are pruned with their transactions,
         /// receipts, logs and observations. If unset, all blocks are kept
         chain: u64 ["history.chain", "PERVADE_HISTORY_CHAIN", "N"];
+        /// Number of days for which to keep blocks and their readings, instead of --history.chain. Older blocks are
+        /// pruned only after pervade-archiver has stored them
+        days: f64 ["history.days", "PERVADE_HISTORY_DAYS", "DAYS"];
     }
 }
 
@@ -126,7 +129,7 @@ section! {
         /// Accounts outside the node's member whose public agreements it settles if they name it as their agent
         /// [default: none]
         clients: List ["private.clients", "PERVADE_PRIVATE_CLIENTS", "ACCOUNTS"] = List::default();
-        /// Megabytes of each other member's streams after which the node fetches no more of them [default: 102400]
+        /// Megabytes of each other member's streams after which the node fetches only evidence [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
         /// Number of the member's other nodes, if it lists that many, that store a batch before a gateway commits it
         /// [default: 1]

@@ -1,9 +1,12 @@
 //! What the agent of agreements needs from private streams: their batches, and the connections to other members.
-use super::{Result, fetch::Transport, start::Threads};
+use super::{Result, fetch::Transport, ranges::Ranges, start::Threads};
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_chainspec::NodeId;
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// What agreements have asked of the follower since the node started.
 #[derive(Default)]
@@ -13,6 +16,22 @@ pub(super) struct Needs {
     /// Those of them that the follower has not seen yet.
     pub(super) new_streams: Vec<B256>,
     pub(super) nodes: BTreeSet<NodeId>,
+    /// What bills lack of the streams whose owners have reached their quota, by stream and agreement.
+    pub(super) evidence: BTreeMap<B256, BTreeMap<u64, Evidence>>,
+}
+
+/// The part of a stream that a bill lacks. The node fetches it even if other data has filled the owner's quota.
+pub(super) struct Evidence {
+    pub(super) batches: Ranges,
+    pub(super) devices: BTreeSet<B256>,
+}
+
+impl Needs {
+    pub(super) fn add_evidence(&mut self, stream: B256, agreement: u64, batches: &[u64], devices: &BTreeSet<B256>) {
+        let mut evidence = Evidence { batches: Ranges::default(), devices: devices.clone() };
+        batches.iter().for_each(|batch| evidence.batches.insert(*batch));
+        self.evidence.entry(stream).or_default().insert(agreement, evidence);
+    }
 }
 
 impl Threads {
@@ -26,9 +45,21 @@ impl Threads {
         progress.is_synced || progress.block > 0
     }
 
+    /// Returns whether the node is still fetching a stream's batches up to a block.
+    pub(crate) fn is_fetching(&self, stream: B256, block: u64) -> bool {
+        self.service.progress.borrow().streams.get(&stream).is_some_and(|complete| *complete < block)
+    }
+
     pub(crate) fn require_streams(&self, streams: BTreeSet<B256>) {
         let needs = &mut *self.service.needs.lock();
         needs.new_streams.extend(streams.into_iter().filter(|stream| needs.streams.insert(*stream)));
+    }
+
+    /// Asks for one attempt to fetch some devices' parts of batches, if the quota has stopped their stream.
+    pub(crate) fn require_evidence(&self, stream: B256, agreement: u64, batches: &[u64], devices: &BTreeSet<B256>) {
+        if self.is_over_quota(stream) {
+            self.service.needs.lock().add_evidence(stream, agreement, batches, devices);
+        }
     }
 
     pub(crate) fn stay_connected(&self, nodes: &[NodeId]) {
@@ -40,7 +71,7 @@ impl Threads {
         (Some(node) != self.service.identity.node).then(|| self.request(node, request).ok()).flatten()
     }
 
-    /// Returns whether the node fetches nothing of a stream because its owner has reached the quota.
+    /// Returns whether the node fetches at most the evidence of a stream because its owner has reached the quota.
     pub(crate) fn is_over_quota(&self, id: B256) -> bool {
         self.service.report().over_quota.contains(&id)
     }

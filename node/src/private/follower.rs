@@ -42,8 +42,10 @@ pub(super) struct Follower {
     others: Vec<B256>,
     /// The owners whose streams the operator has been told are ignored.
     declined: BTreeSet<u32>,
-    /// The owners that have reached their quota, and of which the node therefore stores nothing more.
+    /// The owners that have reached their quota, and of which the node therefore stores only evidence.
     full: BTreeSet<u32>,
+    /// Those of them that have also used up the reserve for evidence, which is as large as the quota.
+    exhausted: BTreeSet<u32>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
     erasures: Erasures,
@@ -69,6 +71,7 @@ impl Follower {
             others: Vec::new(),
             declined: BTreeSet::new(),
             full: BTreeSet::new(),
+            exhausted: BTreeSet::new(),
             jobs: Vec::new(),
             erasures: Erasures::default(),
             last_turn: B256::ZERO,
@@ -163,7 +166,7 @@ impl Follower {
         let stored: BTreeSet<B256> = stored.into_iter().collect();
         let (mut followed, mut others) = (Vec::new(), Vec::new());
         for id in candidates {
-            let (Some(info), readers) = (head.state.stream(id)?, head.state.readers(id)?) else {
+            let (Some(info), readers) = (head.state.stream(id)?, head.readers(id)?) else {
                 others.push(id);
                 continue;
             };
@@ -216,7 +219,11 @@ impl Follower {
         for owner in used.keys().filter(|owner| !self.full.contains(owner)) {
             tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
         }
-        self.full = used.into_keys().collect();
+        self.full = used.keys().copied().collect();
+        used.retain(|_, bytes| (*bytes >> 20) / 2 >= settings.owner_quota);
+        self.exhausted = used.into_keys().collect();
+        let is_full = |id: &B256| self.streams.get(id).is_some_and(|stream| self.full.contains(&stream.owner()));
+        self.service.needs.lock().evidence.retain(|id, _| is_full(id));
         // The quota is this node's own outage, so it must not lead to a challenge.
         for stream in self.streams.values_mut().filter(|stream| self.full.contains(&stream.owner())) {
             stream.on_resumed(now);
@@ -232,10 +239,15 @@ impl Follower {
         for id in turns.iter().cycle().take(turns.len() * JOBS_PER_OWNER_MAX) {
             let Some(stream) = self.streams.get_mut(id) else { continue };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
-            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.full.contains(&stream.owner()) {
+            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.exhausted.contains(&stream.owner())
+            {
                 continue;
             }
-            match stream.next_job(context) {
+            let job = match self.full.contains(&stream.owner()) {
+                true => stream.next_evidence_job(context, self.service.needs.lock().evidence.entry(*id).or_default()),
+                false => stream.next_job(context),
+            };
+            match job {
                 Ok(Some(job)) => {
                     self.last_turn = *id;
                     self.jobs.push(job.owner);

@@ -262,7 +262,7 @@ impl<'a> Overview<'a> {
     /// Returns a sentence for each account that the escrow could not pay in full.
     fn shortfalls(&self) -> Result<String> {
         let mut owed = BTreeMap::<Address, i128>::new();
-        for it in if_known(recent::<Shortfall>(self.api.storage(), self.agreement.id, None))?.unwrap_or_default() {
+        for it in if_known(recent::<Shortfall>(self.api, self.agreement.id, None))?.unwrap_or_default() {
             let sum = owed.entry(it.creditor).or_default();
             *sum = sum.saturating_add(it.amount.saturating_to());
         }
@@ -365,7 +365,7 @@ impl Agreement {
     pub(super) fn proposed_shares(&self, api: &Api, period: u16) -> Result<BTreeMap<Address, Vec<u16>>> {
         let mut latest = BTreeMap::new();
         if self.stage(period) == PeriodStage::Held {
-            let all = recent::<SharesProposed>(api.storage(), self.id, Some(period))?;
+            let all = recent::<SharesProposed>(api, self.id, Some(period))?;
             latest.extend(all.into_iter().filter(|it| it.period == period).map(|it| (it.party, it.shares)));
         }
         latest.retain(|_, shares: &mut Vec<u16>| !shares.is_empty());
@@ -379,7 +379,7 @@ impl Agreement {
         };
         let is_owed = |payee: &u16| settled.event.amounts.get(usize::from(*payee)) != Some(&0);
         let mut unpaid = BTreeSet::from_iter((0..self.offer.payees.len() as u16).filter(is_owed));
-        for paid in recent::<PaymentRecorded>(api.storage(), self.id, Some(period))? {
+        for paid in recent::<PaymentRecorded>(api, self.id, Some(period))? {
             unpaid.retain(|payee| (period, *payee) != (paid.period, paid.payee));
         }
         Ok(unpaid)

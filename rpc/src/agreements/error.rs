@@ -1,6 +1,7 @@
 //! The reasons why a node cannot bill an agreement.
 use crate::{RpcError, api::Api};
 use alloy_primitives::B256;
+use pervade_billing::Terms;
 use pervade_storage::StorageError;
 use std::{collections::BTreeSet, ops::Range, time::Instant};
 
@@ -52,7 +53,9 @@ pub enum AgreementError {
     #[error("{0}")]
     Invalid(String),
     /// The work has not ended by its deadline.
-    #[error("reading the agreement takes longer than a call may; retry, or use the node of a party")]
+    #[error(
+        "reading the agreement takes longer than a call may; retry, use the node of a party, or raise --rpc.evmtimeout"
+    )]
     Timeout,
     /// A read has failed.
     #[error(transparent)]
@@ -99,6 +102,11 @@ pub(super) struct Deadline(pub(super) Option<Instant>);
 impl Deadline {
     pub(super) fn of_call(api: &Api) -> Self {
         Self(Instant::now().checked_add(api.limits.call_time_max))
+    }
+
+    /// Runs `work` with terms that stop at the deadline.
+    pub(super) fn run<T>(self, terms: &Terms, work: impl FnOnce(&Terms) -> T) -> Result<T> {
+        terms.until(self.0, work).ok_or(AgreementError::Timeout)
     }
 
     pub(super) fn check(self) -> Result<()> {

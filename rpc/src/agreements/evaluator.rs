@@ -16,6 +16,9 @@ use pervade_billing::{
 use pervade_contracts::agreements::{Annex, Offer, Source, Successor, item_hash};
 use std::collections::BTreeMap;
 
+/// The number of private items in the first pass. A month of quarter hours with two counters fits.
+const FIRST_PASS_ITEMS: usize = 128;
+
 /// Bills the items of one offer, which need not be on chain.
 #[derive(Clone, Copy)]
 pub(super) struct Evaluator<'a> {
@@ -76,6 +79,8 @@ struct Service<'a> {
 struct Pass {
     streams: BTreeMap<Option<B256>, Devices>,
     missing_batches: usize,
+    /// The number of values that count against [`PASS_VALUES_MAX`].
+    values: usize,
 }
 
 impl<'a> Evaluator<'a> {
@@ -118,7 +123,7 @@ impl<'a> Evaluator<'a> {
 
     /// Bills one item.
     pub(super) fn item(&self, index: usize, period: Period, carry: Carry) -> Result<Billed> {
-        let pass = self.collect(index, period, std::slice::from_ref(&carry))?;
+        let pass = self.collect(period, &[(index, &carry)])?;
         self.bill(index, period, carry, pass.as_ref())
     }
 
@@ -131,24 +136,31 @@ impl<'a> Evaluator<'a> {
         carries: &[Carry],
         keep: impl Fn(usize, Billed) -> T + Sync,
     ) -> Result<Vec<T>> {
-        let (mut kept, mut width) = (Vec::with_capacity(carries.len()), carries.len());
-        while kept.len() < carries.len() {
-            let first = kept.len();
-            let part = &carries[first..carries.len().min(first + width)];
-            let pass = self.collect(first, period, part)?;
-            if pass.is_none() {
-                // After an item that is too large on its own, the others share a pass again.
-                width = if part.len() > 1 { part.len().div_ceil(2) } else { carries.len() };
-                if part.len() > 1 {
-                    continue;
-                }
-            }
-            kept.extend(in_parallel(part.len(), |offset| {
-                let billed = self.bill(first + offset, period, part[offset].clone(), pass.as_ref());
-                billed.map(|billed| keep(first + offset, billed))
-            })?);
+        let mut order = Vec::from_iter(carries.iter().enumerate());
+        let (mut kept, mut width) = (Vec::with_capacity(order.len()), order.len());
+        if let Some(service) = self.api.context.private.as_deref().filter(|_| !self.offer.streams.is_empty()) {
+            // Devices that share the store's pages also share a pass. A small pass then costs no more per item.
+            let place = |source: &Source| (source.thing, service.store().place_of(source.thing, device_of(source)));
+            order.sort_by_cached_key(|(index, _)| self.annex.items.get(*index)?.sources.first().map(place));
+            width = FIRST_PASS_ITEMS;
         }
-        Ok(kept)
+        while kept.len() < order.len() {
+            let part = &order[kept.len()..order.len().min(kept.len() + width)];
+            let pass = self.collect(period, part)?;
+            width = match &pass {
+                // The next items probably have as many values. An eighth of the room is left in case they have more.
+                Some(pass) => (part.len() * (PASS_VALUES_MAX / 8 * 7)).div_ceil(pass.values.max(1)),
+                None => part.len().div_ceil(2),
+            };
+            if pass.is_some() || part.len() == 1 {
+                kept.extend(in_parallel(part.len(), |offset| {
+                    let (index, carry) = part[offset];
+                    self.bill(index, period, carry.clone(), pass.as_ref()).map(|billed| (index, keep(index, billed)))
+                })?);
+            }
+        }
+        kept.sort_unstable_by_key(|(index, _)| *index);
+        Ok(kept.into_iter().map(|(_, value)| value).collect())
     }
 
     /// Returns the original device and the successors of each of an item's sources, in the order of time.
@@ -182,10 +194,10 @@ impl<'a> Evaluator<'a> {
         Ok(is_private.then_some(source.thing))
     }
 
-    /// Reads the messages of the items from `first` on, or returns `None` if they are too many.
-    fn collect(&self, first: usize, period: Period, carries: &[Carry]) -> Result<Option<Pass>> {
-        let (mut pass, budget) = (Pass { streams: BTreeMap::new(), missing_batches: 0 }, Budget::default());
-        for (carry, index) in carries.iter().zip(first..) {
+    /// Reads the messages of some items with their carries, or returns `None` if they are too many.
+    fn collect(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Option<Pass>> {
+        let (mut pass, budget) = (Pass { streams: BTreeMap::new(), missing_batches: 0, values: 0 }, Budget::default());
+        for &(index, carry) in items {
             let window = period.window(carry, self.offer.timing.marginSeconds.into());
             for service in self.services(index)?.iter().flatten() {
                 want(pass.streams.entry(service.stream).or_default(), service.source, window);
@@ -197,7 +209,7 @@ impl<'a> Evaluator<'a> {
                 Some(stream) => pass.missing_batches += private::collect(self, *stream, devices, &budget)?,
             }
         }
-        Ok((!budget.is_exceeded()).then_some(pass))
+        Ok((!budget.is_exceeded()).then_some(Pass { values: budget.values(), ..pass }))
     }
 
     fn bill(&self, index: usize, period: Period, carry: Carry, pass: Option<&Pass>) -> Result<Billed> {
@@ -231,7 +243,7 @@ impl<'a> Evaluator<'a> {
                 format!("the item has more than {most} readings, or {PASS_VALUES_MAX} values with its margins");
             Evidence::refused(self.terms, hash, limits, input, reason)
         } else {
-            Evidence::new(self.terms, hash, limits, input)
+            self.deadline.run(self.terms, |terms| Evidence::new(terms, hash, limits, input))?
         };
         let missing_batches = pass.map_or(0, |pass| pass.missing_batches);
         let omitted_batches = self.omitted.iter().map(BatchRun::count).fold(0, u64::saturating_add);

@@ -6,14 +6,15 @@ use super::{
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::Billed,
     logs::{Lookup, header},
+    private,
     record::{Head, contract, terms},
     retention,
 };
 use crate::{AgreementRecord, api::Api};
-use alloy_primitives::Bytes;
+use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolCall;
 use pervade_billing::{Period, PeriodBills};
-use pervade_contracts::agreements::{Annex, Offer, Statement};
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, Annex, IAgreements::periodOfCall, Offer, Stage, Statement};
 use std::{
     fmt,
     sync::{
@@ -65,6 +66,22 @@ pub struct Evaluation {
     inputs: Vec<u8>,
 }
 
+impl Evaluation {
+    /// Drops the copy of the public readings, which only a party needs for its proofs.
+    pub fn drop_inputs(&mut self) {
+        self.inputs = Vec::new();
+    }
+}
+
+/// The part of a period that determines who may have its records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeriodOutline {
+    /// The stage.
+    pub stage: Stage,
+    /// The root of the bills that have decided the period.
+    pub bills: Option<B256>,
+}
+
 impl Agreements {
     /// Calls a view of the contract in the latest state.
     pub fn view<C: SolCall>(&self, call: &C) -> Result<C::Return> {
@@ -79,6 +96,23 @@ impl Agreements {
     /// Returns an agreement as of the latest block.
     pub fn get(&self, id: u64) -> Result<Agreement> {
         Agreement::load_by(&self.0, id, Deadline(None))
+    }
+
+    /// Returns the periods up to the first undecided one. Only a new decision makes it read logs, until `deadline`.
+    pub fn outline(&self, id: u64, deadline: Instant) -> Result<Vec<PeriodOutline>> {
+        let (head, roots, mut periods) = (Head::new(&self.0)?, &self.0.agreements.roots, Vec::new());
+        let agreement = Agreement::without_history(&head, id)?;
+        for period in 0..agreement.offer.period_count().min(agreement.state.decided + 1) {
+            let state = head.call(AGREEMENTS_ADDRESS, &periodOfCall { id, period })?;
+            if !state.statement.is_zero() && roots.lock().get(&state.statement).is_none() {
+                let read = agreement.clone().with_history(&head, Deadline(Some(deadline)))?;
+                for statement in read.periods.into_iter().filter_map(|it| Some(it.decided?.event.statement)) {
+                    roots.lock().insert(statement.statement_hash(), statement.bills, 0);
+                }
+            }
+            periods.push(PeriodOutline { stage: state.stage, bills: roots.lock().get(&state.statement).copied() });
+        }
+        Ok(periods)
     }
 
     /// Returns an agreement's annex, which has been checked against its offer.
@@ -129,6 +163,17 @@ impl Agreements {
                 result => return result,
             }
         }
+    }
+
+    /// Passes the tag and the value of each reading in a stored private batch to `visit`, including replays.
+    pub fn visit_values(
+        &self,
+        stream: B256,
+        batch: u64,
+        deadline: Instant,
+        visit: &mut dyn FnMut(B256, i128),
+    ) -> Result<()> {
+        private::visit_values(&self.0, stream, batch, Deadline(Some(deadline)), visit)
     }
 
     /// Stores the bills of an evaluation durably. An agent does so before it states.

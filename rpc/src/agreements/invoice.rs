@@ -34,7 +34,7 @@ pub(super) fn invoice(api: &Api, arguments: &Arguments<'_>) -> Result<InvoiceFil
     let bills = decided::bills(api, &agreement, index, has_role)?;
     let settled = agreement.final_amounts(api, index, has_role)?.and_then(|all| all.get(payee).copied());
     let settled = settled.ok_or_else(|| invalid(format!("payee: the agreement has {} payees", offer.payees.len())))?;
-    if recent::<Shortfall>(api.storage(), id, None)?.iter().any(|it| offer.payees.get(payee) == Some(&it.creditor)) {
+    if recent::<Shortfall>(api, id, None)?.iter().any(|it| offer.payees.get(payee) == Some(&it.creditor)) {
         return Err(invalid("payee: the escrow has not paid in full; write the invoice by hand from the bill"));
     }
 

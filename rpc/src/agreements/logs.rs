@@ -1,6 +1,6 @@
 //! Finds logs, either quickly through the log index, or with a proof that none is missing.
 use super::error::{Deadline, Result, internal};
-use crate::{events::missing_block, receipt_proof::encoded};
+use crate::{api::Api, events::missing_block, receipt_proof::encoded};
 use alloy_consensus::Header;
 use alloy_primitives::{B256, Bloom, BloomInput, Log, U256};
 use alloy_sol_types::SolEvent;
@@ -12,7 +12,7 @@ use std::{ops::RangeInclusive, sync::Arc};
 /// The number of blocks that one search in the index returns.
 const PAGE_BLOCKS: usize = 1_024;
 /// The most values of one topic that narrow a search. With more, it is faster to read the blocks.
-const ALTERNATIVES_MAX: usize = 64;
+pub(super) const ALTERNATIVES_MAX: usize = 64;
 /// The most blocks that [`recent`] reads. Each payee of a period can record its payment in another one.
 const RECENT_BLOCKS_MAX: usize = 256;
 
@@ -130,10 +130,12 @@ pub(super) fn events_in<E: SolEvent>(id: u64, block: u64, receipts: &[Receipt]) 
 
 /// Returns the latest events of a type that a party can emit without limit, oldest first. With a period, the result can
 /// still have events of other periods.
-pub(super) fn recent<E: SolEvent>(storage: &Storage, id: u64, period: Option<u16>) -> Result<Vec<E>> {
+pub(super) fn recent<E: SolEvent>(api: &Api, id: u64, period: Option<u16>) -> Result<Vec<E>> {
+    let (storage, deadline) = (api.storage(), Deadline::of_call(api));
     let (mut filter, mut found) = (filter_for(id, &[E::SIGNATURE_HASH]), Vec::new());
     filter.topics.extend(period.map(|period| vec![topic(period.into())]));
     for number in storage.newest_blocks_with_logs(&filter, 0, u64::MAX, RECENT_BLOCKS_MAX)?.0.into_iter().rev() {
+        deadline.check()?;
         found.extend(events_in::<E>(id, number, &receipts(storage, number)?).into_iter().map(|it| it.event));
     }
     Ok(found)

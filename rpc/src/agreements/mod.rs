@@ -13,6 +13,7 @@
 mod actions;
 mod basis;
 mod bill;
+mod blooms;
 mod choice;
 mod decided;
 mod details;
@@ -38,7 +39,7 @@ mod successors;
 pub use error::AgreementError;
 use evaluator::Evaluator;
 pub(crate) use feed::{FEED_SIGNATURES, feed_event};
-pub use handle::{Agreements, Evaluation, EvaluationOptions};
+pub use handle::{Agreements, Evaluation, EvaluationOptions, PeriodOutline};
 pub(crate) use installations::{Installation, Installations, installations};
 pub use logs::Logged;
 pub(crate) use record::AgreementCache;
@@ -57,5 +58,6 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getAgreement", 1, |api, arguments| json(&details::details(api, arguments)?))?;
     heavy(module, "pervade_prepareAgreementAction", 1, |api, arguments| json(&actions::prepare(api, arguments)?))?;
     heavy(module, "pervade_getAgreementBill", 1, |api, arguments| json(&bill::bill(api, arguments)?))?;
+    heavy(module, "pervade_getArchiveBills", 1, |api, arguments| json(&proof::archive_page(api, arguments)?))?;
     heavy(module, "pervade_getAgreementProof", 1, |api, arguments| json(&proof::proof(api, arguments)?))
 }

@@ -1,5 +1,6 @@
 //! Reads an agreement from the contract's logs, and checks them against its state.
 use super::{
+    blooms::VerifiedBlooms,
     error::{AgreementError, Deadline, Result, internal, invalid},
     logs::{Logged, Lookup, events_in, filter_for, receipts},
     public::LEAD_SECONDS_MAX,
@@ -28,13 +29,16 @@ const VIEW_TIME_MAX: Duration = Duration::from_secs(60);
 
 type Cache<T> = Mutex<MappingCache<T, CACHE_BYTES_MAX>>;
 
-/// Values that never change. Each key includes the hash of a whole offer.
+/// Values that never change. Each key includes the hash of a whole offer or of a block.
 #[derive(Default)]
 pub(crate) struct AgreementCache {
     offers: Cache<Arc<Offer>>,
     /// An invalid annex has the reason instead, so that it is not inflated again.
     annexes: Cache<Result<Arc<Annex>, String>>,
     pub(super) bills: Cache<Arc<PeriodBills>>,
+    /// The roots of decided bills, by the hash of their statement alone. Both are public.
+    pub(super) roots: Cache<B256>,
+    pub(super) blooms: VerifiedBlooms,
 }
 
 /// The latest block and its state.

@@ -97,7 +97,9 @@ pub(super) fn examine(
         concurrent: others.as_deref(),
     };
     let warning = retention::warning(api, &offer.timing, proposal.offered_at);
-    let mut review = review::review(registry, proposal, account, overrides)?;
+    let mut review = registry
+        .deadline
+        .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, account, overrides))??;
     if let Some(warning) = warning {
         retention::add_finding(&mut review, warning, overrides);
     }

@@ -75,7 +75,7 @@ pub(super) fn propose(actor: &Actor<'_>, request: &SuccessorRequest) -> Result<A
 /// Returns the approvals that others have asked the account for.
 pub(super) fn pending(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
     let Actor { api, agreement, account, .. } = *actor;
-    let approvals = recent::<SuccessorApproved>(api.storage(), agreement.id, None)?;
+    let approvals = recent::<SuccessorApproved>(api, agreement.id, None)?;
     let own = approvals.iter().filter(|it| it.account == account).map(|it| &it.successor);
     let key = |successor: &Successor| keccak256(successor.abi_encode());
     let mut done = BTreeSet::from_iter(own.chain(agreement.successors.iter().map(|it| &it.event)).map(key));

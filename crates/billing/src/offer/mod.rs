@@ -36,6 +36,8 @@ use std::{
 pub const TITLE_CHARS_MAX: usize = 200;
 /// The longest deadline or margin that the contract accepts, in seconds.
 const DURATION_MAX: u64 = 366 * DAY;
+/// The longest time for which the contract lets an offer stay open, in seconds.
+const OFFER_DURATION_MAX: u64 = 60 * DAY;
 
 /// The reason why an offer cannot be drafted or reviewed.
 #[derive(Debug, thiserror::Error)]
@@ -337,8 +339,11 @@ fn duration(field: &str, text: Option<&str>, default: u64) -> Result<u32, OfferE
 fn timing(plan: &Plan<'_>, now: u64, margin: u32) -> Result<Timing, OfferError> {
     let (file, boundaries) = (plan.file, plan.boundaries.clone());
     let expiry = file.expiry.as_deref().map(|it| parse_time(it, &plan.zone, now)).transpose().at("expiry")?;
+    if expiry.is_some_and(|expiry| expiry > now + OFFER_DURATION_MAX) {
+        return Err(invalid("expiry", "use a time within 60 days"));
+    }
     Ok(Timing {
-        expiry: expiry.unwrap_or(boundaries[0].max(now + DAY)),
+        expiry: expiry.unwrap_or(boundaries[0].clamp(now + DAY, now + OFFER_DURATION_MAX / 2)),
         boundaries,
         marginSeconds: margin,
         waitingSeconds: duration("waitingTime", file.waiting_time.as_deref(), 4 * DAY)?,

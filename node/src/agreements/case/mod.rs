@@ -4,6 +4,8 @@ mod statements;
 use super::{
     Context, Result,
     context::Speaker,
+    leases::{Lease, Purpose, RULING_SECONDS},
+    policy::{first_time_of_offer, retry_seconds},
     risks::{Exposure, Risk},
     turns::{Turn, Work},
 };
@@ -13,6 +15,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolCall;
+use pervade_billing::Delivery;
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS,
     IAgreements::{agentOfCall, proceedCall, shareByDefaultCall},
@@ -67,6 +70,8 @@ pub(super) struct Plan {
     /// The things and streams whose readings matter, and the earliest time of a turn for them.
     pub(super) watched: BTreeSet<B256>,
     pub(super) watch_from: u64,
+    /// The only device and readings that matter while a shipment is under way.
+    pub(super) delivery: Option<(B256, Delivery)>,
     /// Whether the plan leaves out readings that had arrived before the turn.
     pub(super) has_unread: bool,
     /// The oldest block that must not be pruned. It is zero while it is unknown.
@@ -103,7 +108,7 @@ impl Task {
         });
         let memory = &mut *self.memory;
         let has_asked = memory.wanted.take().is_some();
-        plan.work = memory.billing.is_slow().then_some(Work::Slow);
+        plan.work = (memory.billing.timeouts > 0).then_some(Work::Slow(memory.billing.timeouts));
         let Err(error) = result else {
             memory.failures = 0;
             return plan;
@@ -120,8 +125,8 @@ impl Task {
             plan.work = Some(if phase == Phase::Active { Work::Fetch } else { Work::Offer });
         }
         let changes_lane = matches!(error, AgreementError::Timeout) || (memory.wanted.is_some() && !has_asked);
-        let pause = 2_u64.saturating_pow(memory.failures / 2).min(context.retry_interval.as_secs().max(1));
-        plan.wake_at(if changes_lane { 0 } else { unix_seconds() + pause });
+        let pause = retry_seconds(phase, memory.failures, context.retry_interval);
+        plan.wake_at(if changes_lane { 0 } else { unix_seconds().saturating_add(pause) });
         memory.failures = memory.failures.saturating_add(1);
         if phase == Phase::Active && memory.failures >= FAILURES_REPORTED {
             plan.exposure.raise(Risk::Statement);
@@ -132,6 +137,10 @@ impl Task {
         plan.is_over = phase == Phase::Ended && memory.failures >= ENDED_FAILURES_MAX;
         plan
     }
+}
+
+fn lease_error(error: std::io::Error) -> AgreementError {
+    AgreementError::Invalid(format!("failed to update agreements/leases in the data directory: {error}"))
 }
 
 /// An agreement during a turn.
@@ -148,11 +157,20 @@ impl Case<'_> {
         let (context, agreement) = (self.context, self.agreement);
         let (offer, phase) = (&*agreement.offer, agreement.state.phase);
         let is_party = context.serves(offer.supplier)? || context.serves(offer.customer)?;
-        self.plan.first_block = context.block_before(agreement.first_time())?.min(agreement.state.offeredBlock);
+        let (is_own, is_in_force) = (context.serves(offer.proposer)?, matches!(phase, Phase::Active | Phase::Ended));
+        let mut first_time = agreement.first_time();
+        if !is_own && !is_in_force {
+            let offered = context.ledger.storage().header(agreement.state.offeredBlock)?;
+            first_time = first_time_of_offer(first_time, offered.map_or(agreement.time, |it| it.timestamp));
+        }
+        self.plan.first_block = context.block_before(first_time)?.min(agreement.state.offeredBlock);
         let pair = self.task.turn.pair;
         let proposer = if offer.proposer == offer.supplier { pair.supplier } else { pair.customer };
         context.offered_bytes.lock().remove(&(proposer, agreement.id));
-        if !matches!(phase, Phase::Active | Phase::Ended) {
+        if is_own || (is_party && is_in_force) {
+            context.records.keep(agreement.hash).map_err(lease_error)?;
+        }
+        if !is_in_force {
             return self.examine_offer(proposer, is_party);
         }
         self.fetch_wanted()?;
@@ -189,10 +207,25 @@ impl Case<'_> {
         self.context.records.size(self.agreement.hash, AgreementRecord::Items).ok_or(AgreementError::NoAnnex)
     }
 
+    /// Limits the time for which the node keeps the records that it stores next, unless they are a party's evidence.
+    /// Returns whether it has.
+    fn lease(&self) -> Result<bool> {
+        let (context, Agreement { offer, state, hash, .. }) = (self.context, self.agreement);
+        let lease = match state.phase {
+            Phase::Offered => Lease { purpose: Purpose::Review, expiry: offer.timing.expiry },
+            _ if context.serves(offer.supplier)? || context.serves(offer.customer)? => return Ok(false),
+            _ => Lease { purpose: Purpose::Ruling, expiry: self.now + RULING_SECONDS },
+        };
+        context.records.lease(*hash, lease).map(|()| true).map_err(lease_error)
+    }
+
     fn fetch_wanted(&self) -> Result<()> {
         if self.agreement.offer.is_public() && self.task.memory.wanted.is_some() && self.task.memory.failures > 1 {
             // No peer has delivered the previous bills, but they follow from older blocks.
             self.context.want_block(self.context.ledger.storage().first_block().saturating_sub(BACKFILL_STEP_BLOCKS));
+        }
+        if self.task.memory.wanted.is_some() {
+            self.lease()?;
         }
         match self.task.memory.wanted {
             Some(AgreementRecord::Bills(root)) => self.context.fetch(self.agreement, Some(root)),

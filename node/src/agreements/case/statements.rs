@@ -11,7 +11,7 @@ use crate::{
 };
 use alloy_primitives::Bytes;
 use metrics::counter;
-use pervade_billing::templates;
+use pervade_billing::{Delivery, templates};
 use pervade_contracts::agreements::{
     IAgreements::{ruleCall, stateCall, statementOfCall},
     Offer, Stage, Statement,
@@ -66,13 +66,7 @@ pub(super) struct Billing {
     first_lacked: Option<Instant>,
     /// The time at which a full quota first kept the node from fetching them.
     first_blocked: Option<Instant>,
-    timeouts: u32,
-}
-
-impl Billing {
-    pub(super) const fn is_slow(&self) -> bool {
-        self.timeouts > 0
-    }
+    pub(super) timeouts: u32,
 }
 
 impl Case<'_> {
@@ -114,6 +108,16 @@ impl Case<'_> {
                     .should_state()
             };
             let computed = self.compute(record, &should_state, false)?;
+            if let [item] = &annex.items[..]
+                && let [source, ..] = &item.sources[..]
+                && agreement.successors.is_empty()
+                && !has_ended
+                && !computed.statement.isComplete
+                && own.is_none()
+            {
+                let device = if source.device.is_zero() { source.thing } else { source.device };
+                self.plan.delivery = Delivery::of(offer.termsHash, &item.parameters).map(|it| (device, it));
+            }
             if index == 0 && own.is_some() && computed.statement.isHeld {
                 self.plan.exposure.hold(Risk::Readings, offer, &computed.statement);
             }
@@ -191,15 +195,16 @@ impl Case<'_> {
         if is_preview && result.as_ref().is_ok_and(|preview| should_state(&preview.into())) {
             result = self.evaluate(&snapshot, EvaluationOptions::default());
         }
-        if let Err(AgreementError::NoBatches { stream, batches, .. }) = &result {
+        if let Err(AgreementError::NoBatches { stream, batches, devices, .. }) = &result {
+            self.context.private.require_evidence(*stream, agreement.id, batches, devices);
             let is_blocked = self.streams().into_iter().any(|id| self.context.private.is_over_quota(id));
             let billing = &mut self.task.memory.billing;
             if is_blocked && billing.first_blocked.is_none() {
                 billing.first_blocked = Some(Instant::now());
                 tracing::error!(
                     agreement = agreement.id,
-                    "cannot fetch an agreement's readings; raise --private.owner-quota, or a party makes no \
-                     statement, and an arbiter may rule without them after four days"
+                    "an agreement's readings need the reserve beyond --private.owner-quota; raise it, or a party may \
+                     make no statement, and an arbiter may rule without them after four days"
                 );
             }
             let blocked = billing.first_blocked.map(|time| time.elapsed()).unwrap_or_default();
@@ -222,9 +227,12 @@ impl Case<'_> {
                 result = self.evaluate(&snapshot, EvaluationOptions { allows_missing: true, ..Default::default() });
             }
         }
-        let evaluation = result?;
+        let mut evaluation = result?;
         let mut computed = Computed::from(&evaluation);
         if should_state(&computed) {
+            if self.lease()? {
+                evaluation.drop_inputs();
+            }
             self.context.agreements.store(&snapshot, &evaluation)?;
             computed.is_stored = true;
         }

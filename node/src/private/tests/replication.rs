@@ -396,6 +396,11 @@ fn reader_stops_fetching_at_the_quota_of_an_owner() {
     }
     assert_eq!((reader.status().held, reader.status().missing), (2, 1));
     assert_eq!(reader.service.report().over_quota.len(), 1);
+    // A bill still gets its own device from the last batch, and no other.
+    let [billed, other] = [0, 1].map(|number| network.tag(&format!("2{number:0200}")));
+    reader.service.needs.lock().add_evidence(network.stream, 1, &[3], &[billed].into());
+    network.sync(&reader, &[&owner]);
+    assert_eq!((reader.values(billed), reader.values(other)), (vec![0], vec![]));
     drop(reader);
     for node in [network.node_with(READER, 0, with_quota(2)), network.node_with(OWNER, 1, with_quota(0))] {
         network.sync(&node, &[&owner]);

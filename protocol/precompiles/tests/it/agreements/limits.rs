@@ -33,7 +33,7 @@ fn a_shipment_takes_little_gas_and_leaves_four_slots() {
 #[test]
 fn an_offer_can_reach_each_limit_but_not_exceed_it() {
     type Set = fn(&mut Offer, usize);
-    let cases: [(OfferFault, usize, Set); 14] = [
+    let cases: [(OfferFault, usize, Set); 15] = [
         (OfferFault::Payees, PAYEES_MAX, |it, n| it.payees = payees(n)),
         (OfferFault::Annex, ITEMS_MAX, |it, n| it.itemCount = n.try_into().unwrap()),
         (OfferFault::Annex, ANNEX_BYTES_MAX, |it, n| it.annexBytes = n.try_into().unwrap()),
@@ -45,6 +45,7 @@ fn an_offer_can_reach_each_limit_but_not_exceed_it() {
         (OfferFault::Durations, YEAR, |it, n| it.timing.waitingSeconds = n.try_into().unwrap()),
         (OfferFault::Durations, YEAR, |it, n| it.timing.responseSeconds = n.try_into().unwrap()),
         (OfferFault::Durations, YEAR, |it, n| it.timing.rulingSeconds = n.try_into().unwrap()),
+        (OfferFault::Durations, 60 * 86_400, |it, n| it.timing.expiry = START + n as u64),
         (OfferFault::Amounts, 10_000, |it, n| it.money.defaultShare = n.try_into().unwrap()),
         (OfferFault::Amounts, 0, |it, n| it.money.maxCharge = (1 << 120) - 1 + n as u128),
         (OfferFault::Amounts, 0, |it, n| it.money.maxCredit = (1 << 120) - 1 + n as u128),

@@ -162,3 +162,21 @@ async fn slow_steps_reach_postgres() {
     );
     assert_eq!(rows, ["1|0|closed||10.00|EUR|00:00:01", "1|0|settled|0.29||EUR|", "2|0|closed|||EUR|00:00:01"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outline_reads_logs_only_once_per_decision() {
+    let (mut market, past) = (Market::new(OWNER, FUTURE).await, std::time::Instant::now());
+    let (id, agreements) =
+        (market.agree(PRIVATE, &[SIGNING], |_| ()).await, market.fixture.node.rpc.agreements.clone());
+    market.wait_until(61);
+    market.deliver(SIGNING, 0..=6).await;
+    market.proceed(id, 2).await;
+    // No block can be read after the deadline.
+    assert_eq!(agreements.outline(id, past).unwrap()[0].bills, None);
+    let evaluation = market.evaluate(id, Default::default()).unwrap();
+    market.state(id, &evaluation).await;
+    assert!(matches!(agreements.outline(id, past), Err(pervade_rpc::AgreementError::Timeout)));
+    for deadline in [past + std::time::Duration::from_secs(86_400), past] {
+        assert_eq!(agreements.outline(id, deadline).unwrap()[0].bills, Some(evaluation.statement.bills));
+    }
+}

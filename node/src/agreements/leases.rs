@@ -1,0 +1,68 @@
+//! Leases, which limit the time for which the node keeps the records of an offer. Records without one stay.
+use alloy_primitives::B256;
+use pervade_contracts::agreements::Phase;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, ErrorKind},
+    path::Path,
+};
+
+/// The time for which an arbiter keeps what it has ruled on, so that the parties can fetch the bills.
+pub(super) const RULING_SECONDS: u64 = 90 * 86_400;
+
+/// The reason why the node has some records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Purpose {
+    /// A client's draft, which takes this many bytes on disk.
+    Draft(u64),
+    /// The review of another member's offer.
+    Review,
+    Ruling,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Lease {
+    pub(super) purpose: Purpose,
+    /// The block time after which the phase of the offer decides about the records.
+    pub(super) expiry: u64,
+}
+
+/// What happens to the records when their lease has expired.
+pub(super) enum Fate {
+    Keep,
+    Renew,
+    Remove,
+}
+
+impl Lease {
+    pub(super) const fn fate(self, phase: Phase) -> Fate {
+        match (self.purpose, phase) {
+            (_, Phase::None) => Fate::Remove,
+            (Purpose::Draft(_), _) | (Purpose::Review, Phase::Active | Phase::Ended) => Fate::Keep,
+            (Purpose::Ruling, Phase::Active) => Fate::Renew,
+            _ => Fate::Remove,
+        }
+    }
+
+    pub(super) const fn draft_bytes(&self) -> u64 {
+        if let Purpose::Draft(bytes) = self.purpose { bytes } else { 0 }
+    }
+}
+
+/// Reads a directory with one JSON file per lease, which is named after the hash of its offer.
+pub(super) fn read_all(directory: &Path) -> io::Result<BTreeMap<B256, Lease>> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        entries => entries?,
+    };
+    let mut leases = BTreeMap::new();
+    for entry in entries {
+        let entry = entry?;
+        // A damaged lease only makes the node keep the records.
+        let lease = serde_json::from_slice::<Lease>(&fs::read(entry.path())?).ok();
+        leases.extend(entry.file_name().to_string_lossy().parse::<B256>().ok().zip(lease));
+    }
+    Ok(leases)
+}
