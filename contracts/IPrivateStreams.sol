@@ -40,7 +40,7 @@ interface IPrivateStreams is IPrecompile {
         uint64 revision;
     }
 
-    /// @notice The commitment to a batch.
+    /// @notice The commitment to a batch. Once expire has removed it, all fields but the number are zero.
     /// @param sequence The gateway's own number for the batch.
     /// @param firstMs The earliest arrival time or event time of the messages.
     /// @param lastMs The latest such time.
@@ -60,6 +60,7 @@ interface IPrivateStreams is IPrecompile {
     /// @notice The devices of a private trigger, and whom its contract trusts.
     /// @param device The tag of a device in the stream `thing`, or zero for all of its devices.
     /// @param otherDevice Colocated, Encountered: the tag of a device in the stream `otherThing`, or zero if that is a single thing.
+    /// One thing of a pair can be public. Its tag is then zero.
     /// @param reporter The member whose nodes evaluate the readings. Zero stands for the member of the stream's owner.
     struct Reporting { bytes32 device; bytes32 otherDevice; uint32 reporter; }
 
@@ -153,7 +154,7 @@ interface IPrivateStreams is IPrecompile {
     /// @return reporting Its device is zero only for a whole fleet, and its reporter is never zero.
     /// @return cursor The `to` of the last report, or zero. Nodes use 2^24 times the block time that they have reached, plus a count.
     function privateTriggerOf(uint256 triggerId) external view returns (Reporting memory reporting, uint64 cursor);
-    /// @notice Queues firings and Skipped notices, whose `number` and `dropped` are ignored. Only the reporter's accounts can call this.
+    /// @notice Queues firings, and Skipped and Undecided notices, whose `number` and `dropped` are ignored. Only the reporter's accounts can call this.
     /// @param from The current cursor, so that a repeated report fails.
     /// @param to The new cursor.
     function reportFirings(uint256 triggerId, uint64 from, uint64 to, IThings.Firing[] calldata firings) external;

@@ -42,8 +42,8 @@ interface IThings is IPrecompile {
     /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
-    /// transferred the thing.
-    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended }
+    /// transferred the thing. Undecided: the trigger lacks the history to decide about the reading that the notice carries.
+    enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Undecided }
 
     /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.
     /// NotAuthorized: its owner has no watch grant, or no permission to run scheduled calls.
@@ -242,11 +242,15 @@ interface IThings is IPrecompile {
     event GatewaysAssigned(bytes32 indexed thing, address[] gateways);
     event Granted(bytes32 indexed thing, address indexed consumer, uint8 operations, uint64 expiry);
     event VersionStarted(address indexed service, uint64 version);
-    event Requested(uint256 indexed requestId, bytes32 indexed thing, address indexed requester);
+    event Requested(uint256 indexed requestId, bytes32 indexed thing, address indexed requester, Operation operation, string affordance);
     event StatusChanged(uint256 indexed requestId, Status indexed status, uint16 code, bytes32 resultHash);
-    /// @param keyHash keccak256(abi.encodePacked(keyType, key)) of the registered key that signed the message.
-    event Published(bytes32 indexed thing, uint64 indexed sequence, bytes32 payloadHash, bytes32 keyHash);
-    /// @param sequence The sequence number of the message, or zero in ingest.
+    /// @notice Emitted for an accepted signed message that yields no ISemantics.Observed log.
+    event Published(bytes32 indexed thing, uint64 indexed sequence, bytes32 payloadHash);
+    /// @notice Emitted once after the messages of a call, if it has accepted signed ones.
+    /// @param signers For each of them in order, abi.encodePacked(uint64 sequence, bytes16 keyHash, uint16 logs). The hash is the start of
+    /// keccak256(abi.encodePacked(keyType, key)), and `logs` counts the message's Observed logs, which have the trust level Device.
+    event MessagesSigned(bytes signers);
+    /// @param sequence The sequence number of the message, or zero in the batch of a stream.
     /// @param index The index of the message in its batch.
     /// @param code One of the codes of publishBatch.
     /// @param reason The cause as an ABI-encoded error, such as UnknownThing or the error of the mapping.
@@ -465,6 +469,7 @@ interface IThings is IPrecompile {
     /// @notice Publishes a batch of unsigned messages exactly once. Only a transaction from one of the stream's gateways can call this.
     /// A stream comprises the things that have the same owner, gateways and minimum trust level (Gateway or Quorum). Each batch names
     /// the previous one as its parent. A batch whose parent is not the stream's head only emits BatchStale.
+    /// A batch of signed messages has no stream and no confirmations. Any account can send it, as a compact form of publishBatch.
     /// @dev A call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent nor the quorum.
     /// @param batch The encoded batch, as specified in docs/specification/things.md.
     /// @param confirmations The concatenated 65-byte signatures of other gateways over BatchConfirmation(bytes32 batchHash). If the

@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn decodes_only_logs_of_the_precompile() {
         let (thing, requester) = (B256::repeat_byte(1), Address::repeat_byte(2));
-        let made = IThings::Requested { requestId: U256::from(7), thing, requester };
+        let (operation, affordance) = (IThings::Operation::ReadProperty, "temp".into());
+        let made = IThings::Requested { requestId: U256::from(7), thing, requester, operation, affordance };
         let log = |address, event: alloy_primitives::LogData| Log { address, data: event };
         let found = request_event(&log(THINGS_ADDRESS, made.encode_log_data())).unwrap();
         assert_eq!((found.request_id, found.made), (U256::from(7), Some((thing, requester))));

@@ -49,7 +49,7 @@ contract MockThings is MockPrivateStreams {
         _requests[requestId] = request_;
         _records[requestId] = RequestRecord(msg.sender, uint64(block.timestamp), IThings.Status.Pending, 0, "");
         _funds[msg.sender] += msg.value;
-        emit IThings.Requested(requestId, request_.thing, msg.sender);
+        emit IThings.Requested(requestId, request_.thing, msg.sender, request_.operation, request_.affordance);
         if (request_.operation == IThings.Operation.WriteProperty) _written[request_.thing][request_.affordance] = requestId;
     }
 

@@ -193,6 +193,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         if self.is_active(THINGS_ADDRESS) && header.number > 0 {
             self.as_protocol(THINGS_ADDRESS, |frame| things::keep_parent_hash(frame, header.parent_hash))?;
             self.as_protocol(THINGS_ADDRESS, things::advance_uptime)?;
+            self.as_protocol(THINGS_ADDRESS, things::remove_finished)?;
             self.as_protocol(THINGS_ADDRESS, things::promote)?;
             if !self.is_open && self.as_protocol(THINGS_ADDRESS, things::is_due)? {
                 self.reserved_gas = self.system_gas;

@@ -128,7 +128,7 @@ await step('labels an out-of-range timestamp as invalid', async () => {
 });
 
 await step('displays the lifecycle of a request and the gateways that agreed', async () => {
-  const { logs } = await call('pervade_getLogs', { topics: [id('Requested(uint256,bytes32,address)')] });
+  const { logs } = await call('pervade_getLogs', { topics: [id('Requested(uint256,bytes32,address,uint8,string)')] });
   const first = BigInt(logs.at(-1).topics[1]);
   const page = await open(`${url}/#/request/${first}`);
   await shows(page, 'of 4 agreed');

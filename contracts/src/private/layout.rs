@@ -6,6 +6,7 @@
 //!   +3  batch n at keccak256(slot) + 2 (n - 1): its root, then its StoredBatch
 //!   +4  tombstone i at keccak256(slot) + 2 i: its device, then its other fields
 //!   +5  the gateway with index i at keccak256(slot) + i
+//!   +32 RemovedBatches
 //! ```
 //!
 //! Each word lists its fields from the lowest bit.
@@ -21,6 +22,8 @@ pub const BATCHES: u64 = 3;
 pub const TOMBSTONES: u64 = 4;
 /// The offset of the gateways that have committed to a stream.
 pub const GATEWAYS: u64 = 5;
+/// The offset of a stream's [`RemovedBatches`].
+pub const REMOVED: u64 = 32;
 
 const COUNTERS_BITS: [usize; 9] = [40, 36, 36, 36, 18, 24, 24, 24, 18];
 const BATCH_BITS: [usize; 7] = [24, 46, 46, 36, 40, 40, 24];
@@ -127,6 +130,33 @@ impl Counters {
             COUNTERS_BITS,
             [batches, last_commit_time, max_delay_seconds, tombstones, gateways, from, to, span, self.max_lead_seconds],
         )
+    }
+}
+
+/// The oldest batches of a stream, which the retention period has erased, and whose slots are zero again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RemovedBatches {
+    /// The number of the last of them, or zero.
+    pub count: u64,
+    /// The latest time of their messages, in Unix milliseconds.
+    pub last_ms: u64,
+}
+
+impl RemovedBatches {
+    /// Returns the slot of the word.
+    pub fn slot(stream: B256) -> U256 {
+        counters_slot(stream).wrapping_add(U256::from(REMOVED))
+    }
+
+    /// Decodes the word.
+    pub fn from_word(word: U256) -> Self {
+        let [count, last_ms] = unpack([64, 64], word);
+        Self { count, last_ms }
+    }
+
+    /// Encodes the word.
+    pub fn word(self) -> U256 {
+        pack([64, 64], [self.count, self.last_ms])
     }
 }
 

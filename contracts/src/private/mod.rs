@@ -13,7 +13,9 @@ mod trie;
 
 pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, Tombstone};
 pub use period::Period;
-pub use trie::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, proofs, root, verify};
+pub use trie::{
+    PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, TrieNodes, look_up, proof, proofs, root, trie_nodes, verify,
+};
 
 use crate::DeviceMessage;
 use alloc::{format, string::String};
@@ -146,6 +148,11 @@ pub fn day_of(time: u64) -> u32 {
 }
 
 impl BatchHeader {
+    /// Returns whether this is one of the [`layout::RemovedBatches`]. All fields but its number are then zero.
+    pub const fn is_removed(&self) -> bool {
+        self.count == 0
+    }
+
     /// Returns the first UTC day of the batch's time span.
     pub fn day(&self) -> u32 {
         day_of(self.firstMs / 1_000)
@@ -153,7 +160,7 @@ impl BatchHeader {
 
     /// Returns whether the batch's time span overlaps the Unix seconds from `from_time` up to but excluding `to_time`.
     pub const fn overlaps(&self, from_time: u64, to_time: u64) -> bool {
-        from_time < to_time && from_time <= self.lastMs / 1_000 && self.firstMs / 1_000 < to_time
+        !self.is_removed() && from_time < to_time && from_time <= self.lastMs / 1_000 && self.firstMs / 1_000 < to_time
     }
 
     /// Returns the [`trie_key`] of a device in this batch.

@@ -190,6 +190,7 @@ impl Harness {
     /// Like [`Self::next_block`], and also queues the calls and timers that are due, as the start of a block does.
     pub fn start_block(&mut self, seconds: u64) {
         self.next_block(seconds);
+        self.as_protocol(params::THINGS_ADDRESS, things::remove_finished).unwrap();
         self.as_protocol(params::THINGS_ADDRESS, things::promote).unwrap();
     }
 

@@ -50,7 +50,7 @@ pub(crate) fn describe_absences(
             {
                 last -= 1;
             }
-            if first <= last {
+            if first <= last && !state.batch(id, last)?.is_some_and(|batch| batch.is_removed()) {
                 runs.push(format!("{first} to {last}"));
             }
         }

@@ -4,6 +4,7 @@ use super::{
     backlog::Backlog,
     chain::{Head, Members, access, all_end_before, registered_definition, scope},
     erasures::{Erasure, Erasures},
+    evidence::Evidence,
     fetch::{Fetched, Job, Part, Wanted},
     ranges::Ranges,
     settle::{Eraser, settle_staged},
@@ -17,6 +18,7 @@ use pervade_private_streams::{Access, BATCH_MESSAGES_MAX, Commitment, SCOPE_DEVI
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -62,7 +64,9 @@ pub(super) struct FollowedStream {
     retry_interval: Duration,
     /// The stream as of the last update.
     info: PrivateStream,
-    readers: Vec<Reader>,
+    readers: Arc<[Reader]>,
+    /// The event times that `readers` let the member read.
+    access: Access,
     /// The batches that have not been examined yet. The last range is examined first, from its end.
     unscanned: Vec<RangeInclusive<u64>>,
     eraser: Eraser,
@@ -86,7 +90,7 @@ impl FollowedStream {
     pub(super) fn new(
         id: B256,
         info: PrivateStream,
-        readers: Vec<Reader>,
+        readers: Arc<[Reader]>,
         member: Option<u32>,
         retry_interval: Duration,
         now: Instant,
@@ -96,6 +100,7 @@ impl FollowedStream {
             member,
             retry_interval,
             unscanned: vec![1..=info.batches],
+            access: access(&info, &readers, member.as_slice()),
             info,
             readers,
             eraser: Eraser::default(),
@@ -125,10 +130,6 @@ impl FollowedStream {
 
     fn grants(&self) -> impl Iterator<Item = &Reader> {
         self.readers.iter().filter(|reader| Some(reader.member) == self.member)
-    }
-
-    fn access(&self) -> Access {
-        access(&self.info, &self.readers, self.member.as_slice())
     }
 
     /// Returns whether the member owns the stream or may read a part of it.
@@ -195,9 +196,10 @@ impl FollowedStream {
     fn on_revision(&mut self, context: &mut Context<'_, '_>, batches: u64) -> Result<()> {
         let key = |reader: &Reader| (reader.device, reader.from_time, reader.to_time);
         let before: BTreeSet<_> = self.grants().map(key).collect();
-        self.readers = context.head.state.readers(self.id)?;
+        self.readers = context.head.readers(self.id)?;
         let after: BTreeSet<_> = self.grants().map(key).collect();
         if before != after {
+            self.access = access(&self.info, &self.readers, self.member.as_slice());
             // The backlog stays, so that changing a grant cannot make the node forget what the owner withholds.
             let unfinished = self.unscanned.iter().map(|range| *range.start()).chain(self.backlog.missing().first());
             // A busy fleet gains and loses holds all the time, and each of them concerns only recent batches.
@@ -267,7 +269,11 @@ impl FollowedStream {
                     let batch = context.head.batch(self.id, number)?;
                     self.examine(context, member, &batch)?;
                     // Block times never decrease, so all earlier batches also end before the first grant.
-                    if all_end_before(&batch, self.info.maxLeadSeconds, from_time) { first } else { number }
+                    let is_last = match batch.is_removed() {
+                        true => self.backlog.missing().first().is_none_or(|missing| missing > number),
+                        false => all_end_before(&batch, self.info.maxLeadSeconds, from_time),
+                    };
+                    if is_last { first } else { number }
                 }
             };
             self.unscanned.pop();
@@ -292,6 +298,9 @@ impl FollowedStream {
 
     /// Returns the part of a batch that the member may read and the store lacks.
     fn lacking(&self, store: &Store, batch: &BatchHeader) -> Result<Option<Scope>> {
+        if batch.is_removed() {
+            return Ok(None);
+        }
         let Some(scope) = self.member.and_then(|member| scope(&self.info, &self.readers, member, batch)) else {
             return Ok(None);
         };
@@ -299,7 +308,7 @@ impl FollowedStream {
         if self.erasure.is_none() && store.promote(self.id, &Commitment::from(batch))? {
             return Ok(None);
         }
-        Ok(store.missing(self.id, batch.number, &scope, &self.access())?)
+        Ok(store.missing(self.id, batch.number, &scope, &self.access)?)
     }
 
     fn forget(&mut self, batch: u64) {
@@ -344,6 +353,30 @@ impl FollowedStream {
         Ok(Some(self.job(context, Wanted::Batches { scope, commitments }, &batches)))
     }
 
+    /// Takes the next fetch from what bills lack. The agent asks again for whatever does not arrive.
+    pub(super) fn next_evidence_job(
+        &self,
+        context: &mut Context<'_, '_>,
+        wanted: &mut BTreeMap<u64, Evidence>,
+    ) -> Result<Option<Job>> {
+        wanted.retain(|_, evidence| !evidence.batches.is_empty());
+        // The agreements take turns by block, so that one with withheld batches cannot block the others.
+        let turn = context.head.number as usize % wanted.len().max(1);
+        let Some(evidence) = wanted.values_mut().nth(turn) else { return Ok(None) };
+        let (all, access) = (Scope::Devices(evidence.devices.clone()), self.access.clone());
+        let (mut devices, mut batches) = (BTreeSet::new(), Vec::new());
+        for number in Vec::from_iter(evidence.batches.iter().take(REQUEST_BATCHES_MAX)) {
+            evidence.batches.remove(number);
+            if let Some(Scope::Devices(lacking)) = context.store.missing(self.id, number, &all, &access)? {
+                devices.extend(lacking);
+                batches.push(context.head.batch(self.id, number)?);
+            }
+        }
+        let scope = Scope::Devices(devices.into_iter().take(SCOPE_DEVICES_MAX).collect());
+        let commitments = batches.iter().map(Commitment::from).collect();
+        Ok((!batches.is_empty()).then(|| self.job(context, Wanted::Batches { scope, commitments }, &batches)))
+    }
+
     /// Creates a job, whose sources include the readers of `batches`.
     fn job(&self, context: &Context<'_, '_>, wanted: Wanted, batches: &[BatchHeader]) -> Job {
         let owner = self.info.member;
@@ -370,7 +403,7 @@ impl FollowedStream {
             }));
         }
         let owner_nodes = nodes_of(owner).collect();
-        Job { stream: self.id, owner, wanted, access: self.access(), owner_nodes, reader_nodes, parts }
+        Job { stream: self.id, owner, wanted, access: self.access.clone(), owner_nodes, reader_nodes, parts }
     }
 
     /// Records the result of a job.
@@ -379,7 +412,7 @@ impl FollowedStream {
             self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
             return;
         };
-        let is_all = *scope == Scope::Whole && fetched.job.access == self.access();
+        let is_all = *scope == Scope::Whole && fetched.job.access == self.access;
         // New batches do not count, or they would keep the feeds waiting forever.
         let has_recovered =
             fetched.has_parts || fetched.stored.iter().flatten().any(|number| self.backlog.failed().contains(*number));

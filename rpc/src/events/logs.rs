@@ -8,12 +8,12 @@ use crate::{
     things::decode_enum,
 };
 use alloy_consensus::Transaction as _;
-use alloy_primitives::{B256, Log, U64};
+use alloy_primitives::{B256, Log, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrivateStreams::{Committed, Erased},
-    IThings::{StatusChanged, Triggered, reportCall},
+    IThings::{Operation, Requested, StatusChanged, Triggered, reportCall},
     addresses::AGREEMENTS_ADDRESS,
 };
 use pervade_evm_ext::things;
@@ -33,8 +33,8 @@ const READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// Kafka record.
 const DATA_BYTES_MAX: usize = 64 * 1024;
 /// The JSON names of `IThings.FiringKind`, in declaration order.
-const FIRING_KINDS: [&str; 8] =
-    ["triggered", "cleared", "dropped", "skipped", "suspended", "resumed", "reconfigured", "ended"];
+const FIRING_KINDS: [&str; 9] =
+    ["triggered", "cleared", "dropped", "skipped", "suspended", "resumed", "reconfigured", "ended", "undecided"];
 
 /// The log that commits to a batch of a private stream.
 #[derive(Clone, Copy)]
@@ -206,14 +206,33 @@ impl LogReader<'_> {
             && (source.is_empty() || source.contains(&stream) || source.contains(&event.firing.thing)))
     }
 
+    /// Describes a request from the state or else from its log. Returns `None` if the node has neither any more.
+    fn requested(&self, id: U256) -> Result<Option<Requested>, RpcError> {
+        if let Some(record) = things::request(self.api.spec(), &self.view, self.view.number(), id)? {
+            let operation = Operation::try_from(record.operation).unwrap_or(Operation::__Invalid);
+            let (thing, requester, affordance) = (record.thing, record.requester, record.affordance);
+            return Ok(Some(Requested { requestId: id, thing, requester, operation, affordance }));
+        }
+        let (storage, topics) = (self.api.storage(), vec![vec![Requested::SIGNATURE_HASH], vec![id.into()]]);
+        let filter = LogFilter { addresses: vec![THINGS_ADDRESS], topics };
+        let mut first = storage.first_block();
+        while let Some(number) = storage.blocks_with_logs(&filter, first, self.view.number(), 1)?.pop() {
+            let receipts = storage.receipts(number)?.ok_or_else(|| missing_block(storage, number))?;
+            let mut all = receipts.iter().flat_map(|it| &it.logs).filter_map(decode_log::<Requested>);
+            if let Some(found) = all.find(|it| it.requestId == id) {
+                return Ok(Some(found));
+            }
+            first = number + 1;
+        }
+        Ok(None)
+    }
+
     fn request(&self, event: &StatusChanged, transaction: &Transaction) -> Result<Option<Decoded>, RpcError> {
         let status = decode_enum(event.status as u8, RequestStatus::from_abi)?;
         if matches!(status, RequestStatus::Pending | RequestStatus::Queued) {
             return Ok(None);
         }
-        let record = things::request(self.api.spec(), &self.view, self.view.number(), event.requestId)?;
-        let missing = || RpcError::Internal { reason: format!("request {} is not in the state", event.requestId) };
-        let record = record.ok_or_else(missing)?;
+        let Some(record) = self.requested(event.requestId)? else { return Ok(None) };
         if !self.accepts_thing(record.thing)? {
             return Ok(None);
         }
@@ -225,7 +244,7 @@ impl LogReader<'_> {
         let detail = EventDetail::Request {
             request_id: event.requestId,
             requester: record.requester,
-            operation: decode_enum(record.operation, RequestOperation::from_abi)?,
+            operation: decode_enum(record.operation as u8, RequestOperation::from_abi)?,
             affordance: record.affordance,
             status,
             code: event.code,

@@ -10,7 +10,7 @@ const TRY: &str = "run the operation with `pervade gateway try` and the gateway'
 
 pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), RpcError> {
     let (api, view) = (path.api, path.api.storage().latest_view());
-    let unknown = || RpcError::argument(0, format!("request {id} does not exist"));
+    let unknown = || RpcError::argument(0, format!("request {id} does not exist, or has finished and left the state"));
     let request = things::request(api.spec(), &view, view.number(), id)?.ok_or_else(unknown)?;
     let owner =
         things::thing(api.spec(), &view, view.number(), request.thing)?.map_or(request.requester, |it| it.owner);

@@ -12,7 +12,7 @@ use alloy_primitives::{B256, Bytes, U64, U256};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::private::{
     BatchHeader, Period, Tombstone,
-    layout::{StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, tombstone_slots},
+    layout::{RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, tombstone_slots},
 };
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_streams::{Erasure, Leaf, Presence, SaltedMessage};
@@ -62,8 +62,9 @@ pub(crate) fn bundle_page(
     let first = match request.from_batch {
         Some(first) => first.to::<u64>().max(1),
         None => {
-            view.count_early(stream, count, |header| period.is_after_block(header.blockTime, record.maxLeadSeconds))?
-                + 1
+            view.count_early(stream, count, |header| {
+                header.is_removed() || period.is_after_block(header.blockTime, record.maxLeadSeconds)
+            })? + 1
         }
     };
     if first > count + 1 {
@@ -74,6 +75,13 @@ pub(crate) fn bundle_page(
     let tombstones = tombstones.get(..record.tombstones as usize).unwrap_or_default();
 
     let (mut evidence, mut next) = (Evidence::default(), first);
+    if first > 1 && view.header(stream, first - 1)?.is_removed() {
+        if RemovedBatches::from_word(state.storage(&THINGS_ADDRESS, &RemovedBatches::slot(stream))?).count != first - 1
+        {
+            return Err(RpcError::argument(0, "expired batches have just left the state; use a later checkpoint"));
+        }
+        evidence.slots.insert(RemovedBatches::slot(stream));
+    }
     while next < end.min(first + BATCHES_MAX) {
         let [root_slot, slot] = batch_slots(stream, next);
         let stored = StoredBatch::from_word(state.storage(&THINGS_ADDRESS, &slot)?);

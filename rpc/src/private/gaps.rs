@@ -99,7 +99,8 @@ impl PrivateView<'_> {
         if scan.batches.is_empty() || scan.times_ms.is_empty() {
             return Ok(Vec::new());
         }
-        let block_time = self.header(scan.selection.stream, *scan.batches.end())?.blockTime;
+        let last = self.header(scan.selection.stream, *scan.batches.end())?;
+        let block_time = if last.is_removed() { u64::MAX } else { last.blockTime };
         let lead = self.stream(scan.selection.stream)?.maxLeadSeconds;
         let newest_ms = block_time.saturating_add(lead).saturating_mul(1_000);
         let newest_ms = newest_ms.saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
@@ -143,8 +144,9 @@ impl PrivateView<'_> {
         if has_all || member == Some(self.stream(stream)?.member) {
             return Ok(Vec::new());
         }
-        let mut readers = self.state.readers(stream)?;
-        readers.retain(|reader| Some(reader.member) == member);
+        let all = self.api.readers.get(self.api.storage(), &mut self.state, stream)?;
+        let is_selected = |device: &B256| device.is_zero() || scan.selection.devices.binary_search(device).is_ok();
+        let mut readers = Vec::from_iter(all.iter().filter(|it| Some(it.member) == member && is_selected(&it.device)));
         readers.sort_by_key(|reader| reader.from_time);
         let devices = scan.selection.devices.iter().copied().map(Some);
         let mut gaps = Vec::new();
@@ -163,9 +165,10 @@ impl PrivateView<'_> {
 
     fn erased(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, RpcError> {
         let (tombstones, devices) = (self.tombstones(scan.selection.stream)?, &scan.selection.devices);
+        let first = self.header(scan.selection.stream, *scan.batches.start())?;
         let relevant = tombstones.iter().filter(|tombstone| {
             let is_selected = tombstone.device.is_zero() || devices.is_empty() || devices.contains(&tombstone.device);
-            is_selected && tombstone.throughBatch >= *scan.batches.start()
+            is_selected && (first.is_removed() || tombstone.throughBatch >= first.number)
         });
         let gaps = relevant.map(|tombstone| {
             let times_ms = u64::from(tombstone.firstDay) * DAY_MS..(u64::from(tombstone.lastDay) + 1) * DAY_MS;

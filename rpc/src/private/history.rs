@@ -54,7 +54,7 @@ impl PrivateView<'_> {
     }
 
     /// Offers the selected observations of a scan to `take`, until it returns `false`.
-    fn visit(
+    pub(super) fn visit(
         &mut self,
         scan: &Scan,
         from: Option<ScanCursor>,
@@ -156,7 +156,10 @@ impl<'a> PrivateHistory<'a> {
         view.check_reader(stream)?;
         let first = range.from_block.unwrap_or(0).max(1);
         let last = range.to_block.unwrap_or(u64::MAX).min(view.progress.block);
-        let batches = view.batches_through(stream, first - 1)? + 1..=view.batches_through(stream, last)?;
+        let before = view.batches_through(stream, first - 1)?;
+        // The blocks of removed batches are unknown. The last one stands for all, so that their erasure is a gap.
+        let follows_removal = before > 0 && view.header(stream, before)?.is_removed();
+        let batches = before + u64::from(!follows_removal)..=view.batches_through(stream, last)?;
         let scan = Scan::new(selection, batches, range.from_time_ms, range.to_time_ms);
         // A batch that arrives during the search must not look as if it had been searched.
         view.find_gaps(&scan)?;
@@ -211,7 +214,10 @@ impl History for PrivateHistory<'_> {
             if self.scan.selection.devices.is_empty() { ObservationOrder::Chain } else { ObservationOrder::Time };
         let (scan, mut aggregator) =
             (Scan { order, ..self.scan.clone() }, Aggregator::new(interval_ms, excludes_possible_duplicates));
-        let next = self.view.visit(&scan, self.cursor, |found| aggregator.add_record(found.observation.record))?;
+        let next = match scan.suits_rollups(interval_ms) {
+            true => self.view.aggregate_batches(&scan, self.cursor, &mut aggregator)?,
+            false => self.view.visit(&scan, self.cursor, |found| aggregator.add_record(found.observation.record))?,
+        };
         Ok(Page { items: aggregator.finish(), next: next.map(ScanCursor::to_bytes) })
     }
 

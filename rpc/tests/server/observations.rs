@@ -236,13 +236,13 @@ async fn notifies_subscribers_of_request_status_changes() {
         Log { address: THINGS, data: LogData::new_unchecked(topics, data.into()) }
     };
     let id = |number: u8| B256::with_last_byte(number);
-    let requested = "Requested(uint256,bytes32,address)";
+    let requested = "Requested(uint256,bytes32,address,uint8,string)";
     let changed = "StatusChanged(uint256,uint8,uint16,bytes32)";
     let data = [[0; 31].to_vec(), vec![6], vec![9; 32]].concat();
     let mut receipts = (*block.receipts).clone();
     receipts[0].logs = vec![
-        log(requested, &[id(4), thing, requester.into_word()], Vec::new()),
-        log(requested, &[id(5), thing, requester.into_word()], Vec::new()),
+        log(requested, &[id(4), thing, requester.into_word()], [id(0), id(64), id(0)].concat()),
+        log(requested, &[id(5), thing, requester.into_word()], [id(0), id(64), id(0)].concat()),
         log(changed, &[id(5), id(5)], data),
     ];
     block.receipts = Arc::new(receipts);

@@ -21,8 +21,8 @@ use pervade_contracts::{
     private::{
         self, BatchHeader, Period, Tombstone,
         layout::{
-            Counters, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, mapping_version,
-            tombstone_slots,
+            Counters, RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot,
+            mapping_version, tombstone_slots,
         },
     },
 };
@@ -33,7 +33,7 @@ use pervade_rpc_types::{
     BundleSelection, PrivateProof, ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ReadingKind, TimeSource,
     TrustLevel,
 };
-use pervade_semantics::{Format, Mapping, MappingCache, Property, SemanticModel, WorkCounter};
+use pervade_semantics::{Format, Mapping, MappingCache, PrivateMeter, Property, SemanticModel};
 use std::collections::BTreeMap;
 
 /// The progress through the bundles of a file.
@@ -86,10 +86,22 @@ pub(super) fn verify(
             (audit.proved.clone(), std::mem::take(&mut audit.signed))
         }
         None => {
-            let is_start =
-                first == 1 || period.is_after_block(stored(first - 1)?.block_time, counters.max_lead_seconds);
-            require(is_start, "the file starts after the first batch that can overlap the period")?;
-            (Completeness { stream, device, ..Completeness::default() }, BTreeMap::new())
+            let mut batches = 0;
+            match (first > 1).then(|| stored(first - 1)).transpose()? {
+                // Any of the batches that have left the state may have overlapped the period.
+                Some(previous) if previous.count == 0 => {
+                    let removed = RemovedBatches::from_word(storage.load(RemovedBatches::slot(stream))?);
+                    batches = if period.from_ms <= removed.last_ms { removed.count } else { 0 };
+                }
+                previous => require(
+                    previous.is_none_or(|it| period.is_after_block(it.block_time, counters.max_lead_seconds)),
+                    "the file starts after the first batch that can overlap the period",
+                )?,
+            }
+            (
+                Completeness { stream, device, batches, erased_batches: batches, ..Completeness::default() },
+                BTreeMap::new(),
+            )
         }
     };
     if let Some(ProvedDevice { id, salt, owner, key }) = &proof.device {
@@ -122,6 +134,7 @@ pub(super) fn verify(
     let mut entries = proof.batches.iter();
     for number in first..end {
         let batch = stored(number)?;
+        require(batch.count > 0, "a batch has left the state")?;
         if !period.overlaps(&batch) {
             continue;
         }
@@ -223,10 +236,12 @@ impl MessageReader<'_> {
         }
         let (tag, mapping) = (proved.device, self.mappings.get(&id).and_then(Option::as_ref));
         let signer = proved.key.as_ref().zip(self.domain).map(|(key, domain)| Signer { tag, key, domain });
-        let decode = |time| mapping?.read_message(tag, &message.payload, time, &mut WorkCounter::default()).ok();
-        let Readings { mut observations, signed, possible_duplicate, .. } = match message
-            .read(leaf.span, signer, decode)
-        {
+        let decode = |time| {
+            mapping?
+                .read_message(tag, &message.payload, time, &mut PrivateMeter::new(Rules::LATEST, &message.payload))
+                .ok()
+        };
+        let readings = match message.read(leaf.span, signer, decode) {
             Ok(readings) => readings,
             Err(MessageFault::Signature) => {
                 proved.bad_signatures += 1;
@@ -240,6 +255,9 @@ impl MessageReader<'_> {
                 return Err(BundleError::Inconsistent("a reading lies outside the times that the owner has declared"));
             }
         };
+        let trust_level = if readings.is_from_device() { TrustLevel::Device } else { TrustLevel::Gateway };
+        let Readings { mut observations, signed, possible_duplicate, is_remapped, .. } = readings;
+        proved.remapped += u64::from(is_remapped);
         if let Some(earlier) = signed.map(|id| self.signed.entry(id).or_default()) {
             let is_replay = earlier.iter().any(|span| span.overlaps(&leaf.span.times_ms()));
             earlier.push(leaf.span);
@@ -274,7 +292,7 @@ impl MessageReader<'_> {
                 unit: value.unit,
                 time_ms: value.time_ms,
                 time_source: TimeSource::from_abi(value.time_source as u8).ok_or_else(unknown)?,
-                trust_level: if signed.is_some() { TrustLevel::Device } else { TrustLevel::Gateway },
+                trust_level,
                 possible_duplicate,
             });
         }

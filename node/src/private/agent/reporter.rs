@@ -2,8 +2,11 @@
 //!
 //! Each firing has a *position*: its block time, and its number within that second. The trigger's cursor on chain is
 //! the position of the last report. After a restart, a node evaluates the recent batches again, and drops the firings
-//! up to the cursor. It also *recalls* each device's last messages before those batches, however old they are. It keeps
-//! nothing on disk, where an erasure would have to reach it.
+//! up to the cursor. It also *recalls* each device's messages before those batches, back to one that resets its state.
+//! A pair's state depends on both histories, so a pair is evaluated again from its start. The node keeps nothing on
+//! disk, where an erasure would have to reach it. If it cannot rule out that a firing repeats an earlier one, an
+//! `Undecided` notice with the same position precedes the firing.
+use super::partner::PublicPartner;
 use crate::private::{
     PrivateError, Result,
     chain::{Head, access, scope},
@@ -12,11 +15,12 @@ use alloy_primitives::B256;
 use pervade_chainspec::Rules;
 use pervade_contracts::{
     IPrivateStreams::reportFiringsCall,
-    IThings::{Firing, TriggerKind},
+    IThings::{Firing, FiringKind, TriggerKind},
     private::{BatchHeader, DAY_SECONDS},
 };
 use pervade_evm_ext::private::{Decoder, Evaluator, PrivateMessage, PrivateTrigger};
 use pervade_private_streams::{DeviceQuery, Order, Scope, Store, StoredMessage};
+use pervade_readings::Readings;
 use pervade_rpc::{Mappings, PrivateProgress};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -28,10 +32,12 @@ const NUMBER_BITS: u32 = 24;
 /// The seconds before the cursor that a restart evaluates again, in addition to the trigger's own durations. They
 /// include a reading of a device that reports daily.
 const MEMORY_SECONDS: u64 = 2 * DAY_SECONDS;
-/// The number of messages that a restart recalls of a device that the trigger names.
-const RECALLED_MESSAGES_MAX: usize = 1_024;
-/// The same for each device of a whole fleet, in addition to the trigger's `minReadings`.
-const RECALLED_FLEET_MESSAGES: usize = 8;
+/// The most messages that a restart recalls of one device.
+const RECALLED_MESSAGES_MAX: usize = 16_384;
+/// The fewest messages that it recalls. It doubles their number until they reset the state of all their subjects.
+const RECALLED_MESSAGES_MIN: usize = 1_024;
+/// The same for each device of a whole fleet.
+const RECALLED_FLEET_MESSAGES_MIN: usize = 8;
 /// The number of tags that take as much memory as one state.
 const TAGS_PER_STATE: usize = 4;
 /// The seconds after which the cursor advances without a firing, which bounds the work of a restart.
@@ -50,12 +56,35 @@ struct Feed {
     earlier: Option<RangeInclusive<u64>>,
 }
 
+/// A valid message.
+struct Decoded {
+    device: B256,
+    mapping: B256,
+    model: B256,
+    block_time: u64,
+    readings: Readings,
+    /// The result of [`Evaluator::subjects`]. It is empty if the reporter has evaluated the trigger's whole history.
+    subjects: BTreeMap<B256, bool>,
+}
+
+impl Decoded {
+    fn message(&self) -> PrivateMessage<'_> {
+        let Self { device, mapping, model, block_time, ref readings, .. } = *self;
+        PrivateMessage { device, mapping, model, block_time, readings }
+    }
+}
+
 pub(super) struct Reporter {
     pub(super) trigger: PrivateTrigger,
     evaluator: Evaluator,
     feeds: BTreeMap<B256, Feed>,
-    /// The devices whose earlier messages have been evaluated.
-    recalled: BTreeSet<B256>,
+    partner: Option<PublicPartner>,
+    /// The devices whose earlier messages have been evaluated, each with whether still older ones were left out.
+    recalled: BTreeMap<B256, bool>,
+    /// Whether messages may have been erased between their first evaluation and the restart.
+    has_erasures: bool,
+    /// The devices and subjects whose state is known although a part of their history is missing.
+    known: BTreeSet<[B256; 2]>,
     /// The position of the latest firing.
     position: u64,
     /// The block time before which everything has been evaluated.
@@ -79,10 +108,11 @@ fn first_batch(head: &mut Head<'_>, stream: B256, time: u64, block: u64) -> Resu
 }
 
 impl Reporter {
-    pub(super) fn new(head: &mut Head<'_>, trigger: PrivateTrigger) -> Result<Self> {
+    pub(super) fn new(head: &mut Head<'_>, store: &Store, trigger: PrivateTrigger) -> Result<Self> {
         let PrivateTrigger { config, reporting, .. } = &trigger;
         let memory = match config.kind {
             TriggerKind::Exposure => config.endTime - config.startTime + MEMORY_SECONDS,
+            TriggerKind::Colocated | TriggerKind::Encountered => u64::MAX,
             _ => 2 * config.duration + config.interval * u64::from(config.minReadings.max(1)) + MEMORY_SECONDS,
         };
         // Late readings can still complete an exposure after its end.
@@ -94,8 +124,12 @@ impl Reporter {
         if !reporting.otherDevice.is_zero() {
             devices.entry(config.otherThing).or_default().insert(reporting.otherDevice);
         }
-        let mut feeds = BTreeMap::new();
+        let (mut feeds, mut partner) = (BTreeMap::new(), None);
         for (stream, devices) in devices {
+            if head.state.stream(stream)?.is_none() {
+                partner = Some(PublicPartner::new(stream, devices.contains(&B256::ZERO), trigger.created_block));
+                continue;
+            }
             let first = first_batch(head, stream, trigger.active_since, trigger.created_block)?;
             let next = first_batch(head, stream, since, trigger.created_block)?;
             let has_old_state = !matches!(config.kind, TriggerKind::Published | TriggerKind::Exposure);
@@ -106,10 +140,13 @@ impl Reporter {
         }
         let evaluator = evaluator(head, &trigger, since)?;
         Ok(Self {
+            has_erasures: trigger.cursor > 0 && feeds.keys().any(|stream| store.recorded_tombstones(*stream) > 0),
             trigger,
             evaluator,
             feeds,
-            recalled: BTreeSet::new(),
+            partner,
+            recalled: BTreeMap::new(),
+            known: BTreeSet::new(),
             position: 0,
             horizon: since,
             unreported: VecDeque::new(),
@@ -118,13 +155,14 @@ impl Reporter {
 
     /// Returns the number of states and firings in memory.
     pub(super) fn size(&self) -> usize {
-        self.evaluator.states() + self.unreported.len() + self.recalled.len() / TAGS_PER_STATE
+        self.evaluator.states() + self.unreported.len() + (self.recalled.len() + 2 * self.known.len()) / TAGS_PER_STATE
     }
 
     /// Drops the states and the unreported firings, and tells the contract.
     pub(super) fn forget(&mut self, head: &mut Head<'_>) -> Result<()> {
         self.evaluator = evaluator(head, &self.trigger, self.horizon)?;
         self.recalled.clear();
+        self.known.clear();
         self.feeds.values_mut().for_each(|feed| feed.earlier = None);
         let lost = std::mem::take(&mut self.unreported).len();
         self.push(self.horizon, Evaluator::skipped(u32::try_from(lost).unwrap_or(u32::MAX).max(1)));
@@ -135,9 +173,28 @@ impl Reporter {
     /// After an error, the reporter must be replaced.
     pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, progress: &PrivateProgress) -> Result<bool> {
         self.unreported.retain(|(position, _)| *position > self.trigger.cursor);
+        if let Some(partner) = &mut self.partner {
+            partner.pruned_at.take_if(|time| *time < self.trigger.cursor >> NUMBER_BITS);
+        }
         let (mut steps, mut mappings) = (0, Mappings::default());
         while self.unreported.len() < UNREPORTED_MAX {
             let next = self.next_batch(head)?;
+            // Within a block, the public readings come first.
+            if let Some(partner) = &mut self.partner
+                && let Some(time) = partner.seek(head, next.as_ref().map_or(head.number, |it| it.1.blockNumber))?
+            {
+                if steps >= ROUND_STEPS_MAX {
+                    return Ok(true);
+                }
+                let logs = partner.take(head)?;
+                (steps, self.horizon) = (steps + 1 + logs.len(), time);
+                if time >= self.trigger.active_since {
+                    for firing in partner.evaluate(head, &mut mappings, &mut self.evaluator, &logs)? {
+                        self.push(time, firing);
+                    }
+                }
+                continue;
+            }
             self.horizon = next.as_ref().map_or(head.time, |(_, batch)| batch.blockTime);
             for (time, firing) in head.state.expire_timers(&mut self.evaluator, self.horizon)? {
                 self.push(time, firing);
@@ -149,73 +206,100 @@ impl Reporter {
             }
             steps += 1;
             for stored in self.take(head, store, stream, &batch)? {
-                steps += 1 + self.recall(head, store, &mut mappings, (stream, stored.position.device))?;
-                for firing in self.evaluate(head, store, &mut mappings, stream, &stored)? {
-                    self.push(batch.blockTime, firing);
+                steps += 1;
+                let Some(decoded) = self.decode(head, store, &mut mappings, stream, &stored)? else { continue };
+                if !decoded.subjects.is_empty() {
+                    steps += self.recall(head, store, &mut mappings, stream, decoded.device)?;
+                }
+                let is_in_doubt = self.lacks_history(decoded.device)
+                    && decoded.subjects.keys().any(|subject| !self.known.contains(&[decoded.device, *subject]));
+                for firing in self.evaluate(head, &decoded)? {
+                    let may_repeat = is_in_doubt && firing.kind == FiringKind::Triggered;
+                    let notice = may_repeat.then(|| Firing { kind: FiringKind::Undecided, ..firing.clone() });
+                    self.push_all(batch.blockTime, notice.into_iter().chain([firing]));
                 }
             }
         }
         Ok(false)
     }
 
-    /// Returns the firings of a message. Forgeries and replays have none.
-    fn evaluate(
-        &mut self,
+    /// Decodes a message, unless it is a forgery or a replay.
+    fn decode(
+        &self,
         head: &mut Head<'_>,
         store: &Store,
         mappings: &mut Mappings,
         stream: B256,
         stored: &StoredMessage,
-    ) -> Result<Vec<Firing>> {
+    ) -> Result<Option<Decoded>> {
         let domain = head.spec.signing_domain();
-        let Ok(readings) = mappings.read(&mut head.state, domain, stored)? else { return Ok(Vec::new()) };
+        let Ok(readings) = mappings.read(&mut head.state, domain, stored)? else { return Ok(None) };
         let is_new = match readings.signed {
             Some(id) => !mappings.is_replay::<PrivateError>(&mut head.state, domain, store, stream, stored, id)?,
             None => stored.key.is_none(),
         };
         if !is_new {
-            return Ok(Vec::new());
+            return Ok(None);
         }
-        let (device, mapping) = (stored.position.device, stored.message.mapping);
+        let (device, mapping, block_time) = (stored.position.device, stored.message.mapping, stored.block_time);
         let model = mappings.load(&mut head.state, mapping)?.map(Decoder::model).unwrap_or_default();
-        let message = PrivateMessage { device, mapping, model, block_time: stored.block_time, readings: &readings };
-        Ok(head.state.evaluate(&mut self.evaluator, message)?)
+        let mut decoded = Decoded { device, mapping, model, block_time, readings, subjects: BTreeMap::new() };
+        if self.has_erasures || self.feeds.values().any(|feed| feed.earlier.is_some()) {
+            decoded.subjects = head.state.subjects(&self.evaluator, decoded.message())?;
+        }
+        Ok(Some(decoded))
     }
 
-    /// Restores the state of a stream's device and of its partner, unless that has been done. Returns the number of
-    /// messages that it took. Their firings were reported before the restart.
+    fn lacks_history(&self, device: B256) -> bool {
+        self.has_erasures || self.recalled.get(&device) == Some(&true)
+    }
+
+    fn evaluate(&mut self, head: &mut Head<'_>, decoded: &Decoded) -> Result<Vec<Firing>> {
+        let firings = head.state.evaluate(&mut self.evaluator, decoded.message())?;
+        if self.lacks_history(decoded.device) {
+            let has_fired = decoded.subjects.len() == 1 && firings.iter().any(|it| it.kind == FiringKind::Triggered);
+            let known = decoded.subjects.iter().filter(|(_, resets)| **resets || has_fired);
+            self.known.extend(known.map(|(subject, _)| [decoded.device, *subject]));
+        }
+        Ok(firings)
+    }
+
+    /// Restores the state of a device, unless that has been done. Returns the number of messages that it took. Their
+    /// firings were reported before the restart.
     fn recall(
         &mut self,
         head: &mut Head<'_>,
         store: &Store,
         mappings: &mut Mappings,
-        sender: (B256, B256),
+        stream: B256,
+        device: B256,
     ) -> Result<usize> {
-        let PrivateTrigger { config, reporting, .. } = &self.trigger;
-        let of_fleet = RECALLED_FLEET_MESSAGES.saturating_add(config.minReadings as usize).min(RECALLED_MESSAGES_MAX);
-        let mut messages = Vec::new();
-        for ((stream, device), limit) in [
-            ((config.thing, reporting.device), RECALLED_MESSAGES_MAX),
-            ((config.otherThing, reporting.otherDevice), RECALLED_MESSAGES_MAX),
-            (sender, of_fleet),
-        ] {
-            if let Some(batches) = self.feeds.get(&stream).and_then(|feed| feed.earlier.clone())
-                && !device.is_zero()
-                && self.recalled.insert(device)
-            {
-                let query = DeviceQuery { batches, order: Order::NewestFirst, limit, ..DeviceQuery::new(device) };
-                messages.extend(store.device_messages(stream, &query)?.messages.into_iter().map(|it| (stream, it)));
+        let earlier = self.feeds.get(&stream).and_then(|feed| feed.earlier.clone());
+        let Some(batches) = earlier.filter(|_| !self.recalled.contains_key(&device)) else { return Ok(0) };
+        let mut query = DeviceQuery { batches, order: Order::NewestFirst, ..DeviceQuery::new(device) };
+        let fewest =
+            if self.trigger.reporting.device.is_zero() { RECALLED_FLEET_MESSAGES_MIN } else { RECALLED_MESSAGES_MIN };
+        let (mut messages, mut count, mut are_reset) = (BTreeMap::new(), 0_usize, BTreeMap::<_, bool>::new());
+        let has_more = loop {
+            query.limit = count.max(fewest).min(RECALLED_MESSAGES_MAX - count);
+            let page = store.device_messages(stream, &query)?;
+            (query.after, count) = (page.messages.last().map(StoredMessage::cursor), count + page.messages.len());
+            for stored in &page.messages {
+                let Some(decoded) = self.decode(head, store, mappings, stream, stored)? else { continue };
+                decoded.subjects.iter().for_each(|(subject, resets)| *are_reset.entry(*subject).or_default() |= resets);
+                messages.insert((stored.position.batch, stored.message.time_ms, stored.position), decoded);
             }
+            let is_enough = !are_reset.is_empty() && are_reset.values().all(|is_reset| *is_reset);
+            if is_enough || !page.has_more || query.after.is_none() || count >= RECALLED_MESSAGES_MAX {
+                break page.has_more;
+            }
+        };
+        self.recalled.insert(device, has_more);
+        for decoded in messages.values() {
+            self.evaluate(head, decoded)?;
         }
-        messages
-            .sort_by_key(|(stream, it)| (it.block_number, *stream, it.position.batch, it.message.time_ms, it.position));
-        for (stream, stored) in &messages {
-            self.evaluate(head, store, mappings, *stream, stored)?;
-        }
-        if !messages.is_empty() {
-            head.state.expire_timers(&mut self.evaluator, self.horizon)?;
-        }
-        Ok(messages.len())
+        head.state.expire_timers(&mut self.evaluator, self.horizon)?;
+        Ok(count)
     }
 
     fn next_batch(&self, head: &mut Head<'_>) -> Result<Option<(B256, BatchHeader)>> {
@@ -239,7 +323,9 @@ impl Reporter {
         };
         feed.next += 1;
         let member = self.trigger.reporting.reporter;
-        let readers = if member == stream.member { Vec::new() } else { head.state.readers(id)? };
+        let is_watched =
+            |tag: &B256| tag.is_zero() || matches!(&feed.scope, Scope::Devices(tags) if tags.contains(tag));
+        let readers = Vec::from_iter(head.readers(id)?.iter().filter(|it| is_watched(&it.device)).copied());
         let is_readable = match (scope(&stream, &readers, member, batch), &feed.scope) {
             (Some(Scope::Devices(granted)), Scope::Devices(watched)) => watched.is_subset(&granted),
             (granted, _) => matches!(granted, Some(Scope::Whole)),
@@ -247,7 +333,7 @@ impl Reporter {
         if !is_readable
             || store.missing(id, batch.number, &feed.scope, &access(&stream, &readers, &[member]))?.is_some()
         {
-            self.push(batch.blockTime, Evaluator::skipped(batch.count));
+            self.push(batch.blockTime, Evaluator::skipped(batch.count.max(1)));
             return Ok(Vec::new());
         }
         let mut messages = Vec::new();
@@ -273,19 +359,34 @@ impl Reporter {
     }
 
     fn push(&mut self, time: u64, firing: Firing) {
+        self.push_all(time, [firing]);
+    }
+
+    /// Adds calls that share one position, so that the positions of later firings are the same on every node.
+    fn push_all(&mut self, time: u64, calls: impl IntoIterator<Item = Firing>) {
         self.position = self.position.max(time << NUMBER_BITS) + 1;
-        self.unreported.extend((self.position > self.trigger.cursor).then_some((self.position, firing)));
+        if self.position > self.trigger.cursor {
+            self.unreported.extend(calls.into_iter().map(|call| (self.position, call)));
+        }
     }
 
     /// Returns the next report, if one is due. `now` is the earliest time of the next block.
     pub(super) fn report(&self, head: &Head<'_>, now: u64) -> Option<reportFiringsCall> {
-        let (positions, firings): (Vec<_>, Vec<_>) =
-            self.unreported.iter().take(Rules::LATEST.limits.private_items_max).cloned().unzip();
+        let pruned_at = self.partner.as_ref().and_then(|partner| partner.pruned_at);
+        let most = Rules::LATEST.limits.private_items_max - usize::from(pruned_at.is_some());
+        // Calls with the same position must be in one report.
+        let end = self.unreported.get(most).map_or(u64::MAX, |(position, _)| *position);
+        let (positions, mut firings): (Vec<_>, Vec<_>) =
+            self.unreported.iter().take_while(|(position, _)| *position < end).cloned().unzip();
         let from = self.trigger.cursor;
         let is_stale = self.horizon > (from >> NUMBER_BITS).max(self.trigger.active_since) + CHECKPOINT_SECONDS;
         // Only a later block shows that no message has come in time, and an idle chain makes none.
         let needs_block = self.horizon == head.time && self.evaluator.next_timer().is_some_and(|time| time < now);
-        let idle = (is_stale || needs_block).then_some(from.max(self.horizon << NUMBER_BITS));
-        Some(reportFiringsCall { triggerId: self.trigger.id, from, to: positions.last().copied().or(idle)?, firings })
+        let owes_notice = |time| pruned_at.is_some_and(|pruned_at| pruned_at < time);
+        let idle =
+            (is_stale || needs_block || owes_notice(self.horizon)).then_some(from.max(self.horizon << NUMBER_BITS));
+        let to = positions.last().copied().or(idle)?;
+        firings.extend(owes_notice(to >> NUMBER_BITS).then(|| Evaluator::skipped(1)));
+        Some(reportFiringsCall { triggerId: self.trigger.id, from, to, firings })
     }
 }

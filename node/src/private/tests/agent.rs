@@ -29,9 +29,9 @@ const DEVICE_KEY: u32 = 77;
 /// A node with its agent.
 pub(super) struct Party {
     pub(super) node: TestNode,
-    agent: Agent,
+    pub(super) agent: Agent,
     /// The kind of each reported firing, and its time in seconds since the start.
-    reported: Vec<(FiringKind, u64)>,
+    pub(super) reported: Vec<(FiringKind, u64)>,
 }
 
 impl Party {
@@ -67,6 +67,7 @@ fn open_on(network: &Network, kind: TriggerKind, device: Option<&str>) -> (Addre
         property: keccak256(PROPERTY),
         comparison: Comparison::Greater,
         threshold: I256::unchecked_from(8),
+        hysteresis: U256::ONE,
         ..base.clone()
     };
     let trigger = match kind {
@@ -138,6 +139,27 @@ fn restarted_reporter_remembers_a_device_that_reports_weekly() {
             }
             assert_eq!(Vec::from_iter(reader.reported.iter().map(|it| it.0)), expected, "{kind:?} on {device:?}");
         }
+    }
+}
+
+#[test]
+fn restarted_reporter_recalls_past_the_hysteresis_and_warns_if_it_cannot() {
+    use FiringKind::{Triggered, Undecided};
+    for (is_erased, expected) in [(false, &[Triggered; 2][..]), (true, &[Triggered, Undecided, Triggered, Triggered])] {
+        let network = Network::new();
+        let (_, owner, mut reader) = open_on(&network, TriggerKind::Threshold, None);
+        for readings in [&[("a", 9)][..], &[("a", 8); 40], &[("b", 1)], &[("a", 9)], &[("a", 1), ("a", 9)]] {
+            if is_erased && readings[0].0 == "b" {
+                erase(&network, "a");
+            }
+            network.commit(&owner.node, readings);
+            for seconds in [0, 3 * 86_400] {
+                network.wait(seconds);
+                reader.agent = Agent::new(reader.node.service.clone());
+                reader.act(&network, &[&owner.node]);
+            }
+        }
+        assert_eq!(Vec::from_iter(reader.reported.iter().map(|it| it.0)), expected);
     }
 }
 
@@ -349,4 +371,19 @@ fn a_trigger_delays_neither_an_erasure_nor_the_retention() {
     network.wait(2 * 86_400);
     assert_eq!(owner.act(&network, &[]), ["expire"]);
     assert_eq!((owner.act(&network, &[]), owner.node.values(b)), (vec![], vec![]));
+}
+
+#[test]
+fn the_owner_removes_expired_headers_and_a_new_node_does_not_miss_their_batches() {
+    let network = Network::new();
+    let (_, mut owner, _) = open(&network, TriggerKind::Threshold);
+    network.commit(&owner.node, &[("b", 1)]);
+    network.commit(&owner.node, &[("b", 2)]);
+    network.send(OWNER, &abi::setRetentionCall { stream: network.stream, retentionDays: 1 });
+    network.wait(91 * 86_400);
+    network.commit(&owner.node, &[("b", 3)]);
+    assert_eq!([(); 3].map(|()| owner.act(&network, &[])), [vec!["expire"], vec!["expire"], vec![]]);
+    let second = network.node(OWNER, 1);
+    network.sync(&second, &[&owner.node]);
+    assert_eq!((second.values(network.tag("b")), second.status().missing), (vec![3], 0));
 }

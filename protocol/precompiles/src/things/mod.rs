@@ -37,6 +37,7 @@
 //! 34    bytes32[] private streams                               private/stream.rs
 //! 35-38 the clock of deadlines                                  uptime.rs
 //! 48    mapping(bytes32 => Counts)                              counts.rs
+//! 60    the progress of removing finished requests              requests/removal.rs
 //! ```
 mod accounts;
 mod backoff;
@@ -48,6 +49,7 @@ mod fleets;
 mod geodesy;
 mod grants;
 mod ingest;
+mod keys;
 mod messages;
 mod meter_records;
 mod names;
@@ -78,11 +80,11 @@ mod wheel;
 pub use description::check as check_description;
 pub(crate) use options::check_stores_latest;
 pub use queries::{
-    RequestRecord, ThingRecord, any_urgent, described_at, fleet_of, is_trigger_raised, next_due_time, request,
-    requests, requests_of_gateway, stream, thing, trigger, with_id,
+    KeyRecord, RequestRecord, ThingRecord, any_urgent, described_at, fleet_of, is_trigger_raised, key_of,
+    next_due_time, request, requests, requests_of_gateway, stream, thing, trigger, with_id,
 };
 pub use queue::ScheduledCall;
-pub use requests::{ContentRange, keep_parent_hash};
+pub use requests::{ContentRange, keep_parent_hash, remove_finished};
 pub(crate) use requests::{RequestSource, fetch};
 pub use scheduler::{Callback, emit_failure, finish_call, is_due, plan, promote, start_call};
 pub use triggers::evaluation_gas;
@@ -130,6 +132,7 @@ const RECEIVED_NAMES: U256 = slot(31);
 const OWNER_FLEETS: U256 = slot(32);
 const PRIVATE_STREAM_LIST: U256 = slot(34);
 const UPTIME: U256 = slot(35);
+const REQUEST_REMOVAL: U256 = slot(60);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///

@@ -63,11 +63,14 @@ pub(super) enum QueueEntry {
     Timer(U256),
     /// The next step in ending the triggers on the instances of a retired or transferred fleet (`changes.rs`).
     Sweep(U256),
+    /// The entries of a discarded queue of firings that are still in the state (`outbox.rs`).
+    Discarded(U256),
 }
 
 const SECOND_KIND: u64 = 3;
 const TIMER_KIND: u64 = 4;
 const SWEEP_KIND: u64 = 5;
+const DISCARDED_KIND: u64 = 6;
 
 impl From<ScheduledCall> for QueueEntry {
     fn from(call: ScheduledCall) -> Self {
@@ -82,6 +85,7 @@ impl QueueEntry {
             Self::Second(time) => KIND.set_u64(U256::from(time), SECOND_KIND),
             Self::Timer(timer) => KIND.set_u64(timer, TIMER_KIND),
             Self::Sweep(key) => KIND.set_u64(key, SWEEP_KIND),
+            Self::Discarded(entries) => KIND.set_u64(entries, DISCARDED_KIND),
         }
     }
 
@@ -90,6 +94,7 @@ impl QueueEntry {
             SECOND_KIND => Some(Self::Second(ID.get(word).saturating_to())),
             TIMER_KIND => Some(Self::Timer(ID.get(word))),
             SWEEP_KIND => Some(Self::Sweep(ID.get(word))),
+            DISCARDED_KIND => Some(Self::Discarded(ID.get(word))),
             _ => ScheduledCall::from_word(word).map(Self::Call),
         }
     }

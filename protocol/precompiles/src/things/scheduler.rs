@@ -87,6 +87,11 @@ pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>
                 front.take(frame)?;
                 changes::sweep(frame, payer, fleet_number)?;
             }
+            Some(QueueEntry::Discarded(entries)) => {
+                plan.checks = plan.checks.saturating_add(1);
+                front.take(frame)?;
+                Trigger::clear_discarded(frame, entries)?;
+            }
             Some(QueueEntry::Second(_)) | None => plan.take_stale(frame, front)?,
         }
     }

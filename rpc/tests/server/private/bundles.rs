@@ -186,3 +186,27 @@ async fn slow_long_history_of_a_single_thing_spans_pages() {
         assert_eq!(found, expected, "the batches fill more than one window of a scan");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removed_batches_still_count_as_erased_and_retained_ones_stay_provable() {
+    use pervade_contracts::IPrivateStreams::{expireCall, setRetentionCall};
+    let (mut fixture, late_ms) = (Fixture::start(OWNER).await, 100 * 24 * HOUR_MS);
+    let stream = fixture.stream;
+    fixture.send(&setRetentionCall { stream, retentionDays: 1 }).await;
+    for (time_ms, value) in [(0, 1), (48 * HOUR_MS, 2), (96 * HOUR_MS, 3), (late_ms, 4)] {
+        fixture.commit(&[(1, time_ms, value)]).await;
+        while fixture.state().can_expire(stream).unwrap() {
+            fixture.send(&expireCall { stream }).await;
+        }
+    }
+    assert!(fixture.state().batch(stream, 3).unwrap().unwrap().is_removed());
+    for (from_ms, erased) in [(0, 3), (96 * HOUR_MS, 3), (96 * HOUR_MS + 1, 0)] {
+        let mut bundles = prove(&fixture, request(&fixture, 1, from_ms, late_ms + 1)).await;
+        let (texts, proved) = verify(&fixture, &bundles).unwrap();
+        assert_eq!((texts, proved.erased_batches), (vec!["4".to_owned()], erased));
+        bundles[0].private.as_mut().unwrap().from_batch = U64::from(1);
+        verify(&fixture, &bundles).unwrap_err();
+    }
+    let filter = json!({"source": fixture.tag(1), "toTimeMs": hex_of(START_MS + 1)});
+    assert_eq!(fixture.node.call("pervade_getObservations", json!([filter])).await["gaps"][0]["reason"], "erased");
+}

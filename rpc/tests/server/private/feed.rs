@@ -225,3 +225,40 @@ async fn missing_streams_delay_no_other_within_the_quota_of_their_owner() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_has_the_same_events_after_it_has_left_the_state() {
+    use pervade_contracts::{IFleetCommands::commandFleetCall, IThings};
+    let (fixture, key) = (Fixture::start(OWNER).await, signer());
+    // The contract forwards its calldata to the Things precompile.
+    let code = hex::decode("6e365f5f375f5f365f5f6171015af1005f52600f6011f3").unwrap();
+    let receipt = fixture.transact(&key, TxKind::Create, U256::ZERO, code).await;
+    let (consumer, thing) = (receipt["contractAddress"].as_str().unwrap().parse().unwrap(), fixture.stream);
+    fixture.send(&IThings::grantCall { thing, consumer, operations: 7, expiry: u64::MAX }).await;
+    let command = IThings::Request {
+        thing,
+        operation: IThings::Operation::InvokeAction,
+        affordance: "open".into(),
+        input: Default::default(),
+        mappingId: B256::ZERO,
+        aggregation: IThings::Aggregation::Gateway,
+        minGateways: 1,
+        deadline: fixture.node.storage.head().header().timestamp + 600,
+        maxAttempts: 1,
+        maxResultBytes: 0,
+        onResult: [1; 4].into(),
+        onFailure: Default::default(),
+        callbackGas: 1,
+        maxFeePerGas: 0,
+    };
+    fixture.send_as(&key, consumer, &commandFleetCall { command, devices: vec![fixture.tag(1)] }).await;
+    fixture.send_as(&key, consumer, &IThings::cancelCall { requestId: U256::ONE }).await;
+    let read = async || {
+        let filter = EventFilter { kinds: vec![EventKind::Request], ..Default::default() };
+        format!("{:?}", pages(&fixture, filter, &mut EventId::default()).await.concat())
+    };
+    let before = read().await;
+    fixture.wait(90 * 86_400);
+    assert!(before.contains("open") && fixture.node.call("pervade_getRequest", json!(["0x1"])).await.is_null());
+    assert_eq!(read().await, before);
+}

@@ -39,6 +39,9 @@ impl StreamRecord {
         let first = frame.elements(self.slot(layout::BATCHES))?;
         let [root, stored] = load_pair(frame, first, number.saturating_sub(1))?;
         let stored = StoredBatch::from_word(stored);
+        if stored.count == 0 {
+            return Ok(stored.header(number, B256::ZERO, Address::ZERO));
+        }
         let slot = self.gateway_slot(frame, stored.gateway_index)?;
         let gateway = Address::from_word(frame.load(THINGS_ADDRESS, slot)?.into());
         Ok(stored.header(number, root.into(), gateway))

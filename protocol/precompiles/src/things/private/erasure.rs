@@ -14,7 +14,7 @@ use pervade_contracts::{
     IPrecompile::Limit,
     private::{
         Tombstone, day_of,
-        layout::{self, Counters, narrow, pack, unpack},
+        layout::{self, Counters, RemovedBatches, StoredBatch, narrow, pack, unpack},
     },
 };
 use std::ops::Range;
@@ -98,6 +98,33 @@ impl StreamRecord {
         load_pair(frame, first, index).map(Tombstone::from_words)
     }
 
+    fn removed(&self, frame: &mut Frame<'_>) -> Result<RemovedBatches> {
+        frame.load(THINGS_ADDRESS, self.slot(layout::REMOVED)).map(RemovedBatches::from_word)
+    }
+
+    /// Returns the batch after the `removed` ones if it is old, and the retention period has erased all of its days.
+    fn removable(&self, frame: &mut Frame<'_>, removed: RemovedBatches) -> Result<Option<StoredBatch>> {
+        let first = frame.elements(self.slot(layout::BATCHES))?;
+        let [_, stored] = load_pair(frame, first, removed.count)?;
+        let batch = StoredBatch::from_word(stored);
+        let age_days = day_of(frame.call().block_timestamp).saturating_sub(day_of(batch.block_time));
+        let is_erased = day_of(batch.last_ms / 1_000) < self.counters(frame)?.retained_from_day;
+        Ok((batch.count > 0 && is_erased && age_days >= frame.rules().limits.finished_days).then_some(batch))
+    }
+
+    /// Removes a limited number of batch headers, oldest first. Returns whether there were any.
+    fn remove_batches(&self, frame: &mut Frame<'_>) -> Result<bool> {
+        let (before, first) = (self.removed(frame)?, frame.elements(self.slot(layout::BATCHES))?);
+        let mut removed = before;
+        for _ in 0..frame.rules().limits.removals_max {
+            let Some(batch) = self.removable(frame, removed)? else { break };
+            store_pair(frame, first, removed.count, [U256::ZERO; 2])?;
+            (removed.count, removed.last_ms) = (removed.count.saturating_add(1), removed.last_ms.max(batch.last_ms));
+        }
+        frame.store(THINGS_ADDRESS, self.slot(layout::REMOVED), removed.word())?;
+        Ok(removed != before)
+    }
+
     /// Returns the days that may have batches, and that are older than the retention period and every hold.
     fn expired_days(&self, frame: &mut Frame<'_>) -> Result<Range<u32>> {
         let (counters, retention_days) = (self.counters(frame)?, self.settings(frame)?.retention_days);
@@ -161,7 +188,10 @@ pub(super) fn expire(frame: &mut Frame<'_>, call: abi::expireCall) -> Result<abi
     let stream = StreamRecord::load(frame, call.stream)?;
     let days = stream.expired_days(frame)?;
     if days.is_empty() {
-        return Err(custom(&abi::NothingExpired {}));
+        return stream
+            .remove_batches(frame)?
+            .then_some(abi::expireReturn {})
+            .ok_or_else(|| custom(&abi::NothingExpired {}));
     }
     let counters = Counters { retained_from_day: days.end, ..stream.counters(frame)? };
     stream.set_counters(frame, counters)?;
@@ -200,10 +230,12 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
     erasures.iter().map(pending).collect()
 }
 
-/// Returns whether `expire` would erase anything.
+/// Returns whether `expire` would erase any days, or else remove any batch headers.
 ///
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn can_expire(frame: &mut Frame<'_>, stream: B256) -> Result<bool> {
-    Ok(!StreamRecord::load(frame, stream)?.expired_days(frame)?.is_empty())
+    let stream = StreamRecord::load(frame, stream)?;
+    let removed = stream.removed(frame)?;
+    Ok(!stream.expired_days(frame)?.is_empty() || stream.removable(frame, removed)?.is_some())
 }

@@ -12,6 +12,7 @@
 //!           +14 mapping(member and batch => is disputed)                 challenges.rs
 //!   +15     table of pending erasures                                    erasure.rs
 //!   +17-21  the holds of agreements                                      agreement_holds.rs
+//!   +32     the batches that have left the state                         erasure.rs
 //! ```
 mod agreement_holds;
 mod batches;
@@ -28,7 +29,7 @@ pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
 pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
-pub use readers::{Reader, Scope, readers, scope};
+pub use readers::{Reader, Scope, readers, readers_of, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};

@@ -41,7 +41,12 @@ impl Request {
     fn content(&self, frame: &mut Frame<'_>) -> Result<RequestContent> {
         let block = self.block(frame)?;
         let slot = frame.mapping_of(BLOCK_HASHES, U256::from(block))?;
-        let stored = Some(B256::from(frame.load(THINGS_ADDRESS, slot)?)).filter(|hash| !hash.is_zero());
+        let mut stored = frame.load(THINGS_ADDRESS, slot)?;
+        if stored.is_zero() && !self.is_open() {
+            // A request whose removal is deferred has its own copy.
+            stored = self.links(frame)?;
+        }
+        let stored = Some(B256::from(stored)).filter(|hash| !hash.is_zero());
         let block_hash = stored.or(frame.call().head_hash).ok_or_else(|| invalid_report(ReportFault::SameBlock))?;
         Ok(RequestContent {
             thing: self.thing(frame)?,

@@ -109,7 +109,8 @@ pub(super) fn create(
     list::open(frame, &request)?;
     // The request expires in the first second after its deadline.
     wheel::put(frame, arguments.deadline.saturating_add(1), requester, ScheduledCall::Request(id))?;
-    frame.emit(THINGS_ADDRESS, &IThings::Requested { requestId: id, thing: arguments.thing, requester })?;
+    let IThings::Request { thing, operation, affordance, .. } = arguments;
+    frame.emit(THINGS_ADDRESS, &IThings::Requested { requestId: id, thing, requester, operation, affordance })?;
     Ok(id)
 }
 

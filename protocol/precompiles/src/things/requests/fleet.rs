@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 
 const TALLY: u64 = 13;
 const DEVICES: u64 = 14;
-const STATUSES: u64 = 15;
+pub(super) const STATUSES: u64 = 15;
 pub(super) const DEVICE_COUNT: Field = Field::new(0, 16);
 const DECIDED: Field = Field::new(16, 16);
 const SHARED: Field = Field::new(32, 8);

@@ -128,7 +128,7 @@ pub(in crate::things) fn of_gateway(
     let mut id = if before.is_zero() { count } else { before.saturating_sub(U256::ONE).min(count) };
     let (mut ids, mut scanned) = (Vec::new(), 0usize);
     while !id.is_zero() && ids.len() < entries && scanned < SCANNED_REQUESTS_MAX {
-        let request = Request::load(frame, id)?;
+        let Some(request) = Request::find(frame, id)? else { return Ok((ids, U256::ZERO)) };
         if request.created(frame)?.saturating_add(frame.rules().limits.request_seconds_max) < now {
             return Ok((ids, U256::ZERO));
         }

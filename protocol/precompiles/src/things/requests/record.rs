@@ -13,11 +13,12 @@
 //!   +10  address[] gateways at the time of creation
 //!   +11  bits 0-63 generation of the thing, 64-127 parked until (Unix seconds), 128-191 the creating block,
 //!        192-255 the revision of the description, if the result updates the thing's latest values
-//!   +12  bits 0-127 previous open request of the thing, 128-255 next one
+//!   +12  bits 0-127 previous open request of the thing, 128-255 next one; later the hash of its block (removal.rs)
 //!   +13, +14 the provider or content range, if any (source.rs); from +13 the devices of a fleet command (fleet.rs)
 //! ```
 use super::{
     callback_price,
+    fleet::{DEVICE_COUNT, STATUSES},
     source::{ContentRange, DEVICES_KIND, LENGTH, OFFSET, RequestSource},
 };
 use crate::{
@@ -147,6 +148,20 @@ impl Request {
             request.set_devices(frame, devices)?;
         }
         Ok(request)
+    }
+
+    /// Clears all slots of a finished request.
+    pub(super) fn remove(self, frame: &mut Frame<'_>) -> Result<()> {
+        frame.store_bytes(THINGS_ADDRESS, self.slot_at(5), &[])?;
+        write_accounts(frame, self.slot_at(10), &[])?;
+        let devices = if self.is_fleet_command() {
+            DEVICE_COUNT.get_u64(self.field(frame, 13)?)
+        } else {
+            frame.store_bytes(THINGS_ADDRESS, self.slot_at(14), &[])?;
+            0
+        };
+        (0..STATUSES.saturating_add(devices.div_ceil(32)))
+            .try_for_each(|index| self.set_field(frame, index, U256::ZERO))
     }
 
     pub(super) fn slot_at(&self, index: u64) -> U256 {

@@ -103,7 +103,7 @@ impl Trigger {
         match self.status {
             TriggerStatus::Active => self.suspend(frame, SuspensionReason::NotAuthorized)?,
             TriggerStatus::Ended => {
-                self.outbox.discard();
+                self.discard_queue(frame)?;
             }
             _ => {}
         }
@@ -173,7 +173,7 @@ impl Trigger {
                 Ok(Firing { dropped, ..self.notice(frame, FiringKind::Suspended, self.reason as u64) })
             }
             Closing::Ended => {
-                let dropped = self.outbox.discard();
+                let dropped = self.discard_queue(frame)?;
                 Ok(Firing { dropped, ..self.notice(frame, FiringKind::Ended, 0) })
             }
             Closing::LastCall | Closing::None => self.next_entry(frame),

@@ -61,19 +61,18 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
     let (owner, config) = (frame.call().caller, call.trigger);
     let id = admit(frame, &config)?;
     let names = definition::things(&config);
+    // The only public messages of a private stream are its commitments, which have no mapping and no readings.
+    // A trigger must ask for them, because a gateway's heartbeats would hide the silence of its devices.
+    let is_on_commitments =
+        config.otherThing == config.thing && definition::matches_messages(&config) && config.mappingId.is_zero();
+    if !is_on_commitments && private::first_stream(frame, &config)?.is_some() {
+        return private::create_admitted(frame, id, config, Default::default());
+    }
     let (mut watches, mut is_on_fleet) = (Vec::new(), false);
     for name in &names {
         let mut thing = if *name == config.thing { Thing::load_any(frame, *name)? } else { Thing::load(frame, *name)? };
         if thing.fleet() == Some(config.thing) {
             return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::SameThing }));
-        }
-        // The only public messages of a private stream are its commitments, which have no mapping and no readings.
-        // A trigger must ask for them, because a gateway's heartbeats would hide the silence of its devices.
-        if config.otherThing != config.thing || !definition::matches_messages(&config) || !config.mappingId.is_zero() {
-            if thing.is_private() && *name == config.thing {
-                return private::create_admitted(frame, id, config, Default::default());
-            }
-            thing.check_public(*name)?;
         }
         is_on_fleet = thing.kind() == EntryKind::Fleet;
         watches.push(watch(frame, *name, &mut thing, Member { id, owner })?);
@@ -111,7 +110,7 @@ pub(in crate::things) fn delete_trigger(
             trigger.end(frame)?;
             trigger.is_log_pending = true;
         }
-        trigger.outbox.discard();
+        trigger.discard_queue(frame)?;
     } else {
         check_thing_owner_may_delete(frame, &trigger)?;
         trigger.end_with_notice(frame)?;

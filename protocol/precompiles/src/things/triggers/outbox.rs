@@ -16,6 +16,7 @@ use crate::{
     things::{
         IThings::{Firing, FiringKind},
         Result,
+        queue::{self, QueueEntry},
     },
 };
 use alloy_primitives::{B256, I256, U256};
@@ -91,6 +92,26 @@ pub(super) fn is_firing(kind: FiringKind) -> bool {
 }
 
 impl Trigger {
+    /// Does [`Outbox::discard`] for an ended trigger. The end-of-block phase then clears one entry per timer check.
+    pub(super) fn discard_queue(&mut self, frame: &mut Frame<'_>) -> Result<u64> {
+        self.schedule_clearing(frame)?;
+        Ok(self.outbox.discard())
+    }
+
+    fn schedule_clearing(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let entries = U256::from_limbs([self.id.saturating_to(), self.outbox.head, self.outbox.tail, 0]);
+        if self.outbox.len() == 0 { Ok(()) } else { queue::push(frame, self.owner, QueueEntry::Discarded(entries)) }
+    }
+
+    /// Clears the oldest of the discarded `entries`, and schedules the rest. The stored trigger does not change.
+    pub(in crate::things) fn clear_discarded(frame: &mut Frame<'_>, entries: U256) -> Result<()> {
+        let [id, head, tail, _] = entries.into_limbs();
+        let Some(mut trigger) = Self::find(frame, U256::from(id))? else { return Ok(()) };
+        (trigger.outbox.head, trigger.outbox.tail) = (head, tail);
+        trigger.pop(frame)?;
+        trigger.schedule_clearing(frame)
+    }
+
     /// Appends an entry, which reports the firings that were dropped before it. Its number is assigned by
     /// [`Self::pop`].
     pub(super) fn push(&mut self, frame: &mut Frame<'_>, entry: &Firing) -> Result<()> {

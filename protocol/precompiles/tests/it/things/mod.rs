@@ -19,6 +19,7 @@ mod prices;
 mod publishing;
 mod quotas;
 mod registry;
+mod removal;
 mod reports;
 mod request_lists;
 mod request_state_machine;

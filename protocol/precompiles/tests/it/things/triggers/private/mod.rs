@@ -1,4 +1,5 @@
 //! Tests of private streams and their triggers.
+mod bounds;
 mod disputes;
 mod erasure;
 mod parity;
