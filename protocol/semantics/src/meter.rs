@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn private_work_grows_with_the_payload() {
-        let (mut meter, limit) = (PrivateMeter::new(Rules::LATEST, &[0; 10]), 131_072 + 20_480);
+        let (mut meter, limit) = (PrivateMeter::new(Rules::LATEST, &[0; 10]), 131_072 + 40_960);
         assert_eq!([limit, 1].map(|work| meter.spend(work)), [Ok(()), Err(Error::LimitExceeded { what: WORK, limit })]);
     }
 }

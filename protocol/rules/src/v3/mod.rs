@@ -212,7 +212,7 @@ pub(crate) const RULES: Rules = Rules {
         steps_max: 4_096,
         work_max: 1 << 24,
         private_work_base: 131_072,
-        private_work_per_byte: 2_048,
+        private_work_per_byte: 4_096,
         variables_max: 1_024,
         rules_max: 128,
         observations_max: 256,

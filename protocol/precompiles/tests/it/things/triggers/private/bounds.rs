@@ -48,10 +48,7 @@ fn only_the_headers_of_old_batches_that_are_neither_retained_nor_held_leave_the_
 #[test]
 fn a_private_payload_gets_work_in_proportion_to_its_size() {
     let mut fleet = Fleet::new();
-    let rule = format!(
-        r#"{{"property":"urn:temperature","value":{{"expression":"{}1","with":{{"t":"$.t"}}}}}}"#,
-        "ln(t)+".repeat(8)
-    );
+    let rule = format!(r#"{{"property":"urn:temperature","compute":"{}1","with":{{"t":"$.t"}}}}"#, "ln(t)+".repeat(8));
     let mapping = fleet.define_mapping(&format!(r#"{{"observations":[{}]}}"#, [rule.as_str(); 4].join(",")));
     let decoder = fleet.query(|frame, _| queries::Decoder::load(frame, mapping));
     let is_whole = |padding: usize| {
