@@ -61,6 +61,8 @@ fn action_that_deletes_its_trigger_is_the_last_and_has_its_own_number() {
     world.report(&[(1, 1); 3]);
     let fired = events::<IThings::Triggered>(&world.harness.run_scheduled_calls());
     assert_eq!(fired.iter().map(|event| (event.firing.number, event.succeeded)).collect::<Vec<_>>(), [(1, true)]);
+    // One more block clears the discarded entries.
+    assert!(world.wait(0).is_empty());
     assert!(world.is_idle() && world.balance(CONTRACT).1 == 0);
 }
 
@@ -188,6 +190,8 @@ fn deletion_by_the_things_owner_delivers_the_queue_or_counts_it() {
         } else {
             world.leave_funds(0);
             assert_eq!(summary(&world.deliver()), [(Ended, 0, 3)]);
+            // One more block clears the discarded entries.
+            assert!(world.wait(0).is_empty());
         }
         assert!(world.is_idle() && world.balance(CONTRACT).1 == 0);
         world.send(CONTRACT, &delete);
