@@ -2,14 +2,14 @@
 pragma solidity ^0.8.24;
 
 import {DatabaseClient} from "../DatabaseClient.sol";
+import {FileClient} from "../FileClient.sol";
 import {IThings} from "../IThings.sol";
-import {ThingClient} from "../ThingClient.sol";
 
 /// @title Fetches verifiable off-chain data
 /// @notice `ask` fetches data signed by a provider, and `askFile` fetches part of a file by its content identifier. The
 /// precompile verifies the proof before the callback, so the gateway need not be trusted. Anyone can request any file,
 /// so files are stored separately from the provider's data.
-contract TrustedData is ThingClient, DatabaseClient {
+contract TrustedData is FileClient, DatabaseClient {
     bytes32 private constant RESPONSES = "responses";
     bytes32 private constant FILES = "files";
     /// @dev The maximum size of a value in the Contract Database.
@@ -38,7 +38,7 @@ contract TrustedData is ThingClient, DatabaseClient {
         request.maxResultBytes = length == 0 ? FILE_BYTES_MAX : length;
         // Enough gas to store the result. If the callback still runs out of gas, `retryCallbackWithGas` can repeat it.
         request.callbackGas = 250_000 + 70 * request.maxResultBytes;
-        requestId = DATABASE.fetchContent{value: msg.value}(cid, offset, length, request);
+        requestId = _readFile(cid, offset, length, request);
         _files[requestId] = keccak256(abi.encode(cid, offset, length));
     }
 
@@ -53,13 +53,22 @@ contract TrustedData is ThingClient, DatabaseClient {
     }
 
     function _onResult(uint256 requestId, bytes calldata result) internal override {
-        bytes32 key = _files[requestId];
-        if (key == 0) _put(RESPONSES, "latest", result);
-        else _put(FILES, key, result);
+        if (_isFileRequest(requestId)) return super._onResult(requestId, result);
+        _put(RESPONSES, "latest", result);
         failure = 0;
     }
 
-    function _onFailure(uint256, uint16 code) internal override {
+    function _onFailure(uint256 requestId, uint16 code) internal override {
+        if (_isFileRequest(requestId)) return super._onFailure(requestId, code);
+        failure = code;
+    }
+
+    function _onFile(uint256 readId, bytes memory content) internal override {
+        _put(FILES, _files[readId], content);
+        failure = 0;
+    }
+
+    function _onFileFailure(uint256, uint16 code) internal override {
         failure = code;
     }
 }

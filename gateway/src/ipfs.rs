@@ -67,7 +67,7 @@ pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> R
         match fetch_from(context, gateway, range).await {
             Ok(content) => return Ok(content),
             Err(failure) if failure.code == FailureCode::TooLarge => {
-                let hint = "a proof has whole chunks, usually of 262144 bytes; request a range within one chunk";
+                let hint = "a proof has whole chunks; request a range within one chunk, as FileClient.sol does";
                 last = Failure { reason: format!("{}; {hint}", failure.reason), ..failure };
             }
             Err(failure) => last = failure,

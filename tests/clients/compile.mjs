@@ -25,6 +25,7 @@ const outputs = {
   'MyContractDB.hex': hex(compile(library, 'examples/MyContractDB.sol').bytecode),
   'MyContractDBV2.hex': hex(compile(library, 'examples/MyContractDBV2.sol').bytecode),
   'Archive.hex': hex(compile(target, 'Archive.sol').bytecode),
+  'TrustedData.hex': hex(compile(library, 'examples/TrustedData.sol').bytecode),
   'Freight.hex': hex(compile(library, 'examples/Freight.sol').bytecode),
   'QuietFreight.hex': hex(compile(target, 'QuietFreight.sol').bytecode),
   'PlainFreight.hex': hex(compile(target, 'PlainFreight.sol').bytecode),

@@ -306,6 +306,43 @@ fn anyone_can_settle_content_request_with_valid_blocks() {
 }
 
 #[test]
+fn range_that_crosses_default_chunks_is_joined_in_either_order_unless_a_part_fails() {
+    alloy_sol_types::sol! {
+        function askFile(bytes cid, uint64 offset, uint32 length) returns (uint256);
+        function file(bytes cid, uint64 offset, uint32 length) returns (bytes);
+        function failure() returns (uint16);
+    }
+    const CHUNK: usize = 256 * 1024;
+    let whole = Vec::from_iter((1..=251_u8).cycle().take(2 * CHUNK));
+    let (id, blocks) = file(&[whole[..CHUNK].to_vec(), whole[CHUNK..].to_vec()]);
+    let (mut harness, _) = prepared();
+    let reader =
+        harness.deploy(OWNER, include_str!("../../../../../tests/contracts/TrustedData.hex"), &[0; 64]).unwrap();
+    for (before, after, order, missing) in [
+        (20_000, 4_576, &[0_usize, 1][..], None),
+        (1, 1, &[1, 0], None),
+        (2, 2, &[0, 1], Some(0)),
+        (5, 0, &[0], None),
+        (3, 3, &[0, 1], Some(1)),
+    ] {
+        let (cid, offset, length) = (Bytes::from(id.to_bytes()), (CHUNK - before) as u64, (before + after) as u32);
+        let first = harness.send(OWNER, reader, U256::ZERO, &askFileCall { cid: cid.clone(), offset, length }).unwrap();
+        for &part in order {
+            let request = first + U256::from(part);
+            if missing == Some(part) {
+                report(&mut harness, request, 2, b"", vec![response(&gateway(0), request, 2, b"")]).unwrap();
+            } else {
+                deliver_blocks(&mut harness, request, &[blocks[0].clone(), blocks[1 + part].clone()]).unwrap();
+            }
+            harness.run_scheduled_calls();
+        }
+        let found = harness.send(OWNER, reader, U256::ZERO, &fileCall { cid, offset, length }).ok();
+        assert!(found == missing.is_none().then(|| whole[CHUNK - before..CHUNK + after].to_vec().into()), "{before}");
+        assert_eq!(harness.send(OWNER, reader, U256::ZERO, &failureCall {}), Ok(missing.map_or(0, |_| 2)));
+    }
+}
+
+#[test]
 fn reporting_missing_content_needs_gateway_signature() {
     let (mut harness, device) = prepared();
     let (cid, _) = file(&[vec![1; 10]]);
