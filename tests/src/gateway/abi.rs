@@ -12,6 +12,7 @@ alloy_sol_types::sol! {
 
     /// `AssetTracking.sol`
     contract IAssetTracking {
+        function arrivals(bytes32 container) external view returns (uint256);
         function arm() external payable;
         function trigger() external view returns (uint256);
     }

@@ -3,6 +3,7 @@
 //! Each round derives the due [`Action`]s from the state and the store alone. An action that is lost, reverts or is
 //! preempted by another node of the member therefore needs no special handling: the next round finds it again, or not.
 mod challenges;
+mod partner;
 mod reporter;
 
 use super::{
@@ -146,13 +147,13 @@ impl Round<'_> {
             duties.reporters.retain(|id, _| duties.ids.contains(id));
             duties.revision = Some(stream.revision);
         }
+        self.party = stream.member;
         // One failure must not keep another trigger from being reported.
         let mut result = Ok(false);
         for trigger in &duties.ids {
             let advanced = self.trigger(*trigger, &mut duties.reporters);
             result = result.and_then(|is_behind| Ok(advanced? || is_behind));
         }
-        self.party = stream.member;
         if stream.member == self.member {
             self.erasures(id)?;
         } else {
@@ -165,7 +166,6 @@ impl Round<'_> {
     fn trigger(&mut self, id: U256, reporters: &mut BTreeMap<U256, Reporter>) -> Result<bool> {
         let (known, subject) = (reporters.remove(&id), Subject::Report { trigger: id });
         let Some(trigger) = self.head.state.trigger(id)?.filter(|it| it.is_active) else { return Ok(false) };
-        self.party = self.head.state.stream(trigger.config.thing)?.map_or(self.member, |it| it.member);
         if !trigger.is_authorized {
             // An empty report makes the chain suspend or end the trigger.
             let (from, to, firings) = (trigger.cursor, trigger.cursor, Vec::new());
@@ -174,7 +174,7 @@ impl Round<'_> {
         }
         let mut reporter = match known.filter(|it| it.trigger.active_since == trigger.active_since) {
             Some(reporter) => reporter,
-            None => Reporter::new(&mut self.head, trigger.clone())?,
+            None => Reporter::new(&mut self.head, &self.service.store, trigger.clone())?,
         };
         reporter.trigger = trigger;
         let is_behind = reporter.advance(&mut self.head, &self.service.store, self.progress)?;
@@ -203,7 +203,7 @@ impl Round<'_> {
         if challenges.is_empty() && report.failed.is_empty() {
             return Ok(());
         }
-        let readers = service.readers.get(&mut self.head, id, stream)?;
+        let readers = self.head.readers(id)?;
         let mut open = Vec::new();
         for challenge in challenges {
             let header = self.head.batch(id, challenge.batch)?;

@@ -4,6 +4,8 @@ mod absences;
 mod agent;
 mod enrollment;
 mod network;
+mod pairs;
+mod readers;
 mod replicas;
 mod replication;
 mod restore;

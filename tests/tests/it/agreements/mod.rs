@@ -6,6 +6,7 @@ mod attacks;
 mod confidential;
 pub mod deal;
 mod fair_pay;
+mod handover;
 mod life_cycle;
 mod market;
 mod operations;

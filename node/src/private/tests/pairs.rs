@@ -1,0 +1,97 @@
+//! Tests triggers that pair a private device with a public one.
+use super::{
+    agent::Party,
+    network::{FEE, Network, OWNER, key},
+};
+use crate::private::agent::Agent;
+use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
+use alloy_sol_types::SolCall;
+use pervade_chainspec::params::SEMANTICS_ADDRESS;
+use pervade_contracts::{
+    IPrivateStreams::{Reporting, createPrivateTriggerCall},
+    ISemantics,
+    IThings::{self, FiringKind, Trigger, TriggerKind, TrustLevel},
+    fleet::instance_name,
+};
+
+/// Returns a network whose mapping takes `t` as the latitude, and `age` as the longitude.
+fn with_positions() -> Network {
+    let mut network = Network::new();
+    let define = |input| network.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, input)[0].topics()[1];
+    let properties = vec![ISemantics::Property {
+        property: keccak256("urn:at"),
+        iri: "urn:at".into(),
+        kind: ISemantics::ValueKind::Position,
+        unit: String::new(),
+        exponent: -7,
+        minimum: I256::MIN,
+        maximum: I256::MAX,
+    }];
+    let model = define(ISemantics::defineModelCall { iri: "urn:places".into(), properties }.abi_encode());
+    let program = r#"{"observations":[{"property":"urn:at","position":{"latitude":"$.t","longitude":"$.age"}}]}"#;
+    let call = ISemantics::defineMappingCall { model, format: ISemantics::Format::Json, program: program.into() };
+    network.mapping = define(call.abi_encode());
+    network
+}
+
+/// Registers a public fleet, and returns it with its only instance.
+fn public_fleet(network: &Network, name: &str) -> [B256; 2] {
+    let id = format!("urn:{name}:{{{{ID}}}}");
+    let model = serde_json::json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1", "@type": "tm:ThingModel", "id": id, "title": name,
+        "securityDefinitions": { "none": { "scheme": "nosec" } }, "security": "none",
+    });
+    let register = IThings::registerFleetCall { id, model: model.to_string().into_bytes().into() };
+    let thing = network.send(OWNER, &register)[0].topics()[1];
+    network.send(OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![key(OWNER).address()] });
+    network.send(OWNER, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway });
+    network.send(OWNER, &IThings::enrollCall { fleet: thing, instances: vec![vec!["1".into()]] });
+    [thing, instance_name(thing, &format!("urn:{name}:1"))]
+}
+
+#[test]
+fn private_and_public_devices_and_fleets_meet_once_across_restarts() {
+    for (is_public_first, is_on_fleet) in [(false, false), (false, true), (true, false), (true, true)] {
+        let network = with_positions();
+        let (mut owner, consumer) = (Party::new(network.owner()), network.deploy_forwarder(OWNER));
+        let [[docks, dock], [cranes, crane]] = ["dock", "crane"].map(|name| public_fleet(&network, name));
+        let (stream, truck, none) = (network.stream, network.tag("a"), B256::ZERO);
+        for thing in [stream, docks, cranes] {
+            network.send(OWNER, &IThings::grantCall { thing, consumer, operations: 8, expiry: u64::MAX });
+        }
+        let [thing, device, other_thing, other_device] = match is_public_first {
+            true => [if is_on_fleet { docks } else { dock }, none, stream, truck],
+            false => [stream, if is_on_fleet { none } else { truck }, dock, none],
+        };
+        let base = Trigger::new(TriggerKind::Colocated, [1; 4], 100_000, FEE);
+        let create = createPrivateTriggerCall {
+            trigger: Trigger { thing, otherThing: other_thing, radiusMeters: 50, ..base },
+            reporting: Reporting { device, otherDevice: other_device, reporter: 0 },
+        };
+        network.transact(OWNER, consumer, U256::ONE << 70, create.abi_encode());
+
+        const WEEK: u64 = 7 * 86_400;
+        let moves = [(dock, 1), (truck, 2), (crane, 2), (truck, 1), (truck, 1), (truck, 3), (dock, 3), (truck, 3)];
+        for (thing, latitude) in moves {
+            network.wait(WEEK);
+            if thing == truck {
+                network.commit(&owner.node, &[("a", latitude)]);
+            } else {
+                let messages = vec![IThings::Message {
+                    thing,
+                    sequence: 0,
+                    observedAtMs: network.time.get() * 1_000,
+                    mappingId: network.mapping,
+                    payload: format!(r#"{{"t":{latitude},"age":0}}"#).into_bytes().into(),
+                    signature: Bytes::new(),
+                }];
+                network.send(OWNER, &IThings::publishBatchCall { messages });
+                owner.act(&network, &[]);
+            }
+            owner.agent = Agent::new(owner.node.service.clone());
+            owner.act(&network, &[]);
+        }
+        let expected = [4, 7].map(|week| (FiringKind::Triggered, week * WEEK));
+        assert_eq!(owner.reported, expected, "{is_public_first}, {is_on_fleet}");
+    }
+}
