@@ -44,6 +44,7 @@ abstract contract MockTriggerQueues is MockStorage {
             if (t.kind != IThings.TriggerKind.Exposure) (firing.value, firing.exponent) = (0, 0);
             if (firing.subject != firing.thing && t.subject == 0 && t.otherThing == 0) firing.subject = 0;
         }
+        if (firing.kind == IThings.FiringKind.Undecided) return _push(record, firing);
         firing.number = ++record.firings;
         _push(record, firing);
         if (record.firings == record.config.maxFirings) record.status = IThings.TriggerStatus.Ended;

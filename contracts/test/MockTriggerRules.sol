@@ -5,6 +5,7 @@ import {IPrecompile} from "../IPrecompile.sol";
 import {ISemantics} from "../ISemantics.sol";
 import {IThings} from "../IThings.sol";
 import {MockGeodesy} from "./MockGeodesy.sol";
+import {MockTimeline} from "./MockTimeline.sol";
 import {MockTriggerQueues} from "./MockTriggerQueues.sol";
 
 /// @notice A decoded value.
@@ -33,21 +34,14 @@ struct MockMessage {
 abstract contract MockTriggerRules is MockTriggerQueues {
     bytes32 private constant DEATH_CERTIFICATE = bytes32(uint256(1));
 
-    /// @dev Consecutive readings beyond the limit. An empty run has the time of the reading that was not.
-    struct Run { uint32 count; uint64 firstMs; uint64 lastMs; }
-
-    /// @dev The live or the late state of a Threshold, Sustained or Geofence trigger.
-    struct Latch { bool fired; Run run; }
-
-    /// @dev The live state before a backlog and the live run after it. `older` readings of the current live run precede `next`.
-    struct Outage { Latch before; Run next; uint32 older; uint64 breakMs; }
+    /// @dev The live or the late state of a Threshold or Geofence trigger.
+    struct Latch { bool fired; }
 
     /// @dev The state of a trigger for one thing and subject.
     struct Track {
         Latch live;
         Latch late;
-        Latch previous;                     // The live state at the previous watermark.
-        Outage outage;
+        MockTimeline.Timeline timeline;     // Sustained.
         uint64 watermarkMs;
         uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
         mapping(uint256 slot => bool) covered;
@@ -67,10 +61,14 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         bool awaitsFirstReading;            // Silence: the first timer stands for any subject.
         mapping(bytes32 thing => mapping(bytes32 subject => Side)) sides; // Colocated: the subject is zero.
         mapping(bytes32 thing => bool) together;
+        IThings.Firing[] trail;             // Colocated: the positions of `otherThing`.
+        mapping(bytes32 instance => uint256) followed; // The number of those that an instance has caught up with.
         uint64 nextTime;                    // AtTime, Every.
     }
 
     mapping(uint256 triggerId => State) internal _states;
+    /// @dev The time of the latest value of each thing, subject, model and property.
+    mapping(bytes32 key => uint64) private _latestMs;
 
     /// @dev Rejects the settings that the precompile rejects.
     function _validate(IThings.Trigger memory t) internal view {
@@ -174,84 +172,53 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (t.kind == IThings.TriggerKind.Published) fires = true;
         else if (t.kind == IThings.TriggerKind.Exposure) fires = _exposure(t, track, firing);
         else if (t.kind == IThings.TriggerKind.Silence) fires = _silence(_states[record.id], t, track, firing);
-        else if (t.kind == IThings.TriggerKind.Colocated) fires = _colocated(_states[record.id], t, firing);
+        else if (t.kind == IThings.TriggerKind.Colocated) fires = _colocated(record, firing);
         else if (t.kind == IThings.TriggerKind.Encountered) fires = _encountered(_states[record.id], t, firing);
         else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(t, _latch(track, firing), firing);
-        else fires = _threshold(t, track, firing, reading.timeMs != 0);
+        else if (t.kind == IThings.TriggerKind.Sustained) fires = _sustained(t, track, firing, reading.timeMs != 0);
+        else fires = _threshold(t, track, firing, _latestMs[_latestKey(message, reading)]);
         if (fires) _fire(record, firing);
+    }
+
+    function _storeLatestTimes(MockMessage memory message) internal {
+        for (uint256 i = 0; i < message.readings.length; i++) {
+            bytes32 key = _latestKey(message, message.readings[i]);
+            uint64 timeMs = message.readings[i].timeMs == 0 ? message.timeMs : message.readings[i].timeMs;
+            if (timeMs > _latestMs[key] && timeMs <= (block.timestamp + 30) * 1000) _latestMs[key] = timeMs;
+        }
+    }
+
+    function _latestKey(MockMessage memory message, MockReading memory reading) private pure returns (bytes32) {
+        return keccak256(abi.encode(message.thing, reading.subject, message.model, reading.property));
     }
 
     /// @dev Selects the live or the late state, and sets `firing.late`.
     function _latch(Track storage track, IThings.Firing memory firing) private returns (Latch storage) {
         firing.late = firing.timeMs < track.watermarkMs;
         if (!firing.late) {
-            if (firing.timeMs > track.watermarkMs) track.previous = track.live;
             track.watermarkMs = firing.timeMs;
             return track.live;
         }
         if (firing.timeMs > track.backlogMarkMs) {
             delete track.late;
-            delete track.outage;
-            track.outage.before = track.previous;
-            if (track.previous.fired) track.outage.before.run.count = 0;
-            if (track.live.run.firstMs < track.watermarkMs) track.outage.older = track.previous.run.count;
             track.backlogMarkMs = track.watermarkMs;
         }
         return track.late;
     }
 
-    /// @dev Evaluates Threshold and Sustained triggers.
-    function _threshold(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool timestamped) private returns (bool) {
+    function _threshold(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, uint64 latestMs) private returns (bool) {
+        bool unfiltered = t.mappingId == 0 && t.minTrustLevel <= IThings.TrustLevel.Gateway && t.endTime == 0;
+        if (unfiltered && latestMs > track.watermarkMs) track.watermarkMs = latestMs;
         Latch storage latch = _latch(track, firing);
         (bool beyond, bool back) = _compare(t, firing);
         if (back) latch.fired = false;
-        if (t.kind == IThings.TriggerKind.Sustained) {
-            Run memory run = latch.run;
-            if (!beyond || run.count == 0 || !_isWithinGap(t, firing.timeMs, run.lastMs)) {
-                latch.run = Run(beyond ? 1 : 0, firing.timeMs, firing.timeMs);
-            } else if (!timestamped || firing.timeMs != run.lastMs) {
-                latch.run = Run(run.count + 1, run.firstMs, firing.timeMs);
-            }
-            if (firing.late) run = _joinLate(t, track, _inTimeOrder(run), back);
-            else run = latch.run;
-            bool longEnough = t.duration != 0 && run.lastMs - run.firstMs >= t.duration * 1000;
-            if (!longEnough && (t.minReadings == 0 || run.count < t.minReadings)) return false;
-        }
         if (!beyond || latch.fired) return false;
         return latch.fired = true;
     }
 
-    /// @dev Returns the late run together with the live readings next to it, and corrects the live state.
-    function _joinLate(IThings.Trigger storage t, Track storage track, Run memory previous, bool back) private returns (Run memory run) {
-        (Outage storage outage, Run memory live, uint64 timeMs) = (track.outage, track.live.run, track.late.run.lastMs);
-        bool ongoing = live.count != 0 && live.firstMs <= track.backlogMarkMs;
-        if (ongoing) outage.next = Run(live.count > outage.older ? live.count - outage.older : 1, track.backlogMarkMs, live.lastMs);
-        run = _inTimeOrder(track.late.run);
-        if (timeMs <= outage.before.run.lastMs || timeMs >= track.backlogMarkMs) return run;
-        if (run.count == 0) {
-            outage.breakMs = timeMs;
-            if (back && outage.before.fired) (track.live.fired, outage.before.fired) = (false, false);
-            if (live.firstMs >= timeMs) return run;
-            live = outage.next;
-            if (previous.firstMs > timeMs && _meet(t, previous, live)) live = _join(previous, live);
-        } else {
-            if ((outage.breakMs == 0 || outage.breakMs > timeMs) && _meet(t, outage.before.run, run)) run = _join(outage.before.run, run);
-            if (outage.breakMs >= timeMs || !_meet(t, run, outage.next)) return run;
-            live = run = _join(run, outage.next);
-        }
-        if (ongoing) (track.live.run, outage.older) = (live, live.count - outage.next.count);
-    }
-
-    function _meet(IThings.Trigger storage t, Run memory a, Run memory b) private view returns (bool) {
-        return a.count != 0 && b.count != 0 && a.lastMs < b.firstMs && _isWithinGap(t, a.lastMs, b.firstMs);
-    }
-
-    function _join(Run memory a, Run memory b) private pure returns (Run memory) {
-        return Run(a.count + b.count, a.firstMs, b.lastMs);
-    }
-
-    function _inTimeOrder(Run memory run) private pure returns (Run memory) {
-        return run.firstMs <= run.lastMs ? run : Run(run.count, run.lastMs, run.firstMs);
+    function _sustained(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool timestamped) private returns (bool) {
+        (bool beyond, bool back) = _compare(t, firing);
+        return MockTimeline.step(track.timeline, t, MockTimeline.Sample(firing.timeMs, beyond, back, 0), timestamped, firing);
     }
 
     function _exposure(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing) private returns (bool) {
@@ -302,14 +269,27 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         return true;
     }
 
-    function _colocated(State storage state, IThings.Trigger storage t, IThings.Firing memory firing) private returns (bool fires) {
+    function _colocated(Record storage record, IThings.Firing memory firing) private returns (bool) {
+        (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
         bytes32 first;
         (first, firing.subject) = firing.thing == t.otherThing ? (t.thing, t.thing) : (firing.thing, t.otherThing);
-        (Side storage own, Side storage other) = (state.sides[firing.thing][0], state.sides[firing.subject][0]);
+        Side storage own = state.sides[firing.thing][0];
+        while (first != t.thing && state.followed[first] < state.trail.length) {
+            IThings.Firing memory passing = state.trail[state.followed[first]++];
+            passing.subject = first;
+            if (_meets(state, t, first, passing)) _fire(record, passing);
+        }
         if (firing.timeMs < own.timeMs) return false;
         (own.seen, own.timeMs, own.position) = (true, firing.timeMs, firing.value);
-        if (!other.seen || !_isWithinGap(t, own.timeMs, other.timeMs)) return false;
-        int256 excess = MockGeodesy.chord(own.position, other.position) - _meters(t.radiusMeters);
+        if (firing.thing == t.otherThing) state.trail.push(firing);
+        return _meets(state, t, first, firing);
+    }
+
+    /// @dev Compares a position with the latest one of its subject. `first` is the one of the two that is not `otherThing`.
+    function _meets(State storage state, IThings.Trigger storage t, bytes32 first, IThings.Firing memory firing) private returns (bool fires) {
+        Side storage other = state.sides[firing.subject][0];
+        if (!other.seen || !_isWithinGap(t, firing.timeMs, other.timeMs)) return false;
+        int256 excess = MockGeodesy.chord(firing.value, other.position) - _meters(t.radiusMeters);
         fires = !state.together[first] && excess <= 0;
         state.together[first] = excess <= (state.together[first] ? _meters(t.hysteresis) : int256(0));
     }

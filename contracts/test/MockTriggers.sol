@@ -187,6 +187,7 @@ abstract contract MockTriggers is MockTriggerRules {
             if (record.status == IThings.TriggerStatus.Suspended) record.missed++;
             else if (_mayWatch(message.thing, record.owner)) _evaluate(record, message);
         }
+        _storeLatestTimes(message);
     }
 
     /// @notice Evaluates a signed message with one number about the thing itself. It has the block time and no mapping.

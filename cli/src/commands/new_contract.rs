@@ -30,6 +30,7 @@ type Files = &'static [(&'static str, &'static str)];
 /// The interfaces, base contracts and Foundry mocks of a project with a contract.
 const CONTRACT_LIBRARY: Files = library![
     "DatabaseClient.sol",
+    "FileClient.sol",
     "FleetClient.sol",
     "IAgreements.sol",
     "IContractDatabase.sol",
@@ -53,6 +54,7 @@ const CONTRACT_LIBRARY: Files = library![
     "test/MockSemantics.sol",
     "test/MockStorage.sol",
     "test/MockThings.sol",
+    "test/MockTimeline.sol",
     "test/MockTriggerQueues.sol",
     "test/MockTriggerRules.sol",
     "test/MockTriggers.sol",

@@ -6,6 +6,7 @@ use crate::{
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
 use pervade_contracts::{
+    ISemantics::Observed,
     IThings::Firing,
     private::{BatchHeader, PrivateStream, Tombstone},
 };
@@ -14,6 +15,8 @@ use pervade_precompiles::{
     things::{self, private},
 };
 use pervade_storage::{StateReader, StorageError};
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 // Types that the queries take and return.
 pub use pervade_precompiles::things::private::{
@@ -89,6 +92,16 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::readers(frame, stream))
     }
 
+    /// Returns the readers whose device is one of these.
+    pub fn readers_of(&mut self, stream: B256, devices: &BTreeSet<B256>) -> Result<Vec<Reader>, StorageError> {
+        self.read(|frame| private::readers_of(frame, stream, devices))
+    }
+
+    /// Returns the number of the block.
+    pub const fn block(&self) -> u64 {
+        self.number
+    }
+
     /// Returns the member that an account acts for when it reports or challenges.
     pub fn acting_member(&mut self, account: Address) -> Result<Option<u32>, StorageError> {
         self.read(|frame| pervade_precompiles::governance::acting_member(frame, account))
@@ -112,6 +125,26 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Calls [`Evaluator::message`].
     pub fn evaluate(&mut self, it: &mut Evaluator, message: PrivateMessage<'_>) -> Result<Vec<Firing>, StorageError> {
         self.read(|frame| it.message(frame, message))
+    }
+
+    /// Calls [`Evaluator::subjects`].
+    pub fn subjects(
+        &mut self,
+        it: &Evaluator,
+        message: PrivateMessage<'_>,
+    ) -> Result<BTreeMap<B256, bool>, StorageError> {
+        self.read(|frame| it.subjects(frame, message))
+    }
+
+    /// Calls [`Evaluator::observed`].
+    pub fn observed(
+        &mut self,
+        it: &mut Evaluator,
+        public: B256,
+        log: &Observed,
+        model: B256,
+    ) -> Result<Vec<Firing>, StorageError> {
+        self.read(|frame| it.observed(frame, public, log, model))
     }
 
     /// Calls [`Evaluator::expire`].

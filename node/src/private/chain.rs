@@ -8,7 +8,9 @@ use pervade_evm_ext::{
     private::{self, PrivateState, Reader},
 };
 use pervade_private_streams::{Access, Definition, Scope, Store};
+use pervade_rpc::ReaderCache;
 use pervade_storage::{StateView, Storage};
+use std::sync::Arc;
 
 /// Returns whether a batch and all earlier ones of its stream end before a time in Unix seconds.
 pub(super) const fn all_end_before(batch: &BatchHeader, max_lead_seconds: u64, time: u64) -> bool {
@@ -22,21 +24,34 @@ pub(super) struct Head<'a> {
     pub(super) time: u64,
     pub(super) state: PrivateState<'a, StateView>,
     pub(super) spec: &'a ChainSpec,
-    storage: &'a Storage,
+    pub(super) storage: &'a Storage,
+    readers: &'a ReaderCache,
     view: StateView,
 }
 
 impl<'a> Head<'a> {
-    pub(super) fn latest(spec: &'a ChainSpec, storage: &'a Storage) -> Result<Self> {
+    pub(super) fn latest(spec: &'a ChainSpec, storage: &'a Storage, readers: &'a ReaderCache) -> Result<Self> {
         let block = storage.head();
         let (number, time) = (block.number(), block.header().timestamp);
         let view = storage.view_at(number)?;
-        Ok(Self { number, time, state: PrivateState::new(spec, view.clone(), number, time), spec, storage, view })
+        Ok(Self {
+            number,
+            time,
+            state: PrivateState::new(spec, view.clone(), number, time),
+            spec,
+            storage,
+            readers,
+            view,
+        })
     }
 
     /// Returns the state after the block that is the latest by now.
     pub(super) fn refreshed(&self) -> Result<Self> {
-        Self::latest(self.spec, self.storage)
+        Self::latest(self.spec, self.storage, self.readers)
+    }
+
+    pub(super) fn readers(&mut self, stream: B256) -> Result<Arc<[Reader]>> {
+        Ok(self.readers.get(self.storage, &mut self.state, stream)?)
     }
 
     pub(super) fn members(&self) -> Result<Members> {
@@ -60,30 +75,6 @@ impl<'a> Head<'a> {
     pub(super) fn batch(&mut self, stream: B256, number: u64) -> Result<BatchHeader> {
         let unknown = || PrivateError::Rejected(format!("stream {stream} has no batch {number}"));
         self.state.batch(stream, number)?.ok_or_else(unknown)
-    }
-}
-
-/// The maximum number of streams in a [`ReaderCache`].
-const CACHED_STREAMS_MAX: usize = 16;
-
-/// The readers of the streams that have the most, by stream and revision. Agreements can add tens of thousands.
-#[derive(Default)]
-pub(super) struct ReaderCache(parking_lot::Mutex<Vec<(B256, u64, Readers)>>);
-
-type Readers = std::sync::Arc<[Reader]>;
-
-impl ReaderCache {
-    pub(super) fn get(&self, head: &mut Head<'_>, id: B256, stream: &PrivateStream) -> Result<Readers> {
-        if let Some((.., readers)) = self.0.lock().iter().find(|known| (known.0, known.1) == (id, stream.revision)) {
-            return Ok(readers.clone());
-        }
-        let readers = Readers::from(head.state.readers(id)?);
-        let mut known = self.0.lock();
-        known.retain(|(other, ..)| *other != id);
-        known.push((id, stream.revision, readers.clone()));
-        known.sort_by_key(|(.., readers)| std::cmp::Reverse(readers.len()));
-        known.truncate(CACHED_STREAMS_MAX);
-        Ok(readers)
     }
 }
 

@@ -39,6 +39,10 @@ pub(super) struct LatestKey {
     pub(super) model: B256,
 }
 
+/// The times of the latest values that a payload has found, as subject, property and Unix milliseconds. Values that are
+/// dated in the future are left out.
+pub(crate) type PreviousTimes = Vec<([B256; 2], u64)>;
+
 impl<'a> LatestValues<'a> {
     /// Locates the values. `properties` are those of the key's model.
     pub(super) fn at(
@@ -61,6 +65,7 @@ impl<'a> LatestValues<'a> {
         frame: &mut Frame<'_>,
         observations: &[&Observation],
         trust_level: u8,
+        previous: &mut PreviousTimes,
     ) -> Result<(), PrecompileError> {
         let mut newest: Vec<Option<&Observation>> = vec![None; self.properties.len()];
         for observation in observations {
@@ -73,7 +78,7 @@ impl<'a> LatestValues<'a> {
         }
         for (number, newest) in newest.chunks(PAGE_PROPERTIES).enumerate() {
             if newest.iter().any(Option::is_some) {
-                self.update_page(frame, number, newest, trust_level)?;
+                self.update_page(frame, number, newest, trust_level, previous)?;
             }
         }
         Ok(())
@@ -85,6 +90,7 @@ impl<'a> LatestValues<'a> {
         number: usize,
         newest: &[Option<&Observation>],
         trust_level: u8,
+        previous: &mut PreviousTimes,
     ) -> Result<(), PrecompileError> {
         let before = self.load_words(frame, number)?;
         let mut page = Page::decode(&before, self.properties_of(number));
@@ -96,7 +102,9 @@ impl<'a> LatestValues<'a> {
             .saturating_add(frame.rules().limits.observed_ahead_ms_max);
         for ((entry, observation), index) in page.entries.iter_mut().zip(newest).zip(first..) {
             let Some(observation) = observation else { continue };
-            if entry.is_some_and(|known| known.stamp.time_ms > observation.time_ms && known.stamp.time_ms <= now_ms) {
+            let known_ms = entry.map(|known| known.stamp.time_ms).filter(|known_ms| *known_ms <= now_ms);
+            previous.extend(known_ms.map(|known_ms| ([observation.subject, observation.property], known_ms)));
+            if known_ms > Some(observation.time_ms) {
                 continue;
             }
             let mut number = observation.number;

@@ -2,7 +2,7 @@
 use super::{
     ISemantics,
     errors::{metered, revert},
-    latest::{LatestKey, LatestValues},
+    latest::{LatestKey, LatestValues, PreviousTimes},
     mappings::{self, LoadedMapping, format},
 };
 use crate::{Frame, PrecompileError};
@@ -82,13 +82,14 @@ pub(super) fn store_latest(
     loaded: &LoadedMapping,
     decoded: &DecodedPayload,
     trust_level: TrustLevel,
-) -> Result<(), PrecompileError> {
+) -> Result<PreviousTimes, PrecompileError> {
+    let mut previous = PreviousTimes::new();
     for (subject, observations) in group_by(&decoded.observations, |observation| observation.subject) {
         let key = LatestKey { source, subject, model: loaded.model };
         let values = LatestValues::at(frame, key, loaded.mapping.model().properties())?;
-        values.update(frame, &observations, trust_level as u8)?;
+        values.update(frame, &observations, trust_level as u8, &mut previous)?;
     }
-    Ok(())
+    Ok(previous)
 }
 
 /// Emits `Observed` for each subject and time, and `ValueRejected` for each rejected value.
@@ -100,7 +101,6 @@ pub(super) fn emit_all(
     provenance: Provenance,
 ) -> Result<(), PrecompileError> {
     let trust_level = provenance.trust_level as u8;
-    let log_of = |observation: &Observation| (observation.subject, observation.time_ms, observation.time_source);
     for ((subject, time_ms, time_source), observations) in group_by(&decoded.observations, log_of) {
         let mut event = ISemantics::Observed {
             source,
@@ -125,6 +125,16 @@ pub(super) fn emit_all(
         frame.emit(SEMANTICS_ADDRESS, &event)?;
     }
     Ok(())
+}
+
+/// Returns the number of a payload's `Observed` logs.
+pub(crate) fn count_logs(decoded: &DecodedPayload) -> usize {
+    group_by(&decoded.observations, log_of).len()
+}
+
+/// Returns what the observations of one log have in common.
+fn log_of(observation: &Observation) -> (B256, u64, TimeSource) {
+    (observation.subject, observation.time_ms, observation.time_source)
 }
 
 /// Groups observations by a key, in order of first appearance. The search is linear, which the gas for each group's

@@ -10,6 +10,7 @@
 use super::{
     ISemantics, MAPPINGS,
     errors::metered,
+    latest::PreviousTimes,
     mappings::{self, LoadedMapping},
     observations::{Provenance, emit_all, store_latest, to_abi},
 };
@@ -118,7 +119,7 @@ impl PayloadDecoder {
         thing: B256,
         decoded: &DecodedPayload,
         trust_level: TrustLevel,
-    ) -> Result<(), PrecompileError> {
+    ) -> Result<PreviousTimes, PrecompileError> {
         store_latest(frame, thing, &self.0, decoded, trust_level)
     }
 

@@ -112,7 +112,11 @@ fn latest_text_occupies_the_slot_for_its_length_and_clears_the_other() {
     let base = host.run(|frame| frame.mapping(LATEST, keccak256([0u8; 96])));
     // Each update also writes the page.
     for (length, stores) in [(0usize, 1usize), (32, 2), (33, 2), (31, 3), (0, 2)] {
-        assert_eq!(host.measure(|frame| values.update(frame, &[&text(length)], 0)).stores, stores, "{length}");
+        assert_eq!(
+            host.measure(|frame| values.update(frame, &[&text(length)], 0, &mut Vec::new())).stores,
+            stores,
+            "{length}"
+        );
         // The text is property 3, so its slots start at 128 + 2 * 3.
         let is_used = [134, 135].map(|at| !host.run(|frame| frame.load(SEMANTICS_ADDRESS, offset(base, at))).is_zero());
         assert_eq!(is_used, [(1..32).contains(&length), length >= 32], "{length}");

@@ -47,6 +47,12 @@ impl Position {
         on_globe.then_some(Self { latitude, longitude })
     }
 
+    /// Returns the number that [`Self::unpack`] takes.
+    pub(super) fn pack(self) -> I256 {
+        let halves = [self.latitude, self.longitude].map(|degrees| i128::from(degrees).to_be_bytes());
+        I256::from_raw(U256::from_be_slice(halves.as_flattened()))
+    }
+
     /// Returns the length of the chord between two positions in millimeters.
     pub(super) fn chord_mm(self, other: Self) -> u64 {
         let (from, to) = (self.cartesian_um(), other.cartesian_um());

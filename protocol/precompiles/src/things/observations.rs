@@ -2,7 +2,7 @@
 use super::{Result, counts, entry::Thing};
 use crate::{
     Frame, PrecompileError,
-    semantics::{PayloadDecoder, Provenance},
+    semantics::{PayloadDecoder, PreviousTimes, Provenance},
 };
 use alloy_primitives::B256;
 use pervade_semantics::EventTime;
@@ -11,6 +11,15 @@ use pervade_semantics::EventTime;
 pub(super) struct ThingObservations {
     pub(super) decoder: PayloadDecoder,
     pub(super) payload: pervade_semantics::DecodedPayload,
+}
+
+/// The observations of a payload that has been recorded.
+pub(super) struct RecordedObservations<'a> {
+    pub(super) decoded: &'a ThingObservations,
+    /// It is `None` if the thing has no latest values.
+    pub(super) previous: Option<PreviousTimes>,
+    /// The Unix millisecond after which a value is dated in the future.
+    pub(super) present_ms: u64,
 }
 
 impl ThingObservations {
@@ -37,12 +46,12 @@ impl ThingObservations {
         name: B256,
         thing: &Thing,
         provenance: Provenance,
-    ) -> Result<()> {
-        if thing.stores_latest() {
-            self.decoder.store_latest(frame, name, &self.payload, provenance.trust_level)?;
-        }
+    ) -> Result<RecordedObservations<'_>> {
+        let store = || self.decoder.store_latest(frame, name, &self.payload, provenance.trust_level);
+        let previous = thing.stores_latest().then(store).transpose()?;
         self.decoder.emit(frame, name, &self.payload, provenance)?;
-        counts::add(frame, name, thing, &self.payload.observations)
+        counts::add(frame, name, thing, &self.payload.observations)?;
+        Ok(RecordedObservations { decoded: self, previous, present_ms: latest_ms(frame) })
     }
 }
 

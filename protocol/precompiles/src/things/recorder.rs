@@ -1,14 +1,15 @@
 //! [`Recorder`]: the steps that all messages have in common, whichever function submits them.
 use super::{
-    IThings, Result,
+    IThings, Result, TrustLevel,
     entry::{FleetCache, Thing},
+    keys::StoredKey,
     observations::{ThingObservations, latest_ms, message_time},
     presence::{self, Presence},
     triggers::{AcceptedMessage, Inbox},
 };
 use crate::{
     Frame, PrecompileError, PrecompileRevert,
-    semantics::{PayloadDecoder, Provenance},
+    semantics::{PayloadDecoder, Provenance, count_logs},
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolError;
@@ -17,6 +18,7 @@ use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded},
     OFFLINE_MAPPING,
     batch::Stream,
+    signers::Signer,
 };
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -120,6 +122,13 @@ impl Content<'_> {
     }
 }
 
+/// The hash of the key that has signed a message, and the message's sequence number.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) key: B256,
+    pub(super) sequence: u64,
+}
+
 /// Decodes and records the messages of one call. The data that they share is loaded and paid for once.
 pub(super) struct Recorder<'a> {
     inbox: &'a mut Inbox,
@@ -127,11 +136,35 @@ pub(super) struct Recorder<'a> {
     decoders: BTreeMap<B256, std::result::Result<PayloadDecoder, PrecompileRevert>>,
     /// The streams, keyed by the slot of the thing or of its fleet.
     streams: BTreeMap<U256, Option<Stream>>,
+    /// The keys, by the slot of the thing.
+    keys: BTreeMap<U256, Option<StoredKey>>,
+    /// The argument of `MessagesSigned` so far.
+    signers: Vec<u8>,
 }
 
 impl<'a> Recorder<'a> {
     pub(super) fn new(inbox: &'a mut Inbox) -> Self {
-        Self { inbox, fleets: FleetCache::default(), decoders: BTreeMap::new(), streams: BTreeMap::new() }
+        Self {
+            inbox,
+            fleets: FleetCache::default(),
+            decoders: BTreeMap::new(),
+            streams: BTreeMap::new(),
+            keys: BTreeMap::new(),
+            signers: Vec::new(),
+        }
+    }
+
+    /// Ends the call's messages with `MessagesSigned`, if any was signed.
+    pub(super) fn finish(self, frame: &mut Frame<'_>) -> Result<()> {
+        if self.signers.is_empty() {
+            return Ok(());
+        }
+        frame.emit(THINGS_ADDRESS, &IThings::MessagesSigned { signers: self.signers.into() })
+    }
+
+    /// Returns [`Thing::key`].
+    pub(super) fn key_of(&mut self, frame: &mut Frame<'_>, thing: &Thing) -> Result<Option<&StoredKey>> {
+        cached(&mut self.keys, thing.slot, || thing.key(frame)).map(|key| key.as_ref())
     }
 
     /// Loads a registered single thing or instance that is public.
@@ -190,8 +223,28 @@ impl<'a> Recorder<'a> {
         Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate })?)
     }
 
+    /// Records a message whose signature and sequence number have been accepted.
+    pub(super) fn record_signed(
+        &mut self,
+        frame: &mut Frame<'_>,
+        thing: Thing,
+        content: Content<'_>,
+        decoded: Option<&ThingObservations>,
+        Origin { key, sequence }: Origin,
+    ) -> Result<()> {
+        let logs = decoded.map_or(0, |decoded| count_logs(&decoded.payload));
+        if logs == 0 {
+            let event =
+                IThings::Published { thing: content.name, sequence, payloadHash: frame.keccak(content.payload)? };
+            frame.emit(THINGS_ADDRESS, &event)?;
+        }
+        self.signers.extend(Signer { sequence, key, logs: logs.try_into().unwrap_or(u16::MAX) }.encode());
+        let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
+        self.record(frame, thing, content, decoded, provenance)
+    }
+
     /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
-    pub(super) fn record(
+    fn record(
         &mut self,
         frame: &mut Frame<'_>,
         mut thing: Thing,
@@ -201,11 +254,9 @@ impl<'a> Recorder<'a> {
     ) -> Result<()> {
         let time_ms = message_time(frame, time_ms).ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
-        if let Some(decoded) = decoded {
-            decoded.record(frame, name, &thing, provenance)?;
-        }
+        let recorded = decoded.map(|decoded| decoded.record(frame, name, &thing, provenance)).transpose()?;
         let trust_level = provenance.trust_level;
-        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, decoded);
+        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, recorded);
         Ok(())
     }
 }

@@ -98,7 +98,7 @@ export function describeFiring({ kind, number, dropped, value, late }: Firing): 
     `reported its resumption after missing ${messages}`,
     "reported a change to its thing",
     "reported its end",
-    "reported its approval",
+    "could not decide",
   ][kind];
   return `${text}${late ? " on a late reading" : ""}${dropped > 0n ? `, with ${plural(Number(dropped), "firing")} dropped` : ""}`;
 }

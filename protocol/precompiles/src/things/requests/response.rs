@@ -169,8 +169,8 @@ pub(super) fn record(
     if trust_level != TrustLevel::Device && request.gateways(frame)? != thing.gateways(frame)? {
         return Ok(());
     }
-    decoded.record(frame, id, &thing, Provenance { trust_level, possible_duplicate: false })?;
+    let recorded = decoded.record(frame, id, &thing, Provenance { trust_level, possible_duplicate: false })?;
     let (mapping, time_ms) = (request.mapping(frame)?, message_time(frame, observed_at_ms).ms);
-    inbox.add(AcceptedMessage { name: id, thing, mapping, trust_level, time_ms }, Some(decoded));
+    inbox.add(AcceptedMessage { name: id, thing, mapping, trust_level, time_ms }, Some(recorded));
     Ok(())
 }

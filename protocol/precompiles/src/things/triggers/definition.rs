@@ -92,6 +92,15 @@ pub(super) fn matches_messages(config: &Trigger) -> bool {
     matches!(config.kind, TriggerKind::Published | TriggerKind::Silence) && config.property.is_zero()
 }
 
+/// Returns whether the time of a property's latest value can serve as the trigger's watermark. That requires that no
+/// filter hides a newer reading from the trigger.
+pub(super) fn follows_latest_value(config: &Trigger) -> bool {
+    config.kind == TriggerKind::Threshold
+        && config.mappingId.is_zero()
+        && config.minTrustLevel as u8 <= TrustLevel::Gateway as u8
+        && config.endTime == 0
+}
+
 /// Returns whether a message passes the filters that apply to all of its readings.
 pub(super) fn accepts(config: &Trigger, trust_level: TrustLevel, mapping: B256, model: B256) -> bool {
     trust_level as u8 >= config.minTrustLevel as u8

@@ -2,7 +2,7 @@
 use super::{definition, kinds::Reading, list::Watched, record::Trigger};
 use crate::{
     Frame,
-    things::{Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::ThingObservations},
+    things::{Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::RecordedObservations},
 };
 use alloy_primitives::B256;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,14 +31,14 @@ pub(in crate::things) struct Inbox(Vec<Message>);
 
 impl Inbox {
     /// Adds a message if its thing or fleet has triggers. This costs no gas, so the sender cannot tell the difference.
-    pub(in crate::things) fn add(&mut self, header: AcceptedMessage, decoded: Option<&ThingObservations>) {
+    pub(in crate::things) fn add(&mut self, header: AcceptedMessage, recorded: Option<RecordedObservations<'_>>) {
         if lists_of(&header).next().is_none() {
             return;
         }
         self.0.push(Message {
             header,
-            model: decoded.map(|decoded| decoded.decoder.model()).unwrap_or_default(),
-            readings: decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(Reading::from).collect(),
+            model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model()).unwrap_or_default(),
+            readings: recorded.map(readings_of).unwrap_or_default(),
         });
     }
 
@@ -81,6 +81,19 @@ impl Inbox {
         }
         lists
     }
+}
+
+fn readings_of(RecordedObservations { decoded, previous, present_ms }: RecordedObservations<'_>) -> Vec<Reading> {
+    let mut readings = Vec::from_iter(decoded.payload.observations.iter().map(Reading::from));
+    if let Some(mut times) = previous.map(BTreeMap::from_iter) {
+        // Any reading replaces a latest value that is dated in the future, so a trigger must store that time itself.
+        for reading in readings.iter_mut().filter(|reading| reading.time_ms <= present_ms) {
+            let latest_ms = times.entry([reading.subject, reading.property]).or_default();
+            reading.latest_ms = Some(*latest_ms);
+            *latest_ms = reading.time_ms.max(*latest_ms);
+        }
+    }
+    readings
 }
 
 fn lists_of(message: &AcceptedMessage) -> impl Iterator<Item = Watched> {

@@ -28,6 +28,7 @@ mod functions;
 mod inbox;
 mod kinds;
 mod list;
+mod meetings;
 mod outbox;
 pub(super) mod private;
 mod record;

@@ -36,7 +36,7 @@ impl Trigger {
         self.outbox.len() >= definition::capacity(&self.config, frame.rules())
     }
 
-    /// Queues a firing, or counts it as dropped. The trigger ends if it is the last one.
+    /// Queues a firing or an `Undecided` notice, or counts it as dropped. The trigger ends after its last firing.
     pub(super) fn fire(&mut self, frame: &mut Frame<'_>, firing: &Firing) -> Result<()> {
         if self.status == TriggerStatus::Ended {
             return Ok(());
@@ -46,7 +46,8 @@ impl Trigger {
             return Ok(());
         }
         self.push(frame, firing)?;
-        if self.config.kind == TriggerKind::AtTime || self.outbox.firings == u64::from(self.config.maxFirings) {
+        let is_last = self.config.maxFirings != 0 && self.outbox.firings == u64::from(self.config.maxFirings);
+        if self.config.kind == TriggerKind::AtTime || is_last {
             self.end(frame)?;
         }
         Ok(())

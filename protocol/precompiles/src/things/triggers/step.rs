@@ -3,14 +3,17 @@
 //! ```text
 //! State of a subject:
 //!   Threshold, Geofence              +0 live Track, +1 late Track
-//!   Sustained                        +0 LiveRun, +1 and +2 Backlog
+//!   Sustained                        +0 to +7 Timeline
 //!   Exposure                         +0 number of exposed slots, +1 onward Bitmap
 //!   Silence                          see timers.rs
-//! State of a pair: in the shared slot, or for an instance of a fleet, in its slot for the subject `otherThing`
+//!   Colocated                        see meetings.rs
+//! Encountered: in the shared slot, or for an instance of a fleet, in its slot for the subject `otherThing`
 //! ```
 use super::{
+    definition,
     inbox::AcceptedMessage,
-    kinds::{Area, Backlog, Bitmap, Colocation, Encounter, LiveRun, Monitor, Period, Reading, Side, Track},
+    kinds::{Area, Bitmap, Encounter, Monitor, Period, Reading, SPANS_MAX, Side, Timeline, Track},
+    meetings,
     record::Trigger,
     timers,
 };
@@ -53,12 +56,12 @@ pub(super) fn evaluate(
     if trigger.config.kind == TriggerKind::Silence {
         return timers::report(frame, trigger, message.name, reading);
     }
-    next(frame, trigger, message.name, reading)?.map_or(Ok(()), |firing| trigger.fire(frame, &firing))
+    next(frame, trigger, message.name, reading)?.iter().try_for_each(|firing| trigger.fire(frame, firing))
 }
 
 /// Runs the state machine of a kind that has no timers. For a private trigger, it uses only the trigger's own slots.
-pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
-    Ok(match trigger.config.kind {
+pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Vec<Firing>> {
+    Ok(Vec::from_iter(match trigger.config.kind {
         TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)),
         TriggerKind::Sustained => sustain(frame, trigger, thing, reading)?,
         TriggerKind::Threshold => {
@@ -73,18 +76,18 @@ pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, readin
             let side = side_of_value(frame, trigger, reading)?;
             expose(frame, trigger, thing, reading, side == Side::Beyond)?
         }
-        TriggerKind::Colocated => colocate(frame, trigger, thing, reading)?,
+        TriggerKind::Colocated => return meetings::colocate(frame, trigger, thing, reading),
         TriggerKind::Encountered => encounter(frame, trigger, thing, reading)?,
         TriggerKind::Silence | TriggerKind::AtTime | TriggerKind::Every | TriggerKind::__Invalid => None,
-    })
+    }))
 }
 
-fn side_of_value(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Side> {
+pub(super) fn side_of_value(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Side> {
     frame.charge(frame.rules().gas.comparison)?;
     Ok(Side::of_value(&trigger.config, reading))
 }
 
-fn side_of_position(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Option<Side>> {
+pub(super) fn side_of_position(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Option<Side>> {
     let config = &trigger.config;
     frame.charge(
         frame.rules().gas.distance.saturating_add(frame.rules().gas.vertex.saturating_mul(config.area.len() as u64)),
@@ -92,7 +95,7 @@ fn side_of_position(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading)
     Ok(Area::of(config).zip(Position::unpack(reading.value)).map(|(area, position)| area.side_of(config, position)))
 }
 
-fn state_slot(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256) -> Result<U256> {
+pub(super) fn state_slot(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256) -> Result<U256> {
     let key = Trigger::subject_key(frame, thing, subject)?;
     trigger.subject_slot(frame, key)
 }
@@ -105,7 +108,7 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
     Ok(match config.kind {
         _ if trigger.status == IThings::TriggerStatus::Ended => false,
-        TriggerKind::Sustained => LiveRun::from_word(state).has_fired(),
+        TriggerKind::Sustained => Timeline::from_words(timeline_words(frame, slot)?).is_raised(config),
         TriggerKind::Threshold | TriggerKind::Geofence => Track::from_word(state).has_fired(),
         TriggerKind::Exposure => {
             config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
@@ -123,7 +126,8 @@ fn track(
     side: Side,
 ) -> Result<Option<Firing>> {
     let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
-    let live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?);
+    let latest_ms = reading.latest_ms.filter(|_| definition::follows_latest_value(&trigger.config));
+    let live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?).at_least(latest_ms.unwrap_or_default());
     let (slot, mut state) = match live.for_live(reading) {
         Some(state) => (live_slot, state),
         None => {
@@ -132,29 +136,33 @@ fn track(
         }
     };
     let kind = state.step(&trigger.config, side);
-    frame.store(THINGS_ADDRESS, slot, state.word())?;
+    if latest_ms.is_none() || slot != live_slot || state.has_fired() != live.has_fired() {
+        frame.store(THINGS_ADDRESS, slot, state.word())?;
+    }
     Ok(kind.map(|kind| Firing { late: slot != live_slot, ..firing_of(kind, thing, reading) }))
 }
 
 fn sustain(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
     let side = side_of_value(frame, trigger, reading)?;
     let slot = state_slot(frame, trigger, thing, reading.subject)?;
-    let mut live = LiveRun::from_word(frame.load(THINGS_ADDRESS, slot)?);
-    let late = live.is_late(reading);
-    let fires = if late {
-        let slots = [offset(slot, 1), offset(slot, 2)];
-        let words = [frame.load(THINGS_ADDRESS, slots[0])?, frame.load(THINGS_ADDRESS, slots[1])?];
-        let mut backlog = Backlog::from_words(words);
-        let fires = backlog.step(&mut live, &trigger.config, reading, side);
-        for (slot, word) in slots.into_iter().zip(backlog.words()) {
-            frame.store(THINGS_ADDRESS, slot, word)?;
+    let stored = timeline_words(frame, slot)?;
+    let mut timeline = Timeline::from_words(stored);
+    let late = timeline.is_late(reading);
+    let kind = timeline.step(&trigger.config, reading, side);
+    for ((index, word), stored) in (0..).zip(timeline.words(stored)).zip(stored) {
+        if word != stored {
+            frame.store(THINGS_ADDRESS, offset(slot, index), word)?;
         }
-        fires
-    } else {
-        live.step(&trigger.config, reading, side)
-    };
-    frame.store(THINGS_ADDRESS, slot, live.word())?;
-    Ok(fires.then(|| Firing { late, ..firing_of(FiringKind::Triggered, thing, reading) }))
+    }
+    Ok(kind.map(|kind| Firing { late, ..firing_of(kind, thing, reading) }))
+}
+
+fn timeline_words(frame: &mut Frame<'_>, slot: U256) -> Result<[U256; SPANS_MAX]> {
+    let mut words = [U256::ZERO; SPANS_MAX];
+    for (index, word) in (0..).zip(&mut words) {
+        *word = frame.load(THINGS_ADDRESS, offset(slot, index))?;
+    }
+    Ok(words)
 }
 
 fn bitmap_slot(state: U256, index: u64) -> U256 {
@@ -206,23 +214,6 @@ pub(super) fn exposure(
         coveredSeconds: period.seconds(covered),
         totalSeconds: period.seconds(slots.end.saturating_sub(slots.start)),
     })
-}
-
-fn colocate(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
-    frame.charge(frame.rules().gas.distance)?;
-    let Some(position) = Position::unpack(reading.value) else { return Ok(None) };
-    let (config, mut slot) = (&trigger.config, trigger.shared_slot());
-    let is_other = thing == config.otherThing;
-    let mut state = Colocation::from_word(frame.load(THINGS_ADDRESS, slot)?);
-    // A fleet's shared state has only the position of the other thing, whose messages therefore visit no instance.
-    if !is_other && thing != config.thing {
-        slot = state_slot(frame, trigger, thing, config.otherThing)?;
-        state = Colocation::from_word(frame.load(THINGS_ADDRESS, slot)?).with_other_thing_of(state);
-    }
-    let fires = state.step(config, is_other, position, reading.time_ms);
-    frame.store(THINGS_ADDRESS, slot, state.word())?;
-    let subject = if is_other { config.thing } else { config.otherThing };
-    Ok(fires.then(|| Firing { subject, ..firing_of(FiringKind::Triggered, thing, reading) }))
 }
 
 fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {

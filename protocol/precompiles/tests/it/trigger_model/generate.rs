@@ -78,8 +78,10 @@ impl Generator {
         let watched = self.pick(&[self.ids.things[0], self.ids.things[0], self.ids.fleet, self.ids.instances[0]]);
         let triggers: Vec<_> = (0..TRIGGERS).map(|_| self.trigger(watched)).collect();
         let (is_eventful, mut is_drained) = (self.chance(50), [false; TRIGGERS]);
-        for _ in 0..self.rng.random_range(10..=26) {
-            let index = self.rng.random_range(0..TRIGGERS);
+        // A `Sustained` trigger forgets gaps only in a longer history.
+        let more = if triggers[0].kind == Kind::Sustained { 30 } else { 0 };
+        for number in 0..more + self.rng.random_range(10..=26) {
+            let index = if number < more { 0 } else { self.rng.random_range(0..TRIGGERS) };
             if self.chance(55) {
                 self.clock_ms += self.pick(&[500, 1_000, 1_000, 2_000, 3_000, 7_000]);
                 self.steps.push(Step::WaitUntil(self.clock_ms));

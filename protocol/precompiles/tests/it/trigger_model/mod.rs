@@ -30,10 +30,14 @@ use std::{
 /// The number of failed histories after which a run stops.
 const FAILURES_MAX: usize = 10;
 
+fn has_reading(firing: &Firing) -> bool {
+    firing.number != 0 || firing.kind == FiringKind::Undecided
+}
+
 /// Removes the differences that the rules allow: the time of a notice, and the order of subjects that fall silent in the
 /// same block.
 fn normalized(mut outcome: Outcome, trigger: &Trigger) -> Outcome {
-    outcome.calls.iter_mut().filter(|call| call.firing.number == 0).for_each(|call| call.firing.timeMs = 0);
+    outcome.calls.iter_mut().filter(|call| !has_reading(&call.firing)).for_each(|call| call.firing.timeMs = 0);
     if trigger.kind == Kind::Silence {
         let is_silence = |firing: &Firing| firing.kind == FiringKind::Triggered;
         for run in
@@ -69,7 +73,7 @@ fn assert_split_is_irrelevant(trigger: &Trigger, outcomes: [&Outcome; 2]) -> boo
         return false;
     }
     let [a, b] = outcomes.map(|outcome| {
-        outcome.calls.iter().map(|call| &call.firing).filter(|firing| firing.number != 0).collect::<Vec<_>>()
+        outcome.calls.iter().map(|call| &call.firing).filter(|firing| has_reading(firing)).collect::<Vec<_>>()
     });
     let dropped = outcomes.map(|outcome| outcome.calls.iter().map(|call| call.firing.dropped as usize).sum::<usize>());
     if dropped == [0, 0] {
@@ -107,6 +111,10 @@ impl Coverage {
         count("fires for a fleet", has_thing, &|firing| trigger.thing == ids.fleet && firing.number != 0);
         count("fires for another subject", has_thing, &|firing| firing.number != 0 && firing.subject != firing.thing);
         count("fires late", matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence), &|firing| firing.late);
+        count("is undecided", kind == Kind::Sustained, &|firing| firing.kind == FiringKind::Undecided);
+        count("passes an instance", kind == Kind::Colocated, &|firing| {
+            trigger.thing == ids.fleet && firing.number != 0 && firing.thing == trigger.otherThing
+        });
         count("clears", matches!(kind, Kind::Silence | Kind::Geofence), &|firing| firing.kind == Cleared);
         count("clears a polygon", kind == Kind::Geofence, &|firing| firing.kind == Cleared && trigger.area.len() > 1);
         count("reports drops", matches!(kind, Kind::Every | Kind::Published), &|firing| {

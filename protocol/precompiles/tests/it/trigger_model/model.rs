@@ -2,12 +2,14 @@
 use crate::trigger_model::{
     geometry::{chord, distance_outside},
     history::{Call, Content, Ids, Intervention, Message, Operation, Outcome, Point, Query, Reading, Rule, Setup},
-    runs::{Latch, Outage, oldest_first},
+    runs::{Sample, Timeline},
 };
 use alloy_primitives::{B256, I256};
 use pervade_contracts::{
     ISemantics::ValueKind,
-    IThings::{Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status},
+    IThings::{
+        Firing, FiringKind, SuspensionReason, Trigger, TriggerKind as Kind, TriggerStatus as Status, TrustLevel,
+    },
 };
 use pervade_evm_ext::test_utils::START;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +24,10 @@ pub fn run(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outc
         model.create();
         for operation in operations {
             match operation {
-                Operation::Publish(messages) => messages.iter().for_each(|message| model.receive(message)),
+                Operation::Publish(messages) => messages.iter().for_each(|message| {
+                    model.receive(message);
+                    model.follow_latest_values(message);
+                }),
                 Operation::Intervene(intervention) => model.intervene(index, *intervention),
                 Operation::NextBlock(seconds) => model.next_block(*seconds),
             }
@@ -37,11 +42,11 @@ pub fn run(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outc
 /// The state for one thing and subject.
 #[derive(Default)]
 struct Subject {
-    latches: [Latch; 2],
+    /// Whether the live and the late state have fired.
+    has_fired: [bool; 2],
     watermark: u64,
     watermark_at_reset: u64,
-    outage: Outage,
-    next_outage: Outage,
+    timeline: Timeline,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
     /// The block time from which silence is measured.
@@ -58,6 +63,8 @@ struct State {
     /// The latest position of each thing, and whether it is with `otherThing`.
     latest: BTreeMap<B256, Firing>,
     are_together: BTreeMap<B256, bool>,
+    /// The meetings that `otherThing` has caused, which wait for the next position of a fleet's instance.
+    waiting: BTreeMap<B256, Vec<Firing>>,
     /// The latest time at which a thing has reported a subject, and that time at their previous firing.
     reported: BTreeMap<(B256, B256), u64>,
     used: BTreeMap<(B256, B256), u64>,
@@ -99,6 +106,18 @@ impl Model {
         self.t.endTime == 0 || time < self.t.endTime
     }
 
+    /// Advances the watermark of an unfiltered `Threshold`, even if the trigger has missed the message.
+    fn follow_latest_values(&mut self, message: &Message) {
+        let t = &self.t;
+        let is_filtered = !t.mappingId.is_zero() || t.minTrustLevel as u8 > TrustLevel::Gateway as u8 || t.endTime != 0;
+        if t.kind == Kind::Threshold && !is_filtered && t.model == message.mapping().model {
+            for it in message.accepted_readings().iter().flatten().filter(|it| it.rule.property() == t.property) {
+                let subject = self.s.subjects.entry((message.thing, it.subject)).or_default();
+                subject.watermark = subject.watermark.max(it.timestamp_ms.unwrap_or(message.time_ms));
+            }
+        }
+    }
+
     fn receive(&mut self, message: &Message) {
         let Some(mut readings) = message.accepted_readings().filter(|_| self.watches(message.thing)) else { return };
         if self.s.is_drained {
@@ -136,8 +155,11 @@ impl Model {
             {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
-                if let Some(firing) = self.evaluate(reading, timestamp_ms.is_some()) {
-                    self.fire(firing);
+                let waiting = self.s.waiting.remove(&thing).unwrap_or_default();
+                for firing in waiting.into_iter().chain(self.evaluate(reading, timestamp_ms.is_some())) {
+                    if self.status == Status::Active {
+                        self.fire(firing);
+                    }
                 }
             }
         }
@@ -161,12 +183,18 @@ impl Model {
                     return None;
                 }
                 s.latest.insert(reading.thing, reading.clone());
-                let theirs = s.latest.get(&other).filter(|theirs| is_within_gap(theirs.timeMs))?;
-                let distance = chord(Point::unpack(reading.value), Point::unpack(theirs.value));
-                let were_together = s.are_together.get(&first) == Some(&true);
-                let are_together = !exceeds(distance, if were_together { radius + margin } else { radius });
-                s.are_together.insert(first, are_together);
-                return (are_together && !were_together).then_some(Firing { subject: other, ..reading });
+                let mut meet = |first: B256, other: B256| {
+                    let theirs = s.latest.get(&other).filter(|theirs| is_within_gap(theirs.timeMs))?;
+                    let distance = chord(Point::unpack(reading.value), Point::unpack(theirs.value));
+                    let were_together = s.are_together.get(&first) == Some(&true);
+                    let are_together = !exceeds(distance, if were_together { radius + margin } else { radius });
+                    s.are_together.insert(first, are_together);
+                    (are_together && !were_together).then(|| Firing { subject: other, ..reading.clone() })
+                };
+                for instance in self.ids.instances.into_iter().filter(|_| other == self.ids.fleet) {
+                    s.waiting.entry(instance).or_default().extend(meet(instance, instance));
+                }
+                return meet(first, other);
             }
             Kind::Encountered => {
                 if reading.subject == reading.thing || !(is_other || reading.subject == other) {
@@ -207,54 +235,30 @@ impl Model {
 
         let subject = s.subjects.entry(key).or_default();
         reading.late = time < subject.watermark;
-        if time > subject.watermark {
-            let before = subject.latches[0].clone();
-            subject.next_outage = Outage { start: subject.watermark, before, ..Outage::default() };
-        }
         subject.watermark = subject.watermark.max(time);
         if reading.late && time > subject.watermark_at_reset {
-            (subject.latches[1], subject.watermark_at_reset) = (Latch::default(), subject.watermark);
-            subject.outage = subject.next_outage.clone();
-            let Outage { before, older, .. } = &mut subject.outage;
-            if subject.latches[0].run.first().is_some_and(|first| *first < subject.watermark) {
-                *older = before.run.len();
-            }
-            if before.has_fired {
-                before.run.clear();
-            }
+            (subject.has_fired[1], subject.watermark_at_reset) = (false, subject.watermark);
         }
-        let latch = &mut subject.latches[usize::from(reading.late)];
-        let had_fired = latch.has_fired;
+        let has_fired = &mut subject.has_fired[usize::from(reading.late)];
+        let had_fired = *has_fired;
         if t.kind == Kind::Geofence {
             let (area, position): (Vec<_>, _) =
                 (t.area.iter().copied().map(Point::unpack).collect(), Point::unpack(reading.value));
             let slack = if had_fired { margin } else { 0 };
-            latch.has_fired = match area[..] {
+            *has_fired = match area[..] {
                 [center] => !exceeds(chord(center, position), radius + slack),
                 _ => distance_outside(&area, position).is_none_or(|distance| !exceeds(distance, slack)),
             };
             let kind = if had_fired { FiringKind::Cleared } else { FiringKind::Triggered };
-            return (latch.has_fired != had_fired).then_some(Firing { kind, ..reading });
+            return (*has_fired != had_fired).then_some(Firing { kind, ..reading });
         }
         let Verdict { is_beyond, is_back } = compare(t, &reading);
-        let previous = oldest_first(&latch.run);
-        if !is_beyond || latch.run.last().is_some_and(|previous| !is_within_gap(*previous)) {
-            latch.run.clear();
+        if t.kind == Kind::Sustained {
+            let kind = subject.timeline.receive(t, Sample { time, is_beyond, is_back }, has_timestamp)?;
+            return Some(Firing { kind, ..reading });
         }
-        if is_beyond && !(has_timestamp && latch.run.last() == Some(&time)) {
-            latch.run.push(time);
-        }
-        let mut run = oldest_first(&latch.run);
-        if reading.late && t.kind == Kind::Sustained {
-            let Subject { latches: [live, _], outage, watermark_at_reset: end, .. } = &mut *subject;
-            outage.receive(t, live, *end, (time, is_back), &previous, &mut run);
-        }
-        let is_complete = is_beyond
-            && (t.kind == Kind::Threshold
-                || (t.minReadings != 0 && run.len() >= t.minReadings as usize)
-                || (t.duration != 0 && run[run.len() - 1] - run[0] >= t.duration * 1_000));
-        subject.latches[usize::from(reading.late)].has_fired = is_complete || (had_fired && !is_back);
-        (is_complete && !had_fired).then_some(reading)
+        *has_fired = is_beyond || (had_fired && !is_back);
+        (is_beyond && !had_fired).then_some(reading)
     }
 
     fn exposure(&self, query: &Query) -> [u64; 3] {
@@ -358,6 +362,9 @@ impl Model {
         if !self.has_space() {
             self.s.dropped += 1;
             return;
+        }
+        if firing.kind == FiringKind::Undecided {
+            return self.push(firing);
         }
         self.s.firings += 1;
         self.push(Firing { number: self.s.firings, ..firing });

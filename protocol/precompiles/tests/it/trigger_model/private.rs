@@ -32,7 +32,7 @@ fn history(seed: u64, ids: Ids) -> (Setup, Vec<Operation>) {
 fn expected(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outcome>> {
     let mut outcomes = model::run(ids, setup, operations)?;
     for (outcome, trigger) in outcomes.iter_mut().zip(&setup.triggers).filter(|(_, it)| !it.thing.is_zero()) {
-        for firing in outcome.calls.iter_mut().map(|call| &mut call.firing).filter(|it| it.number != 0) {
+        for firing in outcome.calls.iter_mut().map(|call| &mut call.firing).filter(|it| super::has_reading(it)) {
             if trigger.kind != Kind::Exposure {
                 (firing.value, firing.exponent) = (I256::ZERO, 0);
             }
@@ -60,7 +60,11 @@ fn readings(message: &Message) -> Option<Readings> {
     Some(Readings {
         observations: message.accepted_readings()?.into_iter().map(observation).collect(),
         time_ms: message.time_ms,
-        signed: (message.trust == TrustLevel::Device).then_some(SignedId { sequence: 0, time_ms: message.time_ms }),
+        signed: (message.trust == TrustLevel::Device).then_some(SignedId {
+            sequence: 0,
+            time_ms: message.time_ms,
+            mapping: B256::ZERO,
+        }),
         ..Readings::default()
     })
 }

@@ -1,77 +1,65 @@
-//! The part of the model that joins late and live runs.
-use pervade_contracts::IThings::Trigger;
+//! The part of the model that evaluates `Sustained` triggers. Unlike the precompile, it keeps every reading.
+use pervade_contracts::IThings::{FiringKind, Trigger};
 
-/// The live or the late state.
-#[derive(Default, Clone)]
-pub struct Latch {
-    pub has_fired: bool,
-    /// The times of the readings in the current run, without duplicates.
-    pub run: Vec<u64>,
+#[derive(Clone, Copy)]
+pub struct Sample {
+    pub time: u64,
+    pub is_beyond: bool,
+    pub is_back: bool,
 }
 
-/// What a `Sustained` trigger knows about the time between two live readings.
-#[derive(Default, Clone)]
-pub struct Outage {
-    pub start: u64,
-    pub before: Latch,
-    pub after: Vec<u64>,
-    /// The number of readings in the live run that precede `after`.
-    pub older: usize,
-    pub interruption: Option<u64>,
+#[derive(Default)]
+pub struct Timeline {
+    /// The readings, oldest first.
+    samples: Vec<Sample>,
+    /// The first and the last time of each span, oldest first.
+    spans: Vec<[u64; 2]>,
+    /// The time of the late reading that was placed last.
+    backlog: u64,
+    /// Whether the previous reading was beyond the limit, if it was undecided.
+    undecided: Option<bool>,
 }
 
-pub fn oldest_first(run: &[u64]) -> Vec<u64> {
-    if run.first() > run.last() { run.iter().rev().copied().collect() } else { run.to_vec() }
-}
-
-impl Outage {
-    /// Extends `run`, which a late reading has made of `previous`, with the live readings next to it.
-    pub fn receive(
-        &mut self,
-        t: &Trigger,
-        live: &mut Latch,
-        end: u64,
-        (time, is_back): (u64, bool),
-        previous: &[u64],
-        run: &mut Vec<u64>,
-    ) {
-        let meet = |early: &[u64], late: &[u64]| {
-            early
-                .last()
-                .zip(late.first())
-                .is_some_and(|(a, b)| a < b && (t.interval == 0 || b - a <= t.interval * 1_000))
+impl Timeline {
+    fn excursions(&self, t: &Trigger) -> usize {
+        let continues = |a: &Sample, b: &Sample| {
+            a.is_beyond == b.is_beyond && (t.interval == 0 || b.time - a.time <= t.interval * 1_000)
         };
-        let is_ongoing = live.run.first().is_some_and(|first| *first <= end);
-        if is_ongoing {
-            self.after = live.run[self.older.min(live.run.len() - 1)..].to_vec();
-            self.after[0] = end;
-        }
-        if time <= self.start || time >= end {
-            return;
-        }
-        let mut older = None;
-        if run.is_empty() {
-            self.interruption = Some(time);
-            if is_ongoing && live.run[0] < time {
-                older = Some(if meet(previous, &self.after) && previous[0] > time {
-                    previous.to_vec()
-                } else {
-                    Vec::new()
-                });
+        let is_sustained = |run: &[Sample]| {
+            run[0].is_beyond
+                && ((t.minReadings != 0 && run.len() >= t.minReadings as usize)
+                    || (t.duration != 0 && run[run.len() - 1].time - run[0].time >= t.duration * 1_000))
+        };
+        self.samples.split(|it| it.is_back).filter(|part| part.chunk_by(continues).any(is_sustained)).count()
+    }
+
+    pub fn receive(&mut self, t: &Trigger, new: Sample, has_timestamp: bool) -> Option<FiringKind> {
+        let (time, before, undecided) = (new.time, self.excursions(t), self.undecided.take());
+        let place = self.samples.partition_point(|it| it.time <= time);
+        let twin = self.samples[..place].last().filter(|it| it.time == time);
+        if let Some(&[first, last]) = self.spans.iter().find(|span| (span[0]..span[1]).contains(&time)) {
+            if new.is_beyond || self.samples.iter().any(|it| it.is_beyond && (first..=last).contains(&it.time)) {
+                self.undecided = Some(new.is_beyond);
+                return (self.undecided != undecided).then_some(FiringKind::Undecided);
             }
-            if is_back && self.before.has_fired {
-                (live.has_fired, self.before.has_fired) = (false, false);
-            }
+        } else if has_timestamp && new.is_beyond && twin.is_some_and(|it| it.is_beyond) {
+            return None;
+        } else {
+            self.spans.extend(twin.is_none().then_some([time; 2]));
+            self.spans.sort_unstable();
+            self.backlog = if place < self.samples.len() { time } else { self.backlog };
         }
-        if self.interruption.is_none_or(|other| other > time) && meet(&self.before.run, run) {
-            *run = [self.before.run.as_slice(), run.as_slice()].concat();
+        self.samples.insert(place, new);
+        if self.spans.len() > 8 {
+            let spans = &self.spans;
+            let weight = |gap: &usize| {
+                let (from, to) = (spans[*gap][1], spans[gap + 1][0]);
+                (to - from) as f64 / (to.max(time) - from.min(time)) as f64
+            };
+            let open = (0..8_usize).filter(|gap| !(spans[*gap][0]..=spans[gap + 1][1]).contains(&self.backlog));
+            let gap = open.min_by(|a, b| weight(a).total_cmp(&weight(b))).unwrap();
+            self.spans[gap][1] = self.spans.remove(gap + 1)[1];
         }
-        if self.interruption.is_none_or(|other| other < time) && meet(run, &self.after) {
-            older = Some(run.clone());
-            run.extend(&self.after);
-        }
-        if let Some(older) = older.filter(|_| is_ongoing) {
-            (self.older, live.run) = (older.len(), [older, self.after.clone()].concat());
-        }
+        (self.excursions(t) > before).then_some(FiringKind::Triggered)
     }
 }

@@ -31,7 +31,7 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
             |kind| Firing { kind, number: 0, dropped: 0, thing, subject, value, exponent: 0, timeMs: 5, late: true };
         reportFiringsCall { triggerId: id, from, to: from + 1, firings: kinds.iter().copied().map(firing).collect() }
     };
-    let all = [FiringKind::Triggered, FiringKind::Skipped, FiringKind::Cleared];
+    let all = [FiringKind::Triggered, FiringKind::Skipped, FiringKind::Cleared, FiringKind::Undecided];
     chain.send(OWNER, report(id, 0, &all)).gives("NotAuthorized");
     chain.send(OTHER, report(id, 0, &[FiringKind::Ended])).gives("InvalidFiring");
     chain.send(OTHER, report(id, 0, &[FiringKind::Triggered; 65])).gives("Limit.BatchItems");

@@ -1,6 +1,6 @@
 //! The rules of each kind of trigger, as pure state machines.
 //!
-//! Each state fits in one or two storage words, and zero is the initial state. Times in milliseconds take 50 bits,
+//! Each state fits in a few storage words, and zero is the initial state. Times in milliseconds take 50 bits,
 //! which covers every block time that the timer wheel does.
 mod area;
 mod exposure;
@@ -14,10 +14,10 @@ mod track;
 pub(super) use area::Area;
 pub(super) use exposure::{Bitmap, Period};
 pub(super) use limit::Side;
-pub(super) use pair::{Colocation, Encounter};
+pub(super) use pair::{Colocation, Encounter, Waypoint};
 pub(super) use schedule::Schedule;
 pub(super) use silence::{Monitor, TimerCheck};
-pub(super) use sustained::{Backlog, LiveRun};
+pub(super) use sustained::{SPANS_MAX, Timeline};
 pub(super) use track::Track;
 
 use super::to_ms;
@@ -37,13 +37,16 @@ pub(crate) struct Reading {
     pub(super) time_ms: u64,
     /// Whether the time comes from the payload instead of the message.
     pub(super) has_own_time: bool,
+    /// The time of the property's latest value before this reading, or zero. It is `None` unless the thing's latest
+    /// values will remember this reading's time or a later one.
+    pub(super) latest_ms: Option<u64>,
 }
 
 impl Reading {
     /// Returns the reading without a value that stands for a whole message.
     pub(super) const fn of_message(subject: B256, time_ms: u64) -> Self {
         let (property, kind, value) = (B256::ZERO, ValueKind::Number, I256::ZERO);
-        Self { subject, property, kind, value, exponent: 0, time_ms, has_own_time: false }
+        Self { subject, property, kind, value, exponent: 0, time_ms, has_own_time: false, latest_ms: None }
     }
 }
 
@@ -57,6 +60,7 @@ impl From<&Observation> for Reading {
             exponent: observation.exponent,
             time_ms: observation.time_ms,
             has_own_time: observation.time_source == TimeSource::Payload,
+            latest_ms: None,
         }
     }
 }

@@ -14,6 +14,11 @@ const TIME_MS: Field = Field::new(1, 50);
 const LATITUDE: Field = Field::new(51, 32);
 const LONGITUDE: Field = Field::new(83, 32);
 const IS_UNUSED: Field = Field::new(51, 1);
+// A waypoint has these in place of the second half.
+const NUMBER: Field = Field::new(127, 63);
+const ODOMETER_MM: Field = Field::new(190, 64);
+/// What each move adds to an odometer besides its length, because chords are rounded down.
+const ROUNDING_MM: u64 = 2;
 
 /// Returns the values of the reporting thing and of its partner.
 fn own_and_partner<T>([first, second]: &mut [T; 2], is_other_thing: bool) -> (&mut T, &mut T) {
@@ -26,9 +31,9 @@ fn join([first, second]: [U256; 2]) -> U256 {
 
 /// A position with its time in Unix milliseconds.
 #[derive(Debug, Clone, Copy)]
-struct Fix {
-    position: Position,
-    time_ms: u64,
+pub(crate) struct Fix {
+    pub(crate) position: Position,
+    pub(crate) time_ms: u64,
 }
 
 impl Fix {
@@ -48,6 +53,55 @@ impl Fix {
     }
 }
 
+/// A position in the trail of `otherThing`, or an instance's position with the place in the trail that it has reached.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Waypoint {
+    pub(crate) fix: Option<Fix>,
+    /// The number of positions of `otherThing` so far.
+    pub(crate) number: u64,
+    /// At least the length of the path through those positions, modulo 2^64.
+    odometer_mm: u64,
+    has_fired: bool,
+}
+
+impl Waypoint {
+    pub(crate) fn from_word(word: U256) -> Self {
+        let (number, odometer_mm) = (NUMBER.get_u64(word), ODOMETER_MM.get_u64(word));
+        Self { fix: Fix::from_half(word), number, odometer_mm, has_fired: HAS_FIRED.is_set(word) }
+    }
+
+    pub(crate) fn word(self) -> U256 {
+        self.pair().word() | pack([(NUMBER, self.number), (ODOMETER_MM, self.odometer_mm)])
+    }
+
+    /// Returns the next waypoint of the trail, or `None` if the position is older than this one.
+    pub(crate) fn next(self, position: Position, time_ms: u64) -> Option<Self> {
+        let from = self.fix.filter(|fix| fix.position != position);
+        let moved_mm = from.map_or(0, |fix| fix.position.chord_mm(position).saturating_add(ROUNDING_MM));
+        self.fix.is_none_or(|fix| fix.time_ms <= time_ms).then_some(Self {
+            fix: Some(Fix { position, time_ms }),
+            number: self.number.saturating_add(1),
+            odometer_mm: self.odometer_mm.wrapping_add(moved_mm),
+            ..self
+        })
+    }
+
+    /// Returns whether `otherThing` has moved far enough on its way to `newest` to have fired or armed this instance.
+    pub(crate) fn is_within_reach(self, config: &Trigger, newest: Self) -> bool {
+        let Some((own, other)) = self.fix.zip(newest.fix) else { return false };
+        let (apart, moved) = (own.position.chord_mm(other.position), newest.odometer_mm.wrapping_sub(self.odometer_mm));
+        match self.has_fired {
+            true => Side::of_distance(config, apart.saturating_add(moved)) == Side::Back,
+            false => Side::of_distance(config, apart.saturating_sub(moved)) == Side::Beyond,
+        }
+    }
+
+    /// Returns the state of an instance's pair, without a position of `otherThing`.
+    pub(crate) fn pair(self) -> Colocation {
+        Colocation { fixes: [self.fix, None], has_fired: self.has_fired }
+    }
+}
+
 /// The latest positions of the two things of a `Colocated` trigger.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Colocation {
@@ -64,9 +118,13 @@ impl Colocation {
         HAS_FIRED.set_u64(join(self.fixes.map(|fix| fix.map_or(U256::ZERO, Fix::half))), self.has_fired.into())
     }
 
-    /// Returns the state with the position of `otherThing` that `shared` has.
-    pub(crate) fn with_other_thing_of(self, shared: Self) -> Self {
-        Self { fixes: [self.fixes[0], shared.fixes[1]], ..self }
+    pub(crate) fn with_other_thing_at(self, newest: Waypoint) -> Self {
+        Self { fixes: [self.fixes[0], newest.fix], ..self }
+    }
+
+    /// Returns the state of an instance that has followed the trail up to `newest`.
+    pub(crate) fn waypoint(self, newest: Waypoint) -> Waypoint {
+        Waypoint { fix: self.fixes[0], has_fired: self.has_fired, ..newest }
     }
 
     /// Evaluates a position of `thing` or of `otherThing`, and returns whether the trigger fires.

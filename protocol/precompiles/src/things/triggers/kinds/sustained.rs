@@ -1,39 +1,38 @@
-//! The state of `Sustained` triggers, which joins the runs of a backlog to the live runs on both sides of the outage.
+//! The state of `Sustained` triggers: a summary of a subject's readings in the order of their times.
+//!
+//! ```text
+//! [ older readings ] [ ]      outage      [ ] [ ] [ ]      spans, with no reading in the gaps between them
+//!         ^ undecided           ^ exact                ^ exact
+//! ```
+//!
+//! A reading fires if it adds to the number of sustained excursions. The summary gives that number exactly for a
+//! reading in a gap. To bound the state, each new span closes one gap.
 use super::{Reading, Side, is_within_gap};
 use crate::{
     slots::Field,
     things::{
-        IThings::Trigger,
+        IThings::{FiringKind, Trigger},
         triggers::{pack, to_ms},
     },
 };
 use alloy_primitives::U256;
 
-// All three words share one layout.
+/// The number of spans per subject. Each takes one storage word.
+pub(crate) const SPANS_MAX: usize = 8;
+
 const TIMES_MS: [Field; 4] = [Field::new(0, 50), Field::new(50, 50), Field::new(100, 50), Field::new(150, 50)];
 const COUNTS: [Field; 2] = [Field::new(200, 16), Field::new(216, 16)];
-const FLAGS: [Field; 2] = [Field::new(232, 1), Field::new(233, 1)];
-
-fn decode(word: U256) -> ([u64; 4], [u16; 2], [bool; 2]) {
-    let counts = COUNTS.map(|field| field.get(word).saturating_to());
-    (TIMES_MS.map(|field| field.get_u64(word)), counts, FLAGS.map(|field| field.is_set(word)))
-}
-
-fn encode(times_ms: [u64; 4], counts: [u16; 2], flags: [bool; 2]) -> U256 {
-    pack([
-        (TIMES_MS[0], times_ms[0]),
-        (TIMES_MS[1], times_ms[1]),
-        (TIMES_MS[2], times_ms[2]),
-        (TIMES_MS[3], times_ms[3]),
-        (COUNTS[0], counts[0].into()),
-        (COUNTS[1], counts[1].into()),
-        (FLAGS[0], flags[0].into()),
-        (FLAGS[1], flags[1].into()),
-    ])
-}
+const IS_SUSTAINED: [Field; 2] = [Field::new(232, 1), Field::new(233, 1)];
+const IS_ONE_RUN: Field = Field::new(234, 1);
+const HAS_BEYOND: Field = Field::new(235, 1);
+const HAS_BACK: Field = Field::new(236, 1);
+const IS_BACKLOG: Field = Field::new(237, 1);
+const IS_IN_USE: Field = Field::new(238, 1);
+/// [`Timeline::undecided`], in the first word.
+const UNDECIDED: Field = Field::new(239, 2);
 
 /// Consecutive readings beyond the limit. An empty run has the time of the reading that was not beyond it.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 struct Run {
     count: u16,
     first_ms: u64,
@@ -41,240 +40,308 @@ struct Run {
 }
 
 impl Run {
-    const fn new(count: u16, first_ms: u64, last_ms: u64) -> Self {
-        Self { count, first_ms, last_ms }
-    }
-
-    fn next(self, config: &Trigger, reading: &Reading, side: Side) -> Self {
-        let time_ms = reading.time_ms;
-        if side != Side::Beyond || self.count == 0 || !is_within_gap(self.last_ms, time_ms, config.interval) {
-            return Self::new((side == Side::Beyond).into(), time_ms, time_ms);
-        }
-        let is_duplicate = reading.has_own_time && time_ms == self.last_ms;
-        Self::new(self.count.saturating_add((!is_duplicate).into()), self.first_ms, time_ms)
-    }
-
-    fn in_time_order(self) -> Self {
-        Self::new(self.count, self.first_ms.min(self.last_ms), self.first_ms.max(self.last_ms))
-    }
-
-    /// Returns both runs as one, unless one is empty, they overlap or they are too far apart.
+    /// Returns both runs as one, unless one is empty or they are too far apart.
     fn join(self, later: Self, config: &Trigger) -> Option<Self> {
-        let is_close = self.last_ms < later.first_ms && is_within_gap(self.last_ms, later.first_ms, config.interval);
-        (self.count > 0 && later.count > 0 && is_close).then_some(Self::new(
-            self.count.saturating_add(later.count),
-            self.first_ms,
-            later.last_ms,
-        ))
+        let joined = Self { count: self.count.saturating_add(later.count), last_ms: later.last_ms, ..self };
+        (self.count > 0 && later.count > 0 && is_within_gap(self.last_ms, later.first_ms, config.interval))
+            .then_some(joined)
     }
 
-    /// Updates `has_fired` for a reading that has resulted in this run, and returns whether the reading fires.
-    fn fires(self, config: &Trigger, side: Side, has_fired: &mut bool) -> bool {
-        let is_complete = (config.minReadings != 0 && u32::from(self.count) >= config.minReadings)
-            || (config.duration != 0 && self.first_ms.abs_diff(self.last_ms) >= to_ms(config.duration));
-        let fires = is_complete && !*has_fired;
-        *has_fired = fires || (*has_fired && side != Side::Back);
-        fires
+    fn is_sustained(self, config: &Trigger) -> bool {
+        (config.minReadings != 0 && u32::from(self.count) >= config.minReadings)
+            || (config.duration != 0 && self.first_ms.abs_diff(self.last_ms) >= to_ms(config.duration))
     }
 }
 
-/// The live state of one subject.
+/// Consecutive readings, reduced to what earlier and later readings can continue.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct LiveRun {
-    /// The current run, which ends at the watermark.
-    run: Run,
-    has_fired: bool,
-    /// The run at the previous watermark, which a backlog may continue.
-    before: Run,
-    /// Whether the trigger had fired at the previous watermark.
-    had_fired: bool,
+struct Span {
+    /// The run that starts with the first reading.
+    head: Run,
+    /// The run that ends with the last reading.
+    tail: Run,
+    /// Whether a sustained run precedes all readings that are back.
+    starts_sustained: bool,
+    /// Whether a sustained run follows all readings that are back.
+    ends_sustained: bool,
+    is_one_run: bool,
+    has_beyond: bool,
+    has_back: bool,
+    /// Whether the span has the late reading that was placed last. The rest of its backlog is expected next to it.
+    is_backlog: bool,
 }
 
-impl LiveRun {
-    pub(crate) fn from_word(word: U256) -> Self {
-        let (times, counts, [has_fired, had_fired]) = decode(word);
-        let (run, before) = (Run::new(counts[0], times[0], times[1]), Run::new(counts[1], times[2], times[3]));
-        Self { run, has_fired, before, had_fired }
-    }
-
-    pub(crate) fn word(self) -> U256 {
-        let Self { run, has_fired, before, had_fired } = self;
-        let times = [run.first_ms, run.last_ms, before.first_ms, before.last_ms];
-        encode(times, [run.count, before.count], [has_fired, had_fired])
-    }
-
-    /// Returns whether the trigger has fired and is not armed again yet.
-    pub(crate) fn has_fired(self) -> bool {
-        self.has_fired
-    }
-
-    /// Returns whether a reading is older than the watermark.
-    pub(crate) fn is_late(self, reading: &Reading) -> bool {
-        reading.time_ms < self.run.last_ms
-    }
-
-    /// Evaluates a live reading, and returns whether it fires.
-    pub(crate) fn step(&mut self, config: &Trigger, reading: &Reading, side: Side) -> bool {
-        if reading.time_ms > self.run.last_ms {
-            (self.before, self.had_fired) = (self.run, self.has_fired);
-        }
-        self.run = self.run.next(config, reading, side);
-        self.run.fires(config, side, &mut self.has_fired)
-    }
-}
-
-/// The late state of one subject.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Backlog {
-    /// The current run of late readings, in the order of their arrival.
-    run: Run,
-    has_fired: bool,
-    /// The live run that ends where the outage starts. It is empty if it had fired.
-    before: Run,
-    /// The live run that starts where the outage ends.
-    after: Run,
-    /// How many readings of the current live run are older than `after`.
-    older: u16,
-    /// The time of the last received reading of the outage that was not beyond the limit, or zero.
-    break_ms: u64,
-    /// Whether the trigger had fired before the outage, and no reading of the outage has been back.
-    had_fired: bool,
-}
-
-impl Backlog {
-    pub(crate) fn from_words([own, edges]: [U256; 2]) -> Self {
-        let ([first_ms, last_ms, break_ms, _], [count, older], [has_fired, had_fired]) = decode(own);
-        let (times, counts, _) = decode(edges);
-        let (before, after) = (Run::new(counts[0], times[0], times[1]), Run::new(counts[1], times[2], times[3]));
-        Self { run: Run::new(count, first_ms, last_ms), has_fired, before, after, older, break_ms, had_fired }
-    }
-
-    pub(crate) fn words(self) -> [U256; 2] {
-        let Self { run, has_fired, before, after, older, break_ms, had_fired } = self;
-        let edges = [before.first_ms, before.last_ms, after.first_ms, after.last_ms];
-        [
-            encode([run.first_ms, run.last_ms, break_ms, 0], [run.count, older], [has_fired, had_fired]),
-            encode(edges, [before.count, after.count], [false; 2]),
-        ]
-    }
-
-    /// Starts a backlog whose outage lies between the last two watermarks.
-    fn new(LiveRun { run, before, had_fired, .. }: LiveRun) -> Self {
+impl Span {
+    fn of(config: &Trigger, time_ms: u64, side: Side, is_backlog: bool) -> Self {
+        let has_beyond = side == Side::Beyond;
+        let run = Run { count: has_beyond.into(), first_ms: time_ms, last_ms: time_ms };
         Self {
-            before: Run { count: if had_fired { 0 } else { before.count }, ..before },
-            after: Run::new(0, run.last_ms, run.last_ms),
-            older: if run.first_ms < run.last_ms { before.count } else { 0 },
-            had_fired,
-            ..Self::default()
+            head: run,
+            tail: run,
+            starts_sustained: run.is_sustained(config),
+            ends_sustained: run.is_sustained(config),
+            is_one_run: has_beyond,
+            has_beyond,
+            has_back: side == Side::Back,
+            is_backlog,
         }
     }
 
-    /// Evaluates a late reading, corrects the live state with it, and returns whether it fires.
-    pub(crate) fn step(&mut self, live: &mut LiveRun, config: &Trigger, reading: &Reading, side: Side) -> bool {
-        let time_ms = reading.time_ms;
-        if time_ms > self.after.first_ms {
-            *self = Self::new(*live);
+    fn from_word(word: U256) -> Option<Self> {
+        let times = TIMES_MS.map(|field| field.get_u64(word));
+        IS_IN_USE.is_set(word).then(|| Self {
+            head: Run { count: COUNTS[0].get(word).saturating_to(), first_ms: times[0], last_ms: times[1] },
+            tail: Run { count: COUNTS[1].get(word).saturating_to(), first_ms: times[2], last_ms: times[3] },
+            starts_sustained: IS_SUSTAINED[0].is_set(word),
+            ends_sustained: IS_SUSTAINED[1].is_set(word),
+            is_one_run: IS_ONE_RUN.is_set(word),
+            has_beyond: HAS_BEYOND.is_set(word),
+            has_back: HAS_BACK.is_set(word),
+            is_backlog: IS_BACKLOG.is_set(word),
+        })
+    }
+
+    fn word(self) -> U256 {
+        pack([
+            (TIMES_MS[0], self.head.first_ms),
+            (TIMES_MS[1], self.head.last_ms),
+            (TIMES_MS[2], self.tail.first_ms),
+            (TIMES_MS[3], self.tail.last_ms),
+            (COUNTS[0], self.head.count.into()),
+            (COUNTS[1], self.tail.count.into()),
+            (IS_SUSTAINED[0], self.starts_sustained.into()),
+            (IS_SUSTAINED[1], self.ends_sustained.into()),
+            (IS_ONE_RUN, self.is_one_run.into()),
+            (HAS_BEYOND, self.has_beyond.into()),
+            (HAS_BACK, self.has_back.into()),
+            (IS_BACKLOG, self.is_backlog.into()),
+            (IS_IN_USE, 1),
+        ])
+    }
+
+    /// Returns whether the excursion in which two neighbors meet is sustained.
+    fn meets_sustained(self, later: Self, config: &Trigger) -> bool {
+        let bridge = self.tail.join(later.head, config);
+        self.ends_sustained || later.starts_sustained || bridge.is_some_and(|run| run.is_sustained(config))
+    }
+
+    fn join(self, later: Self, config: &Trigger) -> Self {
+        let (bridge, middle) = (self.tail.join(later.head, config), self.meets_sustained(later, config));
+        Self {
+            head: bridge.filter(|_| self.is_one_run).unwrap_or(self.head),
+            tail: bridge.filter(|_| later.is_one_run).unwrap_or(later.tail),
+            starts_sustained: if self.has_back { self.starts_sustained } else { middle },
+            ends_sustained: if later.has_back { later.ends_sustained } else { middle },
+            is_one_run: self.is_one_run && later.is_one_run && bridge.is_some(),
+            has_beyond: self.has_beyond || later.has_beyond,
+            has_back: self.has_back || later.has_back,
+            is_backlog: self.is_backlog || later.is_backlog,
         }
-        let end_ms = self.after.first_ms;
-        let is_ongoing = live.run.count > 0 && live.run.first_ms <= end_ms;
-        if is_ongoing {
-            self.after = Run::new(live.run.count.saturating_sub(self.older).max(1), end_ms, live.run.last_ms);
+    }
+}
+
+/// The state of one subject.
+#[derive(Debug, Clone)]
+pub(crate) struct Timeline {
+    /// The spans, oldest first. No two have a time in common.
+    spans: Vec<Span>,
+    /// Zero unless the previous reading was undecided. It is then 2 if that was beyond the limit, and otherwise 1.
+    undecided: u64,
+}
+
+impl Timeline {
+    pub(crate) fn from_words(words: [U256; SPANS_MAX]) -> Self {
+        let mut spans = Vec::from_iter(words.into_iter().filter_map(Span::from_word));
+        spans.sort_by_key(|span| span.head.first_ms);
+        Self { spans, undecided: UNDECIDED.get_u64(words[0]) }
+    }
+
+    /// Returns the words that replace `stored`. An unchanged span keeps its place, so a live reading changes two.
+    pub(crate) fn words(&self, stored: [U256; SPANS_MAX]) -> [U256; SPANS_MAX] {
+        let stored = stored.map(|word| UNDECIDED.set_u64(word, 0));
+        let current = Vec::from_iter(self.spans.iter().map(|span| span.word()));
+        let mut new = current.iter().copied().filter(|word| !stored.contains(word));
+        let mut words = stored.map(|word| if current.contains(&word) { word } else { new.next().unwrap_or_default() });
+        words[0] = UNDECIDED.set_u64(words[0], self.undecided);
+        words
+    }
+
+    /// Returns whether the newest reading is part of a sustained excursion.
+    pub(crate) fn is_raised(&self, config: &Trigger) -> bool {
+        self.spans.iter().copied().reduce(|all, span| all.join(span, config)).is_some_and(|all| all.ends_sustained)
+    }
+
+    /// Returns whether a reading is older than the newest one.
+    pub(crate) fn is_late(&self, reading: &Reading) -> bool {
+        self.spans.last().is_some_and(|span| reading.time_ms < span.tail.last_ms)
+    }
+
+    /// Counts the sustained excursions, except those that start and end within one span.
+    fn excursions(&self, config: &Trigger) -> usize {
+        let (mut all, mut ended) = (Span::of(config, 0, Side::Back, false), 0_usize);
+        for span in &self.spans {
+            ended = ended.saturating_add((span.has_back && all.meets_sustained(*span, config)).into());
+            all = all.join(*span, config);
         }
-        let previous = self.run.in_time_order();
-        self.run = self.run.next(config, reading, side);
-        let (mut run, mut corrected) = (self.run.in_time_order(), None);
-        let is_in_outage = self.before.last_ms < time_ms && time_ms < end_ms;
-        if is_in_outage && side == Side::Beyond {
-            if self.break_ms == 0 || self.break_ms > time_ms {
-                run = self.before.join(run, config).unwrap_or(run);
+        ended.saturating_add(all.ends_sustained.into())
+    }
+
+    /// Evaluates a reading that lies on `side` of the limit, and returns the kind of call that it causes.
+    pub(crate) fn step(&mut self, config: &Trigger, reading: &Reading, side: Side) -> Option<FiringKind> {
+        let (time_ms, is_beyond, is_late) = (reading.time_ms, side == Side::Beyond, self.is_late(reading));
+        let (before, undecided) = (self.excursions(config), std::mem::take(&mut self.undecided));
+        let place = self.spans.partition_point(|span| span.head.first_ms <= time_ms);
+        match place.checked_sub(1).and_then(|index| self.spans.get_mut(index)) {
+            Some(span) if time_ms < span.tail.last_ms && (is_beyond || span.has_beyond) => {
+                self.undecided = if is_beyond { 2 } else { 1 };
+                return (self.undecided != undecided).then_some(FiringKind::Undecided);
             }
-            corrected = run.join(self.after, config).filter(|_| self.break_ms < time_ms);
-            run = corrected.unwrap_or(run);
-        } else if is_in_outage {
-            self.break_ms = time_ms;
-            let rest = previous.join(self.after, config).filter(|rest| rest.first_ms > time_ms);
-            corrected = (live.run.first_ms < time_ms).then_some(rest.unwrap_or(self.after));
-            if side == Side::Back && std::mem::take(&mut self.had_fired) {
-                live.has_fired = false;
+            // The order of readings does not matter if none of them is beyond the limit.
+            Some(span) if time_ms < span.tail.last_ms => span.has_back |= side == Side::Back,
+            // This is a duplicate.
+            Some(span) if time_ms == span.tail.last_ms && reading.has_own_time && is_beyond && span.tail.count > 0 => {}
+            _ => {
+                self.spans.iter_mut().for_each(|span| span.is_backlog &= !is_late);
+                self.spans.insert(place, Span::of(config, time_ms, side, is_late));
             }
         }
-        if let Some(corrected) = corrected.filter(|_| is_ongoing) {
-            (live.run, self.older) = (corrected, corrected.count.saturating_sub(self.after.count));
+        let fires = self.excursions(config) > before;
+        self.close_gap(config, time_ms);
+        fires.then_some(FiringKind::Triggered)
+    }
+
+    /// Joins two spans that share a time. If there are too many spans, it instead closes the gap that is shortest in
+    /// relation to its distance from `time_ms`. An outage therefore stays open for several times its length.
+    fn close_gap(&mut self, config: &Trigger, time_ms: u64) {
+        let neighbors = self.spans.iter().zip(self.spans.iter().skip(1)).enumerate();
+        let candidates = neighbors.filter_map(|(index, (earlier, later))| {
+            let (from, to) = (earlier.tail.last_ms, later.head.first_ms);
+            let distance = from.abs_diff(time_ms).max(to.abs_diff(time_ms));
+            let weight = (u128::from(to.abs_diff(from)) << u64::BITS).checked_div(distance.into()).unwrap_or_default();
+            let may_close = from == to || (self.spans.len() > SPANS_MAX && !earlier.is_backlog && !later.is_backlog);
+            may_close.then_some((weight, index))
+        });
+        if let Some((_, index)) = candidates.min() {
+            let joined = self.spans.remove(index).join(self.spans.remove(index), config);
+            self.spans.insert(index, joined);
         }
-        run.fires(config, side, &mut self.has_fired)
     }
 }
 
 #[cfg(test)]
-#[allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, reason = "the histories have six readings")]
+#[allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, reason = "the histories are short")]
 mod tests {
     use super::*;
     use crate::things::IThings::TriggerKind;
+    use FiringKind::{Triggered, Undecided};
+    use Side::{Back, Beyond, Margin};
     use alloy_primitives::B256;
-    use std::collections::BTreeSet;
+    use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
+
+    /// A second and the side of its reading.
+    type Sample = (u64, Side);
 
     fn config(readings: u32, duration: u64, interval: u64) -> Trigger {
         Trigger { minReadings: readings, duration, interval, ..Trigger::new(TriggerKind::Sustained, [1; 4], 1, 0) }
     }
 
-    /// Sends readings that are a second apart in the given order, and returns the excursions that fire.
-    fn fired(config: &Trigger, sides: &[Side], order: &[usize]) -> BTreeSet<usize> {
-        let mut words = (U256::ZERO, [U256::ZERO; 2]);
-        let firings = order.iter().copied().filter(|&index| {
-            let reading = Reading::of_message(B256::ZERO, to_ms(index as u64 + 1));
-            let mut live = LiveRun::from_word(words.0);
-            let fires = if live.is_late(&reading) {
-                let mut backlog = Backlog::from_words(words.1);
-                let fires = backlog.step(&mut live, config, &reading, sides[index]);
-                words.1 = backlog.words();
-                fires
-            } else {
-                live.step(config, &reading, sides[index])
-            };
-            words.0 = live.word();
-            fires
-        });
-        firings.map(|index| sides[..index].iter().filter(|side| **side == Side::Back).count()).collect()
+    fn calls(config: &Trigger, samples: &[Sample]) -> Vec<Option<FiringKind>> {
+        let mut words = [U256::ZERO; SPANS_MAX];
+        Vec::from_iter(samples.iter().map(|(second, side)| {
+            let mut timeline = Timeline::from_words(words);
+            let kind = timeline.step(config, &Reading::of_message(B256::ZERO, to_ms(*second)), *side);
+            words = timeline.words(words);
+            kind
+        }))
     }
 
-    #[test]
-    fn backlog_fires_every_excursion_of_the_sorted_readings() {
-        let mut orders = vec![vec![0, 2, 1, 5, 4, 3]];
-        for (start, end) in (0..6).flat_map(|end| (0..end).map(move |start| (start, end))) {
-            orders.push((0..start).chain([end]).chain(start..end).chain(end + 1..6).collect());
-            orders.push((0..start).chain((start..=end).rev()).chain(end + 1..6).collect());
-        }
-        let configs = [(config(2, 0, 0), 2), (config(3, 0, 1), 3), (config(0, 2, 0), 3), (config(0, 3, 1), 4)];
-        for number in 0..729_usize {
-            let sides = [1, 3, 9, 27, 81, 243].map(|unit| [Side::Back, Side::Margin, Side::Beyond][number / unit % 3]);
-            let is_spike = sides.iter().filter(|side| **side == Side::Beyond).count() == 1;
-            for (config, length) in &configs {
-                let is_long = |part: &[Side]| part.split(|side| *side != Side::Beyond).any(|run| run.len() >= *length);
-                let excursions = sides.split(|side| *side == Side::Back).enumerate();
-                let expected: BTreeSet<_> = excursions.filter(|(_, part)| is_long(part)).map(|it| it.0).collect();
-                for order in &orders {
-                    let actual = fired(config, &sides, order);
-                    assert!(actual.is_superset(&expected), "missed: {sides:?} {order:?} {config:?}");
-                    if is_spike || config.interval == 1 {
-                        assert_eq!(actual, expected, "{sides:?} {order:?} {config:?}");
-                    }
-                }
+    /// Sorts the readings, and counts their sustained excursions. It knows nothing of spans.
+    fn oracle(config: &Trigger, samples: &[Sample]) -> usize {
+        let mut sorted = samples.to_vec();
+        sorted.sort_by_key(|it| it.0);
+        let is_long = |run: &[Sample]| {
+            (1..=run.len() as u32).contains(&config.minReadings)
+                || (1..=run[run.len() - 1].0 - run[0].0).contains(&config.duration)
+        };
+        let continues = |a: &Sample, b: &Sample| a.1 == b.1 && (config.interval == 0 || b.0 - a.0 <= config.interval);
+        let is_sustained = |part: &&[Sample]| part.chunk_by(continues).any(|run| run[0].1 == Beyond && is_long(run));
+        sorted.split(|it| it.1 == Back).filter(is_sustained).count()
+    }
+
+    /// Sends random readings for these seconds. Each must get the oracle's verdict, or be covered by a notice.
+    /// Returns the number of notices.
+    fn check(seed: u64, order: impl Fn(&mut StdRng) -> Vec<u64>) -> usize {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let (readings, duration) = [(1, 0), (2, 0), (4, 0), (0, 2), (0, 5), (3, 4)][random.random_range(0..6_usize)];
+        let config = config(readings, duration, random.random_range(0..3));
+        let sides = [Back, Margin, Beyond, Beyond, Beyond];
+        let samples = Vec::from_iter(order(random).into_iter().map(|it| (it, sides[random.random_range(0..5_usize)])));
+        let (mut timeline, mut decided) = (Timeline::from_words([U256::ZERO; SPANS_MAX]), Vec::new());
+        let (mut notices, mut noticed) = (0, None);
+        for (sample, kind) in samples.iter().zip(calls(&config, &samples)) {
+            assert_eq!(timeline.step(&config, &Reading::of_message(B256::ZERO, to_ms(sample.0)), sample.1), kind);
+            if kind == Some(Undecided) {
+                (notices, noticed) = (notices + 1, Some(sample.1 == Beyond));
+            } else if timeline.undecided == 0 || noticed != Some(sample.1 == Beyond) {
+                let before = oracle(&config, &decided);
+                decided.push(*sample);
+                assert_eq!(kind.is_some(), oracle(&config, &decided) > before, "seed {seed}: {decided:?}");
+                noticed = None;
             }
         }
+        notices
     }
 
     #[test]
-    fn live_readings_during_a_backlog_count_once() {
-        let firings = |readings| fired(&config(readings, 0, 0), &[Side::Beyond; 6], &[0, 3, 1, 4, 2, 5]).len();
-        assert_eq!([6, 7].map(firings), [1, 0]);
+    fn any_order_fires_like_the_sorted_readings_or_gives_a_notice() {
+        let order = |random: &mut StdRng| {
+            let spread = random.random_range(2..24_u64);
+            Vec::from_iter((0..30).map(|second| second + random.random_range(0..spread)))
+        };
+        let exact = (0..200).filter(|seed| check(*seed, order) == 0).count();
+        assert!((1..200).contains(&exact), "both outcomes must occur: {exact}");
+    }
+
+    #[test]
+    fn ordered_backlog_is_exact_although_live_readings_precede_and_interrupt_it() {
+        let order = |random: &mut StdRng| {
+            let (mut seconds, mut live, is_reversed) = (Vec::from_iter(0..10), 30.., random.random_ratio(1, 2));
+            seconds.extend(live.by_ref().take(random.random_range(1..30)));
+            for second in 10..30 {
+                seconds.push(if is_reversed { 39 - second } else { second });
+                seconds.extend(live.by_ref().take(random.random_range(0..3)));
+            }
+            seconds
+        };
+        (0..60).for_each(|seed| assert_eq!(check(seed, order), 0, "seed {seed}"));
+    }
+
+    #[test]
+    fn short_backlog_is_exact_in_any_order() {
+        let order = |random: &mut StdRng| {
+            let mut seconds = Vec::from_iter(0..20);
+            seconds[10..17].shuffle(random);
+            seconds
+        };
+        (0..200).for_each(|seed| assert_eq!(check(seed, order), 0, "seed {seed}"));
+    }
+
+    #[test]
+    fn one_span_too_many_closes_the_oldest_gap_and_its_readings_share_a_notice() {
+        for (spans, expected) in [(SPANS_MAX, [Some(Triggered), None]), (SPANS_MAX + 1, [Some(Undecided), None])] {
+            let live = (0..spans as u64).map(|number| (10 * number, Back));
+            let samples = Vec::from_iter(live.chain([(4, Beyond), (5, Beyond)]));
+            assert_eq!(calls(&config(1, 0, 0), &samples)[spans..], expected);
+        }
     }
 
     #[test]
     fn repeated_time_is_a_duplicate_only_if_it_comes_from_the_payload() {
         for has_own_time in [true, false] {
-            let mut live = LiveRun::from_word(U256::ZERO);
+            let mut timeline = Timeline::from_words([U256::ZERO; SPANS_MAX]);
             let reading = Reading { has_own_time, ..Reading::of_message(B256::ZERO, 5_000) };
-            assert_eq!([(); 2].map(|()| live.step(&config(2, 1, 0), &reading, Side::Beyond)), [false, !has_own_time]);
+            let fired = [(); 2].map(|()| timeline.step(&config(2, 1, 0), &reading, Beyond).is_some());
+            assert_eq!(fired, [false, !has_own_time]);
         }
     }
 }

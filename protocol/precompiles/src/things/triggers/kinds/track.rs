@@ -34,6 +34,11 @@ impl Track {
         self.has_fired
     }
 
+    /// Returns the live state with a watermark of at least `mark_ms`.
+    pub(crate) fn at_least(self, mark_ms: u64) -> Self {
+        Self { mark_ms: self.mark_ms.max(mark_ms), ..self }
+    }
+
     /// Returns the live state with its watermark at the reading's time, or `None` if the reading is late.
     pub(crate) fn for_live(self, reading: &Reading) -> Option<Self> {
         (reading.time_ms >= self.mark_ms).then_some(Self { mark_ms: reading.time_ms, ..self })

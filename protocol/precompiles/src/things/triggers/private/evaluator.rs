@@ -5,9 +5,11 @@ use crate::{
     things::{
         IThings::{Firing, FiringKind, TriggerKind},
         Result, TrustLevel,
+        entry::Thing,
+        grants::WATCH_BIT,
         triggers::{
             definition,
-            kinds::{Monitor, Reading, TimerCheck},
+            kinds::{Monitor, Reading, Side, TimerCheck},
             record::Trigger,
             step::{self, firing_of},
             timers::first_subject,
@@ -17,7 +19,9 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, B256, Bytes, I256, U256};
+use pervade_contracts::ISemantics::Observed;
 use pervade_readings::Readings;
+use pervade_semantics::ValueKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A valid message of a watched device, which is no replay.
@@ -74,22 +78,77 @@ impl Evaluator {
         self.timers.first().map(|(time, _)| *time)
     }
 
-    /// Evaluates a message. The caller has passed its block time to [`Self::expire`].
-    pub fn message(&mut self, frame: &Frame<'_>, message: PrivateMessage<'_>) -> Result<Vec<Firing>> {
+    /// Returns the readings of a message that the trigger evaluates.
+    fn matching(&self, message: PrivateMessage<'_>) -> Vec<Reading> {
         let (config, PrivateMessage { device, readings, .. }) = (&self.trigger.config, message);
+        if readings.is_remapped && config.mappingId != message.mapping {
+            return Vec::new();
+        }
         // The owner could commit a message without a signed time again, at any later time.
         let trust =
             if readings.signed.is_some() && !readings.uses_arrival { TrustLevel::Device } else { TrustLevel::Gateway };
         if !definition::accepts(config, trust, message.mapping, message.model) {
-            return Ok(Vec::new());
+            return Vec::new();
         }
         let mut all = match definition::matches_messages(config) {
             true => vec![Reading::of_message(device, readings.time_ms)],
             false => readings.observations.iter().map(Reading::from).collect(),
         };
         all.retain(|reading| definition::matches(config, reading));
-        let mut firings = Vec::new();
-        for reading in &all {
+        all
+    }
+
+    /// Returns the subjects whose state a message uses, each with whether the message *resets* that state, so that
+    /// earlier messages no longer decide if the trigger is armed.
+    pub fn subjects(&self, frame: &Frame<'_>, message: PrivateMessage<'_>) -> Result<BTreeMap<B256, bool>> {
+        let (trigger, mut slots, mut subjects) = (&self.trigger, Slots::default(), BTreeMap::<_, bool>::new());
+        let frame = &mut Frame::new(*frame.call(), &mut slots);
+        for reading in &self.matching(message) {
+            let resets = match trigger.config.kind {
+                TriggerKind::Threshold => step::side_of_value(frame, trigger, reading)? != Side::Margin,
+                TriggerKind::Geofence => step::side_of_position(frame, trigger, reading)? != Some(Side::Margin),
+                TriggerKind::Sustained => step::side_of_value(frame, trigger, reading)? == Side::Back,
+                TriggerKind::Silence => true,
+                TriggerKind::Published => continue,
+                _ => false,
+            };
+            *subjects.entry(reading.subject).or_default() |= resets;
+        }
+        Ok(subjects)
+    }
+
+    /// Evaluates a log if it is from `public`, the public thing or fleet of a pair. `model` is that of its mapping.
+    pub fn observed(
+        &mut self,
+        frame: &mut Frame<'_>,
+        public: B256,
+        log: &Observed,
+        model: B256,
+    ) -> Result<Vec<Firing>> {
+        let (trigger, thing) = (&self.trigger, Thing::at(frame, log.source)?);
+        let trust = TrustLevel::try_from(log.trustLevel as u8).unwrap_or(TrustLevel::None);
+        if (log.source != public && thing.fleet() != Some(public))
+            || !thing.allows(frame, trigger.owner, WATCH_BIT)?
+            || !definition::accepts(&trigger.config, trust, log.mappingId, model)
+        {
+            return Ok(Vec::new());
+        }
+        let (frame, mut firings) = (&mut Frame::new(*frame.call(), &mut self.slots), Vec::new());
+        for it in log.observations() {
+            let Some(&kind) = ValueKind::ALL.get(it.kind as usize) else { continue };
+            let (property, value, exponent) = (it.property, it.number, it.exponent);
+            let reading = Reading { property, kind, value, exponent, ..Reading::of_message(it.subject, it.timeMs) };
+            if definition::matches(&trigger.config, &reading) {
+                firings.extend(step::next(frame, trigger, log.source, &reading)?);
+            }
+        }
+        Ok(firings.into_iter().map(|firing| self.redacted(firing)).collect())
+    }
+
+    /// Evaluates a message. The caller has passed its block time to [`Self::expire`].
+    pub fn message(&mut self, frame: &Frame<'_>, message: PrivateMessage<'_>) -> Result<Vec<Firing>> {
+        let (device, mut firings) = (message.device, Vec::new());
+        for reading in &self.matching(message) {
             if self.trigger.config.kind == TriggerKind::Silence {
                 self.end_silence(device, reading, message.block_time, &mut firings);
             } else {

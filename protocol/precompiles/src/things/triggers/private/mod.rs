@@ -23,6 +23,7 @@ use crate::{
     things::{
         IThings::{self, FiringKind, TriggerFault, TriggerStatus},
         Result, custom,
+        entry::{EntryKind, Thing},
         grants::WATCH_BIT,
         private::{Key, Row, StreamRecord, Table, calling_member},
     },
@@ -49,7 +50,7 @@ pub struct PrivateTrigger {
     pub id: U256,
     /// The contract that created the trigger.
     pub owner: Address,
-    /// The configuration. Its things are streams.
+    /// The configuration. At least one of its things is a stream.
     pub config: IThings::Trigger,
     /// The devices and the reporter. The device is zero only for a whole fleet.
     pub reporting: Reporting,
@@ -93,13 +94,27 @@ fn with_tags(config: &IThings::Trigger, reporting: &Reporting) -> IThings::Trigg
     IThings::Trigger { thing, otherThing: other, ..config.clone() }
 }
 
+/// Returns the first of a trigger's things that is a private stream.
+pub(super) fn first_stream(frame: &mut Frame<'_>, config: &IThings::Trigger) -> Result<Option<B256>> {
+    for name in definition::things(config) {
+        if Thing::at(frame, name)?.is_private() {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
 /// Checks the caller's grant and the reporter's access, and returns the device's tag, or zero for a whole fleet.
+/// The name of a public thing serves as its tag.
 fn watch(frame: &mut Frame<'_>, name: B256, device: B256, reporter: u32) -> Result<B256> {
-    let (stream, owner, now) =
-        (StreamRecord::registered(frame, name)?, frame.call().caller, frame.call().block_timestamp);
-    if !stream.entry.allows(frame, owner, WATCH_BIT)? {
+    let (thing, owner, now) = (Thing::load_any(frame, name)?, frame.call().caller, frame.call().block_timestamp);
+    if !thing.allows(frame, owner, WATCH_BIT)? {
         return Err(not_authorized(owner));
     }
+    if !thing.is_private() && device.is_zero() {
+        return Ok(if thing.kind() == EntryKind::Fleet { device } else { name });
+    }
+    let stream = StreamRecord::registered(frame, name)?;
     let device = stream.selection(frame, device)?;
     stream.check_reader(frame, reporter, device, now..now.saturating_add(1))?;
     Ok(if stream.settings(frame)?.is_fleet { device } else { name })
@@ -119,7 +134,8 @@ pub(super) fn create_admitted(
 ) -> Result<U256> {
     let names = definition::things(&config);
     // A time trigger watches nothing, so it has no stream.
-    let stream = StreamRecord::registered(frame, names.first().copied().unwrap_or_default())?;
+    let name = first_stream(frame, &config)?.or(names.first().copied());
+    let stream = StreamRecord::registered(frame, name.unwrap_or_default())?;
     if reporting.reporter == 0 {
         reporting.reporter = stream.settings(frame)?.member;
     }
@@ -150,7 +166,8 @@ pub(super) fn create_admitted(
 
 /// Removes an ended trigger from the table of its stream.
 pub(super) fn close(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<()> {
-    let stream = StreamRecord::load(frame, trigger.config.thing)?;
+    let name = first_stream(frame, &trigger.config)?;
+    let stream = StreamRecord::load(frame, name.unwrap_or_default())?;
     table(&stream).remove(frame, (trigger.id, B256::ZERO))?;
     stream.revise(frame)
 }
@@ -205,7 +222,9 @@ pub(in crate::things) fn report(
             reporting.device.is_zero() || [reporting.device, reporting.otherDevice].contains(&firing.thing);
         match firing.kind {
             _ if !record.is_active() => break,
-            FiringKind::Triggered | FiringKind::Cleared if is_watched && !firing.thing.is_zero() => {
+            FiringKind::Triggered | FiringKind::Cleared | FiringKind::Undecided
+                if is_watched && !firing.thing.is_zero() =>
+            {
                 record.fire(frame, firing)?;
             }
             FiringKind::Skipped => {
@@ -236,7 +255,7 @@ pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<PrivateTrigger> {
     load(frame, id).map(|(_, trigger)| trigger)
 }
 
-/// Returns the triggers that have a stream as their `thing`, and have not ended.
+/// Returns the triggers whose first private thing is this stream, and that have not ended.
 ///
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.

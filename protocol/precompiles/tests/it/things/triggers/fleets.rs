@@ -94,7 +94,7 @@ fn retiring_a_fleet_ends_the_triggers_on_it_and_on_its_instances() {
 
 #[test]
 fn each_instance_meets_the_other_thing_at_a_cost_that_ignores_the_size_of_the_fleet() {
-    let [small, large] = [0, 40].map(|others| {
+    let [small, large] = [0, 200].map(|others| {
         let mut world = World::new();
         let ((fleet, [a, b]), ramp) = (world.fleet(), world.thing);
         world.create(Trigger {
@@ -107,14 +107,45 @@ fn each_instance_meets_the_other_thing_at_a_cost_that_ignores_the_size_of_the_fl
         for thing in others.into_iter().chain([b]) {
             assert_eq!(world.move_to(thing, 0, 11.0, 10.0), []);
         }
-        let before = world.balance(CONTRACT).0;
         let moves = [(ramp, 10.0), (a, 10.0), (b, 11.0), (a, 10.0), (b, 10.0), (ramp, 11.0), (a, 10.0), (a, 11.0)];
-        let firings = (1..).zip(moves).flat_map(|(second, (thing, north))| world.move_to(thing, second, north, 10.0));
-        let meetings = Vec::from_iter(firings.map(|firing| (firing.thing, firing.subject, firing.timeMs)));
+        let (mut meetings, mut gas) = (Vec::new(), Vec::new());
+        for (second, (thing, north)) in (1..).zip(moves) {
+            let before = world.balance(CONTRACT).0;
+            meetings
+                .extend(world.move_to(thing, second, north, 10.0).iter().map(|it| (it.thing, it.subject, it.timeMs)));
+            gas.push((before - world.balance(CONTRACT).0) / BASE_FEE);
+        }
         assert_eq!(meetings, [(a, ramp, ms(2)), (b, ramp, ms(5)), (a, ramp, ms(8))]);
-        before - world.balance(CONTRACT).0
+        gas
     });
-    assert!(small > 0 && small == large, "{small}, {large}");
+    println!("gas of each message: {small:?}");
+    assert!(!small.contains(&0) && small == large, "{small:?}, {large:?}");
+}
+
+/// Parks an instance while the other thing drives through these latitudes, and returns the calls.
+fn drive_past(is_on_fleet: bool, route: &[f64]) -> Vec<Firing> {
+    let mut world = World::new();
+    let ((fleet, [parked, _]), forklift) = (world.fleet(), world.thing);
+    let thing = if is_on_fleet { fleet } else { parked };
+    world.create(Trigger { thing, otherThing: forklift, radiusMeters: 50, ..world.on_thing(TriggerKind::Colocated) });
+    let mut calls = world.move_to(parked, 0, -10.0, -10.0);
+    calls.extend((1..).zip(route).flat_map(|(second, south)| world.move_to(forklift, second, -south, -10.0)));
+    world.publish(vec![world.message(parked, format!(r#"{{"t":[],"p":[["{parked}",-11,-10,{}]]}}"#, ms(100)))]);
+    let gas = pervade_precompiles::things::evaluation_gas(&world.harness.logs);
+    assert!(gas < pervade_contracts::Rules::LATEST.limits.trigger_step_gas_max, "{gas}");
+    [calls, world.deliver()].concat()
+}
+
+#[test]
+fn parked_instance_gets_the_meetings_of_a_single_thing_or_a_notice() {
+    for (visits, positions, is_decided) in [(4, 64, true), (5, 64, false), (1, 65, false)] {
+        let mut route = [10.0, 11.0].repeat(visits);
+        route.resize(positions, 11.0);
+        let [single, fleet] = [false, true].map(|is_on_fleet| drive_past(is_on_fleet, &route));
+        assert_eq!(kinds(&single), vec![Triggered; visits + 1]);
+        assert_eq!((fleet == single, kinds(&fleet).contains(&FiringKind::Undecided)), (is_decided, !is_decided));
+    }
+    assert_eq!(drive_past(true, &[12.0, 12.001].repeat(40)), [], "the route is too short to have come near");
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn sustained_counts_distinct_readings_without_gaps() {
 fn sustained_fires_when_a_run_lasts_for_its_duration() {
     let mut world = World::new();
     world.create(Trigger { duration: 60, ..world.on_temperature(TriggerKind::Sustained) });
-    world.report(&[(100, 9), (159, 10), (160, 11), (200, 4), (90, 12), (31, 13), (30, 14)]);
+    world.report(&[(100, 9), (159, 10), (160, 11), (200, 4), (95, 4), (90, 12), (31, 13), (30, 14)]);
     assert_eq!(degrees(&world.deliver()), [11, 14]);
 }
 
@@ -135,6 +135,16 @@ fn sustained_joins_a_backlog_to_the_live_readings_around_it() {
     world.report(&[(1, 9), (2, 9), (5, 4), (3, 10), (4, 4)]);
     world.report(&[(8, 9), (7, 9), (6, 4), (9, 11)]);
     assert_eq!(degrees(&world.deliver()), [10, 11]);
+}
+
+#[test]
+fn sustained_tells_the_contract_about_a_reading_that_it_cannot_place() {
+    let mut world = World::new();
+    let id = world.create(Trigger { minReadings: 2, ..world.on_temperature(TriggerKind::Sustained) });
+    world.report(&Vec::from_iter((0..20).map(|minute| (60 * minute, 4))));
+    world.report(&[(1, 4), (2, 12), (3, 13)]);
+    let calls = Vec::from_iter(world.deliver().iter().map(|it| (it.kind, it.number, it.value, it.timeMs)));
+    assert_eq!((calls, world.status(id)), (vec![(FiringKind::Undecided, 0, int(1_200), ms(2))], TriggerStatus::Active));
 }
 
 #[test]

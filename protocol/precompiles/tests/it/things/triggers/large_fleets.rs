@@ -66,7 +66,7 @@ impl Site {
 const BATCH_SLOTS: usize = 1;
 
 #[test]
-fn reading_writes_one_slot_for_its_latest_value_and_one_for_a_threshold() {
+fn reading_writes_one_slot_for_its_latest_value_or_else_for_a_threshold() {
     let writes = |options: Option<u8>| {
         let mut site = Site::new(50);
         if let Some(options) = options {
@@ -75,7 +75,7 @@ fn reading_writes_one_slot_for_its_latest_value_and_one_for_a_threshold() {
         site.watch(TriggerKind::Threshold, 0, 0);
         site.writes(1)[0]
     };
-    assert_eq!(writes(None), 100 + BATCH_SLOTS);
+    assert_eq!(writes(None), 50 + BATCH_SLOTS);
     assert_eq!(writes(Some(OPTION_NO_LATEST)), 50 + BATCH_SLOTS);
 }
 

@@ -93,3 +93,18 @@ fn every_kind_fires_alike_for_public_and_private_devices_and_fleets_but_hides_th
         }
     }
 }
+
+#[test]
+fn a_remapped_record_fires_only_a_trigger_that_names_its_mapping() {
+    for is_named in [false, true] {
+        let mut fleet = Fleet::new();
+        let (device, mapping, model) = (fleet.thing, fleet.mapping, fleet.model);
+        let named = if is_named { mapping } else { B256::ZERO };
+        let trigger = Trigger { thing: fleet.stream, mappingId: named, ..fleet.on_thing(Published) };
+        let id = fleet.open(trigger, Reporting { device, otherDevice: B256::ZERO, reporter: 0 });
+        let mut evaluator = fleet.query(|frame, _| Evaluator::new(frame, id, START));
+        let readings = &Readings { time_ms: ms(100), is_remapped: true, ..Default::default() };
+        let message = PrivateMessage { device, mapping, model, block_time: fleet.now(), readings };
+        assert_eq!(fleet.query(|frame, _| evaluator.message(frame, message)).len(), usize::from(is_named));
+    }
+}

@@ -25,12 +25,32 @@ fn a_trigger_needs_a_grant_and_a_reporter_that_reads_its_devices() {
         let same = IThings::InvalidTrigger { fault: IThings::TriggerFault::SameThing };
         fleet.assert_reverts(CONTRACT, &create(&pair, Reporting { device, otherDevice: VAN, reporter: 0 }), &same);
     }
-    let mixed = create(&Trigger { otherThing: public, ..pair }, REPORTING);
+    let mixed = create(&Trigger { otherThing: public, ..pair }, Reporting { otherDevice: VAN, ..REPORTING });
     fleet.assert_reverts(CONTRACT, &mixed, &abi::NotPrivate { thing: public });
 
     let id = fleet.create(threshold);
     let found = fleet.send(OTHER, &abi::privateTriggerOfCall { triggerId: id }).reporting;
     assert_eq!(found, Reporting { reporter: CARRIER, ..Reporting::default() }, "createTrigger trusts the owner");
+}
+
+#[test]
+fn either_thing_of_a_pair_can_be_public_and_needs_its_own_grant() {
+    let mut fleet = Fleet::new();
+    let (public, stream) = (fleet.thing, fleet.send(OWNER, &registration(2, false)));
+    fleet.grant(stream, CONTRACT, WATCH);
+    for (thing, other) in [(public, stream), (stream, public)] {
+        let trigger = Trigger { thing, otherThing: other, ..fleet.on_thing(TriggerKind::Colocated) };
+        let create = IThings::createTriggerCall { trigger };
+        fleet.grant(public, CONTRACT, WATCH);
+        let id = fleet.send(CONTRACT, &create);
+        assert_eq!(fleet.query(|frame, _| queries::open_triggers(frame, stream)).len(), 1);
+        fleet.send(OWNER, &report(id, 0, 1, &[public, stream]));
+        fleet.grant(public, CONTRACT, 0);
+        fleet.assert_reverts(CONTRACT, &create, &NotAuthorized { caller: CONTRACT });
+        fleet.send(OWNER, &report(id, 1, 2, &[public]));
+        assert_eq!(kinds(&fleet.deliver()), [FiringKind::Triggered, FiringKind::Triggered, FiringKind::Suspended]);
+        fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+    }
 }
 
 #[test]

@@ -102,8 +102,6 @@ fn public_functions_reject_a_private_stream() {
         maxFeePerGas: BASE_FEE.into(),
     };
     fleet.assert_reverts(CONTRACT, &IThings::requestCall { request_: request }, &error);
-    let trigger = Trigger { otherThing: thing, ..fleet.on_thing(TriggerKind::Colocated) };
-    fleet.assert_reverts(CONTRACT, &IThings::createTriggerCall { trigger }, &error);
 }
 
 #[test]
