@@ -65,11 +65,15 @@ fn record(head: &[u8], value: u64) -> Vec<u8> {
 }
 
 fn p1(clock: u64, registers: &[(u8, u64)]) -> Vec<u8> {
-    let digits = write_rfc3339((clock + 2 * HOUR) * 1_000)[2..19].replace(['-', 'T', ':'], "");
     let lines = Vec::from_iter(
         registers.iter().map(|(tariff, wh)| format!("1-0:1.8.{tariff}({}.{:03}*kWh)\r\n", wh / 1_000, wh % 1_000)),
     );
-    let body = format!("/XMP5EXAMPLE\r\n\r\n0-0:1.0.0({digits}S)\r\n{}!", lines.concat());
+    telegram(clock, &lines.concat())
+}
+
+fn telegram(clock: u64, lines: &str) -> Vec<u8> {
+    let digits = write_rfc3339((clock + 2 * HOUR) * 1_000)[2..19].replace(['-', 'T', ':'], "");
+    let body = format!("/XMP5EXAMPLE\r\n\r\n0-0:1.0.0({digits}S)\r\n{lines}!");
     format!("{body}{:04X}\r\n", crc::Crc::<u16>::new(&crc::CRC_16_ARC).checksum(body.as_bytes())).into_bytes()
 }
 
@@ -211,4 +215,44 @@ fn the_rating_bounds_what_a_lost_reading_leaves_open() {
     let sent = (0..=96).filter(|n| *n != 24).map(|n| message(n, START + 900 * n, if n < 24 { 1 } else { 20_001 }));
     let (due, held) = agreement.pay(&[sent.collect()]);
     assert_eq!((due, due + held), (462, 538));
+}
+
+#[test]
+fn neither_some_of_the_tariffs_nor_a_register_without_a_unit_is_the_total() {
+    let mbus = mapping("smart-meter/mbus", |_| ());
+    let continued = |head: &[u8]| day(|_, n| wired(&[record(head, 100 + 50 * n), vec![0x1f]].concat()));
+    assert_eq!(pay(&mbus, "ActiveEnergy", continued(&hex!("0404"))), TEN);
+    assert_eq!(pay(&mbus, "ImportTariff1", continued(&hex!("841004"))), TEN);
+    assert!(matches!(pay(&mbus, "ActiveEnergy", continued(&hex!("841004"))), (0, 1_000..)));
+    let labeled = day(|_, n| wired(&[record(b"\x04\x7c\x06ygrene", n), record(&hex!("841004"), 50 * n)].concat()));
+    assert_eq!(pay(&mbus, "ActiveEnergy", labeled), TEN);
+}
+
+#[test]
+fn a_gas_meter_or_an_old_p1_meter_whose_clock_is_far_off() {
+    for clock in ["000101010000W", "380101010000W", "632525252525S"] {
+        let lines = |n: u64| format!("0-1:24.1.0(003)\r\n0-1:24.2.1({clock})({}.{:02}*m3)\r\n", 7 + n / 20, n % 20 * 5);
+        let telegrams = day(|time, n| telegram(time, &lines(n)));
+        assert_eq!(pay(&mapping("smart-meter/dsmr", |_| ()), "GasVolume", telegrams), TEN, "{clock}");
+    }
+    let fast = day(|time, n| p1(time + 2 * DAY, &[(0, 9_000 + 500 * n)]));
+    assert_eq!(pay(&mapping("smart-meter/dsmr-legacy", |_| ()), "ActiveEnergy", fast), TEN);
+}
+
+#[test]
+fn the_spellings_of_a_chargers_lifetime_register() {
+    for code in ["1-0:1.8.0.255", "1-b:1.8.0*FF", "01-00:01.08.00*ff"] {
+        let records = sessions(0, |_, total| json!({"RV": total, "RI": code}));
+        assert_eq!(pay(&mapping("smart-meter/ocmf", |_| ()), "ActiveEnergy", records.map(bytes)), TEN, "{code}");
+    }
+}
+
+/// See <https://github.com/home-assistant/core/pull/153053>.
+#[test]
+fn a_plug_whose_total_includes_what_it_has_returned() {
+    let status = |n: u64| json!({"aenergy": {"total": 900 + 700 * n}, "ret_aenergy": {"total": 200 * n}});
+    for wrap in [|it: Value| it, |it: Value| json!({"params": {"switch:0": it}})] {
+        let messages = day(|_, n| wrap(status(n)).to_string().into_bytes());
+        assert_eq!(pay(&mapping("energy-meter/shelly-switch", |_| ()), "ActiveEnergy", messages), TEN);
+    }
 }

@@ -48,6 +48,10 @@ pub(crate) fn parse(
                     let reason = "the telegram has only manufacturer-specific data; decode it with a Binary layout";
                     recovery.first.get_or_insert(Error::payload(reader.at, reason));
                 }
+                if dif == 0x1f {
+                    let text = Measurement::Text("more telegrams follow".to_owned());
+                    found.push(("more telegrams".to_owned(), "", Some(text), None));
+                }
                 break;
             }
             _ => {
@@ -243,7 +247,7 @@ impl<'a> MbusReader<'a> {
             0x7c | 0xfc => {
                 let length = usize::from(self.byte()?);
                 let name = self.take(length)?.iter().rev().take(NAME_CHARACTERS_MAX).copied().map(char::from).collect();
-                let quantity = quantity::Quantity { name, ..quantity::lookup(None, 0x7f) };
+                let quantity = quantity::of_text(name);
                 if first & EXTENSION_BIT != 0 { self.read_extensions(quantity)? } else { quantity }
             }
             _ => {

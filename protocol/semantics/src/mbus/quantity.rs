@@ -123,6 +123,12 @@ pub(super) fn lookup(table: Option<u8>, code: u8) -> Quantity {
     quantity(&name, "", 0)
 }
 
+/// Returns the quantity that a meter describes in plain text. It has no unit, so it must not pass for one that has.
+pub(super) fn of_text(text: String) -> Quantity {
+    let is_standard = PRIMARY.iter().any(|(_, _, name, ..)| text.starts_with(name));
+    Quantity { name: if is_standard { format!("text {text}") } else { text }, ..lookup(None, MANUFACTURER_SPECIFIC) }
+}
+
 impl Quantity {
     /// Applies a VIFE code (EN 13757-3, table 15), which may change the scale, direction or meaning. An unknown code
     /// becomes part of the name, so that the record is never taken for the plain quantity.

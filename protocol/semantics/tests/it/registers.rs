@@ -58,10 +58,14 @@ fn mbus_totals_come_from_the_right_registers() {
         (energy, "81100301 81300302 81500304", "3 1 [energy part 1 tariff 1]"),
         (energy, "8110833b01 8120833b02 8110833c04", "3 4 1 2 4"),
         // Tariff 2 is invalid, tariff 1 is repeated or missing, and the total is invalid.
-        (energy, "81100301 892003ee", "1 !"),
+        (energy, "81100301 892003ee", "1 ! [energy tariff 2 (invalid)]"),
         (energy, "81100301 81100301", "1 1 !"),
         (energy, "81200302", "2"),
-        (energy, "0903ee 81100301", "1"),
+        (energy, "81100301 1f", "1 !"),
+        // A total that stays at zero is unused.
+        (energy, "010300 81100301 81200302", "3 1 2 [energy]"),
+        (energy, "010300", "0"),
+        (energy, "0903ee 81100301", "1 [energy (invalid)]"),
     ] {
         assert_eq!(summary(&explain(mapping, &hex::decode(digits.replace(' ', "")).unwrap())), expected, "{digits}");
     }
@@ -87,6 +91,8 @@ fn p1_totals_cover_every_tariff_and_dialect() {
         ("1-0:1.8.1(5*Wh) 1-0:1.8.2(*Wh)", "5 ! [1-0:1.8.2]"),
         ("1-0:1.8.0(5*Wh) 1-0:1.8.0(6*Wh)", "refused"),
         (unpaired, "7500"),
+        ("1-0:1.8.0(0*Wh) 1-0:1.8.1(5*Wh)", "5 5 [1-0:1.8.0]"),
+        ("1-0:1.8.0(0*Wh)", "0"),
     ] {
         assert_eq!(summary(&explain(&bundled("smart-meter/dsmr"), telegram(lines).as_bytes())), expected, "{lines}");
     }

@@ -50,11 +50,14 @@ impl MappingRun<'_> {
     }
 
     pub(super) fn list_unread_records(&mut self, pack: &[Record]) {
+        let is_meter = self.mapping.reads_counters();
         self.list_unread(|trace| {
             for record in pack {
                 let is_number = matches!(record.value, Some(Measurement::Number(_))) || record.sum.is_some();
                 if is_number && !trace.read.contains(&address(record)) {
                     trace.add(record.name.clone());
+                } else if is_meter && !is_number && record.value.is_none() {
+                    trace.add(format!("{} (invalid)", record.name));
                 }
             }
         });
