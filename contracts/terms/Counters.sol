@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
 import {Reading, Readings} from "./Readings.sol";
 
 /// @notice The physical limits of an installed counter, at the scale of its readings.
@@ -27,6 +28,10 @@ library Counters {
     uint256 internal constant AFTER_FALL = 64;
     /// @dev The maximum number of consecutive dips and spikes that one span passes over.
     uint256 private constant OUTLIERS_MAX = 3;
+    /// @dev The longest time between the arrivals of a burst.
+    int256 private constant BURST_STEP_SECONDS = 5;
+    /// @dev A burst lasts for at most this fraction of the time between the readings before it.
+    int256 private constant BURST_DIVISOR = 8;
 
     /// @notice Reverts unless the limits are usable.
     function check(Counter memory counter) internal pure {
@@ -57,7 +62,9 @@ library Counters {
         Reading previous = series[0];
         for (uint256 i = 1; i < series.length; i++) {
             Reading reading = series[i];
-            if (!_follows(counter, previous, reading)) return _choose(counter, _withoutDropouts(counter, series));
+            if (!_follows(counter, previous, reading) || _arriveTogether(previous, reading)) {
+                return _choose(counter, _withoutDropouts(counter, _withoutBursts(counter, series)));
+            }
             previous = reading;
         }
         return series;
@@ -68,6 +75,57 @@ library Counters {
             (int256 increase, int256 most) = (distance(counter, from, to), limit(counter, to.time() - from.time()));
             return increase >= 0 && increase <= most && (counter.modulus == 0 || most < counter.modulus) && !to.has(Readings.NEW_DEVICE);
         }
+    }
+
+    function _arriveTogether(Reading first, Reading second) private pure returns (bool) {
+        return Reading.unwrap(first) & Reading.unwrap(second) & Readings.GATEWAY_TIME != 0 && second.time() - first.time() <= BURST_STEP_SECONDS;
+    }
+
+    /// @dev Keeps one reading of each burst. The others are a backlog or a replay, so their arrival says nothing about their time.
+    function _withoutBursts(Counter memory counter, Reading[] memory series) private pure returns (Reading[] memory kept) {
+        kept = new Reading[](series.length);
+        kept[0] = series[0];
+        uint256 count = 1;
+        unchecked {
+            for (uint256 i = 1; i < series.length; count++) {
+                if (count > 2 && series[i].value() < kept[count - 1].value()) i = _afterReplays(counter, kept, count, series, i);
+                (Reading first, uint256 end) = (series[i], i + 1);
+                while (end < series.length && _arriveTogether(series[end - 1], series[end])) {
+                    int256 pause = first.time() - kept[count > 1 ? count - 2 : 0].time();
+                    if ((series[end].time() - first.time()) * BURST_DIVISOR > pause) break;
+                    end++;
+                }
+                kept[count] = end == i + 1 ? first : _newest(counter, kept[count - 1], series, i, end);
+                i = end;
+            }
+        }
+        Readings.truncate(kept, count);
+    }
+
+    /// @dev Skips lower readings that arrive in addition to the regular ones, however many. Returns the index at which to continue.
+    function _afterReplays(Counter memory counter, Reading[] memory kept, uint256 count, Reading[] memory series, uint256 from) private pure returns (uint256) {
+        (Reading last, int256 due) = (kept[count - 1], kept[count - 2].time());
+        due = last.time() + Math.min(last.time() - due, due - kept[count - 3].time()) * 3 / 2;
+        for (uint256 i = from; i < series.length && series[i].has(Readings.GATEWAY_TIME) && series[i].time() <= due; i++) {
+            if (series[i].value() >= last.value()) return _follows(counter, last, series[i]) ? i : from;
+        }
+        return from;
+    }
+
+    /// @dev Returns the reading of a burst that is plausibly furthest from the one before the burst, or else the last.
+    function _newest(Counter memory counter, Reading before, Reading[] memory series, uint256 from, uint256 end) private pure returns (Reading newest) {
+        newest = series[end - 1];
+        (int256 furthest, uint256 rises, uint256 lower) = (0, 0, 0);
+        for (uint256 i = from; i < end; i++) {
+            int256 way = distance(counter, before, series[i]);
+            if (way >= furthest && _follows(counter, before, series[i])) {
+                if (way > furthest) rises++;
+                (furthest, newest) = (way, series[i]);
+            } else if (way < furthest && series[i].value() > 0) lower++;
+        }
+        // A backlog can contain a fall, and can continue beyond the neighbors of a period.
+        bool isCut = end == series.length && end - from == OUTLIERS_MAX + 1 && before.hasGapUntil(newest, counter.maxStepSeconds);
+        if (isCut || (rises > 1 && lower > 1)) newest = newest.with(AFTER_FALL);
     }
 
     /// @dev Removes each run of zeros, however long, after which the counter continues where it was.
@@ -111,11 +169,13 @@ library Counters {
         return _trace(counter, series, links, uint256(last));
     }
 
-    /// @dev Passing over a value that lies on the way would spread a jump over enough time to make it plausible.
+    /// @dev Passing over a value that lies on the way would spread a jump over enough time to make it plausible. That is
+    /// only right for a value that may have arrived late.
     function _isSpan(Counter memory counter, Reading[] memory series, uint256 from, uint256 to) private pure returns (bool) {
         for (uint256 i = from + 1; i < to; i++) {
             int256 way = distance(counter, series[from], series[i]);
-            if (series[i].has(Readings.NEW_DEVICE) || (way >= 0 && way <= distance(counter, series[from], series[to]))) return false;
+            if (series[i].has(Readings.NEW_DEVICE | AFTER_FALL)) return false;
+            if (way >= 0 && way <= distance(counter, series[from], series[to]) && !series[i].has(Readings.GATEWAY_TIME)) return false;
         }
         return _follows(counter, series[from], series[to]);
     }
@@ -123,11 +183,12 @@ library Counters {
     /// @dev Returns whether the readings that a span passes over keep counting after a single break. A meter does that if a power cut
     /// returns it to a saved value, but so does a gateway that repeats old values. After a silence, one lower value is enough.
     function _mayHaveFallen(Counter memory counter, Reading[] memory series, uint256 from, uint256 to) private pure returns (bool) {
-        uint256 breaks;
-        for (uint256 i = from; i < to; i++) if (!_follows(counter, series[i], series[i + 1])) breaks++;
-        (Reading last, Reading next) = (series[from], series[from + 1]);
-        bool returnsLower = next.time() - last.time() > counter.maxStepSeconds && next.value() > 0 && next.value() < last.value() - counter.resolution;
-        return breaks == 1 && (returnsLower || next.value() != series[to - 1].value());
+        (uint256 breaks, uint256 fall) = (0, from);
+        for (uint256 i = from; i < to; i++) if (!_follows(counter, series[i], series[i + 1])) (breaks, fall) = (breaks + 1, i);
+        (Reading last, Reading next) = (series[fall], series[fall + 1]);
+        if (breaks != 1 || next.value() > last.value()) return false;
+        bool returnsLower = last.hasGapUntil(next, counter.maxStepSeconds) && next.value() > 0 && next.value() < last.value() - counter.resolution;
+        return returnsLower || series[from + 1].value() != series[to - 1].value();
     }
 
     function _trace(Counter memory counter, Reading[] memory series, int256[] memory links, uint256 last) private pure returns (Reading[] memory path) {

@@ -26,6 +26,9 @@ using Usages for Usage global;
 
 /// @title The consumption of a counter, and its cost
 library Usages {
+    /// @dev The largest error of the times that may explain a jump.
+    int256 private constant CLOCK_ERROR_SECONDS_MAX = 1 days;
+
     /// @dev A pass through a tariff. `exact` has the costs that are certain, which saves two additions for most readings.
     struct Tally {
         Window[] tariff;
@@ -75,7 +78,11 @@ library Usages {
         for (uint256 i = 0; i < usage.readings.length; i++) {
             (Reading first, Reading second) = (previous, usage.readings[i]);
             previous = second;
-            if (i == 0 || second.has(Counters.AFTER_JUMP) || second.time() <= usage.from) continue;
+            if (i == 0 || second.time() <= usage.from) continue;
+            if (second.has(Counters.AFTER_JUMP)) {
+                _addJump(usage, tally, first, second);
+                continue;
+            }
             if (first.time() > known) _addUnknown(usage, tally, known, Math.min(first.time(), usage.to));
             known = second.time();
             _addSpan(usage, tally, first, second);
@@ -196,6 +203,15 @@ library Usages {
             tally.cost.least += share * window.low;
             tally.cost.most += share * window.high;
         }
+    }
+
+    /// @dev Allows for a lasting rise that is too fast. It is real if the times are wrong, as after a clock is set back.
+    function _addJump(Usage memory usage, Tally memory tally, Reading first, Reading second) private pure {
+        int256 from = Math.max(first.time(), usage.from);
+        int256 excess = second.value() - first.value() - usage.counter.limit(second.time() - first.time());
+        if (from >= usage.to || second.has(Readings.NEW_DEVICE) || excess <= 0 || excess > usage.counter.limit(CLOCK_ERROR_SECONDS_MAX)) return;
+        _seek(tally, from);
+        _addExtremes(tally, Math.min(second.time(), usage.to), excess, true);
     }
 
     function _addUnknown(Usage memory usage, Tally memory tally, int256 from, int256 to) private pure {

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
 import {Counter} from "../Counters.sol";
 import {EventLog, Events} from "../Events.sol";
 import {Bill, ITerms, Input} from "../ITerms.sol";
 import {Range, exactly} from "../Ranges.sol";
-import {Reading} from "../Readings.sol";
+import {Reading, Readings} from "../Readings.sol";
 import {Change, Tariffs, Window} from "../Tariffs.sol";
-import {Baseline, Usages} from "../Usages.sol";
+import {Baseline, Usage, Usages} from "../Usages.sol";
 
 /// @title The bill of one meter, at fixed, time-of-use or spot prices
 /// @notice Each register is a source. Published prices, if a register uses them, are the last source. A charging station is best billed by
@@ -20,6 +21,7 @@ contract MeteredTerms is ITerms {
     /// @param spotFactor What one step of the published price adds to the price, or zero. It is 1,000 for cents per MWh and a bill in kWh.
     /// @param isCredit Whether the supplier pays for this register, as for exported energy.
     /// @param isSessions Whether each reading is the quantity of one session, which has the price at its end, instead of a running total.
+    /// @param isIdleWhenSilent Whether nothing is used before the first reading and after the last, as at a charging station.
     struct Register {
         string label;
         Counter counter;
@@ -27,6 +29,7 @@ contract MeteredTerms is ITerms {
         int256 spotFactor;
         bool isCredit;
         bool isSessions;
+        bool isIdleWhenSilent;
     }
 
     /// @param standingCharge The fixed amount per period.
@@ -91,9 +94,22 @@ contract MeteredTerms is ITerms {
     function _take(Input memory input, Register memory register, Reading[] memory series, Baseline memory baseline, Window[] memory tariff)
         private pure returns (Range memory, int256)
     {
-        if (!register.isSessions) return Usages.take(register.counter, series, baseline, input.end, input.isLast).cost(tariff);
+        // A meter that has never reported may be broken rather than idle.
+        bool isTrimmed = register.isIdleWhenSilent && series.length > 0;
+        if (!register.isSessions) {
+            Usage memory usage = Usages.take(register.counter, series, baseline, input.end, input.isLast);
+            if (isTrimmed) {
+                if (usage.readings.length == 0 || usage.readings[0].time() > usage.from) usage.from = Math.max(usage.from, series[0].time());
+                usage.to = Math.min(usage.to, series[series.length - 1].time());
+            }
+            return usage.cost(tariff);
+        }
         EventLog memory sessions = Events.take(register.counter, series, baseline.time, input.end, input.isLast);
         baseline.time = sessions.to;
+        if (isTrimmed) {
+            series[0] = Reading.wrap(Reading.unwrap(series[0]) & ~Readings.AFTER_GAP);
+            sessions.to = Math.min(sessions.to, series[series.length - 1].time());
+        }
         return sessions.cost(tariff);
     }
 }

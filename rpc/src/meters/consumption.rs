@@ -11,7 +11,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use pervade_evm_ext::mapping;
-use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption};
+use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption, TrustLevel};
 use pervade_semantics::{
     Property, TimeSource, ValueKind,
     counter::{Counter, Curve, Quality, Reading, Series},
@@ -230,6 +230,8 @@ impl Run<'_> {
             let is_usable = record.kind == ValueKind::Number as u8 && record.time_source != TimeSource::Fallback as u8;
             let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
             let register = registers.entry((position, record.subject, record.unit, record.exponent)).or_default();
+            register.series.is_dated_by_arrival |=
+                record.time_source == TimeSource::Message as u8 && record.trust_level < TrustLevel::Device as u8;
             match u64::try_from(record.number) {
                 Ok(value) if is_usable => register.series.readings.push(Reading { time, value }),
                 _ => register.unusable += usize::from(times.contains(&time)),

@@ -130,6 +130,11 @@ impl MappingDocument {
         self.rules.contains_key(&property.iri)
     }
 
+    /// Returns whether the readings of an unsigned message certainly get the time of its arrival.
+    pub(crate) fn lacks_timestamps(&self) -> bool {
+        !["\"time\"", "Senml", "Sparkplug"].iter().any(|it| self.text.contains(it))
+    }
+
     /// Returns whether a bundled mapping reads a property of the device itself, and also of its further channels.
     pub(crate) fn has_channels(&self, property: &Property) -> bool {
         let subjects = || self.rules.get(&property.iri).into_iter().flatten().map(|rule| rule.get("subject"));

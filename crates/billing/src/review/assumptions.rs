@@ -4,6 +4,7 @@
 use super::{
     Review, Risk,
     cases::{Cases, hourly_rate, varies},
+    meters::Meter,
 };
 use crate::{
     LIMITS,
@@ -26,8 +27,6 @@ const OUTLIER_RATIO: usize = 20;
 const EVIDENCE_MIN: usize = 4;
 /// The most states that count as down. Each takes gas per reading, which a short rehearsal does not run out of.
 const DOWN_STATES_MAX: usize = 32;
-/// The bundled mappings of plugs, which may save their total only now and then.
-const PLUGS: [&str; 4] = ["tasmota-energy", "shelly-switch", "zigbee2mqtt-plug", "milesight-ws523"];
 /// The highest rating from which the review derives a price without any consumption, in kW.
 const UNMEASURED_KILOWATTS_MAX: i128 = 100;
 /// The smallest radius of a destination in which a tracker reliably reports, in meters.
@@ -76,23 +75,15 @@ pub(super) fn check(
             add("false-assumption", Risk::Parties, format!("The recent readings of source {number} {problem}."));
         }
         if kind == TemplateKind::Metered && cases.counter(source).is_some() {
-            let mapping = chain.mapping(item.sources[source].mappingId)?.and_then(|it| it.name);
-            if mapping.is_some_and(|name| PLUGS.iter().any(|plug| name.ends_with(plug))) {
-                let message = format!(
-                    "A power cut can return source {number} to a saved total. If it catches up before its readings \
-                     show that, the difference is not billed."
-                );
-                add("volatile-counter", Risk::Nobody, message);
-            }
-            if varies(&raw["registers"][source]) && readings.iter().any(|it| it.flags & Reading::GATEWAY_TIME != 0) {
-                let message = format!("Source {number} is dated by its arrival, so a delay can change a price.");
-                add("arrival-time", Risk::Nobody, message);
-            }
             // Whatever exceeds the limit is not billed, so the party that pays for a register gains from a low one.
             // Readings cannot confirm it, because a customer can leave its meter idle until the offer is accepted.
             let is_credit = |it: &Value| it["isCredit"].as_bool() == Some(true);
             let (own, rating) = (&raw["registers"][source], |it: &Value| int(&it["counter"]["maxPerHour"]));
             let paid = Risk::Account(if is_credit(own) { offer.customer } else { offer.supplier });
+            let mapping = chain.mapping(item.sources[source].mappingId)?;
+            let is_signed = !item.sources[source].key.is_empty();
+            let meter = Meter { number, register: own, mapping: mapping.as_deref(), readings, is_signed, paid };
+            meter.check(&mut add);
             let is_measured =
                 if cases.is_sessions(source) { !readings.is_empty() } else { hourly_rate(readings).is_some() };
             let is_large = |places: u32| rating(own) > UNMEASURED_KILOWATTS_MAX * 10i128.pow(places);

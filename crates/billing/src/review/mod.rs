@@ -9,6 +9,7 @@ mod custom;
 mod facts;
 mod invented;
 pub(crate) mod items;
+mod meters;
 mod procedure;
 mod sources;
 #[cfg(test)]

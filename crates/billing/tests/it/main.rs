@@ -1,5 +1,6 @@
 //! Integration tests of the sandbox, bills and the templates.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+mod arrivals;
 mod clauses;
 mod csv;
 mod fairness;

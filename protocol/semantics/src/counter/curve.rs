@@ -4,6 +4,10 @@ use std::ops::Range;
 
 /// The maximum number of consecutive dips and spikes that one span passes over.
 const OUTLIERS_MAX: usize = 3;
+/// The longest time between the arrivals of a burst.
+const BURST_STEP_SECONDS: u64 = 5;
+/// A burst lasts for at most this fraction of the time between the readings before it.
+const BURST_DIVISOR: u64 = 8;
 
 /// A plausible increase between two readings.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +18,8 @@ struct Span {
     /// Whether the readings in between keep counting after a single break, so that the increase may be greater. A meter
     /// does that if a power cut returns it to a saved value, but so does a gateway that repeats old values.
     may_have_fallen: bool,
+    /// The seconds of silence after which the counter has come back lower, or zero. After a gap, that suggests a fall too.
+    silence_before_dip: u64,
 }
 
 impl Span {
@@ -66,7 +72,7 @@ impl Curve {
             if span.hides_edge(&period, max_gap) {
                 sum.quality = Quality::Estimated;
             }
-            if span.from <= known_until && !span.may_have_fallen {
+            if span.from <= known_until && !span.may_have_fallen && span.silence_before_dip <= max_gap {
                 known_until = span.to;
             }
         }
@@ -102,7 +108,7 @@ struct Choice {
 impl Counter {
     /// Validates a series. Each meter between two exchanges is judged separately.
     pub fn curve(&self, series: &Series) -> Curve {
-        let Series { mut readings, mut exchanges } = series.clone();
+        let Series { mut readings, mut exchanges, is_dated_by_arrival } = series.clone();
         readings.sort_unstable();
         readings.dedup();
         exchanges.sort_by_key(|exchange| exchange.time);
@@ -113,23 +119,24 @@ impl Counter {
             let earlier = std::iter::from_fn(|| rest.next_if(|reading| reading.time <= time));
             segment.extend(earlier.filter(|reading| reading.time < time));
             segment.push(Reading { time, value: exchange.last });
-            self.extend(&mut curve, &segment);
+            self.extend(&mut curve, &segment, is_dated_by_arrival);
             segment = vec![Reading { time, value: exchange.first }];
         }
         segment.extend(rest);
-        self.extend(&mut curve, &segment);
+        self.extend(&mut curve, &segment, is_dated_by_arrival);
         curve
     }
 
     /// Adds the plausible spans of one meter that cover the most time, and of those the ones with the most readings.
-    fn extend(&self, curve: &mut Curve, segment: &[Reading]) {
-        let readings = self.without_dropouts(segment);
+    fn extend(&self, curve: &mut Curve, segment: &[Reading], may_be_late: bool) {
+        let readings =
+            self.without_dropouts(&if may_be_late { self.without_bursts(segment) } else { segment.to_vec() });
         let (mut choices, mut jump) = (Vec::<Choice>::with_capacity(readings.len()), Choice::default());
         for index in 0..readings.len() {
             let mut best = jump;
             // The earliest predecessor wins a tie, so that a dip does not become the baseline.
             for from in (0..index).rev().take(OUTLIERS_MAX + 1) {
-                let Some(span) = self.span(&readings[from..=index]) else { continue };
+                let Some(span) = self.span(&readings[from..=index], may_be_late) else { continue };
                 let (seconds, count) = choices[from].score;
                 let score = (seconds.saturating_add(span.seconds()), count.saturating_add(1));
                 if score >= best.score {
@@ -144,25 +151,61 @@ impl Counter {
         let mut accepted: Vec<_> = std::iter::successors(jump.previous, |index| choices[*index].previous).collect();
         accepted.reverse();
         curve.spans.extend(accepted.iter().filter_map(|index| choices[*index].span));
-        let is_rejected =
-            |reading: &&Reading| accepted.binary_search_by_key(*reading, |index| readings[*index]).is_err();
+        let is_rejected = |reading: &&Reading| {
+            let Err(next) = accepted.binary_search_by_key(*reading, |index| readings[*index]) else { return false };
+            let value = |at: Option<usize>| Some(readings[*accepted.get(at?)?].value);
+            let around = value(next.checked_sub(1)).zip(value(Some(next)));
+            !(may_be_late && around.is_some_and(|(before, after)| (before..=after).contains(&reading.value)))
+        };
         curve.rejected.extend(segment.iter().filter(is_rejected));
     }
 
     /// Returns the span from the first reading to the last, if it is plausible and all others are dips or spikes.
-    /// Passing over a value that lies on the way would spread a jump over enough time to make it plausible.
-    fn span(&self, readings: &[Reading]) -> Option<Span> {
+    /// Passing over a value that lies on the way would spread a jump over enough time to make it plausible. That is only
+    /// right for a value that may have arrived late.
+    fn span(&self, readings: &[Reading], may_be_late: bool) -> Option<Span> {
         let [first, skipped @ .., last] = readings else { return None };
         let increase = self.increase(*first, *last)?;
         let is_outlier = |reading: &Reading| self.distance(first.value, reading.value).is_none_or(|it| it > increase);
-        let breaks = readings.windows(2).filter(|pair| self.increase(pair[0], pair[1]).is_none());
+        let mut breaks = readings.windows(2).filter(|pair| self.increase(pair[0], pair[1]).is_none());
+        let fall = breaks.next().filter(|pair| pair[1].value < pair[0].value && breaks.next().is_none());
+        let dip = fall.filter(|pair| (1..pair[0].value.saturating_sub(self.resolution)).contains(&pair[1].value));
         let keeps_counting = matches!(skipped, [early, .., late] if early.value != late.value);
-        skipped.iter().all(is_outlier).then(|| Span {
+        (may_be_late || skipped.iter().all(is_outlier)).then(|| Span {
             from: first.time,
             to: last.time,
             increase,
-            may_have_fallen: keeps_counting && breaks.count() == 1,
+            may_have_fallen: keeps_counting && fall.is_some(),
+            silence_before_dip: dip.map_or(0, |pair| pair[1].time.saturating_sub(pair[0].time)),
         })
+    }
+
+    /// Keeps one reading of each burst. The others are a backlog or a replay, so their arrival says nothing about their
+    /// time.
+    fn without_bursts(&self, readings: &[Reading]) -> Vec<Reading> {
+        let (start, mut rest) = readings.split_at(readings.len().min(1));
+        let mut kept = start.to_vec();
+        while let (Some(first), Some(&before)) = (rest.first(), kept.last()) {
+            let pause = first.time.saturating_sub(kept[kept.len().saturating_sub(2)].time);
+            let is_joined = |earlier: &Reading, later: &Reading| {
+                later.time.saturating_sub(earlier.time) <= BURST_STEP_SECONDS
+                    && later.time.saturating_sub(first.time) <= pause / BURST_DIVISOR
+            };
+            let burst = rest.chunk_by(is_joined).next().unwrap_or(rest);
+            kept.extend(burst.iter().max_by_key(|reading| self.increase(before, **reading)));
+            rest = &rest[burst.len()..];
+            rest = &rest[self.replays(&kept, rest)..];
+        }
+        kept
+    }
+
+    /// Returns how many of the next readings are lower, and arrive in addition to the regular ones.
+    fn replays(&self, kept: &[Reading], next: &[Reading]) -> usize {
+        let [.., earlier, previous, last] = kept else { return 0 };
+        let step = last.time.saturating_sub(previous.time).min(previous.time.saturating_sub(earlier.time));
+        let due = last.time.saturating_add(step).saturating_add(step / 2);
+        let count = next.iter().take_while(|it| it.time <= due).position(|it| it.value >= last.value);
+        count.filter(|count| self.increase(*last, next[*count]).is_some()).unwrap_or(0)
     }
 
     /// Removes each run of zeros, however long, after which the counter continues where it was.

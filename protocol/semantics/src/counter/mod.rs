@@ -48,6 +48,8 @@ pub struct Series {
     pub readings: Vec<Reading>,
     /// The exchanges, in any order.
     pub exchanges: Vec<Exchange>,
+    /// Whether the readings have the times of their arrival, so that they may be older.
+    pub is_dated_by_arrival: bool,
 }
 
 /// The reliability of a result. That of a sum is the greatest among its parts.
@@ -75,7 +77,7 @@ pub struct Counter {
 
 impl Counter {
     /// A counter of which nothing is known except that it never decreases.
-    pub const UNLIMITED: Self = Self { max_per_hour: u64::MAX, resolution: u64::MAX, modulus: 0 };
+    pub const UNLIMITED: Self = Self { max_per_hour: u64::MAX, resolution: 0, modulus: 0 };
 
     /// Returns the largest increase between readings that are `seconds` apart, or `None` if the counter could make a
     /// full turn in that time. It allows for one more second, because times are truncated.

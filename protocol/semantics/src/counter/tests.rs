@@ -115,3 +115,14 @@ fn an_exchange_replaces_the_reading_at_its_time() {
     let exchanges = vec![Exchange { time: hour(2), last: 514, first: 67 }];
     assert!(METER.curve(&Series { exchanges, ..hourly(&[500, 510, 9_000, 80]) }).rejected().is_empty());
 }
+
+#[test]
+fn a_backlog_or_a_replay_that_is_dated_by_its_arrival_changes_no_quantity() {
+    let (backlog, replay) = ([100, X, X, X, X, X, X, X, X, 190], [100, 110, 120, 130, 140, 150, 160, 170, X, 190]);
+    for (live, step, is_exact) in [(backlog, 0, true), (backlog, 5, true), (backlog, 6, false), (replay, 400, true)] {
+        let mut series = Series { is_dated_by_arrival: true, ..hourly(&live) };
+        series.readings.extend((0..8).map(|n| Reading { time: hour(7) + 60 + n * step, value: 110 + 10 * n }));
+        let found = METER.curve(&series).consumption(hour(0)..hour(9), 3_600);
+        assert_eq!(found == Consumption { quantity: 90, quality: Measured }, is_exact, "{live:?} {step}");
+    }
+}

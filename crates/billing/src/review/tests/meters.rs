@@ -45,3 +45,34 @@ fn a_plug_bills_its_first_channel_and_can_lose_its_total() {
         assert_eq!((source.subject == source.thing, notes(&world, "volatile-counter")), (is_plug, is_plug));
     }
 }
+
+#[test]
+fn a_varying_price_needs_the_meters_own_time() {
+    assert_eq!(objections(&meter(500, Reading::GATEWAY_TIME).offered_by("seller")), "arrival-time");
+    for (name, is_refused) in [("mbus", true), ("dsmr", false)] {
+        let mapping = document(&bundled(&format!("smart-meter/{name}.mapping")), &bundled("smart-meter/model"));
+        let unread = World { mapping, ..World::new("metered") }.with(json!({"sources.0.trust": "gateway"}));
+        assert_eq!(objections(&unread.offered_by("seller")).contains("arrival-time"), is_refused);
+        assert!(!notes(&unread.with(json!({"parameters.registers.0.prices": [{"value": "0.30"}]})), "arrival-time"));
+    }
+}
+
+#[test]
+fn the_supplier_must_accept_a_counter_that_has_fallen() {
+    for (lowered, is_refused) in [(6..10, true), (6..7, false)] {
+        let mut world = meter(500, 0);
+        world.readings[lowered].iter_mut().for_each(|it| it.value -= 600);
+        assert_eq!(objections(&world.offered_by("buyer")).contains("volatile-counter"), is_refused);
+    }
+}
+
+#[test]
+fn the_supplier_must_accept_that_a_silent_charger_is_idle() {
+    for is_idle in [false, true] {
+        let mapping = document(&bundled("smart-meter/ocmf.mapping"), &bundled("smart-meter/model"));
+        let changes = json!({"parameters.registers.0.isIdleWhenSilent": is_idle});
+        let world = World { mapping, ..World::new("metered") }.with(changes);
+        assert!(notes(&world, "idle-meter"));
+        assert_eq!(objections(&world.offered_by("buyer")).contains("idle-meter"), is_idle);
+    }
+}

@@ -1,0 +1,77 @@
+//! Points out what the readings of a kind of meter cannot show, so that no rule of the terms can correct it.
+use super::{Risk, cases::varies};
+use crate::{offer::MappingDocument, parameters::int, series::Reading};
+use serde_json::Value;
+
+/// The bundled mappings of plugs, which may save their total only now and then.
+const PLUGS: [&str; 4] = ["tasmota-energy", "shelly-switch", "zigbee2mqtt-plug", "milesight-ws523"];
+/// The bundled mappings of meters that report only while they are in use.
+const CHARGERS: [&str; 1] = ["ocmf"];
+
+/// A register of the template `metered`, with its source.
+pub(super) struct Meter<'a> {
+    /// The number of the source, from 1.
+    pub number: usize,
+    pub register: &'a Value,
+    pub mapping: Option<&'a MappingDocument>,
+    /// The recent readings.
+    pub readings: &'a [Reading],
+    pub is_signed: bool,
+    /// The party that is paid for the register.
+    pub paid: Risk,
+}
+
+impl Meter<'_> {
+    pub(super) fn check(&self, add: &mut impl FnMut(&'static str, Risk, String)) {
+        let number = self.number;
+        let hidden = "If it catches up before its readings show that, the difference is not billed.";
+        if self.has_fallen() {
+            add(
+                "volatile-counter",
+                self.paid,
+                format!("Source {number} has lately lost a part of its total. {hidden}"),
+            );
+        } else if self.is_among(&PLUGS) {
+            let message = format!("A power cut can return source {number} to a saved total. {hidden}");
+            add("volatile-counter", Risk::Nobody, message);
+        }
+        if varies(self.register) && self.is_dated_by_arrival() {
+            let message = format!(
+                "Source {number} is dated by its arrival, so a delay can change a price. Use one price per register, \
+                 or give the mapping the meter's time."
+            );
+            add("arrival-time", Risk::Parties, message);
+        }
+        if self.register["isIdleWhenSilent"] == true {
+            let message =
+                format!("If the first or last readings of source {number} are lost, their use is not billed.");
+            add("idle-meter", self.paid, message);
+        } else if self.is_among(&CHARGERS) {
+            let message = format!(
+                "Unless source {number} is used just before and after the agreement, its idle time at those ends is \
+                 held at maxPerHour. Set isIdleWhenSilent to bill only from its first record to its last."
+            );
+            add("idle-meter", Risk::Nobody, message);
+        }
+    }
+
+    fn is_among(&self, mappings: &[&str]) -> bool {
+        self.mapping.and_then(|it| it.name).is_some_and(|name| mappings.iter().any(|it| name.ends_with(it)))
+    }
+
+    fn is_dated_by_arrival(&self) -> bool {
+        self.readings.iter().any(|it| it.has(Reading::GATEWAY_TIME))
+            || (!self.is_signed && self.mapping.is_some_and(MappingDocument::lacks_timestamps))
+    }
+
+    /// Returns whether the counter has counted on from below two earlier readings, which neither a dip nor a spike does.
+    fn has_fallen(&self) -> bool {
+        let modulus = int(&self.register["counter"]["modulus"]);
+        let falls = |window: &[Reading]| {
+            let [earlier, last, lower, next] = [0, 1, 2, 3].map(|index| window[index].value);
+            let is_rollover = modulus > 0 && last.saturating_sub(lower) > modulus / 2;
+            earlier <= last && lower < next && next < earlier && !is_rollover
+        };
+        self.register["isSessions"] != true && self.readings.windows(4).any(falls)
+    }
+}
