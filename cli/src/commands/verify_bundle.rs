@@ -139,6 +139,7 @@ fn print_completeness(verifier: &BundleVerifier, proved: &Completeness, selectio
     for (label, count, what) in [
         ("undecoded", proved.without_readings, "messages have no mapping, or their mapping rejects them"),
         ("rejected", proved.bad_signatures, "messages are not signed with a registered key of the device"),
+        ("remapped", proved.remapped, "signed messages have a mapping that the owner has chosen; check that mapping"),
         ("replays", proved.replays, "messages repeat an earlier one, and do not count"),
     ] {
         if count > 0 {

@@ -79,8 +79,10 @@ impl DeviceKey {
         self.as_bytes().len() == PublicKey::METER_KEY_BYTES
     }
 
-    pub(crate) fn has_signed_record(&self, mapping: B256, record: &SignedPart, meter: &mut impl Meter) -> bool {
-        self.decoded().is_some_and(|key| key.verify_record(mapping, &record.bytes, &record.signature, meter).is_ok())
+    /// Returns whether this is a meter key that has signed a record, whichever mapping has found the record.
+    pub fn has_signed_record(&self, record: &SignedPart, meter: &mut impl Meter) -> bool {
+        let Some(key) = self.decoded() else { return false };
+        key.meter_mapping().is_some_and(|own| key.verify_record(own, &record.bytes, &record.signature, meter).is_ok())
     }
 
     pub(crate) fn has_signed(&self, digest: B256, signature: &[u8], meter: &mut impl Meter) -> bool {

@@ -7,6 +7,9 @@
 //! The chain, the nodes and the verifier of bundles all call [`read`], so they agree on each reading's time and trust
 //! level. The crate has no state. A caller that counts messages drops the replays, which have the same [`SignedId`].
 //!
+//! The owner can commit a signed message under another mapping than its device has named, to correct that mapping. The
+//! signature must still be valid, but the readings are [remapped](Readings::is_remapped).
+//!
 //! [`series`] turns the verified messages of any device, public or private, into the input of payment terms.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(
@@ -45,12 +48,15 @@ pub struct SignedId {
     pub sequence: u64,
     /// The signed time, in Unix milliseconds.
     pub time_ms: u64,
+    /// The mapping. A remapped copy must not make the original look like a replay.
+    pub mapping: B256,
 }
 
 impl SignedId {
     /// Returns the identity that a message's envelope claims, without checking the signature.
     pub fn claimed_by(message: MessageRef<'_>) -> Option<Self> {
-        message.signed(B256::ZERO).map(|(signed, _)| Self { sequence: signed.sequence, time_ms: signed.observedAtMs })
+        let (signed, _) = message.signed(B256::ZERO)?;
+        Some(Self { sequence: signed.sequence, time_ms: signed.observedAtMs, mapping: message.mapping })
     }
 }
 
@@ -79,6 +85,16 @@ pub struct Readings {
     pub uses_arrival: bool,
     /// Whether the message may have been counted before.
     pub possible_duplicate: bool,
+    /// Whether the owner has chosen another mapping than the envelope or the meter key names. A remapped envelope is not
+    /// [signed](Self::signed), because its mapping is part of what the device has said.
+    pub is_remapped: bool,
+}
+
+impl Readings {
+    /// Returns whether the values depend on nothing but the device, and so have the trust level `Device`.
+    pub const fn is_from_device(&self) -> bool {
+        self.signed.is_some() && !self.is_remapped
+    }
 }
 
 /// Checks the signature of a message, and returns its readings. `decode` applies the message's mapping, given the
@@ -96,19 +112,53 @@ pub fn read<M: Meter>(
     let meter_key = signer.map(|signer| signer.key).filter(|key| key.is_meter_key());
     let signed = authenticate(message, signer.filter(|_| meter_key.is_none()), meter)?;
     let mut decoded = accepted(decode(meter, time_of(message, signed)))?;
-    let sequence = match (decoded.signed.take(), meter_key) {
-        (Some(record), Some(key)) if key.has_signed_record(message.mapping, &record, meter) => record.sequence,
+    match (decoded.signed.take(), meter_key) {
+        (Some(record), Some(key)) if key.has_signed_record(&record, meter) => {
+            of_record(message, key, record.sequence, rules, decoded)
+        }
         // Without an envelope, a mapping that demands a signature needs a meter key.
-        (record, None) if record.is_none() || signed.is_some() => return Ok(dated(message, signed, rules, decoded)),
-        _ => return Err(MessageFault::Signature),
-    };
+        (record, None) if record.is_none() || signed.is_some() => {
+            with_envelope(message, dated(message, signed, rules, decoded))
+        }
+        _ => Err(MessageFault::Signature),
+    }
+}
+
+/// Returns the readings of a record that a meter has signed.
+fn of_record(
+    message: MessageRef<'_>,
+    key: &DeviceKey,
+    sequence: u64,
+    rules: &Rules,
+    decoded: DecodedPayload,
+) -> Result<Readings, MessageFault> {
     let readings = dated(message, None, rules, decoded);
     // A record counts as a whole, with its own times.
     if readings.observations.iter().any(|it| it.time_source == TimeSource::Fallback) {
         return Err(MessageFault::Payload);
     }
     let time_ms = readings.observations.iter().map(|it| it.time_ms).max().unwrap_or_default();
-    Ok(Readings { time_ms, signed: Some(SignedId { sequence, time_ms }), possible_duplicate: false, ..readings })
+    let signed = Some(SignedId { sequence, time_ms, mapping: message.mapping });
+    let is_remapped = !key.as_bytes().ends_with(message.mapping.as_slice());
+    Ok(Readings { time_ms, signed, possible_duplicate: false, is_remapped, ..readings })
+}
+
+/// Returns the mapping that a message's envelope has signed. An envelope may leave out that of its subscription.
+fn signed_mapping(message: MessageRef<'_>) -> B256 {
+    let named = message.signed(B256::ZERO).map(|(claim, _)| claim.mappingId);
+    named.filter(|mapping| !mapping.is_zero()).unwrap_or(message.mapping)
+}
+
+/// Marks the readings of a remapped envelope. Without any, the new mapping only hides a message.
+fn with_envelope(message: MessageRef<'_>, readings: Readings) -> Result<Readings, MessageFault> {
+    if signed_mapping(message) == message.mapping {
+        return Ok(readings);
+    }
+    if readings.observations.is_empty() {
+        return Err(MessageFault::Signature);
+    }
+    let possible_duplicate = readings.possible_duplicate || message.possible_duplicate;
+    Ok(Readings { signed: None, is_remapped: true, possible_duplicate, ..readings })
 }
 
 /// Returns whether a message has an envelope with a valid signature. A meter's own records have no envelope.
@@ -116,17 +166,22 @@ pub fn has_valid_envelope(message: MessageRef<'_>, signer: Signer<'_>, meter: &m
     !signer.key.is_meter_key() && authenticate(message, Some(signer), meter).is_ok()
 }
 
-/// Does the same as [`read`] for a message that has passed [`has_valid_envelope`], without checking it again.
+/// Does the same as [`read`] for a message that has passed it or [`has_valid_envelope`], without a signature check.
 ///
 /// # Errors
 /// Returns an error if the mapping rejects the payload.
 pub fn read_verified(
     message: MessageRef<'_>,
+    key: &DeviceKey,
     rules: &Rules,
     decode: impl FnOnce(EventTime) -> Option<DecodedPayload>,
 ) -> Result<Readings, MessageFault> {
     let signed = SignedId::claimed_by(message);
-    Ok(dated(message, signed, rules, accepted(decode(time_of(message, signed)))?))
+    let mut decoded = accepted(decode(time_of(message, signed)))?;
+    match decoded.signed.take().filter(|_| key.is_meter_key()) {
+        Some(record) => of_record(message, key, record.sequence, rules, decoded),
+        None => with_envelope(message, dated(message, signed, rules, decoded)),
+    }
 }
 
 fn accepted(decoded: Option<DecodedPayload>) -> Result<DecodedPayload, MessageFault> {
@@ -161,11 +216,11 @@ fn authenticate(
     }
     let Signer { tag, key, domain } = signer.ok_or(MessageFault::Signature)?;
     let (claim, signature) = message.signed(tag).ok_or(MessageFault::Signature)?;
-    let claim = DeviceMessage { mappingId: message.mapping, ..claim };
+    let claim = DeviceMessage { mappingId: signed_mapping(message), ..claim };
     if !key.has_signed(digest(&claim, domain), signature, meter) {
         return Err(MessageFault::Signature);
     }
-    Ok(Some(SignedId { sequence: claim.sequence, time_ms: claim.observedAtMs }))
+    Ok(Some(SignedId { sequence: claim.sequence, time_ms: claim.observedAtMs, mapping: message.mapping }))
 }
 
 fn time_of(message: MessageRef<'_>, signed: Option<SignedId>) -> EventTime {
@@ -186,5 +241,5 @@ fn dated(message: MessageRef<'_>, signed: Option<SignedId>, rules: &Rules, decod
     }
     // Only the gateway attests the time of arrival, and a replay would have another one.
     let possible_duplicate = if signed.is_some() { uses_arrival } else { message.possible_duplicate };
-    Readings { observations, time_ms, signed, uses_arrival, possible_duplicate }
+    Readings { observations, time_ms, signed, uses_arrival, possible_duplicate, is_remapped: false }
 }

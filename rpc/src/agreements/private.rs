@@ -2,22 +2,23 @@
 use super::{
     Evaluator,
     basis::is_omitted,
-    error::{AgreementError, Result, internal},
-    sources::{Budget, Channel, Decoded, DeviceMessages, Devices, span_of},
+    error::{AgreementError, Deadline, Result, internal},
+    sources::{Budget, Channel, Decoded, Devices, span_of},
 };
-use crate::{Mappings, RpcError, private::latest_state};
+use crate::{Mappings, RpcError, api::Api, private::latest_state};
 use alloy_primitives::B256;
 use pervade_billing::{
     in_parallel,
-    series::{Provenance, Sample},
+    series::{Provenance, Sample, key_id},
 };
-use pervade_contracts::{
-    key_hash,
-    private::{Period, PrivateStream},
-};
-use pervade_private_streams::{Access, Commitment, DeviceQuery, Erasure, MessageFault, Scope, Store, Tombstone};
+use pervade_contracts::private::{Period, PrivateStream};
+use pervade_private_streams::{Access, Commitment, Erasure, MessageFault, Scope, Store, StoredMessage, Tombstone};
 use pervade_rpc_types::TrustLevel;
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{ControlFlow, Range},
+    thread,
+};
 
 /// The most missing batches that are listed at a time.
 const MISSING_BATCHES_MAX: usize = 65_536;
@@ -51,13 +52,34 @@ pub(super) fn collect(
         return Err(AgreementError::NoBatches { stream, batches, devices: tags, times });
     }
     if !scan.batches.is_empty() {
-        let wanted = Vec::from_iter(std::mem::take(devices));
-        devices.extend(in_parallel(wanted.len(), |index| {
-            let (tag, mut device) = wanted[index].clone();
-            scan.read(tag, &mut device, budget).map(|()| (tag, device))
-        })?);
+        let mut wanted = Vec::from_iter(std::mem::take(devices));
+        // Each core gets neighbors, so that few pages are inflated twice.
+        wanted.sort_by_cached_key(|(tag, _)| store.place_of(stream, *tag));
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let shares = Vec::from_iter(wanted.chunks(wanted.len().div_ceil(cores).max(1)));
+        let read = in_parallel(shares.len(), |index| scan.read(shares[index].iter().cloned().collect(), budget))?;
+        devices.extend(read.into_iter().flatten());
     }
     Ok(batches.len())
+}
+
+/// Passes the tag and the value of each reading in a stored batch to `visit`.
+pub(super) fn visit_values(
+    api: &Api,
+    stream: B256,
+    batch: u64,
+    deadline: Deadline,
+    visit: &mut dyn FnMut(B256, i128),
+) -> Result<()> {
+    let store = api.context.private.as_deref().ok_or(RpcError::NotReader)?.store();
+    let (mut state, mut mappings, domain) = (latest_state(api), Mappings::default(), api.spec().signing_domain());
+    deadline.check()?;
+    for stored in store.batch(stream, batch)?.ok_or(RpcError::NotReader)? {
+        deadline.check()?;
+        let observations = mappings.read(&mut state, domain, &stored)?.unwrap_or_default().observations;
+        observations.iter().filter_map(|it| Sample::from(it).value).for_each(|it| visit(stored.position.device, it));
+    }
+    Ok(())
 }
 
 /// The batches of one stream that can count.
@@ -100,11 +122,9 @@ impl<'a> StreamScan<'a> {
         let (mut state, mut missing) = (latest_state(self.evaluator.api), Vec::new());
         let tombstones = self.evaluator.api.tombstones.get(&mut state, self.stream, record.tombstones)?;
         let (scope, access) = (Scope::Devices(tags.clone()), Access::during(times.start, times.end));
-        let whole = self.store.held(self.stream).whole;
-        let is_whole = |batch: &u64| {
-            whole.get(whole.partition_point(|run| run.end() < batch)).is_some_and(|it| it.contains(batch))
-        };
-        for batch in self.batches.clone().filter(|batch| !is_whole(batch) && self.counts(*batch)) {
+        let unchecked = |first| self.store.first_unchecked(self.stream, first..=self.batches.end - 1, tags);
+        let batches = std::iter::successors(unchecked(self.batches.start), |batch| unchecked(batch + 1));
+        for batch in batches.filter(|batch| self.counts(*batch)) {
             self.evaluator.deadline.check()?;
             let header = state.batch(self.stream, batch)?.ok_or_else(unknown_batch)?;
             if header.overlaps(times.start, times.end)
@@ -120,13 +140,16 @@ impl<'a> StreamScan<'a> {
         Ok(missing)
     }
 
-    fn read(&self, tag: B256, device: &mut DeviceMessages, budget: &Budget) -> Result<()> {
+    fn read(&self, mut devices: Devices, budget: &Budget) -> Result<Devices> {
         let (api, batches) = (self.evaluator.api, self.batches.start..=self.batches.end - 1);
         let (mut state, mut mappings, domain) = (latest_state(api), Mappings::default(), api.spec().signing_domain());
-        let mut query = DeviceQuery { batches, times_ms: device.span_ms.clone(), ..DeviceQuery::new(tag) };
-        while !budget.is_exceeded() {
-            let page = self.store.device_messages(self.stream, &query)?;
-            for stored in page.messages.iter().filter(|it| self.counts(it.position.batch)) {
+        let (tags, times_ms, mut keys) = (devices.keys().copied().collect(), span_of(&devices), BTreeMap::new());
+        self.store.scan(self.stream, &tags, &batches, &times_ms, |messages: &[StoredMessage]| -> Result<_> {
+            for stored in messages.iter().filter(|it| self.counts(it.position.batch)) {
+                let (tag, mapping) = (stored.position.device, stored.message.mapping);
+                let Some(device) = devices.get_mut(&tag).filter(|it| stored.span.overlaps(&it.span_ms)) else {
+                    continue;
+                };
                 self.evaluator.deadline.check()?;
                 let readings = match mappings.read(&mut state, domain, stored)? {
                     Ok(readings) => readings,
@@ -135,24 +158,24 @@ impl<'a> StreamScan<'a> {
                         continue;
                     }
                 };
-                let key =
-                    readings.signed.and(stored.key.as_ref()).map(|it| key_hash(it.key_type() as u8, it.as_bytes()));
+                let key = readings.signed.and(stored.key.as_ref()).map(|it| {
+                    *keys.entry((tag, mapping)).or_insert_with(|| key_id(it.key_type() as u8, it.as_bytes(), mapping))
+                });
                 let trust = if key.is_some() { TrustLevel::Device } else { TrustLevel::Gateway };
                 let values = readings.observations.iter();
                 let values =
                     values.map(|it| (Channel { subject: it.subject, property: it.property }, Sample::from(it)));
                 let decoded = Decoded {
-                    provenance: Provenance { mapping: stored.message.mapping, trust: trust as u8, key },
+                    provenance: Provenance { mapping, trust: trust as u8, key },
                     sequence: readings.signed.map(|signed| signed.sequence),
                     uses_arrival: readings.uses_arrival,
                     values: values.collect(),
                 };
                 device.add(&decoded, budget);
             }
-            let Some(last) = page.messages.last().filter(|_| page.has_more) else { break };
-            query.after = Some(last.cursor());
-        }
-        Ok(())
+            Ok(if budget.is_exceeded() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        Ok(devices)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Collects the messages that some items need, in the same way for public and private devices.
 use alloy_primitives::B256;
-use pervade_billing::series::{Message, Provenance, Sample, Window};
-use pervade_contracts::{agreements::Source, key_hash};
+use pervade_billing::series::{Message, Provenance, Sample, Window, key_id};
+use pervade_contracts::agreements::Source;
 use std::{
     collections::BTreeMap,
     ops::RangeInclusive,
@@ -21,7 +21,7 @@ const STRAY_REASON: &str = "the message is one of very many that are replays, or
 
 /// Returns what the messages of a source must have.
 pub(super) fn required_by(source: &Source) -> Provenance {
-    let key = (!source.key.is_empty()).then(|| key_hash(source.keyType as u8, &source.key));
+    let key = (!source.key.is_empty()).then(|| key_id(source.keyType as u8, &source.key, source.mappingId));
     Provenance { mapping: source.mappingId, trust: source.minTrustLevel as u8, key }
 }
 
@@ -51,8 +51,12 @@ pub(super) struct Budget {
 }
 
 impl Budget {
+    pub(super) fn values(&self) -> usize {
+        self.values.load(Ordering::Relaxed)
+    }
+
     pub(super) fn is_exceeded(&self) -> bool {
-        self.values.load(Ordering::Relaxed) > PASS_VALUES_MAX
+        self.values() > PASS_VALUES_MAX
     }
 }
 

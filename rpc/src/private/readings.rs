@@ -171,7 +171,7 @@ impl PrivateView<'_> {
     /// invalid message, which is noted as a gap.
     pub(crate) fn decode(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, RpcError> {
         let (source, span) = (stored.position.device, stored.span);
-        let Readings { observations, signed, possible_duplicate, .. } = self.read(stored)?.unwrap_or_else(|fault| {
+        let readings = self.read(stored)?.unwrap_or_else(|fault| {
             let reason = match fault {
                 MessageFault::Signature => GapReason::BadSignature,
                 MessageFault::Payload => GapReason::Undecodable,
@@ -180,13 +180,14 @@ impl PrivateView<'_> {
             self.gaps.push(gap(reason, Some(source), span.first_ms..span.last_ms.saturating_add(1)));
             Readings::default()
         });
+        let trust_level = if readings.is_from_device() { TrustLevel::Device } else { TrustLevel::Gateway };
+        let Readings { observations, signed, possible_duplicate, .. } = readings;
         let (domain, store) = (self.api.spec().signing_domain(), self.store());
         if let Some(id) = signed
             && self.mappings.is_replay::<RpcError>(&mut self.state, domain, store, stream, stored, id)?
         {
             return Ok(Vec::new());
         }
-        let trust_level = if signed.is_some() { TrustLevel::Device } else { TrustLevel::Gateway };
         let records = observations.into_iter().map(|observation| ObservationRecord {
             origin: ObservationOrigin::Observed,
             transaction: 0,

@@ -3,10 +3,12 @@ use super::{AddArgs, names, print_field};
 use crate::{account::Account, commands::mapping::load};
 use alloy_primitives::{B256, hex};
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
-use pervade_attestation::{KeyType, PublicKey};
+use pervade_attestation::{CountingMeter, KeyType, PublicKey};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, fleet};
 use pervade_node::NodeError;
+use pervade_private_streams::DeviceKey;
+use pervade_semantics::SignedPart;
 
 /// The prefixes of a point, which a compressed one needs.
 const PREFIXES: [(&str, KeyType); 2] = [("p256:", KeyType::P256), ("secp256k1:", KeyType::Secp256k1)];
@@ -29,7 +31,7 @@ pub struct MeterKey {
 }
 
 impl MeterKey {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = text.replace("-----BEGIN PUBLIC KEY-----", "").replace("-----END PUBLIC KEY-----", "");
         let text = text.trim_end().trim_end_matches('=');
         let (id, key) = text.rsplit_once('=').map_or((None, text), |(id, key)| (Some(id.to_owned()), key));
@@ -49,6 +51,12 @@ impl MeterKey {
         let advice =
             "the key is on neither P-256 nor secp256k1; check its digits, or write a compressed one as p256:HEX";
         Ok(Self { id, key: key.ok_or(advice)? })
+    }
+
+    /// Verifies a record as the chain does.
+    pub(crate) fn has_signed(&self, record: &SignedPart) -> bool {
+        let key = DeviceKey::unchecked(self.key.key_type(), &self.bound_to(B256::ZERO));
+        key.has_signed_record(record, &mut CountingMeter::default())
     }
 
     fn bound_to(&self, mapping: B256) -> Vec<u8> {
@@ -86,22 +94,17 @@ pub(super) fn check(args: &AddArgs) -> Result<(), NodeError> {
     }
 }
 
-/// Warns the owner of a private stream if it has meters that sign.
-pub(super) fn warn_of_fixed_mapping(args: &AddArgs) {
-    if !args.meter_keys.is_empty() {
-        eprintln!(
-            "warning: a private meter that signs keeps its mapping, so the records that the mapping rejects cannot \
-             be replayed. Try a fresh record with `pervade mapping run` before you connect the meter"
-        );
-    }
-}
-
-/// Returns the error for a private meter that is added again with another key or mapping.
-pub(super) fn fixed_identity() -> NodeError {
-    invalid(
-        "the key and its mapping are part of a private meter's identity. Add the meter under a new ID, and send its \
-         records again. Retiring this thing erases its dead letters",
-    )
+/// Returns the registered key of a private meter if only its mapping is new, because the meter's tag depends on the key.
+pub(super) fn keep_registered(registered: Option<&DeviceKey>, new: DeviceKey) -> DeviceKey {
+    let point = |key: &DeviceKey| key.is_meter_key().then(|| key.as_bytes()[..=POINT_BYTES].to_vec());
+    let Some(kept) = registered.filter(|it| **it != new && it.is_meter_key() && point(it) == point(&new)) else {
+        return new;
+    };
+    eprintln!(
+        "warning: the meter was added with another mapping. Its new readings have the trust level gateway, and count \
+         only for triggers and agreements that name the new mapping; see `pervade agreement replace`"
+    );
+    kept.clone()
 }
 
 /// Sets the keys of a public thing or of a public fleet's devices.
@@ -155,6 +158,15 @@ mod tests {
             assert_eq!(MeterKey::parse(&format!("urn:a={form}")).unwrap().id.as_deref(), Some("urn:a"));
         }
         assert!(MeterKey::parse(&point.replace("4899", "4898")).unwrap_err().contains("check its digits"));
+    }
+
+    #[test]
+    fn a_private_meter_keeps_its_key_if_only_the_mapping_changes() {
+        let key = |point, mapping| {
+            DeviceKey::unchecked(KeyType::P256, &[&[point; POINT_BYTES + 1][..], &[mapping; 32]].concat())
+        };
+        assert_eq!(keep_registered(Some(&key(1, 1)), key(1, 2)), key(1, 1));
+        assert_eq!(keep_registered(Some(&key(1, 1)), key(2, 1)), key(2, 1));
     }
 
     #[test]

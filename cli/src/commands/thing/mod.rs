@@ -10,7 +10,7 @@ pub mod fleet;
 mod handover;
 mod history;
 mod merge;
-mod meter_keys;
+pub(super) mod meter_keys;
 mod meters;
 mod options;
 mod plant;

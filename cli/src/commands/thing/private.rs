@@ -14,7 +14,7 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use clap::Args;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{IGovernance, IPrivateStreams, IThings, private::PrivateStream, thing_name};
+use pervade_contracts::{IGovernance, IPrivateStreams, private::PrivateStream, thing_name};
 use pervade_node::NodeError;
 use pervade_private_streams::{Definition, DeviceKey, Enrollment, Invalid};
 use pervade_rpc_types::{PrivateDefinition, PrivateStatus};
@@ -45,10 +45,10 @@ pub struct PrivateArgs {
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long, requires = "private")]
     pub allow_plain_http: bool,
-    /// Replace the gateways in one step. This confirms that the devices are not sending, and that no broker or
-    /// gateway has a backlog. Let them resume once all new gateways have subscribed
+    /// Change the gateways at once, without waiting for them. This loses the messages in transit, so use it only if
+    /// there are none, or if a gateway is lost for good
     #[arg(long)]
-    pub devices_paused: bool,
+    pub no_handover: bool,
     /// Replace a definition that is lost, because it changed after the node's backup. The stream keeps its readings,
     /// readers and the device keys of the backup. Repeat later keys and all other options, except `--admit`
     #[arg(long, requires = "private")]
@@ -114,9 +114,6 @@ impl Registration {
         }
         let known = find(account, &args.id).await?;
         check_definitions(account, args, known.as_ref(), &status).await?;
-        if let Some(known) = &known {
-            check_gateways(account, args, known).await?;
-        }
         let mut rule = known.as_ref().and_then(|known| known.definition.enrollment().ok()?);
         if let Some((count, prefix)) = args.private.quota.clone() {
             let stream = known.as_ref().map(|known| known.definition.stream()).unwrap_or_default();
@@ -129,7 +126,6 @@ impl Registration {
     pub(super) fn add_meter_keys(&mut self, args: &AddArgs, mapping: B256) -> Result<(), NodeError> {
         let meters = Vec::from_iter(args.meter_keys.iter().map(|key| key.device_key(mapping)));
         self.keys = device_keys(args, &meters, self.known.as_ref())?;
-        super::meter_keys::warn_of_fixed_mapping(args);
         Ok(())
     }
 
@@ -152,8 +148,9 @@ impl Registration {
     ) -> Result<B256, NodeError> {
         let (mut definition, on_chain) = match self.known {
             Some(Known { mut definition, on_chain }) => {
-                let key_page = definition.key_page();
+                let (key_page, handover) = (definition.key_page(), definition.handover());
                 definition.description = description;
+                definition.set_handover(&handover).map_err(|error| invalid("description", error.to_string()))?;
                 if let Some(hash) = key_page {
                     definition.set_key_page(hash).map_err(|error| invalid("description", error.to_string()))?;
                 }
@@ -169,10 +166,10 @@ impl Registration {
         }
         let stream = definition.stream();
         // A stream whose secret no node has could never be used, so the node must have it first.
-        let stored = PrivateDefinition { stream, definition: definition.encode().into() };
-        account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
+        store(account, &definition).await?;
         match &on_chain {
-            Some(on_chain) => update(account, &definition, on_chain, gateways).await?,
+            Some(on_chain) if on_chain.definitionHash == definition.hash() => {}
+            Some(_) => update(account, &definition).await?,
             None => {
                 let register = IPrivateStreams::registerPrivateCall {
                     blindedId: definition.blinded_id(),
@@ -206,26 +203,19 @@ pub(super) fn print_backup_reminder() {
     print_field("backup", "only the owner's nodes have this stream's definition; run `pervade backup` on one of them");
 }
 
-/// Rejects a change of gateways while messages may be in transit. The gateways learn of it at different times, and cannot
-/// compare private messages, so each could leave a message to the other.
-async fn check_gateways(account: &Account, args: &AddArgs, known: &Known) -> Result<(), NodeError> {
-    let is_served = known.on_chain.as_ref().is_some_and(|stream| stream.lastCommitTime > 0);
-    if !is_served || args.gateways.is_empty() || args.private.devices_paused {
-        return Ok(());
-    }
-    if has_gateways(account, known.definition.stream(), &args.gateways).await? {
-        return Ok(());
-    }
-    let reason = "moving private devices to other gateways would lose their messages in transit. Pause the devices, wait \
-                  until no broker or gateway has a backlog, and pass --devices-paused. To give a gateway a new key, use \
-                  `pervade gateway replace`";
-    Err(invalid("gateway", reason))
+/// Returns the current definition of the account's stream with this ID.
+pub(super) async fn definition(account: &Account, id: &str) -> Result<Definition, NodeError> {
+    let known = find(account, id).await?.filter(|known| known.on_chain.is_some() && !known.is_outdated());
+    let missing = || account.node.error("the node lacks the stream's current definition; try again later".into());
+    known.map(|known| known.definition).ok_or_else(missing)
 }
 
-/// Returns whether a stream has exactly these gateways, in any order.
-async fn has_gateways(account: &Account, stream: B256, gateways: &[Address]) -> Result<bool, NodeError> {
-    let assigned = names::get(&account.node, stream).await?.map(|thing| BTreeSet::from_iter(thing.gateways));
-    Ok(assigned == Some(gateways.iter().copied().collect()))
+/// Changes the lists of gateways in the current definition, which others may have updated during the handover.
+pub(super) async fn set_handover(account: &Account, id: &str, lists: &[Vec<Address>]) -> Result<(), NodeError> {
+    let mut definition = definition(account, id).await?;
+    definition.set_handover(lists).map_err(|error| invalid("description", error.to_string()))?;
+    store(account, &definition).await?;
+    update(account, &definition).await
 }
 
 /// Returns the registered keys together with those of the arguments.
@@ -242,32 +232,22 @@ fn device_keys(
             return Err(invalid("device-key", "write ID=KEY for a device of a fleet, and KEY for a single thing"));
         }
         let key = DeviceKey::parse(key).ok_or_else(|| invalid("device-key", Invalid::Key.to_string()))?;
+        let key = super::meter_keys::keep_registered(keys.get(id), key);
         if keys.insert(id.to_owned(), key.clone()) != Some(key) && !is_fleet && registered.is_some() {
-            if meters.contains(text) {
-                return Err(super::meter_keys::fixed_identity());
-            }
             return Err(invalid("device-key", "the key is part of the thing's identity; retire it and add it again"));
         }
     }
     Ok(keys)
 }
 
-async fn update(
-    account: &Account,
-    definition: &Definition,
-    on_chain: &PrivateStream,
-    gateways: &[Address],
-) -> Result<(), NodeError> {
-    let (stream, hash) = (definition.stream(), definition.hash());
-    if on_chain.definitionHash != hash {
-        account.send(THINGS_ADDRESS, &IPrivateStreams::updateDefinitionCall { stream, definitionHash: hash }).await?;
-    }
-    if !has_gateways(account, stream, gateways).await? {
-        account
-            .send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing: stream, gateways: gateways.to_vec() })
-            .await?;
-    }
-    Ok(())
+async fn store(account: &Account, definition: &Definition) -> Result<(), NodeError> {
+    let stored = PrivateDefinition { stream: definition.stream(), definition: definition.encode().into() };
+    account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await.map(drop)
+}
+
+async fn update(account: &Account, definition: &Definition) -> Result<(), NodeError> {
+    let call = IPrivateStreams::updateDefinitionCall { stream: definition.stream(), definitionHash: definition.hash() };
+    account.send(THINGS_ADDRESS, &call).await.map(drop)
 }
 
 fn invalid(setting: &'static str, reason: impl Into<String>) -> NodeError {

@@ -26,6 +26,8 @@ pub struct Completeness {
     pub without_readings: u64,
     /// The number of those whose signature is invalid or missing.
     pub bad_signatures: u64,
+    /// The number of signed messages for which the owner has chosen another mapping.
+    pub remapped: u64,
     /// The number of those that repeat an earlier signed message.
     pub replays: u64,
     /// For a public device, the last block whose readings the chain has not counted, or zero.

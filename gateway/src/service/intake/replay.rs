@@ -1,9 +1,9 @@
 //! Publishes the dead letters of a subscription that its current mapping can decode.
 //!
 //! The owner orders this in the description. The messages keep their arrival times, and name a marked copy of the
-//! mapping. The copy has another ID, so no agreement counts them. A message that keeps its signature also keeps its
-//! mapping: its sequence number makes it count once, and the device could have sent it again anyway.
-use super::{Destinations, Intake, unwrap_envelope};
+//! mapping. The copy has another ID, so no agreement counts them. A message whose signature holds for the mapping itself
+//! names that: its sequence number makes it count once, and the device could have sent it again anyway.
+use super::{Destinations, Intake, decoding::Decoded, unwrap_envelope};
 use crate::{
     InboundMessage, Thing,
     identity::fingerprint,
@@ -177,7 +177,8 @@ impl Intake {
             if self.feed.private.is_some() {
                 // The readers of a private device that has a key reject its unsigned messages.
                 let has_readings = read(&signed.payload).is_ok_and(|decoded| !decoded.observations.is_empty());
-                mapping = (has_readings && [original, B256::ZERO].contains(&signed.mappingId)).then_some(original)?;
+                let is_signed_for_it = [original, B256::ZERO].contains(&signed.mappingId);
+                mapping = has_readings.then_some(if is_signed_for_it { original } else { mapping })?;
                 break;
             }
             // A signature covers the mapping, so the gateway attests the bare payload instead.
@@ -187,8 +188,11 @@ impl Intake {
         if read(&message.body).is_ok_and(|decoded| decoded.signed.is_some()) {
             mapping = original;
         }
-        let (time_ms, parts) =
-            (letter.arrived_at_ms, self.decode(&message, letter.arrived_at_ms).await.parts()?.to_vec());
+        let time_ms = letter.arrived_at_ms;
+        let parts = match self.decode(&message, time_ms).await {
+            Decoded::OtherMapping => Vec::new(),
+            decoded => decoded.parts()?.to_vec(),
+        };
         let entry = if let Some(id) = letter.private_device.clone() {
             let message = unwrap_envelope(Message { time_ms, payload: message.body.into(), ..Message::default() });
             JournaledMessage::private(self.feed.tenant, self.feed.source, id, message.ok()?)

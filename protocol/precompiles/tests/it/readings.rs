@@ -109,14 +109,14 @@ fn key_and_envelope_need_each_other() {
 fn record_without_a_meter_key_needs_an_envelope() {
     assert_eq!(read(&[], None, record_at(ARRIVAL_MS)).err(), Some(MessageFault::Signature));
     let readings = read(&envelope(ARRIVAL_MS), Some(&key(&[])), record_at(ARRIVAL_MS)).unwrap();
-    assert_eq!(readings.signed, Some(SignedId { sequence: 1, time_ms: ARRIVAL_MS }));
+    assert_eq!(readings.signed, Some(SignedId { sequence: 1, time_ms: ARRIVAL_MS, mapping: MAPPING }));
 }
 
 #[test]
 fn record_of_a_meter_counts_only_with_its_own_times() {
     let key = key(MAPPING.as_slice());
     let signed = |time_ms| read(&[], Some(&key), record_at(time_ms)).map(|readings| readings.signed);
-    assert_eq!(signed(latest_ms()), Ok(Some(SignedId { sequence: 9, time_ms: latest_ms() })));
+    assert_eq!(signed(latest_ms()), Ok(Some(SignedId { sequence: 9, time_ms: latest_ms(), mapping: MAPPING })));
     assert_eq!(signed(latest_ms() + 1), Err(MessageFault::Payload));
 }
 
@@ -135,4 +135,31 @@ fn clock_that_is_more_than_730_days_behind_is_not_set() {
     let oldest_ms = ARRIVAL_MS - 730 * 86_400_000;
     let envelopes = [Vec::new(), envelope(oldest_ms), envelope(oldest_ms - 1)];
     assert_eq!(envelopes.map(|envelope| is_signed_without_time(message(&envelope))), [false, false, true]);
+}
+
+#[test]
+fn envelope_under_another_mapping_is_verified_but_counts_as_unsigned() {
+    let (key, sent) = (key(&[]), envelope(ARRIVAL_MS));
+    let remapped = MessageRef { mapping: TAG, ..message(&sent) };
+    let read = |message, decoded| {
+        let signer = Some(Signer { tag: TAG, key: &key, domain: DOMAIN });
+        pervade_readings::read(message, signer, Rules::LATEST, &mut CountingMeter::default(), |_, _| Some(decoded))
+    };
+    let stored = pervade_readings::read_verified(remapped, &key, Rules::LATEST, |_| Some(value_at(ARRIVAL_MS)));
+    for readings in [read(remapped, value_at(ARRIVAL_MS)), stored].map(Result::unwrap) {
+        assert_eq!((readings.observations.len(), readings.signed, readings.is_remapped), (1, None, true));
+    }
+    let forged = MessageRef { payload: b"forged", ..remapped };
+    assert_eq!(read(forged, value_at(ARRIVAL_MS)).err(), Some(MessageFault::Signature));
+    assert_eq!(read(remapped, DecodedPayload::default()).err(), Some(MessageFault::Signature));
+}
+
+#[test]
+fn record_under_another_mapping_has_the_key_that_a_public_meter_would_have() {
+    for (registered, is_from_device) in [(MAPPING, true), (TAG, false)] {
+        let own = key(registered.as_slice());
+        assert_eq!(read(&[], Some(&own), record_at(ARRIVAL_MS)).unwrap().is_from_device(), is_from_device);
+        let rotated = pervade_contracts::key_hash(1, key(MAPPING.as_slice()).as_bytes());
+        assert_eq!(pervade_readings::series::key_id(1, own.as_bytes(), MAPPING), rotated);
+    }
 }

@@ -13,7 +13,8 @@ mod tests;
 pub use reading::{Reading, Sample, position, text, value_of};
 
 use alloy_primitives::B256;
-use pervade_contracts::sequence::boot;
+use pervade_attestation::PublicKey;
+use pervade_contracts::{key_hash, sequence::boot};
 use pervade_semantics::TimeSource;
 use std::{collections::BTreeMap, fmt, ops::RangeInclusive};
 
@@ -29,6 +30,17 @@ pub struct Provenance {
     pub trust: u8,
     /// A hash that identifies the device's key. A source without one accepts any key, and unsigned messages.
     pub key: Option<B256>,
+}
+
+/// Returns the [`Provenance::key`] of a registered key under a mapping.
+///
+/// A meter key ends in a mapping, which this replaces. A record under any other mapping than a source's therefore lacks
+/// the source's key, and can neither add a reading nor fill a gap in the sequence numbers.
+pub fn key_id(key_type: u8, key: &[u8], mapping: B256) -> B256 {
+    match key.split_last_chunk::<32>().filter(|_| key.len() == PublicKey::METER_KEY_BYTES) {
+        Some((point, _)) => key_hash(key_type, &[point, mapping.as_slice()].concat()),
+        None => key_hash(key_type, key),
+    }
 }
 
 /// A committed and verified message, or a response to a request.

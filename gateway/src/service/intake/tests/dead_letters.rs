@@ -143,7 +143,7 @@ async fn a_signed_record_is_replayed_under_the_mapping_to_which_its_key_is_bound
 }
 
 #[tokio::test]
-async fn a_private_message_is_replayed_with_its_signature_unless_that_names_another_mapping() {
+async fn a_private_message_is_replayed_with_its_signature() {
     let (directory, signed_for) = (tempfile::tempdir().unwrap(), B256::repeat_byte(6));
     let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
     let stream = |mapping| Feed { private: Some(private.clone()), mapping, ..feed(json!({"value": "$.a"})) };
@@ -161,8 +161,6 @@ async fn a_private_message_is_replayed_with_its_signature_unless_that_names_anot
     to.dead_letters.before(Box::new(|| stored.send(()).unwrap()), &stream(signed_for), letter, false)();
     is_stored.await.unwrap();
 
-    order(u64::MAX, None).publish(&stream(B256::repeat_byte(7)), &to, COPY, OWN).await.unwrap();
-    assert!(to.journal.all_private(B256::ZERO).await.is_empty());
     order(u64::MAX, None).publish(&stream(signed_for), &to, COPY, OWN).await.unwrap();
     let entries: Vec<_> = to
         .journal
@@ -173,4 +171,23 @@ async fn a_private_message_is_replayed_with_its_signature_unless_that_names_anot
         .map(|it| (it.mapping, it.payload, it.signature))
         .collect();
     assert_eq!(entries, [(signed_for, sent.payload, sent.signature)]);
+}
+
+#[tokio::test]
+async fn a_private_message_for_a_wrong_mapping_is_replayed_under_the_marked_copy() {
+    let (wrong, fixed) = ((B256::repeat_byte(6), "$.a"), (B256::repeat_byte(7), "$.b"));
+    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
+    let stream = |(mapping, path)| Feed { private: Some(private.clone()), mapping, ..feed(json!({"value": path})) };
+    let payload = Bytes::from(r#"{"b":1}"#);
+    let body = json!({"sequence": 5, "observedAtMs": 9, "mappingId": wrong.0, "payload": payload, "signature": "0x01"});
+    for at_arrival in [wrong, fixed] {
+        let directory = tempfile::tempdir().unwrap();
+        let to = receive(directory.path(), stream(at_arrival), &[body.to_string().as_bytes()]).await;
+        for at_replay in [wrong, fixed, fixed] {
+            order(u64::MAX, None).publish(&stream(at_replay), &to, COPY, OWN).await.unwrap();
+        }
+        let all = Vec::from_iter(to.journal.all_private(B256::ZERO).await.into_iter().map(|it| it.message));
+        assert_eq!(Vec::from_iter(all.iter().map(|it| it.mapping)), [wrong.0, COPY]);
+        assert_eq!((&all[1].payload, &all[1].signature), (&payload, &all[0].signature));
+    }
 }

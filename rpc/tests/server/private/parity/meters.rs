@@ -18,6 +18,7 @@ fn time(step: usize) -> u64 {
 struct Community {
     fixture: Fixture,
     fleets: [B256; 2],
+    model: B256,
     mapping: B256,
 }
 
@@ -52,7 +53,12 @@ impl Community {
         let mapping = ISemantics::defineMappingCall { model: keccak256(&model.abi_encode()[4..]), format, program };
         fixture.send_as(&signer(), SEMANTICS_ADDRESS, &model).await;
         fixture.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
-        Self { fleets: [thing, fixture.stream], fixture, mapping: keccak256(&mapping.abi_encode()[4..]) }
+        Self {
+            fleets: [thing, fixture.stream],
+            fixture,
+            model: mapping.model,
+            mapping: keccak256(&mapping.abi_encode()[4..]),
+        }
     }
 
     fn device(&self, path: usize, device: u32) -> B256 {
@@ -167,7 +173,7 @@ async fn gaps_are_estimated_and_an_undeclared_reset_is_doubtful() {
 async fn a_meters_own_signature_counts_once_on_both_paths() {
     let mut document = mapping();
     (document["signature"], document["sequence"]) = (json!({"signed": {"to": "|"}}), json!("$.t"));
-    let mut world = Community::new(document).await;
+    let mut world = Community::new(document.clone()).await;
     let key = [device_key().credential().verifying_key().to_encoded_point(false).as_bytes(), world.mapping.as_slice()]
         .concat();
     let private = DeviceKey::parse(&format!("secp256k1:{}", hex::encode(&key))).unwrap();
@@ -206,6 +212,22 @@ async fn a_meters_own_signature_counts_once_on_both_paths() {
         assert_eq!(fixture.verified(&fixture.bundles(source, &super::ALWAYS).await).unwrap().0, found);
         assert!(super::values(fixture, world.device(path, 2)).await.is_empty());
     }
+
+    // Under a corrected mapping, a genuine record counts once, at the owner's word, and does not displace its original.
+    document["description"] = json!("corrected");
+    let (format, program) = (ISemantics::Format::Json, document.to_string().into_bytes().into());
+    let define = ISemantics::defineMappingCall { model: world.model, format, program };
+    world.fixture.send_as(&signer(), SEMANTICS_ADDRESS, &define).await;
+    let corrected = keccak256(&define.abi_encode()[4..]);
+    let late = record(1, 7, device_key());
+    world.deliver(corrected, &[late.clone(), late.clone(), record(1, 8, reader_key())]).await;
+    world.deliver(world.mapping, &[late]).await;
+    let (fixture, source) = (&world.fixture, world.device(1, 1));
+    let found = fixture.readings(super::OBSERVATIONS, source, &super::ALWAYS, json!({})).await;
+    let added = Vec::from_iter(found[2..].iter().map(|it| (it.value, it.trust_level.as_str())));
+    assert_eq!(added, [(7, "gateway"), (7, "device")]);
+    let (verified, proved) = fixture.verified(&fixture.bundles(source, &super::ALWAYS).await).unwrap();
+    assert_eq!((verified, proved.unwrap().remapped), (found, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
