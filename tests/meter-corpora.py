@@ -5,13 +5,16 @@
 
 DIRECTORY has checkouts of rscada/libmbus, wmbusmeters/wmbusmeters, ndokter/dsmr_parser, dsmrreader/dsmr-reader, toreamun/amshan,
 SAFE-eV/transparenzsoftware and OpenChargingCloud/ChargyDesktopApp.
-The reference for an OCMF record is its last good import or export, as this script reads it. Signatures are not checked.
-The reference for all P1 telegrams is dsmr_parser, which needs `pip install dlms-cosem tzdata`. M-Bus inputs without a total are left out.
+The reference for an OCMF record is its last good import or export, as this script reads it. If the corpus has its key, our verdict on
+the signature must be that of OpenSSL, and a changed copy must be refused.
+The reference for all P1 telegrams is dsmr_parser. M-Bus inputs without a total are left out.
+The script needs `pip install cryptography dlms-cosem tzdata`.
 
 The script prints each input that is not right. It fails if one is wrong or silently incomplete, or if fewer than 90% of the P1 or
 libmbus inputs are right, or not all OCMF records.
 """
 import ast
+import base64
 import json
 import logging
 import re
@@ -29,7 +32,7 @@ ENERGY, WATER, OCMF = "smart-meter/mbus", "water-meter/mbus-water", "smart-meter
 CENTURY_SECONDS = 100 * 365 * 86_400
 
 # `expected` maps a property to its Reading. It is None for a damaged input, which must be refused.
-Case = namedtuple("Case", "name mapping payload expected settings", defaults=[{}])
+Case = namedtuple("Case", "name mapping payload expected settings key", defaults=[{}, None])
 Reading = namedtuple("Reading", "value time", defaults=[None])
 
 
@@ -115,6 +118,38 @@ def p1(root):
                     yield case._replace(expected=None)
 
 
+def key_of(file, text, position):
+    """Returns the key that belongs to the record at a position of a file, as it is printed there."""
+    pattern = re.compile(r"<publicKey[^>]*>([\w\s+/=]{80,})<")
+    if found := pattern.search(text, max(text.rfind("<value", 0, position), 0)) or pattern.search(text):
+        return found[1]
+    beside = [file.with_name(file.stem + "_publicKey.txt"), file.parent.with_name("publicKey.pem")]
+    return next((path.read_text() for path in beside if path.exists()), None)
+
+
+def is_signed(record, key):
+    """Verifies an OCMF record with OpenSSL."""
+    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives.asymmetric import ec, utils
+
+    def binary(text):
+        text = re.sub(r"-----.*?-----|\s", "", text)
+        return bytes.fromhex(text) if re.fullmatch("([0-9a-fA-F]{2})+", text) else base64.b64decode(text)
+
+    signed, _, trailer = record.removeprefix("OCMF|").rpartition("|")
+    try:
+        key, signature = binary(key), binary(json.loads(trailer)["SD"])
+        is_point = len(key) == 64
+        key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), b"\4" + key) if is_point else serialization.load_der_public_key(key)
+        # OpenSSL takes neither bare integers nor the padded ones of some meters.
+        parts = (signature[:32], signature[32:]) if len(signature) == 64 else (signature[4 : 4 + signature[3]], signature[6 + signature[3] :])
+        key.verify(utils.encode_dss_signature(*map(int.from_bytes, parts)), signed.encode(), ec.ECDSA(hashes.SHA256()))
+        return True
+    except (InvalidSignature, UnsupportedAlgorithm, ValueError):
+        return False
+
+
 def ocmf(root):
     records = {}
     patterns = ["transparenzsoftware/src/test/resources/**/*.xml", *(f"ChargyDesktopApp/tests/fixtures/**/*.{kind}" for kind in ["xml", "txt"])]
@@ -122,8 +157,9 @@ def ocmf(root):
         for found in re.finditer(r"OCMF\|(\{.*?\})\|(\{.*?\})", file.read_text(errors="replace"), re.S):
             # These are unsupported curves, and an attack in place of a signature.
             if not re.search("secp192|secp384|brainpool|jndi:", found[2]):
-                records.setdefault(found[0], (file.name, json.loads(found[1])))
-    for text, (name, record) in records.items():
+                records.setdefault((found[0], key_of(file, found.string, found.start())), (file.name, json.loads(found[1])))
+    signatures, keys = Counter(), set()
+    for (text, key), (name, record) in records.items():
         reading, expected = {}, {}
         for changes in record["RD"]:
             reading |= changes
@@ -134,7 +170,13 @@ def ocmf(root):
             if ":98.8." in code and reading["TX"] == "E":
                 expected["SessionEnergy"] = Reading(float(value) * {"Wh": 1, "kWh": 1000}[unit])
         if expected:
-            yield Case(f"{name} {record['PG']}", OCMF, text.encode(), expected)
+            verdict = "without a key" if key is None else "valid" if is_signed(text, key) else "invalid"
+            signatures[verdict] += 1
+            yield Case(f"{name} {record['PG']}", OCMF, text.encode(), None if verdict == "invalid" else expected, key=key)
+            if verdict == "valid" and key not in keys:
+                keys.add(key)
+                yield Case(f"{name}, changed", OCMF, text.replace("{", "{ ", 1).encode(), None, key=key)
+    print("signatures:", *(f"{count} {verdict}," for verdict, count in signatures.most_common()), f"{len(keys)} changed copies")
 
 
 def decode(pervade, case):
@@ -148,7 +190,7 @@ def decode(pervade, case):
         json.dump(document, file)
         file.flush()
         command = [pervade, "mapping", "run", file.name, "0x" + case.payload.hex(), "--model", (MODELS / case.mapping).with_name("model.json")]
-        return subprocess.run(command, capture_output=True, text=True)
+        return subprocess.run(command + (["--meter-key", case.key] if case.key else []), capture_output=True, text=True)
 
 
 def judge(case, result):

@@ -4,6 +4,7 @@ mod files;
 mod init;
 mod run;
 
+use super::thing::meter_keys::MeterKey;
 use crate::account::{Account, AccountArgs};
 use alloy_primitives::keccak256;
 use clap::{Args, Subcommand};
@@ -17,7 +18,7 @@ pub enum MappingCommand {
     /// Validate a mapping against its model
     Check(MappingArgs),
     /// Decode a payload with a mapping and print the observations
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     /// Generate a draft mapping from example JSON or SenML payloads
     Init(InitArgs),
     /// Print the subject ID and the canonical form of an identifier
@@ -102,6 +103,9 @@ pub struct RunArgs {
     /// Subject of the observations: a 0x-prefixed 32-byte hex string, or an identifier
     #[arg(long, value_name = "SUBJECT", default_value = "")]
     pub subject: String,
+    /// Public key with which to verify the signature of a meter's record, in any form that `pervade thing add` accepts
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true, value_parser = MeterKey::parse)]
+    pub meter_key: Option<MeterKey>,
     /// Show the input and the outcome of each rule
     #[arg(long)]
     pub explain: bool,
@@ -179,13 +183,16 @@ mod tests {
     fn checks_runs_and_translates_examples() {
         let file = example("climate/decentlab-dl-blg.mapping.json");
         run(MappingCommand::Check(MappingArgs { file: file.clone(), model: None })).unwrap();
-        let args = |payload: String| RunArgs {
-            mapping: MappingArgs { file: file.clone(), model: None },
-            payload,
-            port: None,
-            subject: "thing".into(),
-            explain: true,
-            to: Some(example("climate/tasmota-bme280.mapping.json")),
+        let args = |payload: String| {
+            Box::new(RunArgs {
+                mapping: MappingArgs { file: file.clone(), model: None },
+                payload,
+                port: None,
+                meter_key: None,
+                subject: "thing".into(),
+                explain: true,
+                to: Some(example("climate/tasmota-bme280.mapping.json")),
+            })
         };
         run(MappingCommand::Run(args(example("climate/decentlab-dl-blg.payload.hex").display().to_string()))).unwrap();
         run(MappingCommand::Run(args("0x0230c50003a40c00810c60".into()))).unwrap();

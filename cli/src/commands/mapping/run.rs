@@ -51,6 +51,15 @@ fn decode(args: &RunArgs, mapping: &Mapping, payload: &[u8], shown: &Path) -> Re
     if decoded.observations.is_empty() {
         return Err(file_error(shown, explain_failure(&explained, "the payload yields no observations")));
     }
+    match (&args.meter_key, &decoded.signed) {
+        (Some(key), Some(record)) if key.has_signed(record) => eprintln!("the signature is valid"),
+        (Some(_), _) => {
+            let reason = "--meter-key has not signed the payload; check the key, and forward records byte for byte";
+            return Err(file_error(shown, reason.to_owned()));
+        }
+        (None, Some(_)) => eprintln!("the signature is not checked; add --meter-key"),
+        (None, None) => {}
+    }
     if let Some(to) = &args.to {
         write(mapping, decoded, to, args.mapping.model.as_deref())?;
     } else if !args.explain {
