@@ -119,6 +119,32 @@ impl Account {
         Ok(returned)
     }
 
+    /// Makes independent calls with a transaction each, and waits for all of them at once.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::transact`]. Some of the other calls may then have taken effect.
+    pub async fn send_all<C: SolCall>(&self, to: Address, calls: &[C]) -> Result<(), NodeError> {
+        let Some((last, others)) = calls.split_last() else { return Ok(()) };
+        let failed = |error: ClientError| self.node.error(describe_error(&error, to == THINGS_ADDRESS));
+        let client = self.node.client(BLOCK_TIME_MAX)?;
+        let sender = TransactionSender::new(&client, PRICING);
+        let (fees, time) = (sender.suggested_fees().await.map_err(failed)?, self.node.now().await?);
+        let mut hashes = Vec::new();
+        for call in others {
+            let mut call = Call::function(to, call, 0);
+            call.gas_limit = sender.gas_limit(self.address(), &call, Some(time)).await.map_err(failed)?;
+            hashes.push(sender.send(&self.signer, &call, fees).await.map_err(failed)?.hash);
+        }
+        // The last transaction has the highest nonce, so its inclusion implies that of the others.
+        self.send(to, last).await?;
+        for (call, hash) in others.iter().zip(hashes) {
+            if self.node.call::<Value>("eth_getTransactionReceipt", json!([hash])).await?["status"] != "0x1" {
+                self.send(to, call).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Sends a transaction, waits for its inclusion and returns its JSON receipt.
     ///
     /// # Errors

@@ -174,9 +174,6 @@ impl Import<'_> {
         if !instances.is_empty() {
             self.account.send(THINGS_ADDRESS, &IThings::enrollCall { fleet: self.fleet.thing, instances }).await?;
         }
-        for rotation in rotations {
-            self.account.send(THINGS_ADDRESS, &rotation).await?;
-        }
-        Ok(())
+        self.account.send_all(THINGS_ADDRESS, &rotations).await
     }
 }
