@@ -5,7 +5,7 @@
 //!             errors      English messages for revert data
 //!             addresses   the addresses of the precompiles
 //!             agreements  the hashes, the annex and the deposits of agreements
-//!             batch       the encoding of the batches of unsigned messages
+//!             batch       the encoding of batches of messages
 //!             columns     the row format of the Contract Database
 //!             counts      the slots that count the readings of a public device
 //!             fleet       Thing Descriptions derived from a Thing Model
@@ -13,6 +13,7 @@
 //!             private     the hashes and proofs of private streams
 //!             sequence    the numbers of signed messages
 //!             signed      the EIP-712 structs that devices and gateways sign
+//!             signers     the keys and sequence numbers of signed messages, decoded from logs
 //!             requests    request status, decoded from logs
 //!             observed    observations, decoded from logs
 //! ```
@@ -38,6 +39,7 @@ pub mod private;
 mod requests;
 pub mod sequence;
 mod signed;
+pub mod signers;
 mod triggers;
 
 pub use abi::{
@@ -52,6 +54,7 @@ pub use signed::{
     BatchConfirmation, Custody, DeviceMessage, DeviceResponse, Fetch, JoinMember, Register, RequestContent,
     SignedResponse, SigningDomain, StreamMessage, ThingResponse, digest,
 };
+pub use signers::key_hash;
 
 /// The `mappingId` of a death certificate, which is a message that marks its thing as offline.
 pub const OFFLINE_MAPPING: alloy_primitives::B256 = alloy_primitives::B256::with_last_byte(1);
@@ -67,11 +70,6 @@ pub const OPTION_NO_LATEST: u8 = 2;
 /// `IThings.resolve` finds the identifier of any thing from its current owner and its ID.
 pub fn thing_name(owner: alloy_primitives::Address, id: &str) -> alloy_primitives::B256 {
     alloy_primitives::keccak256(alloy_sol_types::SolValue::abi_encode_params(&(owner, id)))
-}
-
-/// Returns the `keyHash` of `IThings.Published` for an `IThings.KeyType` and a public key, exactly as it is registered.
-pub fn key_hash(key_type: u8, key: &[u8]) -> alloy_primitives::B256 {
-    alloy_primitives::keccak256([&[key_type], key].concat())
 }
 
 #[allow(missing_docs, clippy::too_many_arguments)]

@@ -8,7 +8,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
-use pervade_contracts::{OPTION_NO_LATEST, OPTION_URGENT};
+use pervade_contracts::OPTION_NO_LATEST;
 use pervade_evm_ext::things::{self, RequestRecord, ThingRecord};
 use pervade_rpc_types::{
     Aggregation, CommandedDevice, ContentRange, DeviceStatus, KeyType, RegisteredThing, RequestOperation, RequestPage,
@@ -100,7 +100,7 @@ fn thing_response(thing: B256, record: ThingRecord) -> Result<RegisteredThing, R
         offline: record.is_offline,
         private: record.is_private,
         private_fleet: false,
-        urgent: record.options & OPTION_URGENT != 0,
+        urgent: record.is_urgent,
         no_latest: record.options & OPTION_NO_LATEST != 0,
     })
 }

@@ -1,7 +1,8 @@
 //! The encoding of a batch, version 1.
 //!
 //! ```text
-//! batch  = version (1) . parent (32) . owner (20) . is quorum (1) . list(gateway (20)) . list(group) . list(entry)
+//! batch  = 0x01 . parent (32) . owner (20) . is quorum (1) . list(gateway (20)) . list(group) . list(entry)
+//!        | 0x81 . list(group) . list(entry . number(sequence) . bytes(signature))   signed, and without flags
 //! group  = 0 . mapping (32) . number(base time)                                for things
 //!        | 1 . mapping (32) . number(base time) . fleet (32) . bytes(prefix)   for the instances of a fleet
 //! entry  = number(index of the group) . flags (1) . number(time - base time) . [number(delay)]
@@ -16,13 +17,14 @@
 //! A batch has exactly one encoding. There is one group for each pair of fleet and mapping, in the order of first use.
 //! Its base time is the earliest time of its entries, and its prefix is the longest common prefix of their IDs. Numbers
 //! have no padding.
-use super::{Batch, BatchFault, Device, Entry, Expansion, Stream};
+use super::{Batch, BatchFault, Device, Entry, Expansion, Signed, Stream};
 use crate::Rules;
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 use alloy_primitives::{B256, Bytes};
 use pervade_rules::Limits;
 
 const VERSION: u8 = 1;
+const SIGNED_VERSION: u8 = 0x80 | VERSION;
 const POSSIBLE_DUPLICATE: u8 = 1;
 const ENROLL: u8 = 2;
 const DELAYED: u8 = 4;
@@ -37,6 +39,7 @@ struct Group<'a> {
 
 /// The part of an encoded batch that precedes the list of entries.
 struct Header<'a> {
+    is_signed: bool,
     stream: Stream,
     parent: B256,
     groups: Vec<Group<'a>>,
@@ -47,12 +50,14 @@ impl Batch {
     /// [`Self::decode`] checks.
     pub fn encode(&self) -> Vec<u8> {
         let (groups, indexes) = groups_of(&self.entries);
-        let mut out = Writer(alloc::vec![VERSION]);
-        out.raw(self.parent.as_slice());
-        out.raw(self.stream.owner.as_slice());
-        out.raw(&[self.stream.is_quorum.into()]);
-        out.count(self.stream.gateways.len());
-        self.stream.gateways.iter().for_each(|gateway| out.raw(gateway.as_slice()));
+        let mut out = Writer(alloc::vec![if self.is_signed() { SIGNED_VERSION } else { VERSION }]);
+        if !self.is_signed() {
+            out.raw(self.parent.as_slice());
+            out.raw(self.stream.owner.as_slice());
+            out.raw(&[self.stream.is_quorum.into()]);
+            out.count(self.stream.gateways.len());
+            self.stream.gateways.iter().for_each(|gateway| out.raw(gateway.as_slice()));
+        }
         out.count(groups.len());
         for group in &groups {
             out.raw(&[group.fleet.is_some().into()]);
@@ -86,9 +91,9 @@ impl Batch {
     /// Returns the same errors as [`Self::decode`].
     pub fn decode_with(encoded: &[u8], limits: &Limits) -> Result<Self, BatchFault> {
         let mut input = Reader(encoded);
-        let Header { stream, parent, groups } = input.header(limits)?;
-        let entries =
-            input.list(limits.batch_messages_max, BatchFault::EntryCount, |input| input.entry(&groups, limits))?;
+        let Header { is_signed, stream, parent, groups } = input.header(limits)?;
+        let entries = input
+            .list(limits.batch_messages_max, BatchFault::EntryCount, |input| input.entry(&groups, is_signed, limits))?;
         let batch = Self { stream, parent, entries };
         // This rejects padded numbers, unknown flags, trailing bytes and every other choice of groups.
         if batch.encode() == encoded { Ok(batch) } else { Err(BatchFault::NotCanonical) }
@@ -176,6 +181,10 @@ impl Writer {
             }
         }
         self.bytes(&entry.payload);
+        if let Some(Signed { sequence, signature }) = &entry.signed {
+            self.number(*sequence);
+            self.bytes(signature);
+        }
     }
 }
 
@@ -233,14 +242,20 @@ impl<'a> Reader<'a> {
         if self.0.len() > limits.batch_bytes_max {
             return Err(BatchFault::TooLarge);
         }
-        if self.byte()? != VERSION {
-            return Err(BatchFault::UnknownVersion);
-        }
-        let (parent, owner, is_quorum) = (self.array()?.into(), self.array()?.into(), self.byte()? != 0);
+        let (is_signed, parent, stream) = match self.byte()? {
+            VERSION => (false, self.array()?.into(), self.stream(limits)?),
+            SIGNED_VERSION => (true, B256::ZERO, Stream::default()),
+            _ => return Err(BatchFault::UnknownVersion),
+        };
+        let groups = self.list(limits.batch_messages_max, BatchFault::EntryCount, Reader::group)?;
+        Ok(Header { is_signed, stream, parent, groups })
+    }
+
+    fn stream(&mut self, limits: &Limits) -> Result<Stream, BatchFault> {
+        let (owner, is_quorum) = (self.array()?.into(), self.byte()? != 0);
         let gateways =
             self.list(limits.request_gateways_max, BatchFault::GatewayCount, |input| Ok(input.array()?.into()))?;
-        let groups = self.list(limits.batch_messages_max, BatchFault::EntryCount, Reader::group)?;
-        Ok(Header { stream: Stream { owner, gateways, is_quorum }, parent, groups })
+        Ok(Stream { owner, gateways, is_quorum })
     }
 
     fn group(&mut self) -> Result<Group<'a>, BatchFault> {
@@ -249,9 +264,12 @@ impl<'a> Reader<'a> {
         Ok(Group { fleet, mapping, base_ms, prefix })
     }
 
-    fn entry(&mut self, groups: &[Group<'_>], limits: &Limits) -> Result<Entry, BatchFault> {
+    fn entry(&mut self, groups: &[Group<'_>], is_signed: bool, limits: &Limits) -> Result<Entry, BatchFault> {
         let group = groups.get(self.count()?).ok_or(BatchFault::Malformed)?;
         let flags = self.byte()?;
+        if is_signed && flags != 0 {
+            return Err(BatchFault::NotCanonical);
+        }
         let time_ms = group.base_ms.checked_add(self.number()?).ok_or(BatchFault::Malformed)?;
         let delay_seconds = if flags & DELAYED == 0 { 0 } else { self.number()? };
         let delay_seconds = delay_seconds.try_into().map_err(|_| BatchFault::Malformed)?;
@@ -271,7 +289,11 @@ impl<'a> Reader<'a> {
             }
         };
         let (possible_duplicate, payload) = (flags & POSSIBLE_DUPLICATE != 0, Bytes::copy_from_slice(self.bytes()?));
-        Ok(Entry { device, mapping: group.mapping, time_ms, delay_seconds, possible_duplicate, payload })
+        let signed = match is_signed {
+            true => Some(Signed { sequence: self.number()?, signature: Bytes::copy_from_slice(self.bytes()?) }),
+            false => None,
+        };
+        Ok(Entry { device, mapping: group.mapping, time_ms, delay_seconds, possible_duplicate, payload, signed })
     }
 }
 

@@ -1,12 +1,12 @@
-//! The arguments of `IThings.ingest`: a [`Batch`] of unsigned messages, and the confirmations of other gateways.
+//! The arguments of `IThings.ingest`: a [`Batch`] of messages, and the confirmations of other gateways.
 //!
 //! The batches of a [`Stream`] form a hash chain. The hash of a batch is the keccak256 hash of its encoding, which
-//! `codec.rs` specifies.
+//! `codec.rs` specifies. Signed messages need no stream, because the chain accepts each sequence number once.
 mod codec;
 #[cfg(test)]
 mod tests;
 
-use crate::Rules;
+use crate::{IThings::Message, Rules};
 use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::SolValue;
@@ -20,7 +20,7 @@ pub const CONFIRMATION_BYTES: usize = 65;
 const _: () = assert!(Rules::LATEST.limits.batch_messages_max <= U256::BITS, "each entry needs a bit in a bitmap");
 
 /// The unsigned messages of all things that have the same owner, gateways and minimum trust level.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stream {
     /// The owner of the things.
     pub owner: Address,
@@ -76,7 +76,7 @@ pub struct Entry {
     pub device: Device,
     /// The mapping that decodes the payload, zero for none, or [`crate::OFFLINE_MAPPING`].
     pub mapping: B256,
-    /// The time at which the gateway received the message, in Unix milliseconds.
+    /// The time at which the gateway received the message, or the one that the device signed, in Unix milliseconds.
     pub time_ms: u64,
     /// The number of seconds by which the device may have sent the message before that time. The chain ignores it.
     /// Other gateways use it to find the message in their journals.
@@ -85,9 +85,29 @@ pub struct Entry {
     pub possible_duplicate: bool,
     /// The payload.
     pub payload: Bytes,
+    /// The device's signature. Either all entries of a batch have one, or none has.
+    pub signed: Option<Signed>,
 }
 
-/// Messages of one stream, in the order in which the chain processes them.
+/// The fields that only a signed message has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Signed {
+    /// The sequence number.
+    pub sequence: u64,
+    /// The signature over [`crate::DeviceMessage`].
+    pub signature: Bytes,
+}
+
+impl Entry {
+    /// Returns the entry for a signed message. `device` must stand for the message's thing.
+    pub fn of_signed(device: Device, message: Message) -> Self {
+        let Message { sequence, observedAtMs: time_ms, mappingId: mapping, payload, signature, .. } = message;
+        let signed = Some(Signed { sequence, signature });
+        Self { device, mapping, time_ms, delay_seconds: 0, possible_duplicate: false, payload, signed }
+    }
+}
+
+/// Signed messages, or the unsigned ones of one stream, in the order in which the chain processes them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     /// The stream of every entry's thing.
@@ -96,6 +116,18 @@ pub struct Batch {
     pub parent: B256,
     /// Between 1 and `batch_messages_max` messages.
     pub entries: Vec<Entry>,
+}
+
+impl Batch {
+    /// Returns a batch of signed entries. Its stream is empty, and its parent is zero.
+    pub fn of_signed(entries: Vec<Entry>) -> Self {
+        Self { stream: Stream::default(), parent: B256::ZERO, entries }
+    }
+
+    /// Returns whether the entries are signed.
+    pub fn is_signed(&self) -> bool {
+        self.entries.first().is_some_and(|entry| entry.signed.is_some())
+    }
 }
 
 /// The work of decoding a batch that the length of its encoding does not show.

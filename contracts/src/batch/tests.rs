@@ -10,7 +10,7 @@ fn instance(id: &str, enroll: &[&str]) -> Device {
 
 fn entry(device: Device, time_ms: u64, payload: &[u8]) -> Entry {
     let (mapping, payload) = (B256::repeat_byte(0x3a), Bytes::copy_from_slice(payload));
-    Entry { device, mapping, time_ms, delay_seconds: 0, possible_duplicate: false, payload }
+    Entry { device, mapping, time_ms, delay_seconds: 0, possible_duplicate: false, signed: None, payload }
 }
 
 fn batch(entries: Vec<Entry>) -> Batch {
@@ -113,4 +113,18 @@ fn enforces_each_limit_at_its_edge() {
     }
     assert_eq!(fault(&entries(0)), Some(BatchFault::EntryCount));
     assert_eq!(fault(&gateways(0)), Some(BatchFault::GatewayCount));
+}
+
+#[test]
+fn signed_batch_has_no_stream_and_no_flags() {
+    let signed = Some(Signed { sequence: 300, signature: Bytes::from_static(b"sig") });
+    let first = Entry { signed, mapping: B256::ZERO, ..entry(Device::Thing(B256::repeat_byte(7)), 5, b"p") };
+    let golden = [&[0x81, 1, 0][..], &[0; 32], &[5, 1, 0, 0, 0], &[7; 32], b"\x01p\xac\x02\x03sig"].concat();
+    let batch = Batch::of_signed([first.clone()].into());
+    assert_eq!((Batch::decode(&golden), batch.encode()), (Ok(batch), golden));
+    let flagged = Batch::of_signed([Entry { possible_duplicate: true, ..first.clone() }].into());
+    assert_eq!(Batch::decode(&flagged.encode()), Err(BatchFault::NotCanonical));
+    let mut mixed = sample();
+    mixed.entries.push(first);
+    assert_eq!(Batch::decode(&mixed.encode()), Err(BatchFault::NotCanonical));
 }

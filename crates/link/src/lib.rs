@@ -23,7 +23,7 @@ mod update;
 pub use messages::{Call, CallError, Challenge, Hello, RelayMessage, Relayed, ToGateway, ToNode};
 pub use rules::{LinkRules, LinkRulesError};
 pub use socket::{KEEPALIVE, Meter, PROTOCOL, SILENCE_MAX, Unmetered, Wire, pump, pump_with_failover, socket_config};
-pub use update::{BatchPage, Grant, Head, IngestedBatch, Receipt, ThingsLog, Update, fingerprint};
+pub use update::{BatchPage, Grant, Head, IngestedBatch, Receipt, ThingKey, ThingsLog, Update, fingerprint};
 
 use tokio::sync::mpsc;
 

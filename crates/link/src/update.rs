@@ -123,6 +123,19 @@ pub struct Grant {
     pub expiry: u64,
 }
 
+/// A result of `link_keys`: what a gateway needs to verify a thing's signatures.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ThingKey {
+    /// The `IThings.KeyType`.
+    pub key_type: u8,
+    /// The public key, as it was registered.
+    pub key: Bytes,
+    /// The generation that the thing signs for.
+    pub generation: u64,
+    /// The fleet, if the thing is an instance.
+    pub fleet: Option<B256>,
+}
+
 /// Returns a hash of the fields that determine a thing's subscriptions, for `link_changed`.
 pub fn fingerprint(thing: &RegisteredThing) -> B256 {
     let fields = (thing.owner, thing.generation, &thing.description, &thing.gateways, thing.trust_level, thing.urgent);

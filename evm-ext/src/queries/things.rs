@@ -10,7 +10,7 @@ use pervade_precompiles::{Frame, PrecompileError, things};
 use pervade_storage::{StateReader, StorageError};
 
 // Types that the queries return.
-pub use pervade_precompiles::things::{ContentRange, RequestRecord, ThingRecord};
+pub use pervade_precompiles::things::{ContentRange, KeyRecord, RequestRecord, ThingRecord};
 
 /// Returns a thing, or `None` if it is not registered in this state.
 ///
@@ -23,6 +23,19 @@ pub fn thing(
     id: B256,
 ) -> Result<Option<ThingRecord>, StorageError> {
     query(spec, state, StepBlock::at(number), |frame| things::thing(frame, id))
+}
+
+/// Returns a thing's key, or `None` if the thing is not registered in this state.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn key_of(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: B256,
+) -> Result<Option<KeyRecord>, StorageError> {
+    query(spec, state, StepBlock::at(number), |frame| things::key_of(frame, id))
 }
 
 /// Returns the things with this ID that `owner` owns. There is at most one, unless the ID is ambiguous.

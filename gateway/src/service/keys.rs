@@ -1,14 +1,11 @@
 //! A cache of device keys for verifying signatures as the chain does. A forged message would otherwise cost gas and
 //! displace a valid one.
-use super::{
-    chain::{Chain, RegisteredThing},
-    limits::{KEY_LOOKUPS_MAX, KEYS_MAX},
-};
+use super::{chain::Chain, limits::KEYS_MAX};
 use alloy_primitives::{B256, keccak256};
-use futures_util::future::join_all;
 use pervade_attestation::{CountingMeter, KeyType, PublicKey};
 use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest};
-use pervade_rpc_types::KeyType as RegisteredKeyType;
+use pervade_link::ThingKey;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The registered key of a thing and the generation that it signs for.
@@ -23,15 +20,9 @@ struct DeviceKey {
 
 impl DeviceKey {
     /// Returns `None` if the thing has no key.
-    fn new(registered: &RegisteredThing) -> Option<Self> {
-        let kind = match registered.key_type {
-            RegisteredKeyType::Secp256k1 => KeyType::Secp256k1,
-            RegisteredKeyType::P256 => KeyType::P256,
-            RegisteredKeyType::Ed25519 => KeyType::Ed25519,
-            RegisteredKeyType::None => return None,
-        };
-        let key = PublicKey::from_raw(kind, &registered.key).ok()?;
-        Some(Self { generation: registered.generation.to(), fleet: registered.fleet, key, newest: None })
+    fn new(registered: &ThingKey) -> Option<Self> {
+        let key = PublicKey::from_raw(KeyType::from_index(registered.key_type)?, &registered.key).ok()?;
+        Some(Self { generation: registered.generation, fleet: registered.fleet, key, newest: None })
     }
 
     fn has_signed(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
@@ -86,22 +77,19 @@ impl KeyCache {
         }
     }
 
-    /// Loads the missing keys of `things` concurrently. A key stays missing if its lookup fails.
+    /// Loads the missing keys of a batch's things with one call. They stay missing if it fails.
     pub(super) async fn read(&mut self, chain: &Chain, things: BTreeSet<B256>) {
         self.make_room(&things, KEYS_MAX);
         let things: Vec<B256> = things.into_iter().filter(|thing| !self.has(*thing)).collect();
-        for chunk in things.chunks(KEY_LOOKUPS_MAX) {
-            let lookups = chunk.iter().map(|thing| async move { (*thing, chain.thing(*thing).await) });
-            for (thing, response) in join_all(lookups).await {
-                match response {
-                    Ok(registered) => {
-                        self.known.insert(thing, registered.as_ref().and_then(DeviceKey::new));
-                    }
-                    Err(error) => {
-                        tracing::debug!(%thing, %error, "failed to load device key");
-                    }
-                }
+        if things.is_empty() {
+            return;
+        }
+        match chain.rpc::<Vec<Option<ThingKey>>>("link_keys", json!(things)).await {
+            Ok(keys) => {
+                let keys = keys.iter().map(|key| key.as_ref().and_then(DeviceKey::new));
+                self.known.extend(things.into_iter().zip(keys));
             }
+            Err(error) => tracing::debug!(%error, "failed to load device keys"),
         }
     }
 }

@@ -123,8 +123,8 @@ pub const PEER_MESSAGE_AGE_MAX: Duration = Duration::from_secs(10);
 pub const HELD_BACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of cached device keys, at about 500 bytes each.
 pub const KEYS_MAX: usize = 262_144;
-/// The maximum number of concurrent key lookups.
-pub const KEY_LOOKUPS_MAX: usize = 64;
+/// The interval at which the urgent things that send messages are looked up again. A trigger can end without a log.
+pub const URGENCY_RECHECK: Duration = Duration::from_secs(60);
 /// The maximum number of messages with an unverified signature that wait for a later block. Further ones are submitted
 /// for the chain to verify.
 pub const UNVERIFIED_MAX: usize = 4_096;
@@ -220,3 +220,8 @@ const _: () = {
     assert!(WINDOW_SECONDS_LEFT_MIN >= crate::limits::ATTEMPT_TIMEOUT.as_secs());
     assert!(WINDOW_SECONDS_MAX >= WINDOW_SECONDS);
 };
+/// TEMPORARY
+pub(crate) fn off(name: char) -> bool {
+    static OFF: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| std::env::var("FO_OFF").unwrap_or_default());
+    cfg!(test) && OFF.contains(name)
+}

@@ -9,7 +9,7 @@
 //!   │                                │       └──► signed response ───────────────┘
 //!   │ report, custody                ▼ aggregation
 //!   ├──────────────────────── transactions
-//!   │ ingest, publishBatch, commit   ▲
+//!   │ ingest, commit                 ▲
 //!   └────────────────────────────────┴──────────────────────┐
 //!  device ──► broker ──► intake ──► journal ──► publisher (public), private (commitments)
 //! ```

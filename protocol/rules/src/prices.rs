@@ -40,6 +40,8 @@ parameters! {
         /// The gas for decoding a public key, which can require a square root. It is half of the most expensive
         /// signature check.
         key: u64,
+        /// The gas for decoding a thing's stored key in order to verify a signature. It pays for one square root.
+        stored_key: u64,
         /// The base gas for reading a blob. It is one database lookup, like a cold storage slot (EIP-2929).
         content_read: u64,
         /// The gas per word for reading a blob.

@@ -2,21 +2,20 @@
 use super::{
     Evaluator,
     error::{AgreementError, Result},
-    logs::header,
+    logs::{Lookup, header},
     sources::{Budget, Channel, Decoded, Devices, span_of},
 };
-use crate::private::decode_log;
-use alloy_primitives::{B256, Log};
+use alloy_primitives::Log;
 use alloy_sol_types::SolEvent;
 use pervade_billing::series::{Provenance, Sample, value_of};
 use pervade_contracts::{
-    ISemantics::{Observed, TrustLevel},
-    IThings::Published,
+    ISemantics::Observed,
     Rules,
     addresses::SEMANTICS_ADDRESS,
+    signers::{Signer, signers},
 };
 use pervade_semantics::{TimeSource, ValueKind, limits::FUTURE_TOLERANCE_SECONDS_MAX};
-use pervade_storage::{LogFilter, Storage};
+use pervade_storage::{LogFilter, Receipt, Storage};
 
 /// How far a reading can be ahead of its block, as a day-ahead price is.
 pub(super) const LEAD_SECONDS_MAX: u64 =
@@ -26,22 +25,31 @@ pub(super) const LEAD_SECONDS_MAX: u64 =
 pub(super) fn collect(evaluator: &Evaluator<'_>, devices: &mut Devices, budget: &Budget) -> Result<()> {
     let (storage, last) = (evaluator.api.storage(), evaluator.block);
     let first = first_block_from(storage, (span_of(devices).start() / 1_000).saturating_sub(LEAD_SECONDS_MAX), last)?;
-    let topics = vec![vec![Observed::SIGNATURE_HASH], devices.keys().copied().collect()];
+    let names = Vec::from_iter(devices.keys().copied());
+    let runs = match evaluator.lookup {
+        Lookup::Indexed => vec![first..=last],
+        Lookup::Verified => {
+            evaluator.api.agreements.blooms.narrow(storage, &names, first..=last, evaluator.deadline)?
+        }
+    };
+    let topics = vec![vec![Observed::SIGNATURE_HASH], names];
     let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics };
-    evaluator.lookup.blocks(storage, filter, first..=last, evaluator.deadline, &mut |_, receipts| {
+    let mut visit = |_, receipts: &[Receipt]| {
         for receipt in receipts {
-            let mut rest = &receipt.logs[..];
-            while let Some((log, following)) = rest.split_first() {
-                rest = following;
-                if let Some(device) = log.topics().get(1).and_then(|name| devices.get_mut(name))
-                    && let Some(decoded) = message_at(log, &mut rest)
+            for (logs, signer) in messages(&receipt.logs) {
+                if let Some(device) = logs.first().and_then(|log| devices.get_mut(log.topics().get(1)?))
+                    && let Some(decoded) = decoded(logs, signer)
                 {
                     device.add(&decoded, budget);
                 }
             }
         }
         !budget.is_exceeded()
-    })
+    };
+    for run in runs.into_iter().take_while(|_| !budget.is_exceeded()) {
+        evaluator.lookup.blocks(storage, filter.clone(), run, evaluator.deadline, &mut visit)?;
+    }
+    Ok(())
 }
 
 /// Returns the first block at or after a Unix second, or the one after `last`.
@@ -57,23 +65,19 @@ fn first_block_from(storage: &Storage, time: u64, last: u64) -> Result<u64> {
     Ok(low)
 }
 
-/// Decodes the message that starts with a log, and removes its other logs from `rest`.
-///
-/// The values of a signed message directly follow its `Published` log. Any other `Observed` log stands for itself.
-fn message_at(log: &Log, rest: &mut &[Log]) -> Option<Decoded> {
-    let Some(published) = decode_log::<Published>(log) else { return decoded(&[Observed::from_log(log)?], None, None) };
-    let mut parts = Vec::<Observed>::new();
-    while let Some(part) = rest.first().and_then(Observed::from_log)
-        && (part.source, part.trustLevel) == (published.thing, TrustLevel::Device)
-        && parts.first().is_none_or(|first| first.mappingId == part.mappingId)
-    {
-        parts.push(part);
-        *rest = &rest[1..];
-    }
-    decoded(&parts, Some(published.keyHash), Some(published.sequence))
+/// Groups the logs of a receipt. Those of a signed message stay together, and any other log stands for itself.
+fn messages(logs: &[Log]) -> impl Iterator<Item = (&[Log], Option<Signer>)> {
+    let (signers, mut next) = (signers(logs), 0);
+    std::iter::from_fn(move || {
+        let (first, signer) = (next, signers.get(&next).copied());
+        next += signer.map_or(1, |signer| usize::from(signer.logs));
+        Some((logs.get(first..next)?, signer))
+    })
 }
 
-fn decoded(parts: &[Observed], key: Option<B256>, sequence: Option<u64>) -> Option<Decoded> {
+fn decoded(logs: &[Log], signer: Option<Signer>) -> Option<Decoded> {
+    let parts = Vec::from_iter(logs.iter().filter_map(Observed::from_log));
+    let (key, sequence) = signer.map(|signer| (signer.key, signer.sequence)).unzip();
     let first = parts.first()?;
     let values = parts.iter().flat_map(Observed::observations).map(|it| {
         let value = ValueKind::ALL.get(it.kind as usize).and_then(|kind| value_of(*kind, it.number, &it.data));
@@ -88,13 +92,18 @@ fn decoded(parts: &[Observed], key: Option<B256>, sequence: Option<u64>) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::Address;
-    use pervade_contracts::{ISemantics, addresses::THINGS_ADDRESS};
+    use alloy_primitives::{Address, B256};
+    use pervade_contracts::{
+        ISemantics::{self, TrustLevel},
+        IThings::MessagesSigned,
+        addresses::THINGS_ADDRESS,
+    };
 
     #[test]
     fn response_or_imitation_does_not_pass_for_a_signed_message() {
-        let (thing, key) = (B256::repeat_byte(1), B256::repeat_byte(2));
-        let event = Published { thing, sequence: 7, payloadHash: B256::ZERO, keyHash: key };
+        let (thing, key) = (B256::repeat_byte(1), pervade_contracts::key_hash(0, &[2]));
+        let signers = [(7, 2), (8, 0), (9, 1)].map(|(sequence, logs)| Signer { sequence, key, logs }.encode());
+        let event = MessagesSigned { signers: signers.concat().into() };
         let published = |address| Log { address, data: event.encode_log_data() };
         let observed = |trust| {
             let event = Observed {
@@ -110,14 +119,12 @@ mod tests {
             };
             Log { address: SEMANTICS_ADDRESS, data: event.encode_log_data() }
         };
-        let [signed, response] = [TrustLevel::Device, TrustLevel::Quorum].map(observed);
-        let logs =
-            [published(THINGS_ADDRESS), signed.clone(), signed.clone(), response, published(Address::ZERO), signed];
-        let (mut rest, mut found) = (&logs[..], Vec::new());
-        while let Some((log, following)) = rest.split_first() {
-            rest = following;
-            found.extend(message_at(log, &mut rest).map(|it| (it.provenance.trust, it.provenance.key, it.sequence)));
-        }
-        assert_eq!(found, [(3, Some(key), Some(7)), (2, None, None), (3, None, None)]);
+        let mut logs = [TrustLevel::Device; 5].map(observed).to_vec();
+        logs[3] = observed(TrustLevel::Quorum);
+        logs.extend([published(THINGS_ADDRESS), observed(TrustLevel::Device), published(Address::ZERO)]);
+        let found = messages(&logs).filter_map(|(logs, signer)| decoded(logs, signer));
+        let found = Vec::from_iter(found.map(|it| (it.provenance.trust, it.provenance.key, it.sequence)));
+        let response = (3, None, None);
+        assert_eq!(found, [response, (3, Some(key), Some(7)), (2, None, None), (3, Some(key), Some(9)), response]);
     }
 }

@@ -16,8 +16,8 @@ use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings};
-use pervade_evm_ext::{governance, things};
-use pervade_link::{Grant, Head, Update};
+use pervade_evm_ext::{governance, things, urgency::urgent_things_of};
+use pervade_link::{Grant, Head, ThingsLog, Update};
 use pervade_storage::{StateReader, StateView};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -173,9 +173,10 @@ impl Scan<'_> {
                 }
                 let batch = self.interests.batch(&block, index, outcome, &mut self.budget);
                 for log in outcome.logs.iter().filter(|log| log.address == THINGS_ADDRESS) {
-                    if let [kind, subject, ..] = *log.topics()
-                        && self.selects(kind, subject, is_own && batch.is_none())?
-                    {
+                    let [kind, subject] = [0, 1].map(|index| log.topics().get(index).copied().unwrap_or_default());
+                    if kind == IThings::TriggerCreated::SIGNATURE_HASH {
+                        self.add_urgent_things(subject)?;
+                    } else if self.selects(kind, subject, is_own && batch.is_none())? {
                         self.update.logs.push(pushed_log(log, *transaction.tx_hash()));
                     }
                 }
@@ -189,10 +190,21 @@ impl Scan<'_> {
         Ok(true)
     }
 
-    /// Returns whether the gateway gets a log. `is_own` is set for its transactions other than batches.
+    /// Reports the things that a new trigger may have made urgent, as if their options had been set.
+    fn add_urgent_things(&mut self, trigger: B256) -> Result<(), RpcError> {
+        let kind = IThings::OptionsSet::SIGNATURE_HASH;
+        for thing in urgent_things_of(self.api.spec(), self.view, self.header.number, trigger.into())? {
+            if self.selects(kind, thing, false)? {
+                self.update.logs.push(ThingsLog { topics: vec![kind, thing], ..ThingsLog::default() });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the gateway gets a log. `is_own` is set for its transactions outside of streams.
     fn selects(&mut self, kind: B256, subject: B256, is_own: bool) -> Result<bool, RpcError> {
         Ok(match kind {
-            IThings::Published::SIGNATURE_HASH | IThings::MessageRejected::SIGNATURE_HASH => is_own,
+            IThings::MessagesSigned::SIGNATURE_HASH | IThings::MessageRejected::SIGNATURE_HASH => is_own,
             _ if REQUEST_EVENTS.contains(&kind) => self.selects_request(kind, subject)?,
             _ if THING_EVENTS.contains(&kind) => {
                 let is_watched = self.interests.is_watched(subject);

@@ -1,4 +1,4 @@
-//! The queries with which a gateway resumes after it was disconnected.
+//! The queries with which a gateway looks up keys, and resumes after it was disconnected.
 use super::interests::{Interests, events};
 use crate::{
     RpcError,
@@ -11,8 +11,9 @@ use alloy_consensus::Transaction;
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings;
-use pervade_link::{BatchPage, Call, fingerprint};
+use pervade_contracts::{IThings, Rules};
+use pervade_evm_ext::things::{KeyRecord, key_of};
+use pervade_link::{BatchPage, Call, ThingKey, fingerprint};
 use pervade_storage::{LogFilter, Receipt, RecoveredBlock};
 use serde::de::DeserializeOwned;
 use std::time::{Duration, Instant};
@@ -37,6 +38,7 @@ pub(super) fn run(api: &Api, interests: &Interests, call: &Call) -> Result<Json,
             }
         }
         "link_changed" => json(&changed(api, interests, params(call)?)?),
+        "link_keys" => json(&keys(api, interests, &params::<Vec<B256>>(call)?)?),
         "link_batches" => json(&batches(api, interests, params(call)?)?),
         "link_receipt" => {
             let [hash]: [B256; 1] = params(call)?;
@@ -64,6 +66,18 @@ fn changed(api: &Api, interests: &Interests, known: Vec<(B256, B256)>) -> Result
         }
     }
     Ok(changed)
+}
+
+/// Watches the things of up to one batch, and returns their keys.
+fn keys(api: &Api, interests: &Interests, things: &[B256]) -> Result<Vec<Option<ThingKey>>, RpcError> {
+    let things_max = Rules::LATEST.limits.batch_messages_max;
+    if things.len() > things_max {
+        return Err(RpcError::argument(things_max, format!("ask for at most {things_max} keys at once")));
+    }
+    things.iter().for_each(|thing| interests.watch(*thing));
+    let view = api.storage().latest_view();
+    let convert = |KeyRecord { key_type, key, generation, fleet }| ThingKey { key_type, key, generation, fleet };
+    things.iter().map(|thing| Ok(key_of(api.spec(), &view, view.number(), *thing)?.map(convert))).collect()
 }
 
 /// Returns the first page of the gateway's batches in the blocks after `until`, up to `last`.

@@ -23,7 +23,15 @@ const ENROLLMENTS: usize = 128;
 
 fn entry(device: Device, payload_bytes: usize) -> Entry {
     let payload = vec![0; payload_bytes].into();
-    Entry { device, mapping: B256::ZERO, time_ms: 1, delay_seconds: 0, possible_duplicate: false, payload }
+    Entry {
+        device,
+        mapping: B256::ZERO,
+        time_ms: 1,
+        delay_seconds: 0,
+        possible_duplicate: false,
+        signed: None,
+        payload,
+    }
 }
 
 /// Returns [`BATCHES`] calls that extend a new stream, each with a confirmation from every key.

@@ -14,7 +14,9 @@ use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     Custody, DeviceMessage, IContractDatabase,
     IThings::{self, Aggregation, KeyType, Operation, TriggerKind},
-    Register, Rules, SignedResponse, SigningDomain, ThingResponse, digest, thing_name,
+    Register, Rules, SignedResponse, SigningDomain, ThingResponse,
+    batch::{Batch, Device::Thing, Entry},
+    digest, thing_name,
 };
 
 const TO: Address = THINGS_ADDRESS;
@@ -240,6 +242,13 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let batches = (0..6).map(|n| batch((n + 10) * batch_size, 32, batch_size)).collect::<eyre::Result<Vec<_>>>()?;
     // These batches repeat published messages, which are skipped before their signatures are verified.
     let skipped = (0..6).map(|_| batch(10 * batch_size, 32, batch_size)).collect::<eyre::Result<Vec<_>>>()?;
+    let compact = |number: u64| -> eyre::Result<Bytes> {
+        let entry = |n| eyre::Ok(Entry::of_signed(Thing(device.thing()), device.message(n, Bytes::new())?));
+        let entries = (number * batch_size..(number + 1) * batch_size).map(entry).collect::<eyre::Result<_>>()?;
+        let batch = Batch::of_signed(entries).encode().into();
+        Ok(IThings::ingestCall { batch, confirmations: Bytes::new() }.abi_encode().into())
+    };
+    let compact = (20..26).map(compact).collect::<eyre::Result<Vec<_>>>()?;
     let is_published = (0..2_000).map(|sequence| {
         IThings::isPublishedCall { thing: device.thing(), sequence: sequence << 8 }.abi_encode().into()
     });
@@ -250,6 +259,7 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
             .calls(5, publish(400, Rules::LATEST.limits.payload_bytes_max, 80)?),
         case("things.publishBatch", "256 messages", StorageLoop::Overwrite).calls(1, batches),
         case("things.publishBatch", "256 skipped", StorageLoop::Load).calls(1, skipped),
+        case("things.ingest", "256 signed messages", StorageLoop::Overwrite).direct().calls(1, compact),
         case("things.isPublished", "", StorageLoop::Load).calls(200, is_published),
     ])
 }

@@ -1,4 +1,4 @@
-//! Predicts the gas of a stream's batches. An estimate makes the node execute a batch several times, so it is only
+//! Predicts the gas and size of batches. An estimate makes the node execute a batch several times, so it is only
 //! requested while the cost is unknown or unusually high. The prediction is generous, since unused gas is not charged.
 use pervade_contracts::{
     Rules,
@@ -19,6 +19,19 @@ const SPARE_GAS: u64 = 1_000_000;
 const ESTIMATE_PERIOD: u32 = 8;
 /// The same for signed messages, whose cost is always high.
 const SIGNED_ESTIMATE_PERIOD: u32 = 128;
+
+/// Upper bounds on the encoding of a batch's header, and of an entry with its own group but without its strings.
+pub(super) const HEADER_BYTES: usize = 64 + 20 * Rules::LATEST.limits.request_gateways_max;
+pub(super) const ENTRY_BYTES: usize = 128;
+
+/// Returns an upper bound on the bytes that an entry adds to a batch.
+pub(super) fn encoded_bytes(entry: &Entry) -> usize {
+    let strings = match &entry.device {
+        Device::Thing(_) => 0,
+        Device::Instance { id, enroll, .. } => id.len() + enroll.iter().map(|value| value.len() + 3).sum::<usize>(),
+    };
+    ENTRY_BYTES + strings + entry.payload.len() + entry.signed.as_ref().map_or(0, |signed| signed.signature.len())
+}
 
 #[derive(Debug)]
 pub(super) struct GasModel {

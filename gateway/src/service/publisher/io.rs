@@ -189,7 +189,7 @@ pub(crate) struct Submission {
     pub(crate) id: BatchId,
     pub(crate) tenant: Tenant,
     pub(crate) is_private: bool,
-    /// The batch of a public stream, or the call that commits a private one.
+    /// A public batch, or the call that commits a private one.
     pub(crate) encoded: Bytes,
     /// The messages of a signed batch.
     pub(crate) signed: Vec<SignedMember>,

@@ -37,6 +37,8 @@ pub(super) const ABSENT_AFTER_MS: u64 = 10_000;
 /// The same for a source whose next message waits for space in the journal. An objection to its messages can cost them
 /// their order, but without a limit, gateways with full journals could wait for each other forever.
 pub(super) const WAITING_MS_MAX: u64 = 60_000;
+/// The longest time between two steps that counts toward these two limits. In the rest, the gateway was not running.
+pub(super) const STEP_MS_MAX: u64 = 500;
 /// The possible delay of a message at which the gateway announces that it is receiving a backlog.
 pub(super) const BACKLOG_MS: u64 = 2 * 60 * 1_000;
 /// The first delay before unconfirmed messages are proposed again. It doubles each time.
@@ -75,8 +77,6 @@ pub(super) const SUBMITTED_MAX: usize = 4 * PIPELINE_MAX;
 pub(super) const PROPOSAL_BYTES_MAX: usize = 256 << 20;
 /// The number of blocks after which the cursor is saved even if nothing else has changed.
 pub(super) const CURSOR_SAVE_BLOCKS: u64 = 64;
-/// The maximum size of the signed messages in one transaction, which keeps it below the pool limit of 128 KiB.
-pub(super) const SIGNED_BYTES_MAX: usize = 96 * 1024;
 /// The number of a tenant's postponed signed messages at which its further ones wait, at about 60 bytes each.
 pub(super) const POSTPONED_MAX: usize = 32_768;
 /// The delay before a signed message is checked again if another one with its sequence number is in flight.

@@ -110,6 +110,15 @@ impl Outbound {
         self.confirmations().is_some()
     }
 
+    pub(super) fn is_revision(&self) -> bool {
+        !self.reneges.is_empty()
+    }
+
+    /// Returns whether each entry has a quorum, so that a revision sets none aside.
+    pub(super) fn is_supported(&self) -> bool {
+        (0..self.members.len()).all(|index| self.supporters(index) >= self.needed())
+    }
+
     pub(super) fn has_verdict(&self, gateway: Address) -> bool {
         self.verdicts.contains_key(&gateway)
     }
@@ -240,6 +249,7 @@ mod tests {
             time_ms: TIME_MS,
             delay_seconds: 60,
             possible_duplicate: false,
+            signed: None,
             payload: Bytes::new(),
         };
         let stream = Stream { owner: Address::ZERO, gateways: gateways.clone(), is_quorum: true };

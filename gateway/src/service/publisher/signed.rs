@@ -5,10 +5,10 @@
 //! cannot hold the genuine one back, because each has its own batches.
 use super::{
     BatchId, Context, DropCause, Dropped, Refusal, Submission,
-    gas::{BATCH_GAS, GasModel},
+    gas::{BATCH_GAS, GasModel, HEADER_BYTES, encoded_bytes},
     limits::{
         BACKOFF_MS, COPY_RETRY_MS, EARLY_RETRY_MS, EARLY_TRIES_MAX, PAGE_ROWS, PIPELINE_MAX, POSTPONED_MAX,
-        SIGNED_BYTES_MAX, TAKEOVER_MS, UNEXECUTABLE_RETRY_MS, UNEXECUTABLE_TRIES_MAX,
+        TAKEOVER_MS, UNEXECUTABLE_RETRY_MS, UNEXECUTABLE_TRIES_MAX,
     },
     pace::Pace,
     store::Result,
@@ -22,12 +22,15 @@ use crate::{
     },
 };
 use alloy_primitives::{B256, Bytes, keccak256};
-use pervade_contracts::IThings;
+use pervade_contracts::{
+    IThings, Rules,
+    batch::{Batch, Device, Entry},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 const FORGED: &str = "the signature does not match the thing's registered key; the message is forged or the device uses \
                       another key";
-/// Rejection codes of `publishBatch`.
+/// Rejection codes of `MessageRejected`.
 const REPLAYED: u16 = 2;
 const TOO_EARLY: u16 = 3;
 
@@ -50,6 +53,8 @@ pub(crate) struct SignedMember {
     number: u64,
     pub(crate) source: B256,
     pub(crate) message: IThings::Message,
+    /// The shortest way to name the message's thing in a batch.
+    device: Device,
     /// The block time after which a key that was registered before the message arrived must be known.
     key_known_ms: u64,
 }
@@ -59,9 +64,8 @@ impl SignedMember {
         (self.message.thing, self.message.sequence)
     }
 
-    /// Returns the ABI-encoded size: six head words, two lengths, an offset and the padded bytes.
-    fn bytes(&self) -> usize {
-        self.message.payload.len().next_multiple_of(32) + self.message.signature.len().next_multiple_of(32) + 9 * 32
+    fn entry(&self) -> Entry {
+        Entry::of_signed(self.device.clone(), self.message.clone())
     }
 }
 
@@ -76,13 +80,12 @@ pub(crate) enum Screening {
     Mismatch,
 }
 
-/// The log of a message in one of this gateway's transactions.
+/// A log of one of this gateway's batches.
 #[derive(Debug, Clone)]
 pub(crate) struct SignedOutcome {
     pub(crate) batch: BatchId,
-    pub(crate) key: MessageKey,
-    /// The code and the ABI-encoded error, unless the message was published.
-    pub(crate) rejection: Option<(u16, Bytes)>,
+    /// A rejected message, or `None` for the last log, which shows that all others were published.
+    pub(crate) rejection: Option<IThings::MessageRejected>,
 }
 
 /// A message that later ones may pass, because it may be a forgery.
@@ -144,23 +147,23 @@ impl SignedQueue {
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) -> Result<()> {
         let now_ms = cx.input.now_ms;
         self.latest_ms = cx.input.latest_ms.unwrap_or(self.latest_ms);
-        for SignedOutcome { batch, key, rejection } in &cx.input.outcomes {
-            let Some(SignedMember { number, .. }) =
-                self.sent.get_mut(&batch.hash).and_then(|members| members.remove(key))
-            else {
+        for SignedOutcome { batch, rejection } in &cx.input.outcomes {
+            let Some(members) = self.sent.get_mut(&batch.hash) else { continue };
+            let Some(IThings::MessageRejected { thing, sequence, code, reason, .. }) = rejection.clone() else {
+                cx.ledger.settled += members.len();
+                self.leaving.extend(std::mem::take(members).into_values().map(|member| (member.number, None)));
                 continue;
             };
-            match rejection.clone() {
-                None | Some((REPLAYED, _)) => {
+            let Some(SignedMember { number, .. }) = members.remove(&(thing, sequence)) else { continue };
+            match code {
+                REPLAYED => {
                     cx.ledger.settled += 1;
                     self.leaving.push((number, None));
                 }
-                Some((TOO_EARLY, _))
-                    if self.retry(number, EARLY_TRIES_MAX, |tries| now_ms + (EARLY_RETRY_MS << tries)) =>
-                {
+                TOO_EARLY if self.retry(number, EARLY_TRIES_MAX, |tries| now_ms + (EARLY_RETRY_MS << tries)) => {
                     cx.output.too_early += 1;
                 }
-                Some((code, error)) => self.leaving.push((number, Some(DropCause::Chain { code, error }))),
+                code => self.leaving.push((number, Some(DropCause::Chain { code, error: reason }))),
             }
         }
         for batch in &cx.input.finished {
@@ -213,7 +216,7 @@ impl SignedQueue {
         if (due.is_empty() && turns.is_empty()) || !(is_urgent || self.pace.is_due(cx, is_full, self.sent.len())) {
             return Ok(None);
         }
-        let (mut members, mut gas, mut bytes, mut has_more) = (Vec::new(), BATCH_GAS, 0, true);
+        let (mut members, mut gas, mut bytes, mut has_more) = (Vec::new(), BATCH_GAS, HEADER_BYTES, true);
         for _ in 0..PAGE_ROWS + turns.len() {
             let entry = if let Some(number) = due.pop_first() {
                 self.postponed.entry(number).or_default().due_ms = None;
@@ -225,18 +228,27 @@ impl SignedQueue {
                 has_more = false;
                 break;
             };
-            let Some(JournaledMessage { number, source, thing, payload, arrived_at_ms, .. }) = entry else { continue };
+            let Some(JournaledMessage { number, source, thing, device, payload, arrived_at_ms, .. }) = entry else {
+                continue;
+            };
             let key_known_ms = arrived_at_ms + CLOCK_SKEW_MAX.as_secs() * 1_000;
             let member = match envelope::read(&payload, thing) {
-                Ok(message) => SignedMember { number, source, message, key_known_ms },
+                Ok(message) => {
+                    // A topic can also carry the messages of other things.
+                    let device = match device.filter(|_| message.thing == thing) {
+                        Some(device) => Device::Instance { fleet: source, id: device.id, enroll: Vec::new() },
+                        None => Device::Thing(message.thing),
+                    };
+                    SignedMember { number, source, message, device, key_known_ms }
+                }
                 Err(reason) => {
                     self.leaving.push((number, Some(DropCause::Gateway(reason))));
                     continue;
                 }
             };
             let next_gas = gas + self.gas.message_gas(member.message.payload.len());
-            bytes += member.bytes();
-            let is_over = next_gas > input.capacity.gas_max || bytes > SIGNED_BYTES_MAX;
+            bytes += encoded_bytes(&member.entry());
+            let is_over = next_gas > input.capacity.gas_max || bytes > Rules::LATEST.limits.batch_bytes_max;
             if members.len() >= self.gas.entries_max() || (is_over && !members.is_empty()) {
                 self.put_back(&member);
                 break;
@@ -289,7 +301,7 @@ impl SignedQueue {
         }
     }
 
-    /// Takes the messages out of a batch that would only waste gas.
+    /// Takes the messages out of a batch that would only waste gas, and encodes the rest.
     pub(super) fn screen(&mut self, submission: &mut Submission, results: &[Screening], now_ms: u64) {
         let mut kept = BTreeMap::new();
         for (member, result) in std::mem::take(&mut submission.signed).into_iter().zip(results) {
@@ -320,6 +332,8 @@ impl SignedQueue {
             }
         }
         submission.entries = submission.signed.len();
+        submission.encoded =
+            Batch::of_signed(submission.signed.iter().map(SignedMember::entry).collect()).encode().into();
     }
 
     pub(super) fn on_sent(&mut self, submission: &Submission) {

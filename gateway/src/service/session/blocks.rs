@@ -82,6 +82,9 @@ impl Session {
         let mut requests: BTreeMap<B256, _> = requests.into_iter().map(|new| (new.request_id.into(), new)).collect();
         let (mut changed, mut instances) = (BTreeSet::new(), BTreeSet::new());
         for log in logs {
+            if self.on_message_log(&log) {
+                continue;
+            }
             let (Some(kind), Some(subject)) = (log.topics.first().copied(), log.topics.get(1).copied()) else {
                 continue;
             };
@@ -105,9 +108,6 @@ impl Session {
                     // Stop at once. The old subscription's messages must not become the new owner's data.
                     state.subscriptions.set(subject, None);
                     changed.insert(subject);
-                }
-                IThings::Published::SIGNATURE_HASH | IThings::MessageRejected::SIGNATURE_HASH => {
-                    self.on_message_log(&log)
                 }
                 IThings::Enrolled::SIGNATURE_HASH => {
                     self.status.enrolled(subject);

@@ -11,7 +11,7 @@ use crate::{
     journal::{EntryKind, FleetDevice, JournaledMessage, Page},
     service::{
         intake::ONLINE_PAYLOAD,
-        limits::{ENTRIES_CHECKED_MAX, INSTANCES_MAX},
+        limits::{ENTRIES_CHECKED_MAX, INSTANCES_MAX, URGENCY_RECHECK},
         publisher::SignedSource,
         rejections::Origin,
         rotation,
@@ -19,10 +19,12 @@ use crate::{
     },
 };
 use alloy_primitives::B256;
+use futures_util::future::try_join_all;
 use pervade_contracts::{IThings, OFFLINE_MAPPING, Rules, fleet};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
     sync::Arc,
+    time::Instant,
 };
 
 /// The gateway's state for the devices of all fleets.
@@ -33,6 +35,9 @@ pub(super) struct Fleets {
     variables: BTreeMap<B256, Vec<String>>,
     unenrolled: Arc<BTreeSet<B256>>,
     pub(super) signed: BTreeMap<Tenant, BTreeMap<B256, SignedSource>>,
+    /// The sources that have had entries since `active_since`.
+    active: BTreeSet<B256>,
+    active_since: Instant,
 }
 
 impl Default for Fleets {
@@ -43,6 +48,8 @@ impl Default for Fleets {
             variables: BTreeMap::new(),
             unenrolled: Arc::default(),
             signed: BTreeMap::new(),
+            active: BTreeSet::new(),
+            active_since: Instant::now(),
         }
     }
 }
@@ -140,6 +147,12 @@ impl Session {
         let page = Page { after, limit: ENTRIES_CHECKED_MAX };
         let entries = state.journal.transact(move |transaction| transaction.entries(page)).await?;
         let rules = self.look_up_devices(&mut state.fleets, &entries).await?;
+        state.fleets.active.extend(entries.iter().map(|entry| entry.source));
+        if state.fleets.active_since.elapsed() >= URGENCY_RECHECK {
+            state.fleets.active_since = Instant::now();
+            let urgent = &std::mem::take(&mut state.fleets.active) & &state.subscriptions.urgent();
+            state.subscriptions.refresh(self.chain.clone(), urgent);
+        }
         let mut dropped = Vec::new();
         for entry in &entries {
             let is_served = state.bindings.tenants().limits().contains_key(&entry.tenant);
@@ -202,11 +215,13 @@ impl Session {
                 }
             }
         }
-        for things in Vec::from_iter(unknown).chunks(Rules::LATEST.limits.batch_messages_max) {
-            let found = self.chain.view(&IThings::instancesOfCall { things: things.to_vec() }).await?;
-            for (thing, instance) in things.iter().zip(found) {
-                fleets.instances.insert(*thing, instance);
-            }
+        let unknown = Vec::from_iter(unknown);
+        let pages = unknown.chunks(Rules::LATEST.limits.batch_messages_max);
+        let calls = Vec::from_iter(pages.map(|things| IThings::instancesOfCall { things: things.to_vec() }));
+        let lookups = Vec::from_iter(calls.iter().map(|call| self.chain.view(call)));
+        let found = try_join_all(lookups).await?;
+        for (thing, instance) in unknown.into_iter().zip(found.into_iter().flatten()) {
+            fleets.instances.insert(thing, instance);
         }
         Ok(rules)
     }

@@ -188,7 +188,9 @@ impl Session {
     ) -> Result<B256, GatewayError> {
         if call.gas.is_none() && matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody(_)) {
             call.gas = self.command_gas(state, label.id, &call).await?;
-        } else if let Ok(ingest) = IThings::ingestCall::abi_decode(&call.input) {
+        } else if matches!(purpose, TransactionPurpose::Ingest(batch) if !batch.is_signed())
+            && let Ok(ingest) = IThings::ingestCall::abi_decode(&call.input)
+        {
             state.sent.batches.insert(batch::hash(&ingest.batch), ingest.batch);
         }
         let hash = self.transactions.send(&self.chain, &self.head, call, purpose).await?;

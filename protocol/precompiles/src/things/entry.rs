@@ -4,10 +4,10 @@
 //!
 //! ```text
 //! Thing at keccak256(name . 0):
-//!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key type, 232 is registered,
+//!   +0  bits 0-159 owner (the last owner if retired), 160-223 generation, 224-231 key format, 232 is registered,
 //!       233-238 options, 239 is counted, 240-247 minimum trust level, 248-249 kind, 250 is offline, 251 has triggers,
 //!       252 is an instance with grants of its own, 253 has been offline, 254 is a private stream
-//!   +1  bytes key
+//!   +1  the words of the key (keys.rs)
 //!   +2  string id
 //!   +3  the blob hash of the description
 //!   +4  address[] assigned gateways
@@ -27,11 +27,7 @@
 //!   +3  the hash of a blob with its name, followed by its values separated by newlines
 //! ```
 pub(super) use super::accounts::{read_accounts, write_accounts};
-use super::{
-    FLEETS, IThings, Result, THINGS, TrustLevel, custom,
-    recorder::cached,
-    signatures::{key_type, parse_key},
-};
+use super::{FLEETS, IThings, Result, THINGS, TrustLevel, custom, recorder::cached};
 use crate::{
     Frame, PrecompileError,
     error::not_authorized,
@@ -39,7 +35,6 @@ use crate::{
     slots::{Field, offset, stored_length, word},
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
-use pervade_attestation::PublicKey;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{batch::Stream, fleet};
 use std::collections::BTreeMap;
@@ -48,7 +43,7 @@ const OWNER: Field = Field::new(0, 160);
 const INSTANCE_FLEET: Field = Field::new(0, 64);
 const FLEET_GENERATION: Field = Field::new(64, 64);
 const GENERATION: Field = Field::new(160, 64);
-const KEY_TYPE: Field = Field::new(224, 8);
+pub(super) const KEY_TYPE: Field = Field::new(224, 3);
 const REGISTERED: Field = Field::new(232, 1);
 const OPTIONS: Field = Field::new(233, 6);
 const IS_COUNTED: Field = Field::new(239, 1);
@@ -90,7 +85,7 @@ pub(super) enum EntryKind {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Thing {
     pub(super) slot: U256,
-    head: U256,
+    pub(super) head: U256,
     /// The name, slot and head word of an instance's fleet, unless the fleet is retired.
     fleet: Option<(B256, U256, U256)>,
 }
@@ -265,29 +260,9 @@ impl Thing {
         GENERATION.get_u64(self.head).saturating_add(inherited)
     }
 
-    pub(super) fn key_type(&self) -> IThings::KeyType {
-        IThings::KeyType::try_from(KEY_TYPE.get(self.head).byte(0)).unwrap_or(IThings::KeyType::__Invalid)
-    }
-
     /// Returns the minimum trust level.
     pub(super) fn trust_level(&self) -> TrustLevel {
         TrustLevel::try_from(TRUST_LEVEL.get(self.settings().head).byte(0)).unwrap_or(TrustLevel::None)
-    }
-
-    /// Returns the parsed public key, or `None` if the thing has none.
-    pub(super) fn key(&self, frame: &mut Frame<'_>) -> Result<Option<PublicKey>> {
-        if self.key_type() == IThings::KeyType::None {
-            return Ok(None);
-        }
-        let bytes = frame.load_bytes(THINGS_ADDRESS, offset(self.slot, KEY))?;
-        let kind = key_type(self.key_type())?;
-        parse_key(frame, kind, &bytes)
-    }
-
-    /// Returns [`pervade_contracts::key_hash`] of the registered key.
-    pub(super) fn key_hash(&self, frame: &mut Frame<'_>) -> Result<B256> {
-        let key = frame.load_bytes(THINGS_ADDRESS, offset(self.slot, KEY))?;
-        frame.keccak(&[&[self.key_type() as u8][..], &key[..]].concat())
     }
 
     /// Returns the ID of a single thing or a fleet.
@@ -380,6 +355,7 @@ impl Thing {
         owner: Address,
         id: &str,
     ) -> Result<()> {
+        self.store_key_words(frame, &[])?;
         self.set_head(frame, OWNER.set_address(self.next_generation(kind, key_type), owner))?;
         frame.store_bytes(THINGS_ADDRESS, offset(self.slot, ID), id.as_bytes())
     }
@@ -387,7 +363,7 @@ impl Thing {
     /// Registers the next generation of an instance.
     pub(super) fn join(&mut self, frame: &mut Frame<'_>, fleet: &Self) -> Result<()> {
         if self.generation() > 0 {
-            frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
+            self.store_key_words(frame, &[])?;
         } else {
             self.head = IS_COUNTED.set_u64(self.head, fleet.is_counted().into());
         }
@@ -422,12 +398,8 @@ impl Thing {
             frame.store(THINGS_ADDRESS, offset(self.slot, ENROLLMENT_QUOTA), U256::ZERO)?;
             frame.store_bytes(THINGS_ADDRESS, offset(self.slot, PREFIX), &[])?;
         }
-        frame.store_bytes(THINGS_ADDRESS, offset(self.slot, KEY), &[])?;
+        self.store_key_words(frame, &[])?;
         self.set_head(frame, OWNER.set_address(self.next_generation(self.kind(), IThings::KeyType::None), owner))
-    }
-
-    pub(super) fn set_key_type(&mut self, frame: &mut Frame<'_>, key_type: IThings::KeyType) -> Result<()> {
-        self.set_head(frame, KEY_TYPE.set_u64(self.head, u64::from(key_type as u8)))
     }
 
     pub(super) fn set_min_trust_level(&mut self, frame: &mut Frame<'_>, minimum: TrustLevel) -> Result<()> {
@@ -473,7 +445,7 @@ impl Thing {
         frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION), word(hash))
     }
 
-    fn set_head(&mut self, frame: &mut Frame<'_>, head: U256) -> Result<()> {
+    pub(super) fn set_head(&mut self, frame: &mut Frame<'_>, head: U256) -> Result<()> {
         self.head = head;
         frame.store(THINGS_ADDRESS, self.slot, head)
     }

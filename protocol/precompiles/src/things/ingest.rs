@@ -1,6 +1,6 @@
-//! Publishes the batches of a stream, each exactly once and in order.
+//! Publishes the batches of a stream, each exactly once and in order, and batches of signed messages.
 //!
-//! The batches form a hash chain, of which only the head is stored. A gateway can therefore only extend a stream after
+//! A stream's batches form a hash chain, of which only the head is stored. A gateway can therefore only extend it after
 //! it has seen everything that the others wrote.
 //!
 //! ```text
@@ -15,6 +15,7 @@ use super::{
     IThings, Result, STREAMS, custom,
     entry::Thing,
     fleets::{self, GatewayEnrollment},
+    messages::accept_signed,
     meter_records,
     recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
     refunds::{Refunds, calldata_gas},
@@ -27,11 +28,11 @@ use crate::{
     prices::words,
     slots::{Field, offset, word},
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     BatchConfirmation,
-    batch::{Batch, BatchFault, CONFIRMATION_BYTES, Device, Entry, Stream},
+    batch::{Batch, BatchFault, CONFIRMATION_BYTES, Device, Entry, Signed, Stream},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,6 +49,13 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
         calldata_gas(frame, &call.batch).saturating_add(calldata_gas(frame, &call.confirmations)),
     );
     let batch = decode(frame, &call.batch)?;
+    if batch.is_signed() {
+        if !call.confirmations.is_empty() {
+            return Err(invalid(BatchFault::MalformedConfirmations));
+        }
+        let accepted = publish_entries(frame, &batch, &mut refunds, inbox)?;
+        return refunds.pay(frame).map(|()| accepted);
+    }
     let (gateway, is_dry_run) = (frame.call().caller, frame.call().caller.is_zero());
     if !is_dry_run && !batch.stream.gateways.contains(&gateway) {
         return Err(not_authorized(gateway));
@@ -63,21 +71,28 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
         false => check_quorum(frame, &batch.stream, head, &call.confirmations)?,
     }
 
-    let mut entries = Entries { stream: &batch.stream, recorder: Recorder::new(inbox), enrollments: BTreeMap::new() };
-    let mut accepted = U256::ZERO;
-    for (entry, index) in batch.entries.iter().zip(0u16..) {
-        refunds.start_message(frame);
-        let is_accepted = entries.publish(frame, entry, index)?;
-        accepted.set_bit(index.into(), is_accepted);
-        refunds.end_message(frame, is_accepted.then_some(batch.stream.owner), calldata_gas(frame, &entry.payload));
-    }
-
+    let accepted = publish_entries(frame, &batch, &mut refunds, inbox)?;
     let position = POSITION.get_u64(frame.load(THINGS_ADDRESS, offset(slot, 1))?).saturating_add(1);
     frame.store(THINGS_ADDRESS, slot, word(head))?;
     frame.store(THINGS_ADDRESS, offset(slot, 1), BLOCK.set_u64(U256::from(position), frame.call().block_number))?;
     let event = IThings::BatchIngested { stream, gateway, position, head, accepted };
     frame.emit(THINGS_ADDRESS, &event)?;
     refunds.pay(frame)?;
+    Ok(accepted)
+}
+
+/// Publishes or rejects each entry, and returns the bitmap of the accepted ones.
+fn publish_entries(frame: &mut Frame<'_>, batch: &Batch, refunds: &mut Refunds, inbox: &mut Inbox) -> Result<U256> {
+    let mut entries = Entries { stream: &batch.stream, recorder: Recorder::new(inbox), enrollments: BTreeMap::new() };
+    let mut accepted = U256::ZERO;
+    for (entry, index) in batch.entries.iter().zip(0u16..) {
+        refunds.start_message(frame);
+        let owner = entries.publish(frame, entry, index)?;
+        accepted.set_bit(index.into(), owner.is_some());
+        let signature_gas = entry.signed.as_ref().map_or(0, |signed| calldata_gas(frame, &signed.signature));
+        refunds.end_message(frame, owner, calldata_gas(frame, &entry.payload).saturating_add(signature_gas));
+    }
+    entries.recorder.finish(frame)?;
     Ok(accepted)
 }
 
@@ -148,21 +163,24 @@ struct Entries<'a> {
 }
 
 impl Entries<'_> {
-    /// Publishes or rejects an entry, and returns whether it was accepted.
-    fn publish(&mut self, frame: &mut Frame<'_>, entry: &Entry, index: u16) -> Result<bool> {
+    /// Publishes or rejects an entry, and returns the owner of its thing if it was accepted.
+    fn publish(&mut self, frame: &mut Frame<'_>, entry: &Entry, index: u16) -> Result<Option<Address>> {
         if let Device::Instance { id, .. } = &entry.device {
             charge_hash(frame, id.len())?;
         }
-        let thing = entry.device.thing();
+        let (thing, sequence) = (entry.device.thing(), entry.signed.as_ref().map_or(0, |signed| signed.sequence));
         match self.accept(frame, thing, entry) {
-            Ok(()) => Ok(true),
-            Err(rejection) => rejection.log(frame, MessageIndex { thing, sequence: 0, index }).map(|_| false),
+            Ok(owner) => Ok(Some(owner)),
+            Err(rejection) => rejection.log(frame, MessageIndex { thing, sequence, index }).map(|_| None),
         }
     }
 
-    fn accept(&mut self, frame: &mut Frame<'_>, name: B256, entry: &Entry) -> Checked<()> {
+    fn accept(&mut self, frame: &mut Frame<'_>, name: B256, entry: &Entry) -> Checked<Address> {
         let content = Content { name, mapping: entry.mapping, time_ms: entry.time_ms, payload: &entry.payload };
         content.check(frame)?;
+        if let Some(Signed { sequence, signature }) = &entry.signed {
+            return accept_signed(&mut self.recorder, frame, content, *sequence, signature);
+        }
         let thing = match (self.recorder.find(frame, name), &entry.device) {
             (Err(NotAccepted::Rejected { .. }), Device::Instance { fleet, id, enroll }) if !enroll.is_empty() => {
                 self.enroll(frame, *fleet, id, enroll)?;
@@ -172,9 +190,10 @@ impl Entries<'_> {
         };
         self.check_stream(frame, name, &thing)?;
         match meter_records::key_for(frame, &thing, content)? {
-            Some(key) => meter_records::accept(&mut self.recorder, frame, thing, &key, content),
-            None => self.recorder.attest(frame, thing, content, entry.possible_duplicate),
+            Some(key) => meter_records::accept(&mut self.recorder, frame, thing, &key, content)?,
+            None => self.recorder.attest(frame, thing, content, entry.possible_duplicate)?,
         }
+        Ok(self.stream.owner)
     }
 
     fn check_stream(&mut self, frame: &mut Frame<'_>, name: B256, thing: &Thing) -> Checked<()> {

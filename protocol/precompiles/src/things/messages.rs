@@ -4,10 +4,10 @@
 //! `keccak256((s >> 8) . keccak256(g . thing + 6))`. The sender pays for each new slot, which discourages filling the
 //! state with sparse words.
 use super::{
-    IThings, Result, TrustLevel,
+    IThings, Result,
     entry::{SEQUENCES, Thing},
     meter_records,
-    recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
+    recorder::{Checked, Content, MessageIndex, NotAccepted, Origin, Recorder, RejectionCode},
     refunds::{Refunds, calldata_gas},
     signatures::{digest_in, signed_by},
     triggers::Inbox,
@@ -15,23 +15,21 @@ use super::{
 use crate::{
     Frame, PrecompileError,
     error::{check_limit, check_same_length},
-    semantics::Provenance,
     slots::offset,
 };
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolValue;
-use pervade_attestation::PublicKey;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{DeviceMessage, IPrecompile::Limit};
-use std::collections::BTreeMap;
 
 pub(super) fn publish(
     frame: &mut Frame<'_>,
     call: IThings::publishCall,
     inbox: &mut Inbox,
 ) -> Result<IThings::publishReturn> {
-    match Messages::new(inbox).accept(frame, &call.message) {
-        Ok(_) => Ok(IThings::publishReturn {}),
+    let mut recorder = Recorder::new(inbox);
+    match accept(&mut recorder, frame, &call.message) {
+        Ok(_) => recorder.finish(frame).map(|()| IThings::publishReturn {}),
         Err(NotAccepted::Rejected { code: RejectionCode::Payload, cause }) => {
             let error = IThings::PayloadRejected { mappingId: call.message.mappingId };
             Err(PrecompileError::with_diagnostic(&error, cause))
@@ -50,10 +48,10 @@ pub(super) fn publish_batch(
     let calldata: Vec<u64> = call.messages.iter().map(|message| calldata_gas(frame, &message.abi_encode())).collect();
     let mut refunds = Refunds::start(frame, calldata.iter().sum());
     let mut codes = Vec::with_capacity(call.messages.len());
-    let mut messages = Messages::new(inbox);
+    let mut recorder = Recorder::new(inbox);
     for ((message, calldata_gas), index) in call.messages.iter().zip(calldata).zip(0..) {
         refunds.start_message(frame);
-        let (payer, code) = match messages.accept(frame, message) {
+        let (payer, code) = match accept(&mut recorder, frame, message) {
             Ok(owner) => (Some(owner), 0),
             Err(rejection) => {
                 (None, rejection.log(frame, MessageIndex { thing: message.thing, sequence: message.sequence, index })?)
@@ -62,6 +60,7 @@ pub(super) fn publish_batch(
         refunds.end_message(frame, payer, calldata_gas);
         codes.push(code);
     }
+    recorder.finish(frame)?;
     refunds.pay(frame)?;
     Ok(codes)
 }
@@ -92,80 +91,72 @@ pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) ->
     Ok(Thing::load_any(frame, call.thing)?.is_offline())
 }
 
-/// Authenticates and publishes the messages of one call.
-struct Messages<'a> {
-    recorder: Recorder<'a>,
-    keys: BTreeMap<B256, Option<PublicKey>>,
-    key_hashes: BTreeMap<B256, B256>,
+/// Publishes one message and returns the owner of its thing. A rejected message writes nothing.
+fn accept(recorder: &mut Recorder<'_>, frame: &mut Frame<'_>, message: &IThings::Message) -> Checked<Address> {
+    let (name, mapping, time_ms) = (message.thing, message.mappingId, message.observedAtMs);
+    let content = Content { name, mapping, time_ms, payload: &message.payload };
+    content.check(frame)?;
+    if !message.signature.is_empty() {
+        return accept_signed(recorder, frame, content, message.sequence, &message.signature);
+    }
+    let thing = recorder.find(frame, name)?;
+    match meter_records::key_for(frame, &thing, content)? {
+        Some(key) => meter_records::accept(recorder, frame, thing, &key, content)?,
+        None => accept_attested(recorder, frame, thing, content)?,
+    }
+    Ok(thing.owner())
 }
 
-impl<'a> Messages<'a> {
-    fn new(inbox: &'a mut Inbox) -> Self {
-        Self { recorder: Recorder::new(inbox), keys: BTreeMap::new(), key_hashes: BTreeMap::new() }
+/// Like [`accept`], for a signed message that has passed [`Content::check`].
+pub(super) fn accept_signed(
+    recorder: &mut Recorder<'_>,
+    frame: &mut Frame<'_>,
+    content: Content<'_>,
+    sequence: u64,
+    signature: &[u8],
+) -> Checked<Address> {
+    let bytes_max = frame.rules().limits.signature_bytes_max;
+    if signature.len() > bytes_max {
+        return Err(RejectionCode::TooLong.exceeds(Limit::SignatureBytes, bytes_max as u64));
     }
+    let thing = recorder.find(frame, content.name)?;
+    let (slot, bit) = sequence_bit(frame, &thing, sequence)?;
+    let seen = frame.load(THINGS_ADDRESS, slot)?;
+    if !(seen & bit).is_zero() {
+        return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence }));
+    }
+    let signed = DeviceMessage {
+        thing: content.name,
+        generation: thing.generation(),
+        sequence,
+        observedAtMs: content.time_ms,
+        mappingId: content.mapping,
+        payloadHash: frame.keccak(content.payload)?,
+    };
+    let key = recorder.key_of(frame, &thing)?.ok_or_else(invalid_proof)?;
+    let (digest, origin) = (digest_in(frame, &signed)?, Origin { key: key.hash, sequence });
+    if !signed_by(frame, &key.public, digest, signature)? {
+        return Err(invalid_proof());
+    }
+    let decoded = recorder.read(frame, content)?;
+    frame.store(THINGS_ADDRESS, slot, seen | bit)?;
+    recorder.record_signed(frame, thing, content, decoded.as_ref(), origin)?;
+    Ok(thing.owner())
+}
 
-    /// Publishes one message and returns the owner of its thing. A rejected message writes nothing.
-    fn accept(&mut self, frame: &mut Frame<'_>, message: &IThings::Message) -> Checked<Address> {
-        let (name, mapping, time_ms) = (message.thing, message.mappingId, message.observedAtMs);
-        let content = Content { name, mapping, time_ms, payload: &message.payload };
-        content.check(frame)?;
-        if message.signature.len() > frame.rules().limits.signature_bytes_max {
-            return Err(
-                RejectionCode::TooLong.exceeds(Limit::SignatureBytes, frame.rules().limits.signature_bytes_max as u64)
-            );
-        }
-        let thing = self.recorder.find(frame, name)?;
-        match message.signature.is_empty() {
-            true => match meter_records::key_for(frame, &thing, content)? {
-                Some(key) => meter_records::accept(&mut self.recorder, frame, thing, &key, content)?,
-                None => self.accept_attested(frame, thing, content)?,
-            },
-            false => self.accept_signed(frame, thing, message, content)?,
-        }
-        Ok(thing.owner())
+/// Accepts an unsigned message if the caller is a gateway whose attestation is enough on its own.
+fn accept_attested(
+    recorder: &mut Recorder<'_>,
+    frame: &mut Frame<'_>,
+    thing: Thing,
+    content: Content<'_>,
+) -> Checked<()> {
+    let caller = frame.call().caller;
+    let stream = recorder.stream_of(frame, &thing)?.filter(|stream| stream.gateways.contains(&caller));
+    if stream.ok_or_else(invalid_proof)?.threshold() > 1 {
+        return Err(RejectionCode::Signature.because(&IThings::QuorumRequired { thing: content.name }));
     }
-
-    fn accept_signed(
-        &mut self,
-        frame: &mut Frame<'_>,
-        thing: Thing,
-        message: &IThings::Message,
-        content: Content<'_>,
-    ) -> Checked<()> {
-        let (slot, bit) = sequence_bit(frame, &thing, message.sequence)?;
-        let seen = frame.load(THINGS_ADDRESS, slot)?;
-        if !(seen & bit).is_zero() {
-            return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence: message.sequence }));
-        }
-        let payload_hash = frame.keccak(&message.payload)?;
-        let key = cached(&mut self.keys, message.thing, || thing.key(frame))?.as_ref().ok_or_else(invalid_proof)?;
-        let digest = digest_in(frame, &DeviceMessage::of(message, thing.generation(), payload_hash))?;
-        if !signed_by(frame, key, digest, &message.signature)? {
-            return Err(invalid_proof());
-        }
-        let decoded = self.recorder.read(frame, content)?;
-        frame.store(THINGS_ADDRESS, slot, seen | bit)?;
-        let key_hash = *cached(&mut self.key_hashes, message.thing, || thing.key_hash(frame))?;
-        let event = IThings::Published {
-            thing: message.thing,
-            sequence: message.sequence,
-            payloadHash: payload_hash,
-            keyHash: key_hash,
-        };
-        frame.emit(THINGS_ADDRESS, &event)?;
-        let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
-        Ok(self.recorder.record(frame, thing, content, decoded.as_ref(), provenance)?)
-    }
-
-    /// Accepts an unsigned message if the caller is a gateway whose attestation is enough on its own.
-    fn accept_attested(&mut self, frame: &mut Frame<'_>, thing: Thing, content: Content<'_>) -> Checked<()> {
-        let caller = frame.call().caller;
-        let stream = self.recorder.stream_of(frame, &thing)?.filter(|stream| stream.gateways.contains(&caller));
-        if stream.ok_or_else(invalid_proof)?.threshold() > 1 {
-            return Err(RejectionCode::Signature.because(&IThings::QuorumRequired { thing: content.name }));
-        }
-        self.recorder.attest(frame, thing, content, false)
-    }
+    recorder.attest(frame, thing, content, false)
 }
 
 pub(super) fn invalid_proof() -> NotAccepted {

@@ -3,27 +3,23 @@
 //! The bitmap is that of `messages.rs`, with the hash of the key's point in place of the generation. A meter signs no
 //! generation, so its records stay used after a new registration, while an exchanged meter starts over.
 use super::{
-    IThings, Result, TrustLevel,
+    IThings, Result,
     entry::Thing,
+    keys::StoredKey,
     messages::{invalid_proof, sequence_bit_in},
     observations::{latest_ms, message_time},
-    recorder::{Checked, Content, Recorder, RejectionCode},
+    recorder::{Checked, Content, Origin, Recorder, RejectionCode},
 };
 use crate::{
     Frame,
     meter::{GasMeter, verified},
-    semantics::Provenance,
     slots::word,
 };
-use pervade_attestation::PublicKey;
 use pervade_chainspec::params::THINGS_ADDRESS;
 
 /// Returns the key that must have signed a message's payload, if the thing has a meter key and the message has values.
-pub(super) fn key_for(frame: &mut Frame<'_>, thing: &Thing, content: Content<'_>) -> Result<Option<PublicKey>> {
-    if !content.has_mapping() {
-        return Ok(None);
-    }
-    Ok(thing.key(frame)?.filter(|key| key.meter_mapping().is_some()))
+pub(super) fn key_for(frame: &mut Frame<'_>, thing: &Thing, content: Content<'_>) -> Result<Option<StoredKey>> {
+    if content.has_mapping() && thing.has_meter_key() { thing.key(frame) } else { Ok(None) }
 }
 
 /// Verifies and publishes a record. A rejected one writes nothing.
@@ -31,31 +27,23 @@ pub(super) fn accept(
     recorder: &mut Recorder<'_>,
     frame: &mut Frame<'_>,
     thing: Thing,
-    key: &PublicKey,
+    key: &StoredKey,
     content: Content<'_>,
 ) -> Checked<()> {
     let decoded = recorder.read(frame, content)?;
     let signed = decoded.as_ref().and_then(|decoded| decoded.payload.signed.as_ref()).ok_or_else(invalid_proof)?;
-    verified(key.verify_record(content.mapping, &signed.bytes, &signed.signature, &mut GasMeter(frame)))?
+    verified(key.public.verify_record(content.mapping, &signed.bytes, &signed.signature, &mut GasMeter(frame)))?
         .ok_or_else(invalid_proof)?;
-    let (sequence, series) = (signed.sequence, word(frame.keccak(&key.point())?));
+    let (sequence, series) = (signed.sequence, word(frame.keccak(&key.public.point())?));
     let (slot, bit) = sequence_bit_in(frame, &thing, series, sequence)?;
     let seen = frame.load(THINGS_ADDRESS, slot)?;
     if !(seen & bit).is_zero() {
         return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence }));
     }
     frame.store(THINGS_ADDRESS, slot, seen | bit)?;
-    let event = IThings::Published {
-        thing: content.name,
-        sequence,
-        payloadHash: frame.keccak(content.payload)?,
-        keyHash: thing.key_hash(frame)?,
-    };
-    frame.emit(THINGS_ADDRESS, &event)?;
-    let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
     // The sender chooses the time of the message, with which it could keep the record out of a trigger's period.
     let times = decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(|reading| reading.time_ms);
     let time_ms = times.max().unwrap_or_else(|| message_time(frame, content.time_ms).ms);
     let content = Content { time_ms: time_ms.min(latest_ms(frame)), ..content };
-    Ok(recorder.record(frame, thing, content, decoded.as_ref(), provenance)?)
+    Ok(recorder.record_signed(frame, thing, content, decoded.as_ref(), Origin { key: key.hash, sequence })?)
 }

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::Frame;
 use alloy_primitives::{Address, B256, Bytes, U256};
-use pervade_contracts::{OPTION_URGENT, batch::Stream};
+use pervade_contracts::batch::Stream;
 
 /// A registered thing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +43,21 @@ pub struct ThingRecord {
     pub is_private: bool,
     /// The bit mask of `IThings.setOptions`.
     pub options: u8,
+    /// Whether the thing is urgent, by its options or by a trigger.
+    pub is_urgent: bool,
+}
+
+/// The part of a [`ThingRecord`] that verifies the thing's signatures.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyRecord {
+    /// The `IThings.KeyType`.
+    pub key_type: u8,
+    /// The public key, as it was registered.
+    pub key: Bytes,
+    /// The generation that the thing signs for.
+    pub generation: u64,
+    /// The fleet, if the thing is an instance.
+    pub fleet: Option<B256>,
 }
 
 /// A request and its current status.
@@ -117,17 +132,28 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
         is_offline: entry.is_offline(),
         is_private: entry.is_private(),
         options: entry.options(),
+        is_urgent: entry.is_urgent(),
     })
 }
 
-/// Returns whether any of these names is a registered thing, fleet or private stream that its owner has declared urgent.
+/// Returns a thing's key, without deriving its description.
+///
+/// # Errors
+/// Returns an error if it is not registered or the state cannot be read.
+pub fn key_of(frame: &mut Frame<'_>, id: B256) -> Result<KeyRecord> {
+    let entry = Thing::load(frame, id)?;
+    let (key_type, key) = (entry.key_type() as u8, entry.key_bytes(frame)?.into());
+    Ok(KeyRecord { key_type, key, generation: entry.generation(), fleet: entry.fleet() })
+}
+
+/// Returns whether any of these names is a registered thing, fleet or private stream that is urgent.
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.
 pub fn any_urgent(frame: &mut Frame<'_>, names: impl IntoIterator<Item = B256>) -> Result<bool> {
     for name in names {
         let entry = Thing::at(frame, name)?;
-        if entry.is_registered() && entry.options() & OPTION_URGENT != 0 {
+        if entry.is_registered() && entry.is_urgent() {
             return Ok(true);
         }
     }

@@ -4,7 +4,7 @@
 //! numbers, requests and triggers of the old one. Only its last owner can do that.
 use super::{
     IThings, Result, TrustLevel, custom, description,
-    entry::{EntryKind, GATEWAYS, KEY, Thing, write_accounts},
+    entry::{EntryKind, GATEWAYS, Thing, write_accounts},
     names::{self, Named, OwnerFleets},
     private::StreamRecord,
     signatures::{digest_in, key_type, parse_key, signed_by},
@@ -93,7 +93,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerCall) -> Re
     let key = checked_key(frame, call.keyType, &call.key)?;
     check_possession(frame, key.as_ref(), &call)?;
     thing.register(frame, EntryKind::Single, call.keyType, owner, &call.id)?;
-    frame.store_bytes(THINGS_ADDRESS, offset(thing.slot, KEY), &call.key)?;
+    thing.set_key(frame, call.keyType, &call.key)?;
     thing.set_description(frame, &call.description)?;
     let generation = thing.generation();
     frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: id, owner, id: call.id, generation })?;
@@ -159,8 +159,7 @@ pub(super) fn rotate_key(frame: &mut Frame<'_>, call: IThings::rotateKeyCall) ->
     thing.check_unlocked(frame)?;
     thing.check_public(call.thing)?;
     checked_key(frame, call.keyType, &call.key)?;
-    thing.set_key_type(frame, call.keyType)?;
-    frame.store_bytes(THINGS_ADDRESS, offset(thing.slot, KEY), &call.key)?;
+    thing.set_key(frame, call.keyType, &call.key)?;
     let event = IThings::KeyRotated { thing: call.thing, keyType: call.keyType, key: call.key };
     frame.emit(THINGS_ADDRESS, &event)?;
     changes::reconfigured(frame, call.thing, &thing)?;
@@ -234,11 +233,7 @@ pub(super) fn thing_of(frame: &mut Frame<'_>, call: IThings::thingOfCall) -> Res
         owner: thing.owner(),
         generation: thing.generation(),
         keyType: thing.key_type(),
-        // An instance still stores the key that it had before its fleet was transferred.
-        key: match thing.key_type() {
-            IThings::KeyType::None => Default::default(),
-            _ => frame.load_bytes(THINGS_ADDRESS, offset(thing.slot, KEY))?.into(),
-        },
+        key: thing.key_bytes(frame)?.into(),
         description,
     })
 }

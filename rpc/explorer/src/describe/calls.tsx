@@ -42,7 +42,7 @@ const THINGS_CALLS: CallDescriptions = {
     code === 0 ? <>Reports the result of <RequestNumber id={requestId} /></> : <>Reports that <RequestNumber id={requestId} /> failed: {REQUEST_FAILURES[code] ?? `code ${code}`}</>,
   retryCallback: ({ requestId }) => <>Retries the callback of <RequestNumber id={requestId} /></>,
   publish: ({ message }) => <>Publishes a message from <Thing id={message.thing} /></>,
-  ingest: () => <>Publishes a batch of attested messages</>,
+  ingest: () => <>Publishes a batch of messages</>,
   setAllowance: ({ gateway }) => <>Sets the allowance of gateway <Account address={gateway} /></>,
   publishBatch: ({ messages }) => {
     const things = [...new Set<Hex>(messages.map((message: { thing: Hex }) => message.thing))];

@@ -72,6 +72,7 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
   Requested: ({ requestId, thing, requester }) => <><Account address={requester} /> sent <RequestNumber id={requestId} /> to <Thing id={thing} /></>,
   StatusChanged: ({ requestId, status, code }) => <><RequestNumber id={requestId} /> {STATUSES[status]}{code > 0 && <>: {REQUEST_FAILURES[code] ?? `code ${code}`}</>}</>,
   Published: ({ thing, sequence }) => <><Thing id={thing} /> published message {String(sequence)}</>,
+  MessagesSigned: () => <>The devices signed these messages</>,
   MessageRejected: ({ thing, sequence, code }) => <>{sequence ? `Message ${sequence}` : "A message"} from <Thing id={thing} /> was rejected: {MESSAGE_REJECTIONS[code] ?? `code ${code}`}</>,
   TriggerCreated: ({ triggerId, owner }) => <><Account address={owner} /> created <TriggerNumber id={triggerId} /></>,
   Triggered: ({ triggerId, firing, succeeded }) => <><TriggerNumber id={triggerId} /> {describeFiring(firing)}, and {succeeded ? "its action succeeded" : "its action failed"}</>,

@@ -51,7 +51,7 @@ pub(super) struct Fleet {
     count: u32,
     owner: Address,
     domain: SigningDomain,
-    mappings: Mappings,
+    pub(super) mappings: Mappings,
 }
 
 impl Fleet {

@@ -77,7 +77,7 @@ pub(super) async fn run(args: &SimulateArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let fleet = Fleet::register(&account, args).await?;
     wait_for_gateway(&account, &fleet, &broker, probe).await?;
-    let mut arrivals = Arrivals::from_now(account.node.clone(), fleet.things()).await?;
+    let mut arrivals = Arrivals::from_now(account.node.clone(), fleet.things(), fleet.mappings).await?;
 
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;

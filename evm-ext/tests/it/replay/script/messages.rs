@@ -46,6 +46,11 @@ fn signed_messages(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry
         let sized = |length| Message { signature: bytes(filler(length)), sequence: 2, ..unsigned.clone() };
         let messages = vec![numbered(chain, 3), numbered(chain, 3), sized(1_024), sized(1_025)];
         chain.send(OTHER, publishBatchCall { messages }).gives("Limit.SignatureBytes");
+        let opaque = signed(chain, key, Message { sequence: 6, mappingId: B256::ZERO, ..unsigned.clone() });
+        let messages = [numbered(chain, 5), numbered(chain, 3), opaque, sized(0), sized(1_025)];
+        let batch = Batch::of_signed(messages.map(|message| Entry::of_signed(Device::Thing(thing), message)).to_vec());
+        chain.send(OTHER, ingest(chain, &batch, &GATEWAYS)).gives("BatchFault.MalformedConfirmations");
+        chain.send(OTHER, ingest(chain, &batch, &[])).gives("MessagesSigned");
         chain.send(OTHER, isPublishedCall { thing, sequence: 255 });
         chain.send(OTHER, arePublishedCall { things: vec![thing, thing, word(1)], sequences: vec![128, 129, 0] });
         let property = keccak256("urn:t");
@@ -156,6 +161,7 @@ fn batches(chain: &mut Recorder, mapping: B256) {
         time_ms,
         delay_seconds: 0,
         possible_duplicate: false,
+        signed: None,
         payload: bytes(r#"{"t":3}"#),
     };
     let instance = |name: &str, values: &[&str]| {

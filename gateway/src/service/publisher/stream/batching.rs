@@ -4,7 +4,7 @@ use crate::{
     journal::JournaledMessage,
     service::publisher::{
         Context, TRANSFERRED,
-        gas::BATCH_GAS,
+        gas::{BATCH_GAS, HEADER_BYTES, encoded_bytes},
         lanes::Lane,
         limits::{DENIED_KEPT_MS, DENIED_REPEAT_KEPT_MS, PAGE_ROWS, PIPELINE_MAX, STALLED_AFTER_MS},
         matching::{self, Pending},
@@ -19,10 +19,6 @@ use pervade_contracts::{
 };
 use std::collections::BTreeMap;
 
-/// Upper bounds on the encoding of a batch's header, and of an entry with its own group but without its strings.
-const HEADER_BYTES: usize = 64 + 20 * Rules::LATEST.limits.request_gateways_max;
-const ENTRY_BYTES: usize = 128;
-
 /// The entries of a source after `after`, up to and including `until`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Span {
@@ -35,7 +31,11 @@ impl StreamState {
     pub(super) fn extend(&mut self, cx: &mut Context<'_>, head: B256, is_due: bool) -> Result<()> {
         let now_ms = cx.input.now_ms;
         let waiting = self.pipeline.iter().find(|outbound| !outbound.is_submitted);
-        let is_stalled = |first: &Outbound| first.is_confirmed() || now_ms >= first.created_at_ms + STALLED_AFTER_MS;
+        let is_stalled = |first: &Outbound| {
+            (self.quorum.is_contested && !crate::service::limits::off('c'))
+                || first.is_confirmed()
+                || now_ms >= first.created_at_ms + STALLED_AFTER_MS
+        };
         if self.pipeline.len() >= PIPELINE_MAX || waiting.is_some_and(is_stalled) {
             return Ok(());
         }
@@ -157,16 +157,8 @@ impl StreamState {
             time_ms,
             delay_seconds,
             possible_duplicate: cx.ledger.needs_flag(entry.source, &pending, self.has_peers()),
+            signed: None,
             payload: entry.payload.clone(),
         })
     }
-}
-
-/// Returns an upper bound on the bytes that an entry adds to a batch.
-fn encoded_bytes(entry: &batch::Entry) -> usize {
-    let strings = match &entry.device {
-        Device::Thing(_) => 0,
-        Device::Instance { id, enroll, .. } => id.len() + enroll.iter().map(|value| value.len() + 3).sum::<usize>(),
-    };
-    ENTRY_BYTES + strings + entry.payload.len()
 }

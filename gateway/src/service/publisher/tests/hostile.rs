@@ -83,6 +83,7 @@ fn tampered(chain: &Chain, sent: &[Vec<Sent>; DEVICES], random: &mut StdRng) -> 
         time_ms: sent.at_ms,
         delay_seconds: 0,
         possible_duplicate: false,
+        signed: None,
         payload: sent.payload.clone(),
     };
     let start = published.saturating_sub(random.random_bool(0.1).into());

@@ -6,14 +6,15 @@ use crate::{
     service::{
         limits::{UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
         publisher::{
-            Input, Publisher, Refusal, Screening, SignedMember, SignedOutcome, Start, Submission, gas::BATCH_GAS,
+            Input, Publisher, Refusal, Screening, SignedMember, SignedOutcome, Start, Submission,
+            gas::{BATCH_GAS, ENTRY_BYTES, HEADER_BYTES},
             limits::*,
         },
     },
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 use alloy_sol_types::SolValue;
-use pervade_contracts::{IThings, Rules, limits::TRANSACTION_GAS_MAX};
+use pervade_contracts::{IThings, Rules, batch::Batch, limits::TRANSACTION_GAS_MAX};
 use rand::prelude::*;
 use std::collections::VecDeque;
 
@@ -91,11 +92,16 @@ impl Site {
     fn mine(&mut self, code: Option<u16>) {
         let Some(batch) = self.pool.pop_front() else { return };
         self.input.finished.push(batch.id);
-        for member in batch.signed.iter().filter(|_| code.is_some()) {
-            let rejection = code.filter(|code| *code != 0).map(|code| (code, Bytes::new()));
-            self.chain.extend(rejection.is_none().then_some(member.message.sequence));
-            self.input.outcomes.push(SignedOutcome { batch: batch.id, key: member.key(), rejection });
+        let Some(code) = code else { return };
+        for (entry, index) in Batch::decode(&batch.encoded).unwrap().entries.into_iter().zip(0..) {
+            let (thing, sequence) = (entry.device.thing(), entry.signed.unwrap().sequence);
+            let rejection = Some(IThings::MessageRejected { thing, sequence, index, code, reason: Bytes::new() });
+            match code {
+                0 => self.chain.push(sequence),
+                _ => self.input.outcomes.push(SignedOutcome { batch: batch.id, rejection }),
+            }
         }
+        self.input.outcomes.extend((code == 0).then_some(SignedOutcome { batch: batch.id, rejection: None }));
     }
 }
 
@@ -154,8 +160,9 @@ fn batch_is_cut_at_its_limits_or_after_the_delay_and_sources_take_turns() {
     let mut site = Site::with([0]);
     site.input.delay_ms = 10;
     assert_eq!(site.send_after(0), [0]);
-    (1..=5).for_each(|sequence| site.put(0, sequence, SIGNED_BYTES_MAX / 4 - 9 * 32 - 64));
-    assert_eq!([9, 1, 0].map(|ms| site.send_after(ms)), [vec![], vec![1, 2, 3, 4], vec![5]]);
+    let fifth = (Rules::LATEST.limits.batch_bytes_max - HEADER_BYTES) / 5;
+    (1..=6).for_each(|sequence| site.put(0, sequence, fifth - ENTRY_BYTES - 64));
+    assert_eq!([9, 1, 0].map(|ms| site.send_after(ms)), [vec![], vec![1, 2, 3, 4, 5], vec![6]]);
     (10..1_000).for_each(|sequence| site.put(0, sequence, 0));
     site.put(1, 7, 0);
     let batch = site.send_after(0);
@@ -237,4 +244,15 @@ fn unverified_message_is_sent_if_too_many_are_waiting() {
     let mut site = Site::with([]);
     (0..=UNVERIFIED_MAX as u64).for_each(|sequence| site.put(0, sequence, FORGED));
     assert!((0..=UNVERIFIED_MAX / FULL).flat_map(|_| site.send_after(0)).eq([UNVERIFIED_MAX as u64]));
+}
+
+#[test]
+fn last_log_settles_only_the_messages_that_were_not_rejected() {
+    let mut site = Site::with([1, 2, 3]);
+    site.send_after(0);
+    site.mine(Some(3));
+    site.input.outcomes[1].rejection.as_mut().unwrap().code = 5;
+    site.input.outcomes[2].rejection = None;
+    assert_eq!([0, EARLY_RETRY_MS].map(|ms| site.send_after(ms)), [vec![], vec![1]]);
+    assert_eq!((site.dropped, site.store.entries.len()), (1, 1));
 }

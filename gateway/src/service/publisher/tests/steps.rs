@@ -5,7 +5,7 @@ use crate::{
     journal::JournaledMessage,
     service::publisher::{
         Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start,
-        limits::{ABSENT_AFTER_MS, URGENT_DELAY_MS, URGENT_PIPELINE_MAX, WAITING_MS_MAX},
+        limits::{ABSENT_AFTER_MS, STEP_MS_MAX, URGENT_DELAY_MS, URGENT_PIPELINE_MAX, WAITING_MS_MAX},
         matching::ChainEntry,
     },
 };
@@ -110,6 +110,7 @@ fn late_flagged_entry_of_a_quorum_does_not_settle_the_next_message_of_a_backlog(
         mapping: B256::ZERO,
         time_ms,
         delay_seconds: 1,
+        signed: None,
         possible_duplicate,
         payload: Bytes::from_static(b"open"),
     };
@@ -131,18 +132,28 @@ fn signer_waits_longer_for_a_source_that_its_journal_holds_up() {
         time_ms: 50_000,
         delay_seconds: 0,
         possible_duplicate: false,
+        signed: None,
         payload: Bytes::new(),
     };
-    let mut is_awaited = |after_ms, is_waiting: bool| {
-        let (progress, waiting) = (Some([(source, 1)].into()), is_waiting.then_some(source).into_iter().collect());
-        let input = Input { progress, waiting, ..input(&store, &publisher, NOW_MS + after_ms) };
-        publisher.step(&mut store, &input).unwrap();
-        publisher.ledger.is_awaited(&ChainEntry::new(&proposed, true))
+    let mut now_ms = NOW_MS;
+    // Returns the verdicts for a batch at the head and for one behind others.
+    let mut is_awaited = |steps, step_ms, is_waiting: bool| {
+        for _ in 0..steps {
+            now_ms += step_ms;
+            let waiting = is_waiting.then_some(source).into_iter().collect();
+            let input = Input { progress: Some([(source, 1)].into()), waiting, ..input(&store, &publisher, now_ms) };
+            publisher.step(&mut store, &input).unwrap();
+        }
+        let entry = ChainEntry::new(&proposed, true);
+        [false, true].map(|is_pipelined| publisher.ledger.reception.is_awaited(&entry, is_pipelined, now_ms))
     };
-    assert!(is_awaited(0, false));
-    assert!(!is_awaited(ABSENT_AFTER_MS, false));
-    assert!(is_awaited(WAITING_MS_MAX - 1, true));
-    assert!(!is_awaited(WAITING_MS_MAX, true));
+    // The gateway's own pauses do not count against the source.
+    assert_eq!(is_awaited(ABSENT_AFTER_MS / STEP_MS_MAX, ABSENT_AFTER_MS, false), [true; 2]);
+    assert_eq!(is_awaited(1, STEP_MS_MAX, false), [false; 2]);
+    assert_eq!(is_awaited((WAITING_MS_MAX - ABSENT_AFTER_MS) / STEP_MS_MAX - 1, STEP_MS_MAX, true), [true; 2]);
+    assert_eq!(is_awaited(1, STEP_MS_MAX, true), [false, true]);
+    // The message has found space, but is not durable yet.
+    assert_eq!(is_awaited(1, STEP_MS_MAX, false), [true; 2]);
 }
 
 #[test]
@@ -157,6 +168,7 @@ fn stores_golden_bytes() {
         time_ms: NOW_MS,
         delay_seconds: 1,
         possible_duplicate: false,
+        signed: None,
         payload: Bytes::from_static(payload),
     };
     let batch =

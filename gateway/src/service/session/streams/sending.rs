@@ -144,9 +144,5 @@ fn calldata(submission: &Submission, confirmations: Bytes) -> Bytes {
     if submission.is_private {
         return submission.encoded.clone();
     }
-    if submission.id.is_signed() {
-        let messages = submission.signed.iter().map(|member| member.message.clone()).collect();
-        return IThings::publishBatchCall { messages }.abi_encode().into();
-    }
     IThings::ingestCall { batch: submission.encoded.clone(), confirmations }.abi_encode().into()
 }

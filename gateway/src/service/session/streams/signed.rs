@@ -9,7 +9,6 @@ use crate::{
         status::count_messages,
     },
 };
-use alloy_primitives::U256;
 use alloy_sol_types::SolEvent;
 use pervade_contracts::IThings;
 use std::collections::BTreeSet;
@@ -26,10 +25,9 @@ impl Session {
             state.subscriptions.gateways(member.source).len() != 1 || !self.keys.is_newest(&member.message)
         };
         let suspects: Vec<_> = members.iter().filter(is_suspect).map(SignedMember::key).collect();
-        let answers = self.chain.are_published(&suspects).await?;
-        let published: BTreeSet<_> = suspects.iter().zip(answers).filter_map(|(key, is)| is.then_some(*key)).collect();
-        let things = members.iter().filter(|member| !published.contains(&member.key())).map(|one| one.message.thing);
-        self.keys.read(&self.chain, things.collect()).await;
+        let things = members.iter().map(|member| member.message.thing).collect();
+        let (answers, ()) = tokio::join!(self.chain.are_published(&suspects), self.keys.read(&self.chain, things));
+        let published: BTreeSet<_> = suspects.iter().zip(answers?).filter_map(|(key, is)| is.then_some(*key)).collect();
         let mut results = Vec::new();
         for member in members {
             results.push(if published.contains(&member.key()) {
@@ -47,17 +45,20 @@ impl Session {
         Ok(results)
     }
 
-    /// Notes a `Published` or `MessageRejected` log. Only those of this gateway's transactions count, because anyone can
-    /// cause a rejection by submitting a forgery with the same sequence number.
-    pub(in crate::service::session) fn on_message_log(&mut self, log: &ThingsLog) {
-        let Some(&TransactionPurpose::Ingest(batch)) = self.transactions.purpose(log.transaction_hash) else { return };
-        let [kind, thing, sequence] = log.topics[..] else { return };
-        let rejection = match IThings::MessageRejected::abi_decode_data(&log.data) {
-            _ if kind == IThings::Published::SIGNATURE_HASH => None,
-            Ok((_, code, error)) => Some((code, error)),
-            Err(_) => return,
+    /// Notes a `MessagesSigned` or `MessageRejected` log, or returns `false` for any other. Only this gateway's
+    /// transactions count, because anyone can cause a rejection by submitting a forgery with the same sequence number.
+    pub(in crate::service::session) fn on_message_log(&mut self, log: &ThingsLog) -> bool {
+        let rejection = match log.topics.first().copied() {
+            Some(IThings::MessagesSigned::SIGNATURE_HASH) => None,
+            Some(IThings::MessageRejected::SIGNATURE_HASH) => {
+                let Ok(event) = IThings::MessageRejected::decode_raw_log(&log.topics, &log.data) else { return true };
+                Some(event)
+            }
+            _ => return false,
         };
-        let key = (thing, U256::from_be_bytes(sequence.0).saturating_to());
-        self.streams.outcomes.extend(batch.is_signed().then_some(SignedOutcome { batch, key, rejection }));
+        if let Some(&TransactionPurpose::Ingest(batch)) = self.transactions.purpose(log.transaction_hash) {
+            self.streams.outcomes.extend(batch.is_signed().then_some(SignedOutcome { batch, rejection }));
+        }
+        true
     }
 }

@@ -39,6 +39,7 @@ const LATER: u64 = u32::MAX as u64;
 /// A mock node whose latest block is 1,000.
 struct ScriptedNode {
     sent: AtomicUsize,
+    key_lookups: AtomicUsize,
     thing: B256,
     /// The seed of the thing's key.
     key: AtomicU8,
@@ -57,14 +58,13 @@ impl NodeRpc for ScriptedNode {
                 json!(pervade_rpc_types::TypedDataDomain::default())
             }
             "eth_maxPriorityFeePerGas" => json!("0x1"),
-            "pervade_getThing" => {
+            "pervade_getThing" => json!(RegisteredThing::default()),
+            "link_keys" => {
+                self.key_lookups.fetch_add(1, Ordering::Relaxed);
                 let key = SigningKey::from_bytes(&[self.key.load(Ordering::Relaxed); 32]).verifying_key();
-                json!(RegisteredThing {
-                    generation: U64::from(2),
-                    key_type: pervade_rpc_types::KeyType::Ed25519,
-                    key: Bytes::copy_from_slice(key.as_bytes()),
-                    ..RegisteredThing::default()
-                })
+                let (key_type, key) = (IThings::KeyType::Ed25519 as u8, Bytes::copy_from_slice(key.as_bytes()));
+                let found = pervade_link::ThingKey { key_type, key, generation: 2, fleet: None };
+                json!(vec![found; params.as_array().unwrap().len()])
             }
             "eth_getBlockByNumber" => {
                 let time = U64::from(self.time.load(Ordering::Relaxed));
@@ -132,7 +132,14 @@ impl SessionFixture {
         let is_first = |thing: &B256| rotation::rank((*thing).into(), 0, &gateways, own) == Some(0);
         let thing = (0..=u8::MAX).map(B256::repeat_byte).find(is_first).unwrap();
         let (sent, key, time) = (AtomicUsize::new(0), AtomicU8::new(FIRST), AtomicU64::new(1));
-        let node = Arc::new(ScriptedNode { sent, thing, key, is_rotated: AtomicBool::new(false), time });
+        let node = Arc::new(ScriptedNode {
+            sent,
+            key_lookups: AtomicUsize::new(0),
+            thing,
+            key,
+            is_rotated: AtomicBool::new(false),
+            time,
+        });
         let session = Session::open(node.clone(), signer(), status, &mut state).await.unwrap();
         let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://broker.test/door"}]}}}"#.to_owned();
         let registered =
@@ -234,11 +241,22 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
     assert_eq!((fixture.publish().await, fixture.remaining().await), (0, vec![]));
     fixture.receive_signed(&[(1, FIRST)]).await;
     assert_eq!((fixture.publish().await, fixture.remaining().await), (1, vec![2]));
-    let topics = [IThings::Published::SIGNATURE_HASH, fixture.thing, B256::with_last_byte(1)];
+    let topics = [IThings::MessagesSigned::SIGNATURE_HASH];
     for (hash, remaining) in [(B256::ZERO, 1), (fixture.state.usage.pending()[0], 0)] {
         let log = pervade_link::ThingsLog { topics: topics.to_vec(), data: Bytes::new(), transaction_hash: hash };
         fixture.session.on_message_log(&log);
         assert_eq!(fixture.remaining().await.len(), remaining);
+    }
+}
+
+#[tokio::test]
+async fn one_call_loads_the_keys_of_a_batch() {
+    let mut fixture = SessionFixture::new().await;
+    let forged = |thing| IThings::Message { thing: B256::with_last_byte(thing), ..fixture.signed(1, ATTACKER, "") };
+    let messages: Vec<_> = (0..8).map(forged).collect();
+    for _ in 0..2 {
+        assert_eq!(fixture.receive(Tenant::Anyone, messages.clone()).await, 0);
+        assert_eq!(fixture.node.key_lookups.load(Ordering::Relaxed), 1);
     }
 }
 

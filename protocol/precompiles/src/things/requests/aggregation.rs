@@ -302,7 +302,7 @@ fn by_device(
 ) -> Result<Vec<Address>> {
     let response = only(frame, call, proof)?;
     let digest = device_digest(frame, request, response)?;
-    let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?;
+    let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?.public;
     match signed_by(frame, &key, digest, &response.signature)? {
         true => Ok(Vec::new()),
         false => Err(invalid()),
@@ -322,7 +322,7 @@ fn by_attestation(
     if response.signature.len() > frame.rules().limits.signature_bytes_max {
         return Err(invalid());
     }
-    let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?;
+    let key = current_thing(frame, request.stored)?.key(frame)?.ok_or_else(invalid)?.public;
     let now_s = frame.call().block_timestamp;
     let mut meter = GasMeter(frame);
     let Some(token) = verified(Sign1::parse(&response.signature, &mut meter))? else { return Err(invalid()) };

@@ -62,8 +62,15 @@ impl Station {
         let stream = Stream { owner: OWNER, gateways: vec![RELAYER], is_quorum: false };
         let parent = send(&mut self.harness, OTHER, &IThings::streamHeadCall { stream: stream.id() }).unwrap().head;
         let (device, payload) = (batch::Device::Thing(self.thing), Bytes::copy_from_slice(record.as_bytes()));
-        let entry =
-            Entry { device, mapping, time_ms: END * 1_000, delay_seconds: 0, possible_duplicate: true, payload };
+        let entry = Entry {
+            device,
+            mapping,
+            time_ms: END * 1_000,
+            delay_seconds: 0,
+            possible_duplicate: true,
+            signed: None,
+            payload,
+        };
         send(
             &mut self.harness,
             RELAYER,
@@ -163,15 +170,19 @@ fn a_gateway_still_attests_the_messages_of_a_meter_that_have_no_mapping() {
 }
 
 #[test]
-fn an_unsigned_message_pays_for_loading_the_key() {
+fn an_unsigned_message_pays_for_loading_only_a_meter_key() {
     let mut harness = harness();
     let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
-    let gas = [(KeyType::None, Bytes::new()), (KeyType::Secp256k1, Device::new(1).key())].map(|(kind, key)| {
+    let point = Device::new(1).signer.credential().verifying_key().to_encoded_point(false);
+    let meter_key = Bytes::from([point.as_bytes(), &[1; 32][..]].concat());
+    let keys =
+        [(KeyType::None, Bytes::new()), (KeyType::Secp256k1, Device::new(1).key()), (KeyType::Secp256k1, meter_key)];
+    let gas = keys.map(|(kind, key)| {
         send(&mut harness, OWNER, &IThings::rotateKeyCall { thing, keyType: kind, key }).unwrap();
         assert_eq!(attest(&mut harness, RELAYER, &message(thing, B256::repeat_byte(1), "")).0, PAYLOAD);
         harness.gas_used
     });
-    assert!(gas[0] < gas[1], "{gas:?}");
+    assert!(gas[0] == gas[1] && gas[1] < gas[2], "{gas:?}");
 }
 
 #[test]
@@ -212,6 +223,9 @@ fn a_record_keeps_its_own_time_and_its_log_names_the_key() {
         let logs = &station.harness.logs;
         let times = logs.iter().filter_map(|log| Some(ISemantics::Observed::decode_log(log).ok()?.timeMs));
         assert_eq!(times.max(), Some(END * 1_000));
-        assert_eq!(IThings::Published::decode_log(&logs[0]).unwrap().keyHash, keccak256([&[1][..], &key[..]].concat()));
+        assert_eq!(
+            pervade_contracts::signers::signers(logs)[&0].key[..16],
+            keccak256([&[1][..], &key[..]].concat())[..16]
+        );
     }
 }

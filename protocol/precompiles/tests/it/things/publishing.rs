@@ -102,7 +102,7 @@ fn batch_continues_after_rejected_messages_and_returns_codes() {
     ];
     let codes = send(&mut harness, RELAYER, &IThings::publishBatchCall { messages }).unwrap();
     assert_eq!(codes, [0, 2, 4, 1, 3, 6, 0]);
-    assert_eq!(harness.logs.len(), 7);
+    assert_eq!(harness.logs.len(), 8, "one log for each message, and MessagesSigned");
     let too_many = vec![device.message(1, 1, NOW_MS, b""); Rules::LATEST.limits.batch_messages_max + 1];
     revert_of(&mut harness, RELAYER, &IThings::publishBatchCall { messages: too_many });
     let largest = vec![device.message(1, 1, NOW_MS, b""); Rules::LATEST.limits.batch_messages_max];

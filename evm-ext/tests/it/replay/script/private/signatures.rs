@@ -48,9 +48,9 @@ pub(in crate::replay::script) fn record_chosen_times(chain: &mut Recorder) {
     let now = chain.now;
     let flawed = json!({"i": 2, "f": [format!(r#"{{"ts":{},"n":1}}"#, now - 60), format!(r#"{{"ts":{now},"n":2}}x"#)]});
     for (record, time, outcome) in [
-        (&json!({"i": 1, "f": []}), 0, "Published"),
+        (&json!({"i": 1, "f": []}), 0, "MessagesSigned"),
         (&flawed, now - 60, "PayloadRejected"),
-        (&flawed, now, "Published"),
+        (&flawed, now, "MessagesSigned"),
     ] {
         let payload = format!("{record}|{}", hex::encode(key.sign_message(record.to_string().as_bytes())));
         let message = IThings::Message { observedAtMs: time * 1_000, ..message(chain, thing, mapping, &payload) };
@@ -88,8 +88,8 @@ fn public_meter(chain: &mut Recorder, key: Key, gateway: Actor, [mapping, other]
         let message = message(chain, thing, mapping, &payload);
         chain.send(OUTSIDER, IThings::publishCall { message }).gives(outcome);
     };
-    publish(chain, mapping, signed_record(key, 255, now - 60), "Published");
-    publish(chain, mapping, signed_record(key, 256, now + 30), "Published");
+    publish(chain, mapping, signed_record(key, 255, now - 60), "MessagesSigned");
+    publish(chain, mapping, signed_record(key, 256, now + 30), "MessagesSigned");
     publish(chain, mapping, signed_record(key, 255, now), "Replayed");
     publish(chain, mapping, signed_record(key, 1, now + 31), "PayloadRejected");
     publish(chain, mapping, signed_record(successor, 1, now), "InvalidProof");
@@ -97,7 +97,7 @@ fn public_meter(chain: &mut Recorder, key: Key, gateway: Actor, [mapping, other]
     let enveloped = signed(chain, key, message(chain, thing, B256::ZERO, "on"));
     chain.send(OUTSIDER, IThings::publishCall { message: enveloped }).gives("InvalidProof");
     // Each key has its own sequence numbers.
-    for (key, outcome) in [(successor, "Published"), (key, "Replayed")] {
+    for (key, outcome) in [(successor, "MessagesSigned"), (key, "Replayed")] {
         chain.send(OWNER, IThings::rotateKeyCall { thing, keyType: key.kind, key: meter_key(key, mapping) });
         publish(chain, mapping, signed_record(key, 255, now), outcome);
     }
@@ -110,11 +110,14 @@ fn public_meter(chain: &mut Recorder, key: Key, gateway: Actor, [mapping, other]
         time_ms: now * 1_000,
         delay_seconds: 0,
         possible_duplicate: true,
+        signed: None,
         payload: bytes(&payload),
     };
     let stream = batch::Stream { owner: OWNER.address(), gateways, is_quorum: false };
     let encoded = batch::Batch { stream, parent: B256::ZERO, entries: vec![entry; 2] }.encode();
-    chain.send(gateway, IThings::ingestCall { batch: encoded.into(), confirmations: Bytes::new() }).gives("Published");
+    chain
+        .send(gateway, IThings::ingestCall { batch: encoded.into(), confirmations: Bytes::new() })
+        .gives("MessagesSigned");
     chain.send(OWNER, IThings::rotateKeyCall { thing, keyType: KeyType::None, key: Bytes::new() });
     let message = message(chain, thing, mapping, &payload);
     chain.send(gateway, IThings::publishCall { message }).gives("InvalidProof");

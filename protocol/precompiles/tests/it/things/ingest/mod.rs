@@ -1,6 +1,7 @@
 //! Tests of `ingest`: streams, confirmations, enrollment and gas.
 mod model;
 mod refunds;
+mod signed;
 
 use super::{
     CONTRACT, Device as Key, OTHER, OWNER, fleets, mapped_responses::define, send, trigger, triggers::run_scheduled,
@@ -64,6 +65,7 @@ impl Site {
             time_ms,
             delay_seconds: 0,
             possible_duplicate: false,
+            signed: None,
             payload: Bytes::copy_from_slice(payload.as_bytes()),
         }
     }

@@ -16,7 +16,7 @@ pub(super) fn allow(site: &mut Site, value: u128, deposit: u128) {
         .unwrap();
 }
 
-fn site(allowance: u128, deposit: u128) -> Site {
+pub(super) fn site(allowance: u128, deposit: u128) -> Site {
     let mut site = Site::new(2, TrustLevel::Gateway, DEVICES);
     site.harness.evm.ctx.block.basefee = BASE_FEE;
     allow(&mut site, allowance, deposit);
@@ -28,7 +28,7 @@ fn readings(site: &mut Site) -> Vec<u8> {
 }
 
 /// Sends a transaction, and returns the wei that the sender paid for it and the wei that it got back.
-fn submit(site: &mut Site, from: Address, to: Address, input: Vec<u8>) -> (u128, u128) {
+pub(super) fn submit(site: &mut Site, from: Address, to: Address, input: Vec<u8>) -> (u128, u128) {
     let (before, held) = (site.harness.balance(from), site.harness.balance(THINGS_ADDRESS));
     site.harness.transact(from, to, U256::ZERO, input.into()).unwrap();
     let paid = U256::from(site.harness.gas_used * BASE_FEE);

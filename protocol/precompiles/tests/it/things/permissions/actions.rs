@@ -387,8 +387,15 @@ impl World {
             }
         };
         let (time_ms, payload) = self.measurement();
-        let entry =
-            Entry { device, mapping: self.mappings[0], time_ms, delay_seconds: 0, possible_duplicate: false, payload };
+        let entry = Entry {
+            device,
+            mapping: self.mappings[0],
+            time_ms,
+            delay_seconds: 0,
+            possible_duplicate: false,
+            signed: None,
+            payload,
+        };
         let parent: B256 = self.view(&IThings::streamHeadCall { stream: stream.id() }).unwrap().head;
         let batch = Batch { stream, parent, entries: vec![entry] }.encode().into();
         self.transact(
