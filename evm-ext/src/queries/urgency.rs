@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 /// The number of messages from which a batch is bulk data. With its default delay, a gateway reaches it at 320 per second.
 pub const BULK_MESSAGES_MIN: usize = 32;
 
-/// Returns whether a transaction is a large batch of unsigned messages. A full one is not, because a backlog waits behind it.
+/// Returns whether a transaction is a large batch of a gateway. A full one is not, because a backlog waits behind it.
 pub fn is_bulk(transaction: &impl Transaction) -> bool {
     let Some((IThings::ingestCall::SELECTOR, arguments)) = things_call(transaction) else { return false };
     let limits = &Rules::LATEST.limits;
@@ -60,6 +60,25 @@ pub fn is_urgent(
     };
     let Some(things) = things else { return Ok(false) };
     Ok(query(spec, state, StepBlock::at(number), |frame| any_urgent(frame, things))?.unwrap_or_default())
+}
+
+/// Returns the urgent things among those that a trigger watches.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn urgent_things_of(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: U256,
+) -> Result<Vec<B256>, StorageError> {
+    let mut urgent = Vec::new();
+    for thing in trigger(spec, &state, number, id)?.iter().flat_map(|it| [it.trigger.thing, it.trigger.otherThing]) {
+        if query(spec, &state, StepBlock::at(number), |frame| any_urgent(frame, [thing]))? == Some(true) {
+            urgent.push(thing);
+        }
+    }
+    Ok(urgent)
 }
 
 /// Returns the selector and the arguments of a call to the Things precompile.

@@ -12,7 +12,7 @@ use pervade_rpc_types::RegisteredThing;
 #[derive(Debug, Args)]
 pub struct OptionArgs {
     /// Publish its readings and commands without waiting for a batch or the block period, which costs more gas.
-    /// --urgent=false ends that [default: unchanged]
+    /// --urgent=false ends that. A single public thing with a trigger is always urgent [default: unchanged]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub urgent: Option<bool>,
     /// The value of `pervade fleet add --no-latest`.
@@ -22,13 +22,14 @@ pub struct OptionArgs {
 
 /// Changes the options that the arguments name, keeps the others, and prints those in effect.
 pub(super) async fn set(account: &Account, thing: B256, args: &OptionArgs) -> Result<(), NodeError> {
-    let known = names::get(&account.node, thing).await?.unwrap_or_default();
-    let (urgent, no_latest) = (args.urgent.unwrap_or(known.urgent), args.no_latest || known.no_latest);
-    if (urgent, no_latest) != (known.urgent, known.no_latest) {
-        let options = u8::from(urgent) * OPTION_URGENT + u8::from(no_latest) * OPTION_NO_LATEST;
+    let known = account.view(THINGS_ADDRESS, &IThings::optionsOfCall { thing }).await?;
+    let urgent = args.urgent.unwrap_or(known & OPTION_URGENT != 0);
+    let no_latest = args.no_latest || known & OPTION_NO_LATEST != 0;
+    let options = u8::from(urgent) * OPTION_URGENT + u8::from(no_latest) * OPTION_NO_LATEST;
+    if options != known {
         account.send(THINGS_ADDRESS, &IThings::setOptionsCall { thing, options }).await?;
     }
-    print(&RegisteredThing { urgent, no_latest, ..known });
+    print(&names::get(&account.node, thing).await?.unwrap_or_default());
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use pervade_contracts::{
     OPTION_URGENT,
     batch::{Batch, Device, Entry, Stream},
 };
-use pervade_evm_ext::urgency::{BULK_MESSAGES_MIN, is_bulk, is_urgent};
+use pervade_evm_ext::urgency::{BULK_MESSAGES_MIN, is_bulk, is_urgent, urgent_things_of};
 use pervade_storage::Transaction;
 
 const FULL: usize = Rules::LATEST.limits.batch_messages_max;
@@ -32,6 +32,7 @@ fn ingest(devices: Vec<Device>) -> Vec<u8> {
         time_ms: 1,
         delay_seconds: 0,
         possible_duplicate: false,
+        signed: None,
         payload: Bytes::new(),
     };
     let batch = Batch { stream, parent: B256::ZERO, entries: devices.into_iter().map(entry).collect() };
@@ -48,7 +49,7 @@ fn a_large_batch_is_bulk_unless_it_is_full() {
 }
 
 #[test]
-fn readings_and_the_steps_before_a_command_follow_their_things_option() {
+fn readings_and_the_steps_before_a_command_follow_their_things_trigger_and_option() {
     let network = Network::with(|params| {
         params.precompiles.things = Activation::Block(0);
         params.precompiles.governance = Activation::Block(0);
@@ -92,12 +93,24 @@ fn readings_and_the_steps_before_a_command_follow_their_things_option() {
         report(one),
     ];
     let ordinary = [ingest(vec![OTHER]), signed_after(FULL), report(two), IThings::retireCall { thing }.abi_encode()];
-    for (nonce, options) in [(3, OPTION_URGENT), (4, 0)] {
-        produce(&network, [call(&alice(), nonce, THINGS_ADDRESS, 0, &IThings::setOptionsCall { thing, options })]);
+    let set = |options| IThings::setOptionsCall { thing, options };
+    for (change, expected, has_trigger) in [
+        (call(&alice(), 3, THINGS_ADDRESS, 0, &set(0)), true, true),
+        (call(&bob(), 4, consumer, 0, &IThings::deleteTriggerCall { triggerId: one }), false, false),
+        (call(&alice(), 4, THINGS_ADDRESS, 0, &set(OPTION_URGENT)), true, false),
+        (call(&alice(), 5, THINGS_ADDRESS, 0, &set(0)), false, false),
+    ] {
+        produce(&network, [change]);
         let view = network.storage.latest_view();
         let check = |to, input: &[u8]| is_urgent(&network.spec, &view, view.number(), &pending(to, input)).unwrap();
+        if has_trigger {
+            assert_eq!(urgent_things_of(&network.spec, &view, view.number(), one).unwrap(), [thing]);
+        }
         for (index, input) in urgent.iter().enumerate() {
-            assert_eq!(check(THINGS_ADDRESS, input), options != 0, "call {index}");
+            if expected && !has_trigger && input.starts_with(&IPrivateStreams::reportFiringsCall::SELECTOR) {
+                continue;
+            }
+            assert_eq!(check(THINGS_ADDRESS, input), expected, "call {index}");
             assert!(!check(consumer, input) && !check(THINGS_ADDRESS, &input[..35]));
             assert!(!check(THINGS_ADDRESS, &[&input[..4], &[0xff; 96]].concat()));
         }

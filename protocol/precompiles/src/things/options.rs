@@ -11,6 +11,13 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{ISemantics, OPTION_NO_LATEST, OPTION_URGENT};
 
 impl Thing {
+    /// Returns whether the owner has declared the thing urgent, or a contract waits for this single public thing.
+    /// Urgency would make a fleet's batches small, and reveal when each message of a private device arrives.
+    pub(super) fn is_urgent(&self) -> bool {
+        let is_watched = self.kind() == EntryKind::Single && !self.is_private() && self.has_triggers();
+        is_watched || self.options() & OPTION_URGENT != 0
+    }
+
     pub(super) fn stores_latest(&self) -> bool {
         self.options() & OPTION_NO_LATEST == 0
     }
@@ -54,4 +61,28 @@ pub(crate) fn check_stores_latest(frame: &mut Frame<'_>, source: B256) -> Result
         return Err(custom(&ISemantics::LatestNotStored { source }));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::counting_host::CountingHost;
+    use alloy_primitives::Address;
+
+    #[test]
+    fn a_trigger_makes_only_a_single_public_thing_urgent() {
+        use EntryKind::{Fleet, Instance, Single};
+        let found = [(Single, false), (Single, true), (Fleet, false), (Instance, false)].map(|(kind, is_private)| {
+            CountingHost::new().run(|frame| {
+                let mut thing = Thing::at(frame, B256::ZERO)?;
+                thing.register(frame, kind, IThings::KeyType::None, Address::ZERO, "urn:x")?;
+                if is_private {
+                    thing.set_private(frame)?;
+                }
+                assert!(!thing.is_urgent());
+                thing.set_has_triggers(frame, true).map(|()| thing.is_urgent())
+            })
+        });
+        assert_eq!(found, [true, false, false, false]);
+    }
 }

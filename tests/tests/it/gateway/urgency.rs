@@ -5,7 +5,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, OPTION_URGENT, thing_name};
 use pervade_tests::{
     cluster::LocalCluster,
-    gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until},
+    gateway::{AlarmProbe, BrokerProtocol, CliTestbed, printed_id, wait_until},
     harness::{DEV_CHAIN_ID, Fees, dev_account, sign_call},
 };
 use serde_json::json;
@@ -33,6 +33,20 @@ async fn urgent_readings_do_not_wait_for_the_batch_delay() -> eyre::Result<()> {
             assert_eq!((shown.contains("urgent"), shown.contains("no latest")), (is_urgent, true), "{shown}");
         }
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_new_trigger_ends_the_batch_delay_of_its_thing() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 600000").await?;
+    let added = testbed.run("thing add urn:x:a --mqtt BROKER/a --mapping models/climate/json-sensor.mapping.json")?;
+    let (thing, model) = (printed_id(&added, "thing")?, printed_id(&added, "model")?);
+    // The first batch starts the delay.
+    testbed.publish_until_observed(thing, "a", r#"{"temperature": 20}"#).await?;
+    let probe = AlarmProbe { thing, model, topic: "a", hot_payload: r#"{"temperature": 45}"# };
+    assert_eq!(testbed.alarm("urn:x:a", probe).await?.1, 4_500);
+    assert_eq!([added, testbed.run("thing show urn:x:a")?].map(|shown| shown.contains("urgent")), [false, true]);
     Ok(())
 }
 
