@@ -32,7 +32,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum kind { WRITE = 1, RESIZE, SYNC_BEGIN, SYNC_END, CREATE, RENAME, UNLINK, MKDIR, RMDIR, LINK, DIR_SYNC_BEGIN, DIR_SYNC_END, UNSUPPORTED };
+enum kind { WRITE = 1, RESIZE, SYNC_BEGIN, SYNC_END, CREATE, RENAME, UNLINK, MKDIR, RMDIR, LINK, DIR_SYNC_BEGIN, DIR_SYNC_END, UNSUPPORTED, DIR_RENAME };
 
 struct record {
     uint32_t magic, kind;
@@ -401,12 +401,13 @@ int renameat2(int from_dir, const char *from, int to_dir, const char *to, unsign
     pthread_mutex_lock(&lock);
     if (syscall(SYS_newfstatat, AT_FDCWD, a, &status, 0) == 0) {
         preserve(b);
-        if (!a_watched || !b_watched || flags || !S_ISREG(status.st_mode)) record_path(UNSUPPORTED, status.st_ino, "this kind of rename", NULL);
-        record_path(RENAME, status.st_ino, a, b);
+        if (!a_watched || !b_watched || flags || !(S_ISREG(status.st_mode) || S_ISDIR(status.st_mode)))
+            record_path(UNSUPPORTED, status.st_ino, "this kind of rename", from);
+        record_path(S_ISDIR(status.st_mode) ? DIR_RENAME : RENAME, status.st_ino, a, b);
     }
     result = syscall(SYS_renameat2, from_dir, from, to_dir, to, flags);
     saved = errno;
-    if (result != 0) record_path(UNSUPPORTED, 0, "a failed rename", NULL);
+    if (result != 0) record_path(UNSUPPORTED, 0, "a failed rename", from);
     pthread_mutex_unlock(&lock);
     errno = saved;
     return result;

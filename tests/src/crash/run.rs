@@ -241,7 +241,10 @@ impl CrashSeries<'_> {
         *self.record.lock() = record;
         let mut losses =
             result.wrap_err_with(|| format!("the node stopped responding after startup:\n{}", node.log_tail()))?;
-        if let Some(parties) = &self.parties {
+        // A node that has lost data may be unable to serve proofs, and that error must not hide the loss.
+        if losses.is_empty()
+            && let Some(parties) = &self.parties
+        {
             losses.extend(proofs::check_state_root(&node.rpc, parties, rng).await?);
         }
         self.report.losses.extend(losses);

@@ -21,6 +21,8 @@ pub(super) enum FileEvent {
     Create { inode: u64, path: PathBuf },
     /// A rename, which replaces any file at the destination.
     Rename { inode: u64, from: PathBuf, to: PathBuf },
+    /// The rename of a directory, with everything below it.
+    RenameDirectory { from: PathBuf, to: PathBuf },
     /// The removal of a file's directory entry.
     Unlink { path: PathBuf },
     /// The creation of a directory.
@@ -60,6 +62,7 @@ pub(super) fn parse_events(mut bytes: &[u8]) -> eyre::Result<Vec<FileEvent>> {
             9 => FileEvent::RemoveDirectory { path: path(a) },
             10 => FileEvent::Link { inode, to: path(b) },
             13 => bail!("unsupported file operation: {} {}", path(a).display(), path(b).display()),
+            14 => FileEvent::RenameDirectory { from: path(a), to: path(b) },
             other => return Err(eyre!("unknown record kind {other}")),
         });
     }

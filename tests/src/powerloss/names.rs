@@ -53,7 +53,7 @@ pub(super) fn surviving_names(
     rng: &mut StdRng,
     log: &mut Vec<String>,
 ) -> DirectoryTree {
-    let changes = changes(events);
+    let changes = changes(before, events);
     let syncs = completed_syncs(events);
     let durable = |change: &EntryChange| {
         syncs.iter().any(|(begin, dir)| {
@@ -93,25 +93,34 @@ fn describe(change: &EntryChange) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-fn changes(events: &[FileEvent]) -> Vec<EntryChange> {
-    let changed_entries = |event: &FileEvent| -> Option<Vec<(PathBuf, Option<TreeEntry>)>> {
-        Some(match event {
+fn changes(before: &DirectoryTree, events: &[FileEvent]) -> Vec<EntryChange> {
+    let mut current: BTreeMap<_, _> = before.iter().map(|(path, entry)| (path.clone(), Some(*entry))).collect();
+    let mut changes = Vec::new();
+    for (at, event) in events.iter().enumerate() {
+        let names = match event {
             FileEvent::Create { inode, path } | FileEvent::Link { inode, to: path } => {
                 vec![(path.clone(), Some(TreeEntry::File(*inode)))]
             }
             FileEvent::Rename { inode, from, to } => {
                 vec![(from.clone(), None), (to.clone(), Some(TreeEntry::File(*inode)))]
             }
+            // The directory itself comes last, because a sync of its parent makes the change durable.
+            FileEvent::RenameDirectory { from, to } => current
+                .iter()
+                .rev()
+                .filter_map(|(path, entry)| {
+                    Some([(path.clone(), None), (to.join(path.strip_prefix(from).ok()?), *entry)])
+                })
+                .flatten()
+                .collect(),
             FileEvent::Unlink { path } | FileEvent::RemoveDirectory { path } => vec![(path.clone(), None)],
             FileEvent::MakeDirectory { path } => vec![(path.clone(), Some(TreeEntry::Directory))],
-            _ => return None,
-        })
-    };
-    events
-        .iter()
-        .enumerate()
-        .filter_map(|(at, event)| Some(EntryChange { at, names: changed_entries(event)? }))
-        .collect()
+            _ => continue,
+        };
+        current.extend(names.iter().cloned());
+        changes.push(EntryChange { at, names });
+    }
+    changes
 }
 
 /// Returns the start index of each completed sync, with the path if it synced a directory.
@@ -236,6 +245,23 @@ mod tests {
                 .iter()
                 .any(|tree| tree[&path("CURRENT")] == TreeEntry::File(1))
         );
+    }
+
+    #[test]
+    fn directory_is_renamed_with_its_entries_or_not_at_all() {
+        let with = |name: &str| -> DirectoryTree {
+            let entries = [(path(name), TreeEntry::Directory), (path(name).join("file"), TreeEntry::File(2))];
+            start().into_iter().chain(entries).collect()
+        };
+        let (old, new) = (with("old"), with("new"));
+        for loss in [NameLoss::Independent, NameLoss::Journaled] {
+            let mut events = vec![FileEvent::RenameDirectory { from: path("old"), to: path("new") }];
+            let found = trees(&old, &events, loss);
+            assert!(found.contains(&old) && found.contains(&new));
+            assert!(found.iter().all(|tree| *tree == old || *tree == new));
+            events.extend(sync(1, Some("/d")));
+            assert!(trees(&old, &events, loss).iter().all(|tree| *tree == new));
+        }
     }
 
     #[test]
