@@ -56,8 +56,8 @@ pub const CONTENT_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const SNAPSHOT_REQUEST_BYTES_MAX: usize = 64;
 /// The maximum size of a snapshot response. A piece is about 1 MiB, plus the remainder of its last record.
 pub const SNAPSHOT_RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The maximum size of a request for private data, which identifies a stream and some of its batches.
-pub const PRIVATE_REQUEST_BYTES_MAX: usize = 8 * 1024;
+/// The maximum size of a request for private data, which identifies a stream, up to 8,192 devices and some batches.
+pub const PRIVATE_REQUEST_BYTES_MAX: usize = 257 * 1024;
 /// The maximum size of a response with private data. It fits the largest batch or many small ones.
 pub const PRIVATE_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024 + 1024;
 /// The maximum number of requests in flight per peer and protocol, in each direction.

@@ -125,7 +125,7 @@ pub(crate) const PRIVATE: WireProtocol = WireProtocol {
     id: "/pervade/private/1",
     request_bytes_max: limits::PRIVATE_REQUEST_BYTES_MAX,
     response_bytes_max: limits::PRIVATE_RESPONSE_BYTES_MAX,
-    per_minute_max: 3_000,
+    per_minute_max: 15_000,
     burst_max: 200,
 };
 

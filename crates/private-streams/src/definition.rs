@@ -15,6 +15,8 @@ const KEY_BYTES_MAX: usize = 256;
 const KEYS_TERM: &str = "pervade:deviceKeys";
 /// The member of a description that has the hash of the newest page of enrolled keys.
 const KEY_PAGE_TERM: &str = "pervade:keyPage";
+/// The member of a description that has the lists of gateways during a handover.
+const HANDOVER_TERM: &str = "pervade:handover";
 
 /// What the owner's nodes and gateways know of a private stream. The chain stores only its [hash](Self::hash).
 ///
@@ -104,6 +106,25 @@ impl Definition {
         self.set_term(KEY_PAGE_TERM, hash.to_string().into())
     }
 
+    /// Returns the lists of gateways that each divide all devices among themselves while the owner changes the
+    /// gateways. Without any, the list on chain applies.
+    pub fn handover(&self) -> Vec<Vec<Address>> {
+        let list = |list: &Value| list.as_array()?.iter().map(|gateway| gateway.as_str()?.parse().ok()).collect();
+        self.term(HANDOVER_TERM).and_then(|lists| lists.as_array()?.iter().map(list).collect()).unwrap_or_default()
+    }
+
+    /// Writes the lists of a [handover](Self::handover) into the description.
+    ///
+    /// # Errors
+    /// Returns an error if the description is not a JSON object.
+    pub fn set_handover(&mut self, lists: &[Vec<Address>]) -> Result<(), Invalid> {
+        if self.handover() == lists {
+            return Ok(());
+        }
+        let list = |list: &Vec<Address>| list.iter().map(Address::to_string).collect::<Value>();
+        self.set_term(HANDOVER_TERM, lists.iter().map(list).collect())
+    }
+
     /// Returns a member of the description.
     pub(crate) fn term(&self, name: &str) -> Option<Value> {
         self.description
@@ -121,13 +142,15 @@ impl Definition {
         Ok(())
     }
 
-    /// Returns the description without the keys and the enrollment rule, which only nodes apply. A change of those
-    /// does not change the result.
+    /// Returns the description without the keys, the enrollment rule and the handover, so that a change of those
+    /// restarts no subscription.
     pub fn gateway_description(&self) -> String {
         let Ok(mut description) = serde_json::from_str::<Map<_, _>>(&self.description) else {
             return self.description.clone();
         };
-        description.retain(|term, _| ![KEYS_TERM, KEY_PAGE_TERM, crate::enrollment::TERM].contains(&term.as_str()));
+        description.retain(|term, _| {
+            ![KEYS_TERM, KEY_PAGE_TERM, HANDOVER_TERM, crate::enrollment::TERM].contains(&term.as_str())
+        });
         Value::Object(description).to_string()
     }
 

@@ -18,7 +18,7 @@ pub const SIGNATURE_BYTES_MAX: usize = Rules::LATEST.limits.signature_bytes_max;
 /// The maximum size in bytes of the description in a definition.
 pub const DESCRIPTION_BYTES_MAX: usize = Rules::LATEST.limits.description_bytes_max;
 /// The maximum number of devices in the scope of one export or import.
-pub const SCOPE_DEVICES_MAX: usize = 128;
+pub const SCOPE_DEVICES_MAX: usize = 8_192;
 /// The maximum number of staged batches of a stream.
 pub const STAGED_BATCHES_MAX: usize = 256;
 /// The maximum number of messages in a page of results.

@@ -26,7 +26,16 @@ impl Ranges {
     }
 
     pub fn contains(&self, number: u64) -> bool {
-        self.0.range(..=number).next_back().is_some_and(|(_, last)| *last >= number)
+        self.run_end(number).is_some()
+    }
+
+    /// Returns the last member of the run that contains a number.
+    pub fn run_end(&self, number: u64) -> Option<u64> {
+        self.0.range(..=number).next_back().map(|(_, last)| *last).filter(|last| *last >= number)
+    }
+
+    pub fn runs(&self) -> usize {
+        self.0.len()
     }
 
     /// Returns the smallest member that is at least `number`.

@@ -1,5 +1,6 @@
 //! Declares the event times of a message, and holds its readings to them.
 use crate::{Message, Span, StoredMessage, batch::Contents};
+use alloy_primitives::B256;
 use pervade_attestation::CountingMeter;
 use pervade_contracts::{OFFLINE_MAPPING, Rules, SigningDomain};
 use pervade_readings::{MessageFault, Readings, SignedId, Signer};
@@ -57,21 +58,31 @@ impl StoredMessage {
         decode: impl FnOnce(EventTime) -> Option<DecodedPayload>,
     ) -> Result<Readings, MessageFault> {
         let (message, tag) = (&self.message, self.position.device);
-        if self.is_verified && !message.is_raw() {
-            return within(self.span, pervade_readings::read_verified(message.into(), Rules::LATEST, decode)?);
+        if let Some(key) = &self.key
+            && self.is_verified
+            && !message.is_raw()
+        {
+            return within(self.span, pervade_readings::read_verified(message.into(), key, Rules::LATEST, decode)?);
         }
         message.read(self.span, self.key.as_ref().map(|key| Signer { tag, key, domain }), decode)
     }
 }
 
+/// A function that applies a message's mapping, given the tag of its device and its time.
+pub(crate) type Decode = dyn Fn(&Message, B256, EventTime) -> Option<DecodedPayload> + Send + Sync;
+
 impl Contents {
-    /// Marks the messages whose envelopes have valid signatures on the chain `domain`.
-    pub fn verify_signatures(&mut self, domain: SigningDomain) {
+    /// Marks the messages that have valid signatures on the chain `domain`.
+    pub fn verify_signatures(&mut self, domain: SigningDomain, decode: &Decode) {
         for entry in &mut self.entries {
             let Some(key) = &entry.device.key else { continue };
             let (signer, meter) = (Signer { tag: entry.device.tag, key, domain }, &mut CountingMeter::default());
             for dated in &mut entry.messages.list {
-                dated.is_verified = pervade_readings::has_valid_envelope((&dated.message).into(), signer, meter);
+                let message = &dated.message;
+                dated.is_verified = match key.is_meter_key() {
+                    true => message.read(dated.span, Some(signer), |time| decode(message, signer.tag, time)).is_ok(),
+                    false => pervade_readings::has_valid_envelope(message.into(), signer, meter),
+                };
             }
         }
     }

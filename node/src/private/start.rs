@@ -48,7 +48,7 @@ use tokio::{
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 /// The minimum time between two requests to one peer. It keeps the node below the peer's rate limit.
-const REQUEST_SPACING: Duration = Duration::from_millis(25);
+const REQUEST_SPACING: Duration = Duration::from_millis(5);
 /// The capacity of the follower's queue. A block that finds it full needs no entry.
 const EVENTS_MAX: usize = 16;
 /// The longest time between two rounds of the agent, which has deadlines even if no block arrives.

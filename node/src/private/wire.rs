@@ -4,8 +4,8 @@
 //! offset  bytes  request                                 offset  bytes  response, for each requested item in order
 //!      0      1  kind: 0 definition, 1 batches                0      4  length l; ff ff ff ff if it is not available
 //!      1     32  stream                                       4      l  the item
-//!     33      1  kind 1: d devices; 0 for the whole stream
-//!     34   32 d  kind 1: their tags
+//!     33      2  kind 1: d devices; 0 for the whole stream
+//!     35   32 d  kind 1: their tags
 //!      …    8 n  kind 1: n batch numbers
 //! ```
 //!
@@ -24,8 +24,8 @@ const UNAVAILABLE: u32 = u32::MAX;
 pub(super) const LENGTH_BYTES: usize = 4;
 
 const _: () = {
-    assert!(SCOPE_DEVICES_MAX <= u8::MAX as usize);
-    assert!(34 + 32 * SCOPE_DEVICES_MAX + 8 * REQUEST_BATCHES_MAX <= PRIVATE_REQUEST_BYTES_MAX);
+    assert!(SCOPE_DEVICES_MAX <= u16::MAX as usize);
+    assert!(35 + 32 * SCOPE_DEVICES_MAX + 8 * REQUEST_BATCHES_MAX <= PRIVATE_REQUEST_BYTES_MAX);
     assert!(ENCODED_BYTES_MAX + LENGTH_BYTES * REQUEST_BATCHES_MAX <= PRIVATE_RESPONSE_BYTES_MAX);
 };
 
@@ -64,9 +64,9 @@ impl Request {
             Self::Batches { stream, scope, batches } => {
                 let mut bytes = [&[1], stream.as_slice()].concat();
                 match scope {
-                    Scope::Whole => bytes.push(0),
+                    Scope::Whole => bytes.extend([0, 0]),
                     Scope::Devices(devices) => {
-                        bytes.push(u8::try_from(devices.len()).unwrap_or(u8::MAX));
+                        bytes.extend(u16::try_from(devices.len()).unwrap_or(u16::MAX).to_be_bytes());
                         bytes.extend(devices.iter().flat_map(|device| device.0));
                     }
                 }
@@ -81,11 +81,11 @@ impl Request {
         let (kind, rest) = bytes.split_first()?;
         let (stream, rest) = rest.split_first_chunk::<32>()?;
         let stream = B256::new(*stream);
-        match (kind, rest.split_first()) {
+        match (kind, rest.split_first_chunk().map(|(count, rest)| (usize::from(u16::from_be_bytes(*count)), rest))) {
             (8, _) => B256::try_from(rest).ok().map(|hash| Self::KeyPage { stream, hash }),
-            (0, None) => Some(Self::Definition { stream }),
-            (1, Some((devices, rest))) if usize::from(*devices) <= SCOPE_DEVICES_MAX => {
-                let (tags, numbers) = rest.split_at_checked(32 * usize::from(*devices))?;
+            (0, _) if rest.is_empty() => Some(Self::Definition { stream }),
+            (1, Some((devices, rest))) if devices <= SCOPE_DEVICES_MAX => {
+                let (tags, numbers) = rest.split_at_checked(32 * devices)?;
                 let scope = match devices {
                     0 => Scope::Whole,
                     _ => Scope::Devices(tags.chunks_exact(32).map(B256::from_slice).collect()),
@@ -149,8 +149,8 @@ mod tests {
         for (request, golden) in [
             (Request::Definition { stream: B256::repeat_byte(0xaa) }, format!("00{stream}")),
             (Request::KeyPage { stream: B256::repeat_byte(0xaa), hash: B256::ZERO }, format!("08{stream}{:064}", 0)),
-            (batches(0, 2), format!("01{stream}0000000000000000070000000000000008")),
-            (batches(1, 1), format!("01{stream}01{tag}0000000000000007")),
+            (batches(0, 2), format!("01{stream}000000000000000000070000000000000008")),
+            (batches(1, 1), format!("01{stream}0001{tag}0000000000000007")),
         ] {
             let bytes = request.encode();
             assert_eq!(hex::encode(&bytes), golden);

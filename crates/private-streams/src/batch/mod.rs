@@ -12,7 +12,7 @@ pub use messages::{Leaf, trie_leaves};
 
 use crate::{Definition, Device, DeviceMessage, Erasure, Invalid, Message, Span, limits::*};
 use alloy_primitives::{Address, B256, Bytes};
-use pervade_contracts::private::{self as hashes, MessageRef};
+use pervade_contracts::private::{self as hashes, MessageRef, TrieNodes};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -107,13 +107,13 @@ pub(crate) struct Evidence {
     pub erased: BTreeMap<B256, B256>,
     /// The leaves of the other messages that are erased or outside a reader's access, by tag and in order.
     pub hidden: BTreeMap<B256, Vec<Leaf>>,
-    /// The trie proof of each device in a scope, by tag.
-    pub proofs: BTreeMap<B256, Vec<Bytes>>,
+    /// The trie nodes on the paths to the devices of a scope.
+    pub nodes: TrieNodes,
 }
 
 impl Evidence {
     pub fn is_empty(&self) -> bool {
-        self.erased.is_empty() && self.hidden.is_empty() && self.proofs.is_empty()
+        self.erased.is_empty() && self.hidden.is_empty() && self.nodes.is_empty()
     }
 
     /// Returns the device and the span of each hidden message.
@@ -183,12 +183,11 @@ impl Contents {
         Ok((header, contents))
     }
 
-    /// Keeps only what concerns some devices.
+    /// Keeps only the messages, leaves and values of some devices.
     pub fn retain(&mut self, is_kept: impl Fn(B256) -> bool) {
         self.entries.retain(|entry| is_kept(entry.device.tag));
         self.evidence.erased.retain(|tag, _| is_kept(*tag));
         self.evidence.hidden.retain(|tag, _| is_kept(*tag));
-        self.evidence.proofs.retain(|tag, _| is_kept(*tag));
     }
 
     /// Replaces some messages with their leaves. A device without other messages loses its ID.
@@ -222,7 +221,7 @@ impl Contents {
             is_same
         });
         self.evidence.erased.extend(evidence.erased);
-        self.evidence.proofs.extend(evidence.proofs);
+        self.evidence.nodes.extend(evidence.nodes);
         evidence.hidden.into_iter().for_each(|(tag, leaves)| self.evidence.add_hidden(tag, leaves));
         for DeviceMessages { device, messages } in &self.entries {
             if let Some(mut leaves) = self.evidence.hidden.remove(&device.tag) {
@@ -232,10 +231,32 @@ impl Contents {
         }
     }
 
-    /// Returns the trie proofs of some devices. The contents must be the whole batch.
-    pub fn prove(&self, header: &Header, devices: &BTreeSet<B256>) -> BTreeMap<B256, Vec<Bytes>> {
-        let keys: Vec<_> = devices.iter().map(|tag| header.key_of(*tag)).collect();
-        devices.iter().copied().zip(hashes::proofs(self.trie_entries(header), &keys).1).collect()
+    /// Adds all nodes of the trie. The contents must be the whole batch.
+    pub fn build_trie(&mut self, header: &Header) {
+        self.evidence.nodes = hashes::trie_nodes(self.trie_entries(header)).1;
+    }
+
+    /// Keeps only some devices, and the trie nodes on their paths.
+    pub fn narrow(&mut self, header: &Header, devices: &BTreeSet<B256>) {
+        let mut used = BTreeSet::new();
+        for tag in devices {
+            // The recipient rejects a path that ends early.
+            let _ = hashes::look_up(header.root, header.key_of(*tag), &self.evidence.nodes, |hash, _| {
+                _ = used.insert(hash)
+            });
+        }
+        self.evidence.nodes.retain(|hash, _| used.contains(hash));
+        self.retain(|tag| devices.contains(&tag));
+    }
+
+    /// Returns the devices of `scope` whose trie values are at hand, and those that it names and that are proved absent.
+    pub fn known_devices(&self, header: &Header, scope: &Scope) -> BTreeSet<B256> {
+        let Evidence { erased, hidden, nodes } = &self.evidence;
+        let shown = self.entries.iter().map(|entry| &entry.device.tag);
+        let present = BTreeSet::from_iter(shown.chain(hidden.keys()).chain(erased.keys()).copied());
+        let Scope::Devices(named) = scope else { return present };
+        let is_absent = |tag| hashes::look_up(header.root, header.key_of(tag), nodes, |_, _| ()) == Ok(None);
+        named.iter().copied().filter(|tag| present.contains(tag) || is_absent(*tag)).collect()
     }
 
     /// Converts contents whose scope is exactly `device`.
@@ -251,7 +272,8 @@ impl Contents {
             (None, Some(value)) => Presence::Erased { value },
             (None, None) => Presence::Absent,
         };
-        DeviceProof { commitment, device, nodes: self.evidence.proofs.remove(&device).unwrap_or_default(), presence }
+        let nodes = hashes::proof(commitment.header.root, commitment.header.key_of(device), &self.evidence.nodes);
+        DeviceProof { commitment, device, nodes, presence }
     }
 
     /// Returns the tag and the sorted leaves of each device that is not erased entirely.

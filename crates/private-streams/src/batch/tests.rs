@@ -85,8 +85,8 @@ fn receive(header: &Header, scope: &Scope, bytes: &[u8]) -> Result<(), Invalid> 
 
 fn scoped(header: &Header, contents: &Contents, devices: &[usize]) -> (Scope, Contents) {
     let (tags, mut part) = (devices.iter().copied().map(tag).collect(), contents.clone());
-    part.evidence.proofs = contents.prove(header, &tags);
-    part.retain(|tag| tags.contains(&tag));
+    part.build_trie(header);
+    part.narrow(header, &tags);
     (Scope::Devices(tags), part)
 }
 
@@ -103,7 +103,7 @@ fn encodings_have_the_golden_bytes() {
         ("redacted", redacted().encode()),
         ("scoped", scoped(&header, &contents, &[0, 1, 2]).1.encode()),
     ];
-    assert_golden("wire-2.txt", &encodings.map(|(name, bytes)| format!("{name} {}\n", hex::encode(bytes))).concat());
+    assert_golden("wire-3.txt", &encodings.map(|(name, bytes)| format!("{name} {}\n", hex::encode(bytes))).concat());
     assert_eq!(Definition::decode(&fleet().encode()), Ok(fleet()));
     assert_eq!(decode_messages(&encode_messages(&example_messages())), Ok(example_messages()));
 }
@@ -155,6 +155,10 @@ fn a_peer_cannot_omit_reorder_or_add_anything() {
     assert_eq!(check(first(), &|contents| _ = contents.entries[0].messages.list.pop()), Invalid::Root);
     assert_eq!(check(first(), &|contents| *contents = Contents::default()), Invalid::Scope);
     assert_eq!(check(first(), &|contents| contents.entries = whole.entries.clone()), Invalid::Scope);
+    assert_eq!(
+        check(first(), &|contents| contents.evidence = scoped(&header, &whole, &[0, 1]).1.evidence),
+        Invalid::Root
+    );
     let absent = scoped(&header, &whole, &[2]);
     assert_eq!(check(absent, &|contents| _ = contents.evidence.erased.insert(tag(2), B256::ZERO)), Invalid::Root);
 }

@@ -1,7 +1,9 @@
 //! Checks a batch against its commitment. Both the owner, who chose the root, and the peer may be hostile.
 use super::{Contents, Header, Scope, trie_value};
 use crate::{Invalid, Span, limits::*};
+use alloy_primitives::B256;
 use pervade_contracts::private as hashes;
+use std::collections::BTreeSet;
 
 impl Contents {
     /// Checks the limits of a batch, and returns the number of messages that have leaves.
@@ -29,6 +31,7 @@ impl Contents {
     ///
     /// The caller checks that the erased devices and the hidden messages may be left out.
     pub fn verify(&self, header: &Header, scope: &Scope) -> Result<(), Invalid> {
+        scope.check()?;
         let (live, erased, committed) = (self.check_limits()?, self.evidence.erased.len(), header.count as usize);
         // An erased device had at least one message, and at most the limit.
         let is_short = *scope == Scope::Whole && live + erased * DEVICE_MESSAGES_MAX < committed;
@@ -39,7 +42,7 @@ impl Contents {
         if !messages.all(|dated| header.span().contains(Span::at(dated.message.time_ms))) {
             return Err(Invalid::TimeSpan);
         }
-        let (mut values, proofs) = (self.evidence.erased.clone(), &self.evidence.proofs);
+        let (mut values, nodes) = (self.evidence.erased.clone(), &self.evidence.nodes);
         for (tag, leaves) in self.leaves() {
             Invalid::check("the number of messages of a device", leaves.len(), DEVICE_MESSAGES_MAX)?;
             if leaves.is_empty() || !leaves.iter().map(|leaf| usize::from(leaf.index)).eq(0..leaves.len()) {
@@ -60,8 +63,8 @@ impl Contents {
             return Err(Invalid::Malformed("the index of a message"));
         }
         let is_in_scope = match scope {
-            Scope::Whole => proofs.is_empty(),
-            Scope::Devices(tags) => proofs.keys().eq(tags) && values.keys().all(|tag| tags.contains(tag)),
+            Scope::Whole => nodes.is_empty(),
+            Scope::Devices(tags) => !nodes.is_empty() && values.keys().all(|tag| tags.contains(tag)),
         };
         if !is_in_scope {
             return Err(Invalid::Scope);
@@ -70,9 +73,16 @@ impl Contents {
             Scope::Whole => {
                 hashes::root(values.iter().map(|(tag, value)| (header.key_of(*tag), *value))) == header.root
             }
-            Scope::Devices(_) => proofs.iter().all(|(tag, nodes)| {
-                hashes::verify(header.root, header.key_of(*tag), nodes) == Ok(values.get(tag).copied())
-            }),
+            Scope::Devices(tags) => {
+                let mut used = BTreeSet::new();
+                let is_proved = |tag: &B256| {
+                    let found =
+                        hashes::look_up(header.root, header.key_of(*tag), nodes, |hash, _| _ = used.insert(hash));
+                    found == Ok(values.get(tag).copied())
+                };
+                // Other nodes would only fill the disk.
+                tags.iter().all(is_proved) && used.len() == nodes.len()
+            }
         };
         if is_committed { Ok(()) } else { Err(Invalid::Root) }
     }

@@ -6,22 +6,23 @@ use crate::{
     limits::*,
     message::MessageCodec,
 };
-use alloy_primitives::{B256, Bytes};
-use pervade_contracts::private::{PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX};
+use alloy_primitives::{B256, Bytes, keccak256};
+use pervade_contracts::private::PROOF_NODE_BYTES_MAX;
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 
 /// A bound on the bytes that a message with an entry of its own adds to those that [`BATCH_BYTES_MAX`] counts.
 const MESSAGE_OVERHEAD_MAX: usize = ENTRY_OVERHEAD_MAX + (1 + 32) + (1 + 10 + 32 + 3 + 2) + 2 * 10;
 const ENTRY_OVERHEAD_MAX: usize = 1 + 20 + 32 + 2 + 2 + 1 + super::SEED_BYTES + 2;
-const PROOF_BYTES_MAX: usize = 32 + 1 + PROOF_NODES_MAX * (2 + PROOF_NODE_BYTES_MAX);
+/// The most nodes of a trie: a leaf, a branch and an extension for each device.
+const TRIE_NODES_MAX: usize = 3 * BATCH_MESSAGES_MAX;
+/// The room for trie nodes per device of the largest scope. Keys are hashes, so the largest trie needs about half of it.
+const TRIE_BYTES_PER_DEVICE: usize = 600;
 const _: () = assert!(16 + BATCH_BYTES_MAX + BATCH_MESSAGES_MAX * MESSAGE_OVERHEAD_MAX <= ENCODED_BYTES_MAX);
 const _: () = assert!(
     16 + BATCH_BYTES_MAX
-        + SCOPE_DEVICES_MAX
-            * (PROOF_BYTES_MAX
-                + ENTRY_OVERHEAD_MAX
-                + DEVICE_MESSAGES_MAX * (MESSAGE_OVERHEAD_MAX - ENTRY_OVERHEAD_MAX))
+        + SCOPE_DEVICES_MAX * (TRIE_BYTES_PER_DEVICE + ENTRY_OVERHEAD_MAX)
+        + BATCH_MESSAGES_MAX * (MESSAGE_OVERHEAD_MAX - ENTRY_OVERHEAD_MAX)
         <= ENCODED_BYTES_MAX
 );
 
@@ -75,12 +76,8 @@ impl Evidence {
                 out.extend(*hash);
             }
         }
-        out.put_length(self.proofs.len());
-        for (tag, nodes) in &self.proofs {
-            out.extend(*tag);
-            out.put_length(nodes.len());
-            nodes.iter().for_each(|node| out.put_bytes(node));
-        }
+        out.put_length(self.nodes.len());
+        self.nodes.values().for_each(|node| out.put_bytes(node));
     }
 
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, Invalid> {
@@ -95,17 +92,14 @@ impl Evidence {
             })?;
             Ok((tag, leaves))
         })?;
-        let proofs = reader.list("the number of proofs", SCOPE_DEVICES_MAX, |reader| {
-            let tag = B256::new(reader.array("a tag")?);
-            let nodes = reader.list("the number of nodes in a proof", PROOF_NODES_MAX, |reader| {
-                reader.bytes("the size of a trie node", PROOF_NODE_BYTES_MAX).map(Bytes::copy_from_slice)
-            })?;
-            Ok((tag, nodes))
+        let nodes = reader.list("the number of trie nodes", TRIE_NODES_MAX, |reader| {
+            let node = reader.bytes("the size of a trie node", PROOF_NODE_BYTES_MAX)?;
+            Ok((keccak256(node), Bytes::copy_from_slice(node)))
         })?;
         Ok(Self {
             erased: erased.into_iter().collect(),
             hidden: hidden.into_iter().collect(),
-            proofs: proofs.into_iter().collect(),
+            nodes: nodes.into_iter().collect(),
         })
     }
 }

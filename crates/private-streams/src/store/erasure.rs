@@ -54,7 +54,9 @@ impl StreamStore {
     /// Appends to the file of tombstones. The caller holds `writer`.
     fn record(&self, record: Option<Tombstone>) -> Result<(), Error> {
         self.state.read().tombstones.write(record)?;
-        self.state.write().tombstones.register(record);
+        let mut state = self.state.write();
+        state.tombstones.register(record);
+        state.memos.get_mut().clear();
         Ok(())
     }
 

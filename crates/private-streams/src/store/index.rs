@@ -181,6 +181,15 @@ impl SealedIndex {
         Ok(parts)
     }
 
+    /// Returns the ordinals of the parts that have any of these devices, whose numbers ascend.
+    pub fn ordinals_with_any(&self, devices: &[u32]) -> Result<BTreeSet<usize>, Error> {
+        let mut ordinals = BTreeSet::new();
+        for offset in BTreeSet::from_iter(devices.iter().filter_map(|device| self.directory.find(*device))) {
+            self.visit(offset, |device, ordinal| ordinals.extend(devices.binary_search(&device).map(|_| ordinal)))?;
+        }
+        Ok(ordinals)
+    }
+
     /// Removes the devices that have rows in this segment from `devices`.
     pub fn subtract_from(&self, devices: &mut BTreeSet<u32>) -> Result<(), Error> {
         for (offset, range) in self.directory.iter() {

@@ -12,16 +12,18 @@ use super::{
     files::{self, FRAME_HEADER_BYTES, Source},
 };
 use crate::{
-    Definition, Device, DeviceKey, Error, Invalid, PAGE_KEYS_MAX,
+    Definition, Device, DeviceKey, Error, Invalid, Message, PAGE_KEYS_MAX,
     batch::Contents,
     codec::{Put, Reader},
     definition::check_id,
     error::At,
+    readings::Decode,
 };
 use alloy_primitives::{B128, B256, keccak256};
 use parking_lot::Mutex;
 use pervade_attestation::{KeyType, PublicKey};
 use pervade_contracts::{SigningDomain, private::device_salt};
+use pervade_semantics::{DecodedPayload, EventTime};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -44,7 +46,7 @@ struct KeyIndex {
 pub struct Keys {
     directory: PathBuf,
     indexes: Mutex<BTreeMap<B256, KeyIndex>>,
-    domain: OnceLock<SigningDomain>,
+    verifier: OnceLock<(SigningDomain, Box<Decode>)>,
 }
 
 /// The result of [`Store::enroll_keys`].
@@ -77,7 +79,7 @@ impl Keys {
         let directory = store.join(KEYS_DIRECTORY);
         files::create_directory(&directory)?;
         files::remove_temporaries(&directory)?;
-        Ok(Self { directory, indexes: Mutex::default(), domain: OnceLock::new() })
+        Ok(Self { directory, indexes: Mutex::default(), verifier: OnceLock::new() })
     }
 
     fn path(&self, stream: B256, hash: B256) -> PathBuf {
@@ -127,13 +129,18 @@ impl Keys {
 
 impl Store {
     /// Verifies the signatures of all messages that arrive from now on, for the chain `domain`, so that queries need not.
-    pub fn verify_on_arrival(&self, domain: SigningDomain) {
-        self.0.keys.domain.get_or_init(|| domain);
+    /// `decode` applies a mapping, given a device's tag. Only that finds the signature in a meter's own record.
+    pub fn verify_on_arrival(
+        &self,
+        domain: SigningDomain,
+        decode: impl Fn(&Message, B256, EventTime) -> Option<DecodedPayload> + Send + Sync + 'static,
+    ) {
+        self.0.keys.verifier.get_or_init(|| (domain, Box::new(decode)));
     }
 
     pub(super) fn with_verdicts(&self, mut contents: Contents) -> Contents {
-        if let Some(domain) = self.0.keys.domain.get() {
-            contents.verify_signatures(*domain);
+        if let Some((domain, decode)) = self.0.keys.verifier.get() {
+            contents.verify_signatures(*domain, decode.as_ref());
         }
         contents
     }

@@ -16,15 +16,18 @@
 
 mod backup;
 mod check;
+mod coverage;
 mod devices;
 mod erasure;
 mod files;
 mod index;
 mod keys;
+mod memos;
 mod pages;
 mod part;
 mod query;
 mod replicas;
+mod scan;
 mod segment;
 mod staging;
 mod stream;
@@ -34,6 +37,7 @@ mod tombstones;
 
 pub use check::Inventory;
 pub use keys::EnrolledKeys;
+pub use memos::Memo;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
 use crate::{
@@ -55,7 +59,7 @@ use std::{
 };
 use stream::{Loaded, StreamStore};
 
-const FORMAT: &[u8] = b"pervade private store 2\n";
+const FORMAT: &[u8] = b"pervade private store 3\n";
 const FORMAT_FILE: &str = "FORMAT";
 const LOCK_FILE: &str = "LOCK";
 const DEFINITIONS_DIRECTORY: &str = "definitions";
@@ -124,6 +128,8 @@ struct Shared {
     creator: Mutex<()>,
     streams: RwLock<BTreeMap<B256, Arc<StreamStore>>>,
     keys: keys::Keys,
+    /// The bytes of the memos that were made since all were last dropped.
+    memo_bytes: Mutex<usize>,
     _lock: File,
 }
 
@@ -174,7 +180,15 @@ impl Store {
             }
         }
         let (directory, streams) = (directory.to_owned(), RwLock::new(streams));
-        Ok(Self(Arc::new(Shared { directory, tuning, creator: Mutex::default(), streams, keys, _lock: lock })))
+        Ok(Self(Arc::new(Shared {
+            directory,
+            tuning,
+            creator: Mutex::default(),
+            streams,
+            keys,
+            memo_bytes: Mutex::default(),
+            _lock: lock,
+        })))
     }
 
     /// Stores a definition and returns its hash. Earlier versions of it stay available.
@@ -281,7 +295,7 @@ impl Store {
     pub fn export_held(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Vec<u8>>, Error> {
         let scope = match self.load(stream, batch)? {
             Some(held) if held.kind == Kind::Scoped => {
-                let tags = held.contents.evidence.proofs.into_keys().filter(|tag| scope.includes(*tag));
+                let tags = held.contents.known_devices(&held.commitment.header, scope).into_iter();
                 Scope::Devices(tags.take(SCOPE_DEVICES_MAX).collect())
             }
             _ => scope.clone(),
@@ -300,14 +314,17 @@ impl Store {
         requested: &Scope,
         bytes: &[u8],
     ) -> Result<usize, Error> {
-        let tags: BTreeSet<_> = Contents::decode(stream, bytes)?.evidence.proofs.into_keys().collect();
-        let scope = if tags.is_empty() { Scope::Whole } else { Scope::Devices(tags) };
-        let (kind, mut contents) = self.verified(stream, commitment, &scope, &Access::default(), bytes)?;
-        if kind == Kind::Scoped {
-            // A peer could fill the disk by proving that made-up devices are absent.
-            let present: BTreeSet<_> = contents.entries.iter().map(|entry| entry.device.tag).collect();
-            contents.retain(|tag| present.contains(&tag) || (*requested != Scope::Whole && requested.includes(tag)));
+        let (mut contents, mut scope, header) = (Contents::decode(stream, bytes)?, Scope::Whole, &commitment.header);
+        if !contents.evidence.nodes.is_empty() {
+            // Only these count, or a peer could fill the disk by proving that made-up devices are absent.
+            let tags = &contents.known_devices(header, &Scope::Whole) | &contents.known_devices(header, requested);
+            if tags.is_empty() {
+                return Ok(0);
+            }
+            contents.narrow(header, &tags);
+            scope = Scope::Devices(tags);
         }
+        let kind = self.verify(stream, commitment, &scope, &Access::default(), &contents)?;
         self.stream_or_create(stream)?.add(commitment, kind, self.with_verdicts(contents))
     }
 
@@ -326,20 +343,19 @@ impl Store {
         access: &Access,
         bytes: &[u8],
     ) -> Result<usize, Error> {
-        let (kind, contents) = self.verified(stream, commitment, scope, access, bytes)?;
+        let contents = Contents::decode(stream, bytes)?;
+        let kind = self.verify(stream, commitment, scope, access, &contents)?;
         self.stream_or_create(stream)?.add(commitment, kind, self.with_verdicts(contents))
     }
 
-    fn verified(
+    fn verify(
         &self,
         stream: B256,
         commitment: &Commitment,
         scope: &Scope,
         access: &Access,
-        bytes: &[u8],
-    ) -> Result<(Kind, Contents), Error> {
-        scope.check()?;
-        let contents = Contents::decode(stream, bytes)?;
+        contents: &Contents,
+    ) -> Result<Kind, Error> {
         contents.verify(&commitment.header, scope)?;
         let erasure = self.stream(stream).map(|files| files.state.read().tombstones.of(commitment));
         let (erasure, evidence) = (erasure.unwrap_or_else(|| Erasure::of(commitment, [])), &contents.evidence);
@@ -348,12 +364,11 @@ impl Store {
         {
             return Err(Error::UnknownErasure { batch: commitment.number });
         }
-        let kind = match scope {
+        Ok(match scope {
             Scope::Devices(_) => Kind::Scoped,
             Scope::Whole if evidence.withheld(&erasure).next().is_some() => Kind::Redacted,
             Scope::Whole => Kind::Whole,
-        };
-        Ok((kind, contents))
+        })
     }
 
     /// Returns the batches that are held. It does not read from disk.
@@ -361,14 +376,6 @@ impl Store {
         let Some(stream) = self.stream(stream) else { return Held::default() };
         let state = stream.state.read();
         Held { whole: state.whole.iter().collect(), any: state.any.iter().collect() }
-    }
-
-    /// Returns the part of `scope` for which the store can lack messages that `access` allows, if there is any.
-    pub fn missing(&self, stream: B256, batch: u64, scope: &Scope, access: &Access) -> Result<Option<Scope>, Error> {
-        if self.stream(stream).is_some_and(|stream| stream.state.read().whole.contains(batch)) {
-            return Ok(None);
-        }
-        Ok(self.load(stream, batch)?.map_or_else(|| Some(scope.clone()), |held| held.missing(scope, access)))
     }
 
     /// Proves which messages a device has in a batch, if any. It hashes the batch once.
@@ -454,14 +461,14 @@ impl Store {
     ) -> Result<Option<(Commitment, Contents)>, Error> {
         let held =
             self.load(stream, batch)?.filter(|held| held.kind != Kind::Erased && held.missing(scope, access).is_none());
-        let Some(Loaded { commitment, mut contents, .. }) = held else { return Ok(None) };
+        let Some(Loaded { commitment, kind, mut contents, .. }) = held else { return Ok(None) };
         match scope {
-            Scope::Whole => contents.evidence.proofs.clear(),
+            Scope::Whole => contents.evidence.nodes.clear(),
             Scope::Devices(devices) => {
-                if !devices.iter().all(|device| contents.evidence.proofs.contains_key(device)) {
-                    contents.evidence.proofs = contents.prove(&commitment.header, devices);
+                if kind != Kind::Scoped {
+                    contents.build_trie(&commitment.header);
                 }
-                contents.retain(|device| devices.contains(&device));
+                contents.narrow(&commitment.header, devices);
             }
         }
         Ok(Some((commitment, contents)))

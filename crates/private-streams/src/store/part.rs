@@ -159,6 +159,17 @@ impl<'a> Part<'a> {
         Ok(self.page(offset)?.into_iter().find(|row| row.device == device))
     }
 
+    /// Returns the rows of some devices, whose numbers ascend. It inflates only their pages, and each of them once.
+    pub fn rows_of(&self, devices: &[u32]) -> Result<Vec<Row>, Error> {
+        let mut rows = Vec::new();
+        for (offset, range) in self.directory.iter() {
+            if devices.get(devices.partition_point(|it| it < range.start())).is_some_and(|it| range.contains(it)) {
+                rows.extend(self.page(offset)?.into_iter().filter(|row| devices.binary_search(&row.device).is_ok()));
+            }
+        }
+        Ok(rows)
+    }
+
     pub fn rows(&self) -> Result<Vec<Row>, Error> {
         let mut rows = Vec::new();
         for (offset, _) in self.directory.iter() {

@@ -235,7 +235,7 @@ impl StreamStore {
 }
 
 /// Describes the messages of one device in a batch.
-fn describe(
+pub(super) fn describe(
     commitment: Commitment,
     device: &Device,
     messages: Vec<DatedMessage>,

@@ -124,6 +124,16 @@ impl Segment {
         }
     }
 
+    /// Returns the parts that have a row for any of these devices, whose numbers ascend.
+    pub fn parts_with_any(&self, devices: &[u32]) -> Result<Vec<PartRef>, Error> {
+        let Some(index) = &self.index else {
+            let index = SealedIndex::open(self.index_path())?;
+            return Ok(index.ordinals_with_any(devices)?.into_iter().map(|ordinal| index.parts[ordinal]).collect());
+        };
+        let has_any = |own: &[u32]| devices.iter().any(|device| own.binary_search(device).is_ok());
+        Ok(index.parts.iter().zip(&index.devices).filter(|(_, own)| has_any(own)).map(|(part, _)| *part).collect())
+    }
+
     /// Returns a copy of the whole index.
     pub fn load_index(&self) -> Result<OpenIndex, Error> {
         self.index.clone().map_or_else(|| SealedIndex::open(self.index_path())?.load(), Ok)

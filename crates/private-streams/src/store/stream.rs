@@ -1,8 +1,10 @@
 //! The files of one stream, and how batches are added to them and loaded from them.
 use super::{
     Statistics, Tuning,
+    coverage::Coverage,
     devices::DeviceTable,
     files,
+    memos::Memos,
     part::{self, Kind, Label, Part, Row},
     segment::Segment,
     staging::Staging,
@@ -34,6 +36,7 @@ pub struct StreamStore {
     pub writer: Mutex<()>,
     pub staging: Staging,
     pub state: RwLock<State>,
+    pub coverage: Mutex<Coverage>,
 }
 
 pub struct State {
@@ -45,6 +48,7 @@ pub struct State {
     pub any: Ranges,
     /// The batches that need no more data.
     pub whole: Ranges,
+    pub memos: Mutex<Memos>,
 }
 
 /// All that is held of a batch.
@@ -56,11 +60,6 @@ pub struct Loaded {
 }
 
 impl Loaded {
-    /// Returns whether the leaves of a device are known, or that it has none.
-    fn accounts_for(&self, device: B256) -> bool {
-        self.kind != Kind::Scoped || self.contents.evidence.proofs.contains_key(&device)
-    }
-
     /// Returns the part of `scope` in which a reader with this access could have further messages.
     pub fn missing(&self, scope: &Scope, access: &Access) -> Option<Scope> {
         let withheld = self.contents.evidence.withheld(&self.erasure);
@@ -69,8 +68,10 @@ impl Loaded {
         match scope {
             Scope::Whole => (self.kind == Kind::Scoped || lacking.next().is_some()).then_some(Scope::Whole),
             Scope::Devices(wanted) => {
-                let missing: BTreeSet<_> =
-                    wanted.iter().copied().filter(|tag| !self.accounts_for(*tag)).chain(lacking).collect();
+                let mut missing = BTreeSet::from_iter(lacking);
+                if self.kind == Kind::Scoped {
+                    missing.extend(wanted.difference(&self.contents.known_devices(&self.commitment.header, scope)));
+                }
                 (!missing.is_empty()).then_some(Scope::Devices(missing))
             }
         }
@@ -83,7 +84,10 @@ impl Loaded {
             entries.flat_map(|entry| entry.messages.list.iter().map(|dated| (entry.device.tag, dated.index))).collect();
         contents.hide(|tag, dated| held.contains(&(tag, dated.index)));
         let with_news: BTreeSet<_> = contents.entries.iter().map(|entry| entry.device.tag).collect();
-        contents.retain(|tag| with_news.contains(&tag) || !self.accounts_for(tag));
+        let known = self.contents.known_devices(&self.commitment.header, &Scope::Whole);
+        contents.retain(|tag| with_news.contains(&tag) || !known.contains(&tag));
+        let needs_nodes = self.kind == Kind::Scoped;
+        contents.evidence.nodes.retain(|hash, _| needs_nodes && !self.contents.evidence.nodes.contains_key(hash));
     }
 }
 
@@ -104,8 +108,9 @@ impl StreamStore {
         let devices = DeviceTable::open(id, directory.join(DEVICES_FILE), devices_used)?;
         let tombstones = Tombstones::open(directory.join(TOMBSTONES_FILE))?;
         let count = segments.len();
-        let state = RwLock::new(State { devices, tombstones, segments, any, whole });
-        let stream = Self { directory, tuning, eraser: Mutex::default(), writer: Mutex::default(), staging, state };
+        let state = RwLock::new(State { devices, tombstones, segments, any, whole, memos: Mutex::default() });
+        let (eraser, writer, coverage) = Default::default();
+        let stream = Self { directory, tuning, eraser, writer, staging, state, coverage };
 
         stream.seal(0..count.saturating_sub(1))?;
         // A crash can come between storing a batch and discarding its staged copy.
@@ -155,6 +160,7 @@ impl StreamStore {
         }
         let mut state = self.state.write();
         state.segments[position].push(&label, encoded.messages, encoded.devices, encoded.bytes.len() as u64);
+        state.memos.get_mut().split_off(&commitment.number);
         state.any.insert(commitment.number..=commitment.number);
         if kind.is_final() {
             state.whole.insert(commitment.number..=commitment.number);

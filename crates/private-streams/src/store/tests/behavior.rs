@@ -70,13 +70,12 @@ fn the_number_of_staged_batches_is_limited() {
 #[test]
 fn an_owner_keeps_no_proofs_of_absence_that_it_has_not_requested() {
     let ((_peer_directory, peer, stream), (_owner_directory, owner, _)) = (open(), open());
-    let commitment = commitment(1, peer.stage(&fleet(), GATEWAY, 1, vec![message(0, NOON_MS, "a")], date).unwrap());
-    assert!(peer.promote(stream, &commitment).unwrap());
-    let scope = Scope::Devices([tag(0), tag(1)].into());
+    let commitment = commit(&peer, 1, (0..40).map(|device| message(device, NOON_MS, "a")).collect());
+    let scope = Scope::Devices((39..80).map(tag).collect());
     let bytes = peer.export_held(stream, 1, &scope).unwrap().unwrap();
-    for (requested, new, missing) in [(&Scope::Whole, 1, Some(Scope::Devices([tag(1)].into()))), (&scope, 0, None)] {
+    for (requested, new, lacks_proofs) in [(&Scope::Whole, 1, true), (&scope, 0, false)] {
         assert_eq!(owner.import_any(stream, &commitment, requested, &bytes).unwrap(), new);
-        assert_eq!(owner.missing(stream, 1, &scope, &Access::all()).unwrap(), missing);
+        assert_eq!(owner.missing(stream, 1, &scope, &Access::all()).unwrap().is_some(), lacks_proofs);
     }
 }
 

@@ -32,7 +32,7 @@ fn all_messages(store: &Store) -> Result<Vec<StoredMessage>, Error> {
 fn files_have_the_golden_bytes() {
     let directory = directory();
     write_example(directory.path());
-    assert_golden("store-2.txt", &dump(directory.path()));
+    assert_golden("store-3.txt", &dump(directory.path()));
 }
 
 /// This must keep passing if a new version of the compressor changes what is written.
@@ -40,7 +40,7 @@ fn files_have_the_golden_bytes() {
 fn the_golden_files_can_be_read() {
     let (golden, fresh, stream) = (directory(), directory(), fleet().stream());
     for (name, hex) in
-        fs::read_to_string(golden_path("store-2.txt")).unwrap().lines().map(|line| line.split_once(' ').unwrap())
+        fs::read_to_string(golden_path("store-3.txt")).unwrap().lines().map(|line| line.split_once(' ').unwrap())
     {
         let path = golden.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();

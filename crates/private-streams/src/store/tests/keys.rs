@@ -2,6 +2,8 @@
 use super::*;
 use alloy_primitives::hex;
 use pervade_client::{Key, MessageNumber, P256Key, SigningDomain};
+use pervade_semantics::{DecodedPayload, SignedPart};
+use sha2::{Digest, Sha256};
 use std::{ops::Range, time::Instant};
 
 const DOMAIN: SigningDomain = SigningDomain { chain_id: 7, genesis_hash: B256::ZERO };
@@ -74,7 +76,7 @@ fn enrollment_skips_known_keys_names_bad_ones_and_never_changes_a_tag_with_messa
 fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
     let (own, other, stream) = (directory(), directory(), fleet().stream());
     let store = Store::open(own.path()).unwrap();
-    store.verify_on_arrival(DOMAIN);
+    store.verify_on_arrival(DOMAIN, |_, _, _| None);
     let definition = store.enroll_keys(fleet(), &rows(0..3, 1)).unwrap().definition;
     let commitment = commit_to(&store, &definition, 1, vec![signed(0, 1), signed(1, 1), signed(1, 2), signed(2, 2)]);
     drop(store);
@@ -88,10 +90,35 @@ fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
     assert_eq!(verdicts(&store, DOMAIN), [(true, true), (false, true), (false, false), (false, false)]);
 
     let (reader, elsewhere) = (Store::open(other.path()).unwrap(), SigningDomain { chain_id: 8, ..DOMAIN });
-    reader.verify_on_arrival(elsewhere);
+    reader.verify_on_arrival(elsewhere, |_, _, _| None);
     let bytes = store.export_held(stream, 1, &Scope::Whole).unwrap().unwrap();
     reader.import_any(stream, &commitment, &Scope::Whole, &bytes).unwrap();
     assert_eq!(verdicts(&reader, elsewhere), [(false, false); 4]);
+}
+
+#[test]
+fn a_meters_own_records_are_verified_on_arrival() {
+    /// The generator of P-256, which is the public key of the secret 1.
+    const POINT: &str = "046b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296\
+                         4fe342e2fe1a7f9b8ee7eb4a7c0f9e162bce33576b315ececbb6406837bf51f5";
+    fn decode(message: &Message) -> Option<DecodedPayload> {
+        let signature = P256Key::new(&B256::with_last_byte(1)).ok()?.sign(&B256::new(Sha256::digest("genuine").into()));
+        let record = SignedPart { bytes: message.payload.to_vec(), signature: signature.ok()?.into(), sequence: 7 };
+        Some(DecodedPayload { signed: Some(record), ..DecodedPayload::default() })
+    }
+    let directory = directory();
+    let store = Store::open(directory.path()).unwrap();
+    store.verify_on_arrival(DOMAIN, |message, _, _| decode(message));
+    let definition =
+        store.enroll_keys(fleet(), &[format!("{}=p256:{POINT}{MAPPING:x}", device_id(0))]).unwrap().definition;
+    for (batch, payload, expected) in [(1, "genuine", Some(7)), (2, "forged", None)] {
+        let mut record = message(0, NOON_MS, payload);
+        record.message.mapping = MAPPING;
+        commit_to(&store, &definition, batch, vec![record]);
+        let stored = store.batch(definition.stream(), batch).unwrap().unwrap().remove(0);
+        let sequence = stored.read(DOMAIN, |_| decode(&stored.message)).ok().map(|it| it.signed.unwrap().sequence);
+        assert_eq!((stored.is_verified, sequence), (expected.is_some(), expected));
+    }
 }
 
 fn enrolls_and_restores(count: usize) {
@@ -108,7 +135,7 @@ fn enrolls_and_restores(count: usize) {
     drop(store);
     Store::backup(&own, &copy).unwrap();
     let (store, started) = (Store::open(&copy).unwrap(), Instant::now());
-    store.verify_on_arrival(DOMAIN);
+    store.verify_on_arrival(DOMAIN, |_, _, _| None);
     commit_to(&store, &definition, 1, vec![signed(0, 1), signed(count / 2, 1), signed(count - 1, 1)]);
     println!("loaded them in {:?}", started.elapsed());
     assert_eq!(store.batch(definition.stream(), 1).unwrap().unwrap().iter().filter(|it| it.is_verified).count(), 3);

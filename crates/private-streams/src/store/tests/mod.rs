@@ -3,6 +3,7 @@ mod event_time;
 pub mod faults;
 mod format;
 mod keys;
+mod memos;
 mod model;
 mod world;
 

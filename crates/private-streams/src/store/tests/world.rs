@@ -226,6 +226,16 @@ impl World {
         let paged = all_pages(limit, |last| store.messages(stream, batches.clone(), last.map(|m| m.position), limit));
         assert!(paged.iter().eq(visible.iter().filter(|m| batches.contains(&m.position.batch))));
 
+        let (tags, mut scanned) = (self.devices.iter().step_by(limit).map(|it| it.tag).collect(), Vec::new());
+        let keep = |messages: &[StoredMessage]| {
+            scanned.extend_from_slice(messages);
+            Ok::<_, Error>(std::ops::ControlFlow::Continue(()))
+        };
+        store.scan(stream, &tags, &batches, &times_ms, keep).unwrap();
+        let expected =
+            paged.iter().filter(|m| tags.contains(&m.position.device) && times_ms.contains(&m.message.time_ms));
+        assert!(scanned.iter().eq(expected));
+
         let mut history: Vec<_> = visible.iter().filter(|m| m.position.device == device.tag).cloned().collect();
         history.sort_by_key(|m| (m.message.time_ms, m.position));
         let known = (!history.is_empty()).then(|| device.clone());
@@ -272,11 +282,12 @@ impl World {
         let (store, model, batch, header) = (self.store(), &self.model, commitment.number, commitment.header);
         let scope = Scope::Devices([device].into());
         assert_eq!(store.commitment(self.stream, batch).unwrap(), model.has_any(batch).then_some(*commitment));
-        assert_eq!(
-            store.missing(self.stream, batch, &scope, &Access::all()).unwrap().is_none(),
-            model.has(batch, device)
-        );
-        for (scope, is_held) in [(scope, model.has(batch, device)), (Scope::Whole, model.has_whole(batch))] {
+        // The proofs of other devices can show that this one is absent.
+        let has = store.missing(self.stream, batch, &scope, &Access::all()).unwrap().is_none();
+        let is_absent = model.messages.iter().all(|m| (m.position.batch, m.position.device) != (batch, device));
+        assert!(has == model.has(batch, device) || (has && is_absent && model.has_any(batch)));
+        assert_eq!(store.first_unchecked(self.stream, batch..=batch, &[device].into()).is_none(), has);
+        for (scope, is_held) in [(scope, has), (Scope::Whole, model.has_whole(batch))] {
             let bytes = store.export(self.stream, batch, &scope, &Access::all()).unwrap();
             assert_eq!(bytes.is_some(), is_held && !model.is_erased(batch, None));
             if let Some(bytes) = bytes {
@@ -284,7 +295,7 @@ impl World {
             }
         }
         let proof = store.prove(self.stream, batch, device).unwrap();
-        assert_eq!(proof.is_some(), model.has(batch, device) && !model.is_erased(batch, None));
+        assert_eq!(proof.is_some(), has && !model.is_erased(batch, None));
         let Some(proof) = proof else { return };
         let proven = hashes::verify(header.root, hashes::trie_key(device, GATEWAY, batch), &proof.nodes).unwrap();
         let committed = model.messages.iter().filter(|m| (m.position.batch, m.position.device) == (batch, device));

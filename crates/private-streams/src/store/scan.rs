@@ -1,0 +1,86 @@
+//! Reads the messages of many devices in one pass, as a fleet's bill needs them.
+use super::{Store, StoredMessage, files::Source, index::PartRef, part::Part, query::describe};
+use crate::{Error, ranges::overlap};
+use alloy_primitives::B256;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{ControlFlow, RangeInclusive},
+};
+
+/// The segment that a scan has open. The file keeps its contents if an erasure replaces it.
+struct OpenSegment {
+    position: usize,
+    source: Source,
+    parts: Vec<PartRef>,
+}
+
+impl Store {
+    /// Returns a device's place in the order of this store's pages. A [scan](Self::scan) is fastest for neighbors.
+    pub fn place_of(&self, stream: B256, device: B256) -> Option<u32> {
+        self.stream(stream)?.state.read().devices.number(device)
+    }
+
+    /// Visits the messages of some devices whose spans overlap `times_ms`. `visit` gets one batch at a time, and all of
+    /// it in canonical order. Each page is inflated once.
+    ///
+    /// # Errors
+    /// Returns the first error of the store or of `visit`.
+    pub fn scan<E: From<Error>>(
+        &self,
+        stream: B256,
+        tags: &BTreeSet<B256>,
+        batches: &RangeInclusive<u64>,
+        times_ms: &RangeInclusive<u64>,
+        mut visit: impl FnMut(&[StoredMessage]) -> Result<ControlFlow<()>, E>,
+    ) -> Result<(), E> {
+        let Some(stream) = self.stream(stream) else { return Ok(()) };
+        let state = stream.state.read();
+        let mut numbers = Vec::from_iter(tags.iter().filter_map(|tag| state.devices.number(*tag)));
+        numbers.sort_unstable();
+        let (devices, segments) = (state.devices.read(numbers.iter().copied())?, state.segments.len());
+        drop(state);
+
+        let mut segments_by_batch = BTreeMap::<u64, BTreeSet<usize>>::new();
+        for position in 0..segments {
+            let segment = &stream.state.read().segments[position];
+            if overlap(&segment.summary.times_ms(), times_ms)
+                && segment.summary.any.bounds().is_some_and(|own| overlap(&own, batches))
+            {
+                let parts = segment.parts_with_any(&numbers)?.into_iter();
+                for part in parts.filter(|part| batches.contains(&part.batch) && overlap(&part.times_ms(), times_ms)) {
+                    segments_by_batch.entry(part.batch).or_default().insert(position);
+                }
+            }
+        }
+        let mut open = None::<OpenSegment>;
+        for (batch, positions) in segments_by_batch {
+            let mut messages = Vec::new();
+            for position in positions {
+                let segment = match open.take().filter(|it| it.position == position) {
+                    Some(segment) => segment,
+                    None => {
+                        let segment = &stream.state.read().segments[position];
+                        OpenSegment { position, source: segment.source()?, parts: segment.parts(None)? }
+                    }
+                };
+                for part in segment.parts.iter().filter(|part| part.batch == batch) {
+                    let part = Part::open(&segment.source, part.offset)?;
+                    let erasure = stream.state.read().tombstones.of(&part.label.commitment);
+                    for row in part.rows_of(&numbers)? {
+                        let device = &devices[numbers.partition_point(|number| *number < row.device)];
+                        let all = describe(part.label.commitment, device, row.messages.list);
+                        messages.extend(
+                            all.filter(|it| it.span.overlaps(times_ms) && !erasure.covers(device.tag, it.span)),
+                        );
+                    }
+                }
+                open = Some(segment);
+            }
+            messages.sort_by_cached_key(|stored| stored.position);
+            if visit(&messages)?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
