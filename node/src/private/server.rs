@@ -107,7 +107,7 @@ fn export(
     requested: &Scope,
     batches: &[u64],
 ) -> Result<Vec<u8>> {
-    let (store, readers) = (&service.store, service.readers.get(head, id, stream)?);
+    let (store, readers) = (&service.store, head.readers(id)?);
     let access = access(stream, &readers, members);
     let (mut response, mut messages) = (Vec::new(), 0u64);
     for number in batches {

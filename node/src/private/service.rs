@@ -2,7 +2,7 @@
 use super::{
     PrivateError, Result,
     admission::{Admission, admitted},
-    chain::{Head, Identity, ReaderCache, registered_definition, tag},
+    chain::{Head, Identity, registered_definition, tag},
     evidence::Needs,
     replicas::Replicas,
     settle::settle_staged,
@@ -18,8 +18,9 @@ use pervade_client::rpc_types::{
     PrivateStatus, PrivateStreamStatus, PrivateSubmission,
 };
 use pervade_contracts::private::PrivateStream;
+use pervade_evm_ext::private::PrivateState;
 use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
-use pervade_rpc::{MessageDates, PrivateProgress, PrivateStreams};
+use pervade_rpc::{Mappings, MessageDates, PrivateProgress, PrivateStreams, ReaderCache};
 use pervade_storage::Storage;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,7 +56,7 @@ pub(crate) struct PrivateService {
     report: Mutex<Arc<Report>>,
     agent_problem: Mutex<Option<String>>,
     admissions: Mutex<BTreeMap<B256, Admission>>,
-    pub(super) readers: ReaderCache,
+    readers: ReaderCache,
 }
 
 impl PrivateService {
@@ -66,7 +67,14 @@ impl PrivateService {
         identity: Identity,
         settings: PrivateSettings,
     ) -> Self {
-        store.verify_on_arrival(spec.signing_domain());
+        let (chain, blocks, mappings) = (spec.clone(), storage.clone(), Mutex::new(Mappings::default()));
+        store.verify_on_arrival(spec.signing_domain(), move |message, tag, time| {
+            let (view, head) = (blocks.latest_view(), blocks.head());
+            let mut state = PrivateState::new(&chain, view, head.number(), head.header().timestamp);
+            // After a failure, each query checks the signature.
+            let decoder = mappings.lock().load(&mut state, message.mapping).ok()??.clone();
+            decoder.decode(tag, time, &message.payload).ok()
+        });
         let progress = watch::Sender::new(Arc::default());
         Self {
             spec,
@@ -85,7 +93,7 @@ impl PrivateService {
     }
 
     pub(super) fn head(&self) -> Result<Head<'_>> {
-        Head::latest(&self.spec, &self.storage)
+        Head::latest(&self.spec, &self.storage, &self.readers)
     }
 
     pub(super) fn report(&self) -> Arc<Report> {
@@ -190,7 +198,7 @@ impl PrivateService {
         let (stream, member) = (head.state.stream(id)?.ok_or_else(|| unknown(id))?, self.progress.borrow().member);
         let is_owner = member == Some(stream.member);
         let definition = registered_definition(&self.store, id, &stream)?.filter(|_| is_owner);
-        let readers = self.readers.get(head, id, &stream)?;
+        let readers = head.readers(id)?;
         let readers = readers.iter().filter(|reader| reader.from_time < reader.to_time);
         let readers = readers.map(|reader| PrivateReader {
             member: reader.member,

@@ -9,7 +9,7 @@ use crate::{
     heavy::Heavy,
     limits::FILTER_IDLE_MAX,
     link::Contacts,
-    private::TombstoneCache,
+    private::{ReaderCache, TombstoneCache},
 };
 use alloy_consensus::Header;
 use alloy_primitives::{U256, hex};
@@ -46,6 +46,7 @@ pub(crate) struct Api {
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
     pub(crate) tombstones: TombstoneCache,
+    pub(crate) readers: ReaderCache,
     pub(crate) agreements: AgreementCache,
     pub(crate) gateways: Contacts,
     /// The catalog of things, if the explorer is enabled.
@@ -91,6 +92,7 @@ impl Api {
             filters,
             tips,
             tombstones,
+            readers: ReaderCache::default(),
             agreements: AgreementCache::default(),
             gateways,
             catalog,

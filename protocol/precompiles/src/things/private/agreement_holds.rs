@@ -149,10 +149,15 @@ impl StreamRecord {
         })
     }
 
-    /// Returns the readers that agreements add. No transaction calls this, because the work grows with the holds.
-    pub(super) fn agreement_readers(&self, frame: &mut Frame<'_>) -> Result<Vec<Reader>> {
+    /// Returns the devices that have holds. No transaction calls this, because the work grows with the holds.
+    pub(super) fn devices_with_holds(&self, frame: &mut Frame<'_>) -> Result<BTreeSet<B256>> {
+        Ok(self.held_devices().rows(frame)?.into_iter().map(|held| held.0).collect())
+    }
+
+    /// Returns the readers that agreements add for some devices.
+    pub(super) fn agreement_readers(&self, frame: &mut Frame<'_>, devices: &BTreeSet<B256>) -> Result<Vec<Reader>> {
         let mut readers = Vec::new();
-        for HeldDevice(device) in self.held_devices().rows(frame)? {
+        for &device in devices {
             for AgreementHold { from_time, to_time, members, .. } in self.holds_on(frame, device)?.rows(frame)? {
                 readers.extend(members.into_iter().map(|member| Reader { member, device, from_time, to_time }));
             }
@@ -196,7 +201,15 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
     stream.count_start(frame, &hold, 1)?;
     let table = stream.holds_on(frame, device)?;
     match table.get(frame, hold.key())? {
-        Some(replaced) => stream.count_start(frame, &replaced, -1)?,
+        Some(replaced) => {
+            // Nodes follow the readers by their events, so the loss of the last one needs an event too.
+            if hold.members.is_empty() && !replaced.members.is_empty() {
+                let event =
+                    HoldSet { stream: stream.name, member: 0, id, device, fromTime: from_time, toTime: to_time };
+                frame.emit(THINGS_ADDRESS, &event)?;
+            }
+            stream.count_start(frame, &replaced, -1)?;
+        }
         None => stream.held_devices().put(frame, &HeldDevice(device))?,
     }
     table.put(frame, &hold)?;

@@ -15,7 +15,7 @@ use pervade_contracts::{
         layout::{narrow, pack, unpack},
     },
 };
-use std::ops::Range;
+use std::{collections::BTreeSet, ops::Range};
 
 const READERS: u64 = 7;
 const READER_BITS: [usize; 3] = [32, 64, 64];
@@ -159,5 +159,16 @@ pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Resul
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
     let stream = StreamRecord::load(frame, stream)?;
-    Ok([stream.reader_table().rows(frame)?, stream.agreement_readers(frame)?].concat())
+    let devices = stream.devices_with_holds(frame)?;
+    Ok([stream.reader_table().rows(frame)?, stream.agreement_readers(frame, &devices)?].concat())
+}
+
+/// Returns the [`readers`] whose device is one of these. It reads no holds on other devices.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn readers_of(frame: &mut Frame<'_>, stream: B256, devices: &BTreeSet<B256>) -> Result<Vec<Reader>> {
+    let stream = StreamRecord::load(frame, stream)?;
+    let granted = stream.reader_table().rows(frame)?.into_iter().filter(|reader| devices.contains(&reader.device));
+    Ok(granted.chain(stream.agreement_readers(frame, devices)?).collect())
 }
