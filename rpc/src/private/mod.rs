@@ -10,12 +10,15 @@
 //! - The store is only reached through [`PrivateView`], which requires the role `private`. For other clients, the tag
 //!   of a device is an unknown name like any other.
 //! - Nothing that comes from the store outlives a call or a subscription, so no cache can leak it or undo an erasure.
+//!   Rollups are kept by the store itself, which drops them with each tombstone.
 //! - Time ranges and the time order refer to event times. The declared span of a message only serves to find it.
 mod bundle;
 mod gaps;
 mod history;
 mod names;
+mod readers;
 mod readings;
+mod rollups;
 mod scan;
 mod selection;
 mod subscription;
@@ -24,6 +27,7 @@ mod time_order;
 pub(crate) use bundle::bundle_page;
 pub(crate) use gaps::TombstoneCache;
 pub(crate) use history::{CommittedMessage, PrivateHistory};
+pub use readers::ReaderCache;
 pub use readings::{Mappings, MessageDates};
 pub(crate) use scan::{Scan, ScanCursor, Visit};
 pub(crate) use selection::Selection;

@@ -172,6 +172,28 @@ impl Aggregator<(B256, String, i8)> {
         let Ok(is_added) = self.add(key, Sample { kind, possible_duplicate, summary: &summary }, quantity);
         is_added
     }
+
+    /// Adds aggregates that each lie within one interval. Adds nothing and returns `false` if they might not fit on the
+    /// page, or if they count possible duplicates that are to be left out.
+    pub fn merge(&mut self, parts: &[&ObservationAggregate]) -> bool {
+        if self.groups.len().saturating_add(parts.len()) > AGGREGATES_MAX
+            || (self.excludes_possible_duplicates && parts.iter().any(|part| part.possible_duplicates > 0))
+        {
+            return false;
+        }
+        for &part in parts {
+            let start_time_ms = self.interval_start(part.start_time_ms);
+            let add = |all: &mut ObservationAggregate| {
+                all.count = all.count.saturating_add(part.count);
+                all.possible_duplicates = all.possible_duplicates.saturating_add(part.possible_duplicates);
+                (all.min, all.max, all.sum) =
+                    (all.min.min(part.min), all.max.max(part.max), all.sum.wrapping_add(part.sum));
+            };
+            let entry = self.groups.entry((start_time_ms, (part.property, part.unit.clone(), part.exponent)));
+            entry.and_modify(add).or_insert_with(|| ObservationAggregate { start_time_ms, ..part.clone() });
+        }
+        true
+    }
 }
 
 /// A page of aggregates from the rows and rollups of the index.

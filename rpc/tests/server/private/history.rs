@@ -253,3 +253,37 @@ async fn owner_reports_a_partial_batch_that_it_has_not_examined() {
     let page = fixture.node.call("pervade_getObservations", json!([{"fleet": fixture.stream}])).await;
     assert_eq!(page["gaps"][0]["reason"], "fetching", "{page}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_aggregates_follow_grants_late_batches_and_erasures() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(Some(1), 0).await;
+    fixture.withheld.extend([1]);
+    fixture.commit(&[(1, 0, 1), (2, 0, 2)]).await;
+    fixture.commit(&[(1, 60_000, 4), (2, 90_000, 8), (2, 120_000, 16)]).await;
+    let sum = async |fixture: &Fixture, from_ms: u64| {
+        let mut filter = json!({
+            "fleet": fixture.stream, "property": keccak256("urn:t"),
+            "intervalMs": hex_of(3_600_000), "fromTimeMs": hex_of(START_MS + from_ms),
+        });
+        let mut sum = 0;
+        loop {
+            let page = fixture.node.call("pervade_getAggregates", json!([filter])).await;
+            for hour in page["aggregates"].as_array().unwrap() {
+                sum += hour["sum"].as_str().unwrap().parse::<i64>().unwrap();
+            }
+            filter["cursor"] = page["next"].clone();
+            if page["next"].is_null() {
+                return sum;
+            }
+        }
+    };
+    assert_eq!([sum(&fixture, 0).await, sum(&fixture, 0).await], [4, 4]);
+    fixture.add_reader(Some(2), 0).await;
+    assert_eq!([sum(&fixture, 0).await, sum(&fixture, 60_001).await, sum(&fixture, 120_000).await], [28, 24, 16]);
+    fixture.withheld.clear();
+    fixture.follow();
+    assert_eq!(sum(&fixture, 0).await, 31);
+    fixture.erase(Some(2), DAY).await;
+    assert_eq!(sum(&fixture, 0).await, 5);
+}
