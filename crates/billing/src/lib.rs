@@ -19,6 +19,7 @@
 mod bill;
 mod call;
 pub mod csv;
+mod delivery;
 mod evidence;
 mod json;
 pub mod money;
@@ -33,6 +34,7 @@ pub mod view;
 
 pub use bill::{Bill, Carry, Limits, Line, Range, Remainder, Split};
 pub use call::{Input, LINES_MAX, Period, TEXT_BYTES_MAX};
+pub use delivery::Delivery;
 pub use evidence::{Evidence, EvidenceError, ItemBill};
 pub use pervade_readings::series;
 pub use sandbox::{Failure, LIMITS, Terms};

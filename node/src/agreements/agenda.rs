@@ -7,6 +7,7 @@ use super::{
 use crate::sender::Subject;
 use alloy_primitives::{Address, B256, BloomInput, Log, U256};
 use alloy_sol_types::SolEvent;
+use pervade_billing::Delivery;
 use pervade_chainspec::{
     ValidatorConfig,
     params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
@@ -30,6 +31,16 @@ use std::{
 
 /// The most blocks that one step reads, and the most agreements that it admits from the logs and from the state.
 const STEP_ITEMS_MAX: usize = 256;
+
+/// The time in each second for searching private batches. Their owners decide how long they take to decode.
+const SEARCH_TIME_MAX: Duration = Duration::from_millis(200);
+
+/// A private batch that may show a delivery.
+struct NewBatch {
+    stream: B256,
+    batch: u64,
+    block: u64,
+}
 
 /// An agreement in which the node has a part.
 struct Entry {
@@ -68,6 +79,8 @@ pub(super) struct Agenda {
     entries: BTreeMap<u64, Entry>,
     /// The agreements that wait for the next reading of each thing or stream.
     watchers: BTreeSet<(B256, u64)>,
+    /// Up to [`STEP_ITEMS_MAX`] batches that are searched once the node has stored them.
+    unsearched: Vec<NewBatch>,
     /// The agreements whose plans have calls.
     calling: BTreeSet<u64>,
     turns: Turns,
@@ -86,6 +99,7 @@ impl Agenda {
             unreadable,
             entries,
             watchers,
+            unsearched: Vec::new(),
             calling,
             turns,
         }
@@ -146,14 +160,46 @@ impl Agenda {
         Ok(())
     }
 
+    /// Notes new readings for those watchers of a thing or stream whose [`Plan::delivery`] passes a test.
+    fn wake_watchers(&mut self, name: B256, mut matters: impl FnMut(Option<(B256, Delivery)>) -> bool) {
+        for (_, id) in self.watchers.range((name, 0)..=(name, u64::MAX)) {
+            self.entries.entry(*id).and_modify(|entry| entry.has_new_readings |= matters(entry.plan.delivery));
+        }
+    }
+
+    /// Searches each new private batch once for all shipments. If that fails, any of them may have been delivered.
+    fn search_batches(&mut self) {
+        let (context, deadline) = (self.context.clone(), Instant::now() + SEARCH_TIME_MAX);
+        let stored = self.unsearched.extract_if(.., |it| !context.private.is_fetching(it.stream, it.block));
+        for NewBatch { stream, batch, .. } in Vec::from_iter(stored) {
+            let mut values = BTreeMap::<B256, Vec<i128>>::new();
+            let keep = &mut |device, value| values.entry(device).or_default().push(value);
+            let has_failed = context.agreements.visit_values(stream, batch, deadline, keep).is_err();
+            self.wake_watchers(stream, |delivery| {
+                let Some((device, delivery)) = delivery.filter(|_| !has_failed) else { return true };
+                values
+                    .get(&device)
+                    .is_some_and(|own| Instant::now() >= deadline || own.iter().any(|it| delivery.may_be(*it)))
+            });
+        }
+    }
+
     fn read_log(&mut self, log: &Log) -> Result<()> {
         let &[kind, name, ref rest @ ..] = log.topics() else { return Ok(()) };
-        if log.address == SEMANTICS_ADDRESS || log.address == THINGS_ADDRESS {
-            let is_batch = || Committed::decode_log_data(&log.data).is_ok_and(|event| event.batch > 0);
-            if log.address == SEMANTICS_ADDRESS || (kind == Committed::SIGNATURE_HASH && is_batch()) {
-                for (_, id) in self.watchers.range((name, 0)..=(name, u64::MAX)) {
-                    self.entries.entry(*id).and_modify(|entry| entry.has_new_readings = true);
-                }
+        if log.address == SEMANTICS_ADDRESS {
+            self.wake_watchers(name, |delivery| delivery.is_none_or(|(_, it)| it.may_be_in(log)));
+        } else if log.address == THINGS_ADDRESS && kind == Committed::SIGNATURE_HASH {
+            if let Ok(Committed { batch: batch @ 1.., .. }) = Committed::decode_log_data(&log.data) {
+                let (is_full, mut is_awaited) = (self.unsearched.len() == STEP_ITEMS_MAX, false);
+                self.wake_watchers(name, |delivery| {
+                    is_awaited |= delivery.is_some();
+                    delivery.is_none() || is_full
+                });
+                self.unsearched.extend((is_awaited && !is_full).then_some(NewBatch {
+                    stream: name,
+                    batch,
+                    block: self.block,
+                }));
             }
         } else if log.address == AGREEMENTS_ADDRESS && kind == AgentSet::SIGNATURE_HASH {
             if self.context.serves(Address::from_word(name))? {
@@ -231,6 +277,7 @@ impl Agenda {
             }
         }
         self.mentioned.extend(self.unreadable.keys().rev().take(STEP_ITEMS_MAX));
+        self.search_batches();
         self.entries.iter_mut().for_each(|(id, entry)| entry.queue(*id, &mut self.turns, now));
         Ok(())
     }
@@ -270,7 +317,8 @@ impl Agenda {
         if !plan.is_over {
             self.calling.extend((!plan.calls.is_empty()).then_some(id));
             plan.exposure.announce(id, &entry.plan.exposure);
-            entry.has_new_readings |= plan.has_unread;
+            // The old plan has judged the readings that arrived while the task ran.
+            entry.has_new_readings |= plan.has_unread || plan.delivery != entry.plan.delivery;
             (entry.plan, entry.memory) = (plan, Some(task.memory));
             self.entries.entry(id).or_insert(entry).queue(id, &mut self.turns, 0);
         }

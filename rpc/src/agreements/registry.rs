@@ -75,10 +75,12 @@ pub(super) struct Registry<'a> {
     names: Cache<String, Option<B256>>,
     members: Cache<Address, Option<String>>,
     things: Cache<B256, Option<Device>>,
+    /// The devices by their IDs and fleets. The sources of an item usually name the same one.
+    located: Cache<(String, Option<String>), Option<Device>>,
     definitions: Cache<B256, Option<Rc<Definition>>>,
     mappings: Cache<B256, Option<Rc<MappingDocument>>>,
     /// The private devices that the call has found by their IDs. The store knows a tag only after its first message.
-    found: Cache<B256, pervade_private_streams::Device>,
+    found: Cache<(B256, B256), pervade_private_streams::Device>,
     /// The IDs that the offer under review proves, by stream and tag.
     proved: Cache<(B256, B256), String>,
 }
@@ -97,10 +99,23 @@ fn proved_ids(streams: impl Iterator<Item = B256>, claims: &[ProvedDevice]) -> B
 
 impl<'a> Registry<'a> {
     pub(super) fn new(api: &'a Api, has_private_role: bool) -> Self {
-        let (names, members, things, definitions, mappings, found, proved) = Default::default();
+        let (names, members, things, located, definitions, mappings, found, proved) = Default::default();
         let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let (now, deadline) = (clock.max(api.storage().head().header().timestamp), Deadline::of_call(api));
-        Self { api, has_private_role, deadline, now, names, members, things, definitions, mappings, found, proved }
+        Self {
+            api,
+            has_private_role,
+            deadline,
+            now,
+            names,
+            members,
+            things,
+            located,
+            definitions,
+            mappings,
+            found,
+            proved,
+        }
     }
 
     /// Returns what proves the IDs of the private devices that an offer shares one by one.
@@ -210,10 +225,13 @@ impl<'a> Registry<'a> {
 
     /// Returns a private device, if the client may read it.
     fn private_device(&self, stream: B256, name: B256) -> Result<Option<pervade_private_streams::Device>> {
+        if let Some(known) = self.found.borrow().get(&(stream, name)) {
+            return Ok(Some(known.clone()));
+        }
         let Some(view) = self.private().filter(|it| !it.progress.erasing.contains(&stream)) else { return Ok(None) };
         Ok(match self.definition(stream)?.filter(|it| !it.is_fleet && name == stream) {
             Some(definition) => Some(view.store().defined_device(&definition, &definition.id)?),
-            None => view.store().device(stream, name)?.or_else(|| self.found.borrow().get(&name).cloned()),
+            None => view.store().device(stream, name)?,
         })
     }
 
@@ -225,7 +243,7 @@ impl<'a> Registry<'a> {
         };
         let Some(fleet) = self.name(fleet)? else { return Ok(None) };
         let is_private = self.thing(fleet)?.is_some_and(|it| it.is_private);
-        let Some(view) = self.private().filter(|_| is_private) else {
+        let Some(view) = self.private().filter(|it| is_private && !it.progress.erasing.contains(&fleet)) else {
             return self.device_in(instance_name(fleet, id), instance_name(fleet, id));
         };
         let device = match self.definition(fleet)? {
@@ -234,7 +252,7 @@ impl<'a> Registry<'a> {
         };
         let Some(device) = device else { return Ok(None) };
         let tag = device.tag;
-        self.found.borrow_mut().insert(tag, device);
+        self.found.borrow_mut().insert((fleet, tag), device);
         self.device_in(fleet, tag)
     }
 
@@ -282,7 +300,7 @@ impl Chain for Registry<'_> {
     }
 
     fn find(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>, OfferError> {
-        Ok(self.locate(id, fleet)?)
+        Ok(cached(&self.located, (id.to_owned(), fleet.map(str::to_owned)), || self.locate(id, fleet))?)
     }
 
     fn device(&self, source: &Source) -> Result<Option<Device>, OfferError> {

@@ -1,7 +1,9 @@
 //! A node bills exactly the committed readings of public and private devices, or says what it lacks.
+mod archive;
 mod life_cycle;
 mod market;
 mod proofs;
+mod scale;
 
 use super::*;
 use market::{FUTURE, Market, PRIVATE, PUBLIC, confidential};
@@ -191,6 +193,15 @@ async fn slow_items_that_exceed_one_pass_are_all_billed() {
     let reports = (0..=40).map(|value| Report::valid(SIGNING, value, [(FUTURE + value as u64) * 1_000; 2]));
     market.fixture.deliver(&Vec::from_iter(reports)).await;
     assert_eq!(market.amounts(id), (473 * 820, 0));
+    // Public items start with a pass that is too large, and their annex must be smaller to fit into a transaction.
+    market.change_item = |item| {
+        item.sources.resize(64, item.sources[0].clone());
+        let prefix = rand::random::<[u8; 8]>();
+        for (source, index) in item.sources[1..].iter_mut().zip(1..) {
+            source.subject = B256::left_padding_from(&[&prefix[..], &[index]].concat());
+        }
+    };
+    assert_eq!(market.amounts(market.agree(PUBLIC, &[SIGNING; 473], |_| ()).await), (473 * 820, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -200,7 +211,8 @@ async fn query_and_bill_agree_across_a_rollover_and_an_exchange() {
     let mut market = Market::with_terms(OWNER, FUTURE, code).await;
     // A count costs a cent. The counter makes at most 300 in an hour, and rolls over at 1,000.
     market.change_item = |item| {
-        let register = ("Energy".to_owned(), [3_600_i64, 300, 1, 1_000], vec![[0_i64, 1_000_000]], 0_i64, false, false);
+        let register =
+            ("Energy".to_owned(), [3_600_i64, 300, 1, 1_000], vec![[0_i64, 1_000_000]], 0_i64, false, false, false);
         let parameters = (0_i64, "1".to_owned(), 1_i64, vec![register], 86_400_i64, vec![[0_i64; 2]], [0_i64; 3]);
         item.parameters = parameters.abi_encode().into();
     };
