@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Debian package for a binary: pervade-gateway if it has that name, and otherwise pervade.
+# Builds the Debian package for a binary: pervade-gateway if it has that name, and otherwise pervade, which also
+# takes pervade-archiver from the same directory.
 #
 #     deb.sh BINARY VERSION DIR [COMPRESSION]
 #
@@ -19,7 +20,8 @@ if [ "${binary##*/}" = pervade-gateway ]; then
   install -D -m 644 -t "$root/usr/share/doc/$package" docs/how-to/remote-site.md
 else
   package=pervade control=deploy/packaging/debian
-  install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/packaging/pervade{,-signer}.service
+  install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/packaging/pervade{,-signer,-archiver}.service
+  install -D -t "$root/usr/bin" "${binary%/*}/pervade-archiver"
   "$binary" completions bash | install -D -m 644 /dev/stdin "$root/usr/share/bash-completion/completions/pervade"
   "$binary" completions zsh | install -D -m 644 /dev/stdin "$root/usr/share/zsh/vendor-completions/_pervade"
   "$binary" completions fish | install -D -m 644 /dev/stdin "$root/usr/share/fish/vendor_completions.d/pervade.fish"
@@ -44,7 +46,7 @@ mkdir -p "$root/DEBIAN" "$work/debian"
 # dpkg-shlibdeps requires a source package in the current directory.
 printf 'Source: pervade\n\nPackage: pervade\nArchitecture: any\n' > "$work/debian/control"
 size_kib=$(find "$root/usr" -type f -printf '%s\n' | awk '{ kib += int(($1 + 1023) / 1024) } END { print kib }')
-libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/$package" | sed -n 's/^shlibs:Depends=//p')
+libraries=$(cd "$work" && dpkg-shlibdeps -O "$root"/usr/bin/* | sed -n 's/^shlibs:Depends=//p')
 architecture=${DEB_HOST_ARCH:-$(dpkg --print-architecture)}
 sed "s/@VERSION@/$debian_version/; s/@ARCHITECTURE@/$architecture/; s/@MAINTAINER@/$maintainer/; s/@KIB@/$size_kib/; s/@LIBRARIES@/$libraries/" \
   "$control/control" > "$root/DEBIAN/control"

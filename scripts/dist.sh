@@ -15,7 +15,7 @@ trap 'rm -rf "$work"' EXIT
 
 files=$work/$name
 mkdir -p "$files/completions"
-for program in pervade pervade-gateway; do
+for program in pervade pervade-gateway pervade-archiver; do
   strip --strip-all --remove-section=.comment -o "$files/$program" "$target/maxperf/$program"
 done
 "$binary" completions bash > "$files/completions/pervade"

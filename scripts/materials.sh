@@ -11,7 +11,7 @@ trap 'rm -rf "$work"' EXIT
 explorer=rpc/explorer/bundle/packages.json
 
 # cargo-cyclonedx also lists disabled optional dependencies and build dependencies. Keep only the linked crates.
-cargo tree --locked --package pervade-cli --edges normal,no-proc-macro --prefix none |
+cargo tree --locked --package pervade-cli --package pervade-archiver --edges normal,no-proc-macro --prefix none |
   awk '{ print $1 "@" substr($2, 2) }' | jq --raw-input --slurp 'split("\n") | INDEX(.)' > "$work/linked.json"
 
 # cargo-cyclonedx writes next to each Cargo.toml, so run it on a copy.
@@ -19,8 +19,11 @@ cargo cyclonedx --version > /dev/null 2>&1 || cargo install --quiet --locked --d
 mkdir "$work/source"
 git archive HEAD | tar --extract --directory "$work/source"
 (cd "$work/source" && cargo cyclonedx --quiet --manifest-path cli/Cargo.toml --format json --spec-version 1.5 --override-filename bom)
-sed "s|$work/source|/pervade|g" "$work/source/cli/bom.json" | jq --slurpfile linked "$work/linked.json" --slurpfile explorer "$explorer" '
-  .components |= map(select($linked[0][.name + "@" + .version]) | .scope = "required")
+sed "s|$work/source|/pervade|g" "$work/source"/{cli,crates/archiver}/bom.json | jq --slurp --slurpfile linked "$work/linked.json" --slurpfile explorer "$explorer" '
+  .[1] as $archiver | .[0]
+  | .components |= (. + $archiver.components + [$archiver.metadata.component | del(.components)] | unique_by(."bom-ref"))
+  | .dependencies |= (. + $archiver.dependencies | unique_by(.ref))
+  | .components |= map(select($linked[0][.name + "@" + .version]) | .scope = "required")
   | ([.metadata.component, .components[]] | INDEX(."bom-ref")) as $kept
   | .dependencies |= map(select($kept[.ref]) | .dependsOn |= (. // [] | map(select($kept[.]))))
   | ($explorer[0] | map("pkg:npm/\(.name | sub("^@"; "%40"))@\(.version)" as $purl

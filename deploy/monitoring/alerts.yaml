@@ -266,8 +266,16 @@ groups:
           summary: "{{ $labels.instance }} cannot settle agreements"
           description: "Its agent cannot read an offer or send a transaction. The node's log has the reason."
           runbook: docs/reference/agent.md
+      - alert: PervadeArchiveBehind
+        expr: pervade_sink_lag_seconds{sink="archive"} > 3 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of {{ $labels.instance }} is more than three hours behind"
+          description: "The node cannot prune, so its disk fills up, and erasures do not reach the archive. Check pervade-archiver."
+          runbook: docs/how-to/archive.md
       - alert: PervadeSinkBehind
-        expr: pervade_sink_lag_seconds > 900
+        expr: pervade_sink_lag_seconds{sink!="archive"} > 900
         for: 5m
         labels: { severity: warning }
         annotations:

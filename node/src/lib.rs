@@ -52,6 +52,7 @@ pub mod recovery;
 mod relay;
 pub mod reload;
 pub mod reserve;
+mod retention;
 mod role;
 mod sender;
 pub mod service;

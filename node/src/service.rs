@@ -132,7 +132,7 @@ impl Node {
         let OpenedChain { spec, storage, datadir, temporary } = chain;
         datadir.check_restore_finished()?;
         let unlocked = config.dev.unlock.map(|index| crate::dev::unlock(&spec, index)).transpose()?;
-        let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), config.history.sinks)?);
+        let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), &config.history)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
         let private = PrivateSetup::open(config, &spec, &datadir, &storage, &role)?;

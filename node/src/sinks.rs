@@ -3,7 +3,13 @@
 //! A sink reports its position. The node derives the lag from it, so that it also shows for a sink that has died, and
 //! delays pruning there. Positions are stored, because the node can restart while a sink is down.
 use crate::{
-    NodeError, cluster::Cluster, config::NodeConfig, datadir::write_atomically, ledger::Ledger, shutdown::Shutdown,
+    NodeError,
+    cluster::Cluster,
+    config::{HistoryConfig, NodeConfig},
+    datadir::write_atomically,
+    ledger::Ledger,
+    retention::{ArchiveHold, NeededBlocks},
+    shutdown::Shutdown,
     snapshot::Backfill,
 };
 use alloy_primitives::{B256, U64};
@@ -12,7 +18,7 @@ use parking_lot::Mutex;
 use pervade_client::{
     ClientError,
     rpc::decode_response,
-    rpc_types::{SinkProblem, SinkReport, SinkStatus, check_sink_name},
+    rpc_types::{ARCHIVE_SINK, SinkProblem, SinkReport, SinkStatus, check_sink_name},
 };
 use pervade_rpc::{LocalCalls, SinkRegistry};
 use pervade_sinks::{NodeClient, Sink, read_sinks_file};
@@ -52,8 +58,8 @@ struct Position {
 pub struct SinkPositions {
     storage: Storage,
     directory: PathBuf,
-    /// The number of blocks by which sinks may delay pruning.
-    held_blocks_max: u64,
+    history: HistoryConfig,
+    archive: Mutex<ArchiveHold>,
     sinks: Mutex<BTreeMap<String, Position>>,
     /// The positions in the file. Its lock serializes reports, so that readers of `sinks` never wait for the disk.
     stored: Mutex<BTreeMap<String, Option<u64>>>,
@@ -64,11 +70,20 @@ impl SinkPositions {
     ///
     /// # Errors
     /// Returns an error if the file exists but cannot be read.
-    pub fn open(directory: PathBuf, storage: Storage, held_blocks_max: u64) -> Result<Self, NodeError> {
+    pub fn open(directory: PathBuf, storage: Storage, history: &HistoryConfig) -> Result<Self, NodeError> {
         let stored = read_positions(&directory)?;
         let position = |(name, next_block)| (name, Position { next_block, problem: None, reported: Instant::now() });
         let sinks = Mutex::new(stored.clone().into_iter().map(position).collect());
-        let positions = Self { storage, directory, held_blocks_max, sinks, stored: Mutex::new(stored) };
+        let lacks_archive = history.days.is_some() && !stored.contains_key(ARCHIVE_SINK);
+        let (history, archive, stored) = (history.clone(), Mutex::default(), Mutex::new(stored));
+        let positions = Self { storage, directory, history, archive, sinks, stored };
+        if lacks_archive {
+            // An archiver that never starts then shows as a sink that is behind.
+            tracing::warn!("--history.days prunes nothing until pervade-archiver runs");
+            let next_block = Some(U64::from(positions.storage.first_block()));
+            let report = SinkReport { name: ARCHIVE_SINK.into(), next_block, ..SinkReport::default() };
+            positions.submit(&report).map_err(|reason| NodeError::Setting { setting: "history.days", reason })?;
+        }
         positions.hold(&positions.stored.lock());
         Ok(positions)
     }
@@ -78,7 +93,10 @@ impl SinkPositions {
     fn hold(&self, stored: &BTreeMap<String, Option<u64>>) {
         let first = self.storage.first_block();
         let oldest = stored.values().flatten().copied().filter(|next| *next >= first).min();
-        self.storage.hold_undelivered_blocks(oldest, self.held_blocks_max);
+        self.storage.hold_undelivered_blocks(oldest, self.history.sinks);
+        let needed = || NeededBlocks::now(&self.storage, &self.history);
+        let kept = stored.get(ARCHIVE_SINK).map(|next| self.archive.lock().advance(next.unwrap_or(0), needed));
+        self.storage.hold_unarchived_blocks(kept);
     }
 
     fn save(&self, sinks: BTreeMap<String, Option<u64>>) -> Result<(), NodeError> {
@@ -91,6 +109,9 @@ impl SinkPositions {
         let SinkReport { name, problem, .. } = report;
         let mut sinks = self.sinks.lock();
         if report.forget {
+            if name == ARCHIVE_SINK && self.history.days.is_some() {
+                return Err("--history.days needs the archive; restart the node without that setting first".into());
+            }
             sinks.remove(name).ok_or_else(|| format!("no sink has the name {name}"))?;
             // The recorder cannot remove a metric.
             set_gauges(name, 0, 0, None);
@@ -165,7 +186,9 @@ pub(crate) fn backfill(
     sinks: Arc<SinkPositions>,
     shutdown: &Shutdown,
 ) {
-    if let Some(cluster) = cluster.filter(|_| config.network.backfill.is_none() && config.history.chain.is_none()) {
+    if let Some(cluster) =
+        cluster.filter(|_| config.network.backfill.is_none() && config.history.blocks_kept().is_none())
+    {
         tokio::spawn(Backfill::for_sinks(ledger.clone(), cluster.network.clone(), sinks, shutdown.clone()));
     }
 }
@@ -176,6 +199,14 @@ fn set_gauges(name: &str, lag_blocks: u64, lag_seconds: u64, problem: Option<Sin
     gauge!("pervade_sink_lag_seconds", &labels).set(lag_seconds as f64);
     gauge!("pervade_sink_failing", &labels).set(u8::from(problem.is_some()));
     gauge!("pervade_sink_pruned", &labels).set(u8::from(problem == Some(SinkProblem::Pruned)));
+}
+
+/// Returns the first block that the archive lacks, or `None` if the sinks in `directory` include no archive.
+///
+/// # Errors
+/// Returns an error if the positions cannot be read.
+pub fn unarchived_block(directory: &Path) -> Result<Option<u64>, NodeError> {
+    Ok(read_positions(directory)?.get(ARCHIVE_SINK).map(|next| next.unwrap_or(0)))
 }
 
 fn read_positions(directory: &Path) -> Result<BTreeMap<String, Option<u64>>, NodeError> {

@@ -34,8 +34,9 @@ const OPERATOR: &str = "operator";
 const REFUSED: &str = "refused";
 
 /// The frequent `pervade` methods that never read the private store. A new method is logged until it is listed here.
-const PUBLIC_METHODS: [&str; 13] = [
+const PUBLIC_METHODS: [&str; 14] = [
     "gatewayStatus",
+    "getArchiveBlocks",
     "getCommitCertificate",
     "getContent",
     "getGatewayStreams",

@@ -7,7 +7,7 @@ use crate::{
     observations::check_lag,
     pervade::{decode_set, validators},
     private::{Selection, bundle_page},
-    receipt_proof::{encoded, prove_each},
+    receipt_proof::encoded,
 };
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use jsonrpsee::server::RegisterMethodError;
@@ -16,7 +16,7 @@ use pervade_contracts::counts::{BUCKET_MS, Counting, bucket_slot, buckets_of};
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
     BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection, COUNTED_BUNDLE_VERSION,
-    CertifiedHeader, CountProof, PROOF_BUNDLE_VERSION, ProofBundle, ThingName, ValidatorChange,
+    CertifiedHeader, CountProof, PROOF_BUNDLE_VERSION, ProofBundle, ThingName, ValidatorChange, prove_each,
 };
 use pervade_storage::{ObservationFilter, ObservationOrigin, StateReader, StateView, Storage, StorageError};
 use std::{

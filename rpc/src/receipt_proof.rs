@@ -9,9 +9,8 @@ use crate::{
 use alloy_consensus::TxReceipt;
 use alloy_eips::Encodable2718;
 use alloy_primitives::{B256, Bytes, U64};
-use alloy_trie::{HashBuilder, Nibbles, proof::ProofRetainer, root::adjust_index_for_rlp};
 use jsonrpsee::server::RegisterMethodError;
-use pervade_rpc_types::ReceiptProof;
+use pervade_rpc_types::{ReceiptProof, prove_each};
 use pervade_storage::Receipt;
 use serde::Serialize;
 
@@ -73,29 +72,12 @@ fn prove(count: usize, index: usize, item: impl Fn(usize) -> Option<Vec<u8>>) ->
     (item(index).unwrap_or_default().into(), prove_each(count, &[index], item).pop().unwrap_or_default())
 }
 
-/// Returns the Merkle proof of each of the given items among a block's `count` items.
-pub(crate) fn prove_each(count: usize, indexes: &[usize], item: impl Fn(usize) -> Option<Vec<u8>>) -> Vec<Vec<Bytes>> {
-    let targets: Vec<_> = indexes.iter().map(|index| Nibbles::unpack(key(*index))).collect();
-    let mut builder = HashBuilder::default().with_proof_retainer(ProofRetainer::new(targets.clone()));
-    // Leaves must be added in key order, which differs from index order.
-    for rank in 0..count {
-        let position = adjust_index_for_rlp(rank, count);
-        if let Some(value) = item(position) {
-            builder.add_leaf(Nibbles::unpack(key(position)), &value);
-        }
-    }
-    let _root = builder.root();
-    let nodes = builder.take_proof_nodes();
-    let path = |target| nodes.matching_nodes_sorted(target).into_iter().map(|(_, node)| node).collect();
-    targets.iter().map(path).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use alloy_consensus::{TxType, proofs::calculate_receipt_root};
     use alloy_primitives::{Address, Log, LogData};
-    use alloy_trie::proof::verify_proof;
+    use alloy_trie::{Nibbles, proof::verify_proof};
 
     fn receipts(count: u64) -> Vec<Receipt> {
         let log = |position: u64| Log {

@@ -25,7 +25,7 @@ impl Role {
             Some(
                 ("debug" | "trace" | "ots" | "erigon" | "testing" | "evm", _)
                 | ("hardhat", "mine")
-                | ("pervade", "submitSinkStatus"),
+                | ("pervade", "submitSinkStatus" | "getArchiveBlocks" | "getArchiveBills"),
             ) => Self::Debug,
             Some(("pervade", name)) if name.starts_with("private") || name.contains("Private") => Self::Private,
             Some(("pervade", "signingDomain")) => Self::Read,

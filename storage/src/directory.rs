@@ -51,6 +51,8 @@ pub(crate) struct Store {
     pub(crate) held_state: AtomicU64,
     /// The first block that is pinned against pruning for peers, or `u64::MAX` if there is none.
     pub(crate) held_block: AtomicU64,
+    /// The first block that is kept for the archive, or `u64::MAX` if there is none.
+    pub(crate) unarchived_block: AtomicU64,
     /// The first block that sinks have not delivered, or `u64::MAX` if there is none.
     pub(crate) undelivered_block: AtomicU64,
     /// The number of blocks by which sinks may extend the retention window.
@@ -102,6 +104,7 @@ impl Store {
             values: StateCache::new(StateId { number: tip.state_number, root: tip.state_root }),
             heads: BlockNumberWatch::new(tip.head.number()),
             observations: markers.observations,
+            unarchived_block: AtomicU64::new(if options.awaits_archive { 0 } else { u64::MAX }),
             dir,
             options,
             genesis_hash: markers.genesis_hash,

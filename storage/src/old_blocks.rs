@@ -47,6 +47,7 @@ pub(crate) fn prune_except_latest(
     let end = expired
         .min(store.evidence_block.load(Ordering::SeqCst).max(abandoned))
         .min(store.undelivered_block.load(Ordering::SeqCst).max(overdue))
+        .min(store.unarchived_block.load(Ordering::SeqCst))
         .min(store.held_block.load(Ordering::SeqCst))
         // Without an observation index, `next` is zero and the subtraction wraps around to no limit.
         .min(store.observations.next.get().wrapping_sub(1))

@@ -47,6 +47,9 @@ pub struct StorageOptions {
     /// The number of recent blocks to retain with their transactions and receipts, or `None` to retain all. Blocks with
     /// retained state are never pruned.
     pub blocks_kept: Option<u64>,
+    /// Whether to prune no block until [`Storage::hold_unarchived_blocks`](crate::Storage::hold_unarchived_blocks) has
+    /// released it.
+    pub awaits_archive: bool,
     /// The size of RocksDB's block cache, in bytes.
     pub block_cache_bytes: usize,
     /// The size of the trie node cache, in bytes.
@@ -64,6 +67,7 @@ impl Default for StorageOptions {
         Self {
             history: HistoryMode::default(),
             blocks_kept: None,
+            awaits_archive: false,
             block_cache_bytes: BLOCK_CACHE_BYTES_DEFAULT,
             node_cache_bytes: NODE_CACHE_BYTES_DEFAULT,
             open_files_max: OPEN_FILES_MAX_DEFAULT,

@@ -92,7 +92,7 @@ pervade member join genesis.json --dir acme
 sed -i '/^\[gateway\]/,/^$/d' acme/node.toml
 . acme/client.env
 key=${PERVADE_RPC##*/}
-admin=(--key acme/validator.json --password acme/password.txt)
+admin=(--key acme-keys/admin.json --password acme-keys/admin-password.txt)
 
 echo '== The API server enforces the restricted profile'
 openssl genrsa -out accounts.key 2048
@@ -144,6 +144,8 @@ gateway:
   args: [--allow, "mqtt://127.0.0.1:1883/probe", --tenants, "*"]
 sinks:
   erp: {secret: acme-erp, args: [--private, --secret, signing-secret, --cursor, /var/lib/pervade/cursor]}
+archivers:
+  second: {secret: acme-erp, size: 1Gi, args: [--private, --interval, 1]}
 END
 upgrade
 mosquitto &> mosquitto.log &
@@ -161,10 +163,12 @@ for pod in second-0 gateway-0; do
   probe $pod
 done
 play sink-erp-0
+play archiver-second-0
 pervade thing add urn:probe --private --mqtt mqtt://127.0.0.1:1883/probe --no-check "${admin[@]}" \
   --mapping "$root/contracts/models/climate/json-sensor.mapping.json" --gateway "0x$(jq -r .address acme/gateway.json)"
 mosquitto_pub -q 1 -r -t probe -m '{"temperature": -18.25}'
 eventually grep -F -- -18.25 webhook.log
+eventually podman exec "check$$-archiver-second-0-pervade" pervade-archiver export /tmp/probe.csv --private --thing urn:probe
 eventually prints 'sink.*"erp"' curl -s http://127.0.0.1:9546/metrics
 podman exec "check$$-validator-0-pervade" pervade admin reload
 podman exec "check$$-validator-0-pervade" pervade backup /tmp/backup

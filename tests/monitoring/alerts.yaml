@@ -195,6 +195,14 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 19m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 23m, exp_samples: [{ labels: '{alertname="PervadeSinkBehind", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: an archiver that has stopped
+    interval: 1m
+    input_series:
+      - { series: 'pervade_sink_lag_seconds{job="pervade", instance="a", sink="archive"}', values: '0+60x200' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 184m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 188m, exp_samples: [{ labels: '{alertname="PervadeArchiveBehind", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a missing private batch
     interval: 1m
     input_series:

@@ -19,6 +19,7 @@ export PACKAGES=systemd,openssh-server,iproute2,ca-certificates,jq
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 strip -o "$work/pervade" "$1"
+strip -o "$work/pervade-archiver" "$(dirname "$1")/pervade-archiver"
 for version in 1 2; do "$root/scripts/deb.sh" "$work/pervade" "$version" "$work" none; done
 # Keep the hosts' disks in memory, because deleting six systems from a real disk can take longer than the test.
 mkdir "$work/disks"

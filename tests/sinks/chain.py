@@ -149,6 +149,14 @@ class Node:
         assert receipt["status"] == "0x1", receipt
         return receipt
 
+    def sign(self, account, method, **request):
+        """Sends the transactions that a method prepares, and overrides every finding."""
+        answer = self.rpc(method, {**request, "account": account})
+        if "findings" in answer:
+            answer = self.rpc(method, {**request, "account": account, "overrides": [found["code"] for found in answer["findings"]]})
+        for prepared in answer["transactions"]:
+            self.transact({"from": account, **{name: prepared[name] for name in ["to", "data", "value"]}})
+
     def readings(self, first=1, last=None):
         """Decodes the readings from the `Observed` logs. It uses neither the observation index nor the sinks' feed."""
         readings, last = [], last or self.head()

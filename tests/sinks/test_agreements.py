@@ -9,30 +9,21 @@ from testkit import ROOT, Scope, until
 
 
 class Agreements(unittest.TestCase):
-    def sign(self, account, method, **request):
-        """Sends the transactions that a method prepares, and overrides every finding."""
-        answer = self.node.rpc(method, {**request, "account": account})
-        if "findings" in answer:
-            answer = self.node.rpc(method, {**request, "account": account, "overrides": [found["code"] for found in answer["findings"]]})
-        for prepared in answer["transactions"]:
-            self.node.transact({"from": account, **{name: prepared[name] for name in ["to", "data", "value"]}})
-
     def test_every_step_arrives_and_no_confidential_amount(self):
         scope = self.enterContext(Scope())
-        postgres, kafka, self.node = servers.Postgres(scope), servers.Kafka(scope), Node(scope, "--dev.period", "1s")
-        node = self.node
+        postgres, kafka, node = servers.Postgres(scope), servers.Kafka(scope), Node(scope, "--dev.period", "1s")
         supplier, customer, auditor = node.rpc("eth_accounts")[:3]
         node.add("thing", "urn:example:press-4", "press", ROOT / "contracts/models/machine-state/sparkplug-machine.mapping.json")
         offer = json.loads((ROOT / "contracts/terms/offers/availability.json").read_text())
         offer.update(supplier=supplier, customer=customer, referee=auditor, arbiter=auditor, start="-3h", period="30m", periods=1, waitingTime="1s")
         for agreement, confidential in [(1, False), (2, True)]:
-            self.sign(supplier, "pervade_draftAgreement", offer={**offer, "confidential": confidential})
+            node.sign(supplier, "pervade_draftAgreement", offer={**offer, "confidential": confidential})
             for account in [customer, auditor]:
-                self.sign(account, "pervade_reviewAgreement", agreement=agreement)
+                node.sign(account, "pervade_reviewAgreement", agreement=agreement)
         for agreement in [1, 2]:
             until("the held amount", lambda: node.rpc("pervade_getAgreement", {"agreement": agreement})["periods"][0]["stage"] == "held")
-            self.sign(auditor, "pervade_prepareAgreementAction", kind="share", agreement=agreement, period=0, shares=["40%"])
-            self.sign(supplier, "pervade_prepareAgreementAction", kind="recordPayment", agreement=agreement, period=0)
+            node.sign(auditor, "pervade_prepareAgreementAction", kind="share", agreement=agreement, period=0, shares=["40%"])
+            node.sign(supplier, "pervade_prepareAgreementAction", kind="recordPayment", agreement=agreement, period=0)
 
         # A silent machine leaves the highest credit open, and the referee awards 40% of it.
         amounts = {

@@ -9,6 +9,7 @@ use pervade_node::{
     ledger::{Certificates, Ledger},
     observer::Observer,
     reserve,
+    sinks::unarchived_block,
 };
 use pervade_storage::{CheckProgress, CheckStage, HistoryMode, Storage, StorageOptions};
 use std::{
@@ -62,6 +63,9 @@ pub struct PruneArgs {
     /// Also delete the blocks that open agreements need. The node cannot bill them or rule on them without these
     #[arg(long, requires = "keep_blocks")]
     pub ignore_agreements: bool,
+    /// Also delete the blocks that the archive lacks. The archiver then needs another node that has them
+    #[arg(long, requires = "keep_blocks")]
+    pub ignore_archive: bool,
 }
 
 /// Runs `pervade datadir`.
@@ -84,6 +88,7 @@ pub(super) fn open(args: &DataDirArgs, read_only: bool) -> Result<(Arc<ChainSpec
         read_only,
         history: HistoryMode::Archive,
         blocks_kept: None,
+        awaits_archive: false,
         preallocates: false,
         ..args.storage_options()?
     };
@@ -192,7 +197,13 @@ fn prune(args: &PruneArgs) -> Result<(), NodeError> {
         println!("freed {} blobs ({} bytes)", report.freed.records, report.freed.bytes);
     }
     if let Some(blocks) = args.keep_blocks {
-        println!("blocks {} and later are kept", ledger.storage().prune_blocks(blocks)?);
+        let unarchived = if args.ignore_archive { None } else { unarchived_block(&args.data.datadir()?.sinks())? };
+        ledger.storage().hold_unarchived_blocks(unarchived);
+        let first = ledger.storage().prune_blocks(blocks)?;
+        println!("blocks {first} and later are kept");
+        if unarchived.is_some_and(|block| block <= first.max(1)) {
+            println!("the archive lacks these blocks; to delete more of them, pass --ignore-archive");
+        }
     }
     Ok(())
 }

@@ -178,7 +178,8 @@ fn progress_bar(first: u64, last: u64) -> ProgressBar {
 fn read_error(error: SinkError) -> NodeError {
     match error.problem {
         SinkProblem::Pruned => {
-            NodeError::Call { reason: format!("{}. Hint: --retained uses what this node still has", error.detail) }
+            let hint = "--retained uses what this node still has, and `pervade-archiver export` reads an archive";
+            NodeError::Call { reason: format!("{}. Hint: {hint}", error.detail) }
         }
         _ => sink_error(error),
     }
@@ -199,8 +200,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     if named_private {
         warn_of_gaps(&args.period, &filter).await?;
     }
-    let is_jsonl = args.file.extension().is_some_and(|extension| extension == "jsonl" || extension == "ndjson");
-    let format = args.format.unwrap_or(if is_jsonl { ExportFormat::Jsonl } else { ExportFormat::Csv });
+    let format = args.format.unwrap_or(ExportFormat::of_file(&args.file));
     let mut writer = ReadingWriter::new(output, format).map_err(NodeError::file("write", &args.file))?;
     let (earliest, head) = (extent.from_block.to::<u64>(), extent.head.to::<u64>());
     let mut next = EventId::start_of(if args.period.retained { earliest } else { 1 });

@@ -77,6 +77,7 @@ fn every_node_flag_has_a_configuration_key() {
     // These flags conflict with --validator.key and --history.chain, so they need a second run.
     let signer = ["--validator.signer", "tls://s:1", "--validator.signer-cert", "c", "--validator.signer-ca", "a"];
     let with_signer = dump(dir.path(), &[&["--datadir", "d", "--backfill", "0"][..], &signer].concat(), &[]).unwrap();
+    let with_days = dump(dir.path(), &["--datadir", "d", "--history.days", "90"], &[]).unwrap();
     let help = Command::new(env!("CARGO_BIN_EXE_pervade")).args(["node", "--help"]).output().unwrap();
     let help = String::from_utf8(help.stdout).unwrap();
     let words = help.split(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != '-');
@@ -85,7 +86,9 @@ fn every_node_flag_has_a_configuration_key() {
     assert!(flags.len() > 30, "{flags:?}");
     for flag in flags {
         let known = match flag.split_once('.') {
-            Some((section, key)) => [&table, &with_signer].iter().any(|table| table[section].get(key).is_some()),
+            Some((section, key)) => {
+                [&table, &with_signer, &with_days].iter().any(|table| table[section].get(key).is_some())
+            }
             None => match flag {
                 "config" | "dump-config" | "help" | "version" => true,
                 "gateway" => table[flag].get("config").is_some(),

@@ -193,6 +193,14 @@ pub struct BundleSelection {
 }
 
 impl BundleSelection {
+    /// Returns whether a reading is selected.
+    pub fn contains(&self, source: B256, subject: B256, time_ms: u64) -> bool {
+        self.source.is_none_or(|it| it == source)
+            && self.subject.is_none_or(|it| it == subject)
+            && self.from_time_ms.is_none_or(|from| from.to::<u64>() <= time_ms)
+            && self.to_time_ms.is_none_or(|to| time_ms < to.to::<u64>())
+    }
+
     /// Returns the period in Unix milliseconds.
     pub fn times_ms(&self) -> core::ops::Range<u64> {
         self.from_time_ms.map_or(0, |time| time.to())..self.to_time_ms.map_or(u64::MAX, |time| time.to())

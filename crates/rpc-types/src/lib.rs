@@ -22,6 +22,8 @@ mod aggregates;
 #[cfg(feature = "serde")]
 mod agreements;
 #[cfg(feature = "serde")]
+mod archive;
+#[cfg(feature = "serde")]
 mod bundle;
 #[cfg(feature = "serde")]
 mod capabilities;
@@ -54,12 +56,17 @@ mod sinks;
 mod status;
 #[cfg(feature = "serde")]
 mod things;
+#[cfg(feature = "trie")]
+mod trie;
 
 pub use proofs::{CertifiedHeader, ReceiptProof, ValidatorChange};
+#[cfg(feature = "trie")]
+pub use trie::prove_each;
 #[cfg(feature = "serde")]
 pub use {
     aggregates::{Aggregate, AggregatePage, MEAN_EXTRA_DIGITS},
     agreements::*,
+    archive::{ARCHIVE_SINK, ArchiveBill, ArchiveBills, ArchiveBillsQuery, ArchiveBlocks},
     bundle::{
         BundleBlock, BundleCheckpoint, BundlePage, BundleReceipt, BundleRequest, BundleSelection,
         COUNTED_BUNDLE_VERSION, CountProof, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, PrivateProof, ProofBundle,
@@ -75,7 +82,7 @@ pub use {
     explanation::{ExplainTarget, IntakeStatus, PathExplanation, PathStage, REPLAY_DESCRIPTION, StageProblem},
     gateway::{
         AttemptFailure, GatewayContact, GatewayStatus, GatewayStreams, HoldReason, JournalStatus, MessageRejection,
-        SourceState, SourceStatus, StreamStatus, SubscriptionError, TenantStatus, WaitingDevice,
+        SharedSource, SourceState, SourceStatus, StreamStatus, SubscriptionError, TenantStatus, WaitingDevice,
     },
     metering::{ConsumptionPage, ConsumptionSeries, CustomerDevice, PeriodConsumption},
     observations::{

@@ -135,19 +135,24 @@ pub struct ReadingFilter {
 }
 
 impl ReadingFilter {
+    /// Returns the filter for the assets and properties, whose names resolve without a node.
+    pub fn without_things(&self) -> EventFilter {
+        let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));
+        let property = |iri: &String| parse_hash(iri).unwrap_or_else(|| keccak256(iri));
+        EventFilter {
+            kinds: vec![EventKind::Reading],
+            subject: self.subject.iter().map(subject).collect(),
+            property: self.property.iter().map(property).collect(),
+            ..EventFilter::default()
+        }
+    }
+
     /// Resolves the names to a filter for readings. It asks for private readings if a thing is private.
     ///
     /// # Errors
     /// Returns an error if the node does not know a thing, or if there are both things and fleets.
     pub async fn resolve(&self, node: &dyn NodeClient) -> Result<EventFilter, SinkError> {
-        let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));
-        let property = |iri: &String| parse_hash(iri).unwrap_or_else(|| keccak256(iri));
-        let mut filter = EventFilter {
-            kinds: vec![EventKind::Reading],
-            subject: self.subject.iter().map(subject).collect(),
-            property: self.property.iter().map(property).collect(),
-            ..EventFilter::default()
-        };
+        let mut filter = self.without_things();
         for name in &self.thing {
             let thing = match parse_hash(name) {
                 Some(thing) => thing,

@@ -57,7 +57,7 @@ impl Cursor {
     }
 
     /// Returns the first block that has not been delivered completely.
-    pub(crate) fn first_block(&self) -> u64 {
+    pub fn first_block(&self) -> u64 {
         self.delayed.values().fold(self.next.block, |block, from| block.min(from.block))
     }
 }

@@ -35,7 +35,7 @@ impl From<ClientError> for SinkError {
 }
 
 /// Formats an error with its causes. The outer layers of a network error only report that a request failed.
-pub(crate) fn with_causes(mut error: &dyn std::error::Error) -> String {
+pub fn with_causes(mut error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     while let Some(cause) = error.source() {
         let message = cause.to_string();

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// The last millisecond of the year 9999, after which RFC 3339 has no times.
-pub(crate) const TIME_MS_MAX: u64 = 253_402_300_799_999;
+pub const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Formats Unix milliseconds as RFC 3339. A time after the year 9999 becomes the end of that year.
 pub fn format_time(time_ms: u64) -> String {
@@ -15,26 +15,29 @@ pub fn format_time(time_ms: u64) -> String {
 
 /// The thing or account that an event concerns.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Source {
+pub struct Source {
     /// The on-chain identifier, or an address padded to 32 bytes.
-    pub(crate) thing: B256,
+    pub thing: B256,
     /// The thing's ID, if it is a thing and the node knows its ID.
-    pub(crate) id: Option<String>,
+    pub id: Option<String>,
 }
 
 /// An event that is ready for delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    pub(crate) id: EventId,
+    /// The position in the chain.
+    pub id: EventId,
     /// The event time of a reading or a firing, and otherwise the time of the block, in Unix milliseconds.
-    pub(crate) time_ms: u64,
-    pub(crate) source: Option<Arc<Source>>,
-    pub(crate) body: Body,
+    pub time_ms: u64,
+    /// The thing or account, which every reading has.
+    pub source: Option<Arc<Source>>,
+    /// The contents.
+    pub body: Body,
 }
 
 /// The contents of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Body {
+pub enum Body {
     /// Readings are most of the events, so they are converted to JSON only if the target needs that.
     Reading(Reading),
     /// Any other event, with the members of its JSON form.
@@ -43,36 +46,45 @@ pub(crate) enum Body {
 
 /// The contents of a reading.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Reading {
-    pub(crate) subject: B256,
-    pub(crate) field: Arc<ReadingField>,
+pub struct Reading {
+    /// The asset that the reading describes.
+    pub subject: B256,
+    /// The property and its attributes.
+    pub field: Arc<ReadingField>,
     /// The value, as [`ReadingKind::format`] returns it.
-    pub(crate) text: String,
+    pub text: String,
     /// The batch, if the reading is private.
-    pub(crate) batch: Option<PrivateBatch>,
+    pub batch: Option<PrivateBatch>,
 }
 
 /// The properties of a private batch that decide whether an erasure covers it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PrivateBatch {
-    pub(crate) number: u64,
+pub struct PrivateBatch {
+    /// The number of the batch in its stream.
+    pub number: u64,
     /// The UTC day of the reading's event time, counted from 1970. Erasures refer to it.
-    pub(crate) day: u32,
+    pub day: u32,
 }
 
 /// Formats a UTC day that is counted from 1970 as `YYYY-MM-DD`.
-pub(crate) fn format_day(day: u32) -> String {
+pub fn format_day(day: u32) -> String {
     format_time(u64::from(day) * DAY_SECONDS * 1_000).split('T').next().unwrap_or_default().to_owned()
 }
 
 /// A kind of event other than a reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RecordKind {
+pub enum RecordKind {
+    /// A call of a trigger's action.
     Firing,
+    /// The outcome of a request.
     Request,
+    /// A step of an agreement.
     Agreement,
+    /// A log of a contract.
     Contract,
+    /// A tombstone of a private stream.
     Erasure,
+    /// A disputed private batch.
     Gap,
 }
 

@@ -1,7 +1,10 @@
 //! Writes readings as CSV or JSON Lines.
 use crate::{Event, event::Body, format_time};
 use pervade_rpc_types::ReadingKind;
-use std::io::{self, BufWriter, Write};
+use std::{
+    io::{self, BufWriter, Write},
+    path::Path,
+};
 
 const COLUMNS: [&str; 11] = [
     "time",
@@ -24,6 +27,14 @@ pub enum ExportFormat {
     Csv,
     /// One JSON object per line
     Jsonl,
+}
+
+impl ExportFormat {
+    /// Returns the format that a file's name implies.
+    pub fn of_file(path: &Path) -> Self {
+        let is_jsonl = path.extension().is_some_and(|extension| extension == "jsonl" || extension == "ndjson");
+        if is_jsonl { Self::Jsonl } else { Self::Csv }
+    }
 }
 
 /// A buffered writer of readings.

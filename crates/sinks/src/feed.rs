@@ -46,7 +46,10 @@ impl NodeClient for HttpRpcClient {
 }
 
 /// Calls a method and deserializes its result.
-pub(crate) async fn call<T: DeserializeOwned>(
+///
+/// # Errors
+/// Returns an error if the call fails or the result has another type.
+pub async fn call<T: DeserializeOwned>(
     node: &dyn NodeClient,
     method: &'static str,
     params: Value,

@@ -35,9 +35,9 @@ pub use bundle::{BundleError, BundleVerifier, Completeness, GenesisAnchor, Prove
 pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
 pub use cursor::{Backlog, Cursor};
 pub use destination::read_cursor;
-pub use error::SinkError;
-pub use event::{Event, format_time};
+pub use error::{SinkError, with_causes};
+pub use event::{Body, Event, PrivateBatch, Reading, RecordKind, Source, TIME_MS_MAX, format_day, format_time};
 pub use export::{ExportFormat, ReadingWriter};
-pub use feed::{Batch, Feed, NodeClient};
+pub use feed::{Batch, Feed, NodeClient, call};
 pub use pervade_rpc_types::EventId;
 pub use sink::Sink;

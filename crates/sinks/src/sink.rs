@@ -11,7 +11,7 @@ use crate::{
 use alloy_primitives::{B256, U64};
 use futures_util::future::BoxFuture;
 use pervade_client::ClientError;
-use pervade_rpc_types::{EventFilter, EventKind, SinkProblem, SinkReport, check_sink_name};
+use pervade_rpc_types::{ARCHIVE_SINK, EventFilter, EventKind, SinkProblem, SinkReport, check_sink_name};
 use serde_json::json;
 use std::{
     path::Path,
@@ -65,6 +65,9 @@ impl Sink {
         let destination = Destination::parse(&config)?;
         let name = config.name.clone().unwrap_or_else(|| destination.default_name());
         check_sink_name(&name).map_err(|rule| SinkError::config(format!("--name: {rule}")))?;
+        if name == ARCHIVE_SINK {
+            return Err(SinkError::config("--name: archive is reserved for pervade-archiver; choose another name"));
+        }
         if destination.needs_cursor_file() && config.cursor.is_none() {
             let missing = || SinkError::config("--cursor: name a file in which the sink can keep its position");
             config.cursor = Some(directory.ok_or_else(missing)?.join(format!("{name}.cursor")));
@@ -289,6 +292,13 @@ mod tests {
             self.0.try_send(params.clone()).unwrap();
             Ok(RawValue::from_string("true".into()).unwrap())
         }
+    }
+
+    #[test]
+    fn sink_cannot_release_blocks_in_the_name_of_the_archive() {
+        let config =
+            SinkConfig { url: "postgres://db/erp".into(), name: Some("archive".into()), ..SinkConfig::default() };
+        assert!(Sink::new(config, None).err().unwrap().detail.contains("reserved"));
     }
 
     #[tokio::test]

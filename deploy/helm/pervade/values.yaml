@@ -7,7 +7,7 @@ imagePullSecrets: []
 # Whether the validator, the second node and the gateway must run on different machines.
 separateMachines: true
 
-# The validator, the second node, the gateway and each sink can override any of these.
+# The validator, the second node, the gateway and each sink and archiver can override any of these.
 defaults:
   # Additional command-line arguments, and environment variables in the format of a container's `env`.
   args: []
@@ -30,7 +30,7 @@ defaults:
   serviceAnnotations: {}
 
 validator:
-  # The files from `pervade member join`. Required.
+  # The files from `pervade member join`. Required. No pod needs the keys of the admin, the voter or the treasury.
   secret: ""
   # These replace the ports in node.toml. `p2p` must be the --port of `pervade member init`.
   ports: {p2p: 30303, rpc: 8545, metrics: 9545}
@@ -59,3 +59,11 @@ gateway:
 #     secret: acme-erp
 #     args: [--secret, signing-secret, --cursor, /var/lib/pervade/cursor]
 sinks: {}
+
+# Archivers by name, one for each node with --history.days. The Secret has rpc-url, and for S3 also access-key-id and
+# secret-access-key. Without `s3`, the archive is on the pod's volume, which then needs a `size`. For example:
+#   validator:
+#     secret: acme-archiver
+#     s3: s3://acme/pervade
+#     env: [{name: AWS_REGION, value: eu-central-1}]
+archivers: {}

@@ -260,10 +260,10 @@ impl NodeConfig {
         if self.private.retry_interval.0.is_zero() {
             return invalid("private.retry-interval", "must be greater than 0".into());
         }
-        if self.network.backfill.is_some() && self.history.chain.is_some() {
+        if self.network.backfill.is_some() && self.history.blocks_kept().is_some() {
             return invalid(
                 "backfill",
-                "conflicts with --history.chain, which would prune the downloaded blocks; remove one of them".into(),
+                "conflicts with --history.chain and --history.days, which would prune the downloaded blocks".into(),
             );
         }
         crate::dev::check_unlock(self)?;
@@ -449,10 +449,7 @@ pub fn storage_options(store: &StoreConfig, history: &HistoryConfig) -> Result<S
         let reason = format!("{} is not between 1 and {HISTORY_BLOCKS_MAX}", history.blocks);
         return Err(NodeError::Setting { setting: "history.blocks", reason });
     }
-    if history.chain.is_some() && store.gcmode == GcMode::Archive {
-        let reason = "conflicts with --gcmode archive, which keeps all blocks".to_owned();
-        return Err(NodeError::Setting { setting: "history.chain", reason });
-    }
+    history.check_pruning(store.gcmode)?;
     if store.cache == 0 || store.cache > CACHE_MB_MAX {
         let reason = format!("{} is not between 1 and {CACHE_MB_MAX} megabytes", store.cache);
         return Err(NodeError::Setting { setting: "cache", reason });
@@ -464,7 +461,8 @@ pub fn storage_options(store: &StoreConfig, history: &HistoryConfig) -> Result<S
             GcMode::Full => HistoryMode::Window { blocks: history.blocks },
             GcMode::Archive => HistoryMode::Archive,
         },
-        blocks_kept: history.chain,
+        blocks_kept: history.blocks_kept(),
+        awaits_archive: history.days.is_some(),
         block_cache_bytes,
         node_cache_bytes: cache_bytes - block_cache_bytes,
         open_files_max: files::DATABASE_FILES_MAX,

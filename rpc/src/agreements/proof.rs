@@ -1,21 +1,30 @@
-//! `pervade_getAgreementProof`, which returns the file with which an outsider checks one bill.
+//! The files with which an outsider checks a bill: one for a client, or all of a period for an archive.
 use super::{
-    Evaluator,
+    Agreement, Evaluator,
     choice::Choice,
     decided::History,
-    error::{Result, invalid},
+    error::{AgreementError, Deadline, Result, internal, invalid},
     record::{offered, terms},
+    sources::device_of,
 };
 use crate::{
+    AgreementRecord, RpcError,
     api::Api,
     params::Arguments,
-    proof_bundle::{link_checkpoint, prove_block, validator_changes},
+    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, link_checkpoint, prove_block, validator_changes},
 };
+use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolValue;
 use pervade_billing::proof::{BillFile, BillProof};
-use pervade_contracts::agreements::merkle_proof;
-use pervade_rpc_types::{BillQuery, PROOF_BUNDLE_VERSION, ProofBundle};
-use std::collections::{BTreeMap, BTreeSet};
+use pervade_contracts::{agreements::merkle_proof, private::day_of};
+use pervade_rpc_types::{ArchiveBill, ArchiveBills, ArchiveBillsQuery, BillQuery, PROOF_BUNDLE_VERSION, ProofBundle};
+use serde_json::value::RawValue;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
+
+const ERASED: &str = "this node does not have the readings of the bill; they may have been erased";
 
 pub(super) fn proof(api: &Api, arguments: &Arguments<'_>) -> Result<BillFile> {
     let query: BillQuery = arguments.required(0)?;
@@ -23,9 +32,90 @@ pub(super) fn proof(api: &Api, arguments: &Arguments<'_>) -> Result<BillFile> {
         Choice::of(api, arguments, &query, |agreement, index| index < agreement.state.decided)?;
     let terms = terms(api, &agreement.offer)?;
     let history = History { agreement: &agreement, evaluator: Evaluator::of(api, &agreement, &annex, &terms)? };
-    let erased = || invalid("this node does not have the readings of the bill; they may have been erased");
-    let evidence = history.decided(period, item)?.ok_or_else(erased)?.evidence;
+    let bill = prove_item(&history, &annex.leaves(), period, item)?.ok_or_else(|| invalid(ERASED))?;
+    let receipts = prove_receipts(api, &agreement, period, query.checkpoint)?;
+    Ok(BillFile { bill: BillProof { code: terms.code(), receipts, ..bill } })
+}
 
+/// Returns a page of `pervade_getArchiveBills`. An error stops the archive, so no other member may be able to cause one.
+pub(super) fn archive_page(api: &Api, arguments: &Arguments<'_>) -> Result<ArchiveBills> {
+    let query: ArchiveBillsQuery = arguments.required(0)?;
+    let (mut page, mut is_own) = (ArchiveBills::default(), false);
+    let filled = Agreement::load_by(api, query.agreement, Deadline(None)).and_then(|agreement| {
+        if let Some(decided) = &agreement.record(query.period)?.decided {
+            is_own = agreement.stored(api, AgreementRecord::Bills(decided.event.statement.bills))?.is_some();
+        }
+        fill(api, &agreement, query, arguments.has_private_role(), &mut page)
+    });
+    match filled {
+        Ok(()) => Ok(page),
+        Err(AgreementError::Timeout) if page.next > Some(query.from_item) => Ok(page),
+        Err(error @ AgreementError::Timeout) if is_own => Err(error),
+        Err(AgreementError::Rpc(error)) if !matches!(error, RpcError::NotReader) => Err(error.into()),
+        Err(error) => Ok(ArchiveBills { problem: Some(error.to_string()), next: None, ..page }),
+    }
+}
+
+fn fill(
+    api: &Api,
+    agreement: &Agreement,
+    ArchiveBillsQuery { period, from_item, private, .. }: ArchiveBillsQuery,
+    has_private_role: bool,
+    page: &mut ArchiveBills,
+) -> Result<()> {
+    page.private = !agreement.offer.is_public();
+    if page.private && !private {
+        return Err(invalid("the agreement is private or confidential, and the archiver ran without --private"));
+    }
+    let (annex, terms) = (agreement.annex(api, has_private_role)?, terms(api, &agreement.offer)?);
+    let history = History { agreement, evaluator: Evaluator::of(api, agreement, &annex, &terms)? };
+    let (times, margin) = (agreement.period(period), u64::from(agreement.offer.timing.marginSeconds));
+    page.days = [times.start.saturating_sub(margin), times.end.saturating_add(margin)].map(day_of);
+    (page.code, page.receipts) = (terms.code(), prove_receipts(api, agreement, period, None)?);
+    let (leaves, started, mut bytes) = (annex.leaves(), Instant::now(), 0);
+    for index in from_item..annex.items.len() {
+        page.next = Some(index);
+        if index > from_item && (bytes >= PROOF_BYTES_MAX || started.elapsed() > BUILD_TIME_MAX) {
+            return Ok(());
+        }
+        let Some(bill) = prove_item(&history, &leaves, period, index)? else {
+            page.problem = Some(ERASED.into());
+            continue;
+        };
+        let proof = without_shared_parts(&bill).map_err(internal)?;
+        bytes += proof.len();
+        let sources = agreement.sources(&annex, index).map(|source| [source.thing, device_of(source)]).collect();
+        page.items.push(ArchiveBill { index, sources, proof });
+    }
+    page.next = None;
+    Ok(())
+}
+
+fn without_shared_parts(bill: &BillProof) -> serde_json::Result<String> {
+    let text = serde_json::to_string(bill)?;
+    let mut members: BTreeMap<&str, &RawValue> = serde_json::from_str(&text)?;
+    members.retain(|name, _| !matches!(*name, "code" | "receipts"));
+    serde_json::to_string(&members)
+}
+
+/// Returns a proof with empty `code` and `receipts`, or `None` if the node lacks the readings.
+fn prove_item(history: &History<'_>, leaves: &[B256], period: u16, item: usize) -> Result<Option<BillProof>> {
+    let Some(billed) = history.decided(period, item)? else { return Ok(None) };
+    let annex = history.evaluator.annex;
+    Ok(Some(BillProof {
+        agreement: history.agreement.id,
+        index: item,
+        item: annex.items[item].abi_encode().into(),
+        item_salt: annex.item_salt(item),
+        item_proof: merkle_proof(leaves, item),
+        code: Bytes::new(),
+        evidence: billed.evidence,
+        bill_proof: history.bills(period)?.proof(item),
+        receipts: ProofBundle::default(),
+    }))
+}
+
+fn prove_receipts(api: &Api, agreement: &Agreement, period: u16, checkpoint: Option<u64>) -> Result<ProofBundle> {
     let (storage, record) = (api.storage(), agreement.record(period)?);
     let places = [
         Some(offered(api, agreement.id, &agreement.state)?).map(|it| (it.block, it.transaction)),
@@ -38,24 +128,12 @@ pub(super) fn proof(api: &Api, arguments: &Arguments<'_>) -> Result<BillFile> {
     }
     let (first, last) = (agreement.state.offeredBlock, transactions.keys().next_back().copied().unwrap_or_default());
     let blocks = transactions.into_iter().map(|(number, all)| prove_block(storage, number, &Vec::from_iter(all)));
-    let receipts = ProofBundle {
+    Ok(ProofBundle {
         version: PROOF_BUNDLE_VERSION,
         genesis_hash: api.spec().genesis_hash(),
-        checkpoint: query.checkpoint.map(|number| link_checkpoint(api, number, Some(first))).transpose()?,
+        checkpoint: checkpoint.map(|number| link_checkpoint(api, number, Some(first))).transpose()?,
         validator_changes: validator_changes(storage, last)?,
         blocks: blocks.collect::<Result<_, _>>()?,
         ..ProofBundle::default()
-    };
-    let bill = BillProof {
-        agreement: agreement.id,
-        index: item,
-        item: annex.items[item].abi_encode().into(),
-        item_salt: annex.item_salt(item),
-        item_proof: merkle_proof(&annex.leaves(), item),
-        code: terms.code(),
-        evidence,
-        bill_proof: history.bills(period)?.proof(item),
-        receipts,
-    };
-    Ok(BillFile { bill })
+    })
 }

@@ -13,7 +13,7 @@ pub(super) fn warning(api: &Api, timing: &Timing, offered_at: u64) -> Option<Str
     (lacking > 0).then(|| {
         format!(
             "The agreement can last for {needed} blocks, but this node keeps at most {kept}, and cannot bill it after \
-             that. Raise --history.agreements by at least {lacking}, or remove --history.chain."
+             that. Raise --history.agreements by at least {lacking}, or remove --history.chain and --history.days."
         )
     })
 }

@@ -1,4 +1,5 @@
 //! The methods for sinks: the feed of events, the IDs of things, and the reports of a sink's position.
+mod blocks;
 mod logs;
 mod private;
 mod readings;
@@ -37,6 +38,10 @@ const REGISTRATION_BLOCKS_MAX: usize = 4;
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getEvents", 1, |api, arguments| {
         json(&page(api, &arguments.required(0)?, arguments.has_private_role())?)
+    })?;
+    heavy(module, "pervade_getArchiveBlocks", 2, |api, arguments| {
+        let (first, last): (U64, U64) = (arguments.required(0)?, arguments.required(1)?);
+        json(&blocks::page(api.storage(), first.to(), last.to())?)
     })?;
     heavy(module, "pervade_getThingIds", 2, thing_ids)?;
     heavy(module, "pervade_submitSinkStatus", 1, |api, arguments| {

@@ -35,6 +35,16 @@ impl Storage {
         self.store().undelivered_block.store(first.unwrap_or(u64::MAX), Ordering::SeqCst);
     }
 
+    /// Pins the blocks from `first` onward until the next call, without a limit, because the archive may need them.
+    pub fn hold_unarchived_blocks(&self, first: Option<u64>) {
+        self.store().unarchived_block.store(first.unwrap_or(u64::MAX), Ordering::SeqCst);
+    }
+
+    /// Returns the block of the last call of [`Self::hold_evidence_blocks`], or `u64::MAX` if there was none.
+    pub fn first_evidence_block(&self) -> u64 {
+        self.store().evidence_block.load(Ordering::SeqCst)
+    }
+
     /// Works like [`Self::hold_undelivered_blocks`], for the blocks that open agreements need.
     pub fn hold_evidence_blocks(&self, first: u64, blocks_max: u64) {
         self.store().evidence_blocks_max.store(blocks_max, Ordering::SeqCst);

@@ -91,6 +91,18 @@ fn undelivered_blocks_and_evidence_are_held_up_to_their_limits() {
     holds_up_to_the_limit(|storage, first, blocks| storage.hold_evidence_blocks(first.unwrap_or(u64::MAX), blocks));
 }
 
+#[test]
+fn nothing_is_pruned_before_the_archive_releases_it() {
+    let chain = Chain::with_options(StorageOptions { awaits_archive: true, ..options() });
+    let storage = chain.storage();
+    for _ in 0..ANCESTORS + 40 {
+        storage.commit(with_log(storage)).unwrap();
+    }
+    assert!(storage.prune_blocks(KEPT).unwrap() <= 1);
+    storage.hold_unarchived_blocks(Some(7));
+    assert_eq!(storage.prune_blocks(KEPT).unwrap(), 7);
+}
+
 fn holds_up_to_the_limit(hold: fn(&Storage, Option<u64>, u64)) {
     let chain = Chain::with_options(StorageOptions { blocks_kept: Some(KEPT), ..options() });
     let storage = chain.storage();

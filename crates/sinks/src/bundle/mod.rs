@@ -367,7 +367,8 @@ fn readings_of(
     let receipt = receipt_in(header, receipt)?;
     let unknown = || BundleError::Inconsistent("a reading has a type that this release does not know");
     let mut readings = Vec::new();
-    for log in receipt.logs().iter().filter_map(Observed::from_log).filter(|log| is_selected(selection, log)) {
+    let is_selected = |log: &Observed| selection.contains(log.source, log.subject, log.timeMs);
+    for log in receipt.logs().iter().filter_map(Observed::from_log).filter(is_selected) {
         for value in log.observations() {
             let kind = ReadingKind::from_abi(value.kind as u8).ok_or_else(unknown)?;
             readings.push(ProvedReading {
@@ -390,13 +391,6 @@ fn readings_of(
         }
     }
     Ok(readings)
-}
-
-fn is_selected(selection: &BundleSelection, log: &Observed) -> bool {
-    selection.source.is_none_or(|source| source == log.source)
-        && selection.subject.is_none_or(|subject| subject == log.subject)
-        && selection.from_time_ms.is_none_or(|from| from.to::<u64>() <= log.timeMs)
-        && selection.to_time_ms.is_none_or(|to| log.timeMs < to.to::<u64>())
 }
 
 #[cfg(test)]

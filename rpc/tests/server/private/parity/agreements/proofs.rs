@@ -11,10 +11,21 @@ const PROOF: &str = "pervade_getAgreementProof";
 
 /// Settles the first period of a public, a private and a confidential agreement, which is the stay of the guest.
 async fn settled() -> Market {
+    settled_of(2).await
+}
+
+/// Like [`settled`], with this number of periods.
+pub(super) async fn settled_of(periods: usize) -> Market {
     let mut market = Market::new(OWNER, (START_MS + MOVE_IN_MS) / 1_000).await;
-    market.agree(PUBLIC, &DEVICES, |_| ()).await;
-    market.agree(PRIVATE, &DEVICES, |_| ()).await;
-    market.agree(PRIVATE, &DEVICES, confidential).await;
+    for (path, is_confidential) in [(PUBLIC, false), (PRIVATE, false), (PRIVATE, true)] {
+        let change = |offer: &mut pervade_contracts::agreements::Offer| {
+            offer.timing.boundaries.truncate(periods + 1);
+            if is_confidential {
+                confidential(offer);
+            }
+        };
+        market.agree(path, &DEVICES, change).await;
+    }
     market.wait_until(61);
     market.deliver(1, [2, 5]).await;
     market.deliver(SIGNING, [0, 1]).await;
@@ -24,7 +35,7 @@ async fn settled() -> Market {
     market
 }
 
-fn verify(market: &Market, proof: &BillProof) -> Result<i128, String> {
+pub(super) fn verify(market: &Market, proof: &BillProof) -> Result<i128, String> {
     let verifier = BundleVerifier::new(None, Some(market.fixture.node.storage.head().hash));
     let logs = verifier.verify_logs(&proof.receipts).map_err(|error| error.to_string())?;
     let imitated =

@@ -1,0 +1,201 @@
+//! The loop that cuts a node's history into segments. All of its state is in the archive.
+use crate::{
+    Archive, Manifest, bills, blocks, erasure,
+    error::{ArchiveError, Result, invalid, malformed},
+    manifest::Contents,
+    table::{self, Row},
+};
+use alloy_primitives::U64;
+use pervade_rpc_types::{
+    ARCHIVE_SINK, EventFilter, EventId, EventKind, EventPage, SinkProblem, SinkReport, ValidatorsResponse,
+};
+use pervade_sinks::{Body, Event, Feed, NodeClient, RecordKind, SinkError, call};
+use serde_json::json;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The memory of its events after which a segment ends with the current page. That is about a million readings.
+const SEGMENT_BYTES: usize = 192 << 20;
+/// The memory of an event other than a reading.
+const RECORD_BYTES: usize = 2 << 10;
+/// The number of days after which a segment ends with the current page, because each day needs a file.
+const SEGMENT_DAYS: usize = 1_024;
+/// The maximum time between two reports to the node while no segment is due, and between two attempts.
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Copies the history of one node to an archive.
+pub struct Archiver {
+    node: Arc<dyn NodeClient>,
+    archive: Archive,
+    is_private: bool,
+    is_prepared: bool,
+    /// The class of the error since which nothing has been archived.
+    problem: Option<SinkProblem>,
+}
+
+fn unix_seconds() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+impl Archiver {
+    /// Creates an archiver for blocks, public readings and public bills.
+    pub fn new(node: Arc<dyn NodeClient>, archive: Archive) -> Self {
+        Self { node, archive, is_private: false, is_prepared: false, problem: None }
+    }
+
+    /// Chooses whether to archive the private readings and bills that the node holds.
+    pub fn with_private(self, is_private: bool) -> Self {
+        Self { is_private, ..self }
+    }
+
+    /// Adds a segment after each interval, and retries after every error. The future can be dropped at any time.
+    pub async fn run(mut self, interval: Duration) {
+        loop {
+            match self.catch_up(interval).await {
+                Ok(()) => self.problem = None,
+                Err(ArchiveError::Overtaken) => tracing::info!("another archiver has written the segment"),
+                Err(error) => {
+                    tracing::error!(%error, "cannot archive; retrying");
+                    self.problem = Some(error.problem());
+                    // If the node is down, the error above says so.
+                    let _ = self.report(None).await;
+                }
+            }
+            tokio::time::sleep(interval.min(PAUSE_MAX)).await;
+        }
+    }
+
+    /// Archives everything up to the node's head, unless that was done less than `interval` ago, and tells the node.
+    ///
+    /// # Errors
+    /// Returns the first error. The next call continues after the last complete segment.
+    pub async fn catch_up(&mut self, interval: Duration) -> Result<()> {
+        let (head, started) = (Feed::extent(&*self.node).await?.head.to(), unix_seconds());
+        let mut next = self.resume().await?;
+        if self.problem.is_some() {
+            next = self.archive.discard_attempts(Manifest { private: self.is_private, ..next }).await?;
+        }
+        let last_time = self.archive.manifests().last().and_then(|last| last.caught_up_at);
+        let mut is_due = last_time.is_none_or(|time| started.abs_diff(time) >= interval.as_secs());
+        loop {
+            self.report(Some(next.next_block.min(next.cursor()?.first_block()))).await?;
+            if !is_due || !self.add_segment(next, head).await? {
+                return Ok(());
+            }
+            self.problem = None;
+            let last = self.archive.last()?;
+            (is_due, next) = (last.caught_up_at.is_none(), last.successor());
+        }
+    }
+
+    /// Returns the start of the next segment, after checking that the node and the archive belong together.
+    async fn resume(&mut self) -> Result<Manifest> {
+        if !self.is_prepared {
+            self.archive.prepare(self.is_private).await?;
+            self.is_prepared = true;
+        }
+        self.archive.recover().await?;
+        let EventPage { genesis_hash, from_block, head, .. } = Feed::extent(&*self.node).await?;
+        let first_block = from_block.to();
+        let Some(last) = self.archive.manifests().last() else {
+            if first_block > 1 {
+                tracing::warn!(first_block, "the node lacks early blocks, so the new archive starts later");
+            }
+            let (next_block, cursor) = (first_block, EventId::start_of(first_block).to_string());
+            let ValidatorsResponse { validators, .. } =
+                call(&*self.node, "pervade_getValidators", json!([from_block.min(head)])).await?;
+            return Ok(Manifest {
+                segment: 1,
+                validators,
+                genesis_hash,
+                first_block,
+                next_block,
+                cursor,
+                ..Manifest::default()
+            });
+        };
+        if last.genesis_hash != genesis_hash {
+            return Err(invalid("the archive belongs to another chain than the node; choose another --archive"));
+        }
+        if first_block < last.first_block {
+            let first = last.first_block;
+            return Err(invalid(format!(
+                "the node has blocks before {first}, where this archive starts; use a new one"
+            )));
+        }
+        if first_block > last.next_block {
+            let detail = format!("the archive needs block {}; use a node that has it", last.next_block);
+            return Err(SinkError { problem: SinkProblem::Pruned, detail }.into());
+        }
+        Ok(last.successor())
+    }
+
+    async fn report(&self, next_block: Option<u64>) -> Result<bool> {
+        let report = SinkReport {
+            name: ARCHIVE_SINK.into(),
+            next_block: next_block.map(U64::from),
+            problem: self.problem,
+            forget: false,
+        };
+        Ok(call(&*self.node, "pervade_submitSinkStatus", json!([report])).await?)
+    }
+
+    /// Adds a segment that ends at `head` or earlier, and returns whether there was anything to add.
+    async fn add_segment(&mut self, mut next: Manifest, head: u64) -> Result<bool> {
+        let (node, archive, start) = (&*self.node, &self.archive, (next.next_block, next.cursor.clone()));
+        next.private = self.is_private;
+        let events = self.read_events(&mut next, head).await?;
+        let end = next.cursor()?.next.block.min(head + 1);
+        blocks::copy(node, archive, &mut next, end).await?;
+        if start == (next.next_block, next.cursor.clone()) {
+            return Ok(false);
+        }
+        next.caught_up_at = next.caught_up_at.filter(|_| next.next_block >= end);
+        let mut partitions = BTreeMap::<_, Vec<_>>::new();
+        for row in events.iter().filter_map(Row::of) {
+            partitions.entry((row.day(), row.stream().is_some())).or_default().push(row);
+        }
+        for ((day, _), rows) in partitions {
+            let contents = Contents::Readings { day, streams: rows.iter().filter_map(Row::stream).collect() };
+            next.files.push(archive.stage(next.segment, contents, table::encode(rows).map_err(malformed)?).await?);
+        }
+        bills::copy(node, archive, &mut next, &events).await?;
+        erasure::apply(archive, &mut next, &events).await?;
+        self.archive.commit(&next).await?;
+        tracing::info!(
+            segment = next.segment,
+            events = events.len(),
+            next_block = next.next_block,
+            "archived a segment"
+        );
+        Ok(true)
+    }
+
+    /// Reads the events of a segment, and moves its cursor past them.
+    async fn read_events(&self, next: &mut Manifest, head: u64) -> Result<Vec<Event>> {
+        let kinds = vec![EventKind::Reading, EventKind::Agreement, EventKind::Erasure];
+        let filter =
+            EventFilter { kinds, private: self.is_private, to_block: Some(U64::from(head)), ..Default::default() };
+        let (mut feed, mut cursor) = (Feed::new(self.node.clone(), filter), next.cursor()?);
+        let (mut events, mut days, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+        while bytes < SEGMENT_BYTES && days.len() < SEGMENT_DAYS && next.caught_up_at.is_none() {
+            let before = cursor.clone();
+            for batch in feed.advance(&mut cursor).await? {
+                next.private_gaps += batch.rejected.len();
+                for event in batch.events {
+                    let row = Row::of(&event);
+                    days.extend(row.map(|row| row.day()));
+                    bytes += row.map_or(RECORD_BYTES, |row| size_of::<Event>() + row.reading.text.len());
+                    next.private_gaps += usize::from(matches!(event.body, Body::Record(RecordKind::Gap, _)));
+                    events.push(event);
+                }
+            }
+            next.caught_up_at = (cursor == before).then(unix_seconds);
+        }
+        next.cursor = cursor.to_string();
+        Ok(events)
+    }
+}

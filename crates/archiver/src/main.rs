@@ -1,0 +1,190 @@
+//! The `pervade-archiver` binary.
+use alloy_primitives::B256;
+use clap::{Args, Parser, Subcommand};
+use pervade_archiver::{
+    Archive, ArchiveError, Archiver, BillId, ReadingQuery, TrustedBlock, export, prove_bill, prove_readings,
+};
+use pervade_client::HttpRpcClient;
+use pervade_sinks::{ExportFormat, format_time};
+use std::{
+    error::Error,
+    fs::{self, File},
+    io::{IsTerminal, stderr},
+    num::{NonZeroU16, NonZeroU64, NonZeroUsize},
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::signal::unix::{SignalKind, signal};
+use tracing_subscriber::EnvFilter;
+
+/// The timeout for one page from the node.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
+
+type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
+
+#[derive(Parser)]
+#[command(name = "pervade-archiver", version, about = "Archive the blocks, readings and bills of a Pervade chain")]
+struct Cli {
+    /// Directory, or s3://BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL
+    #[arg(long, global = true, env = "PERVADE_ARCHIVE", value_name = "LOCATION", default_value = "archive")]
+    archive: String,
+    /// PEM file with additional certificate authorities for S3
+    #[arg(long, global = true, env = "AWS_CA_BUNDLE", value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// Digest from an earlier `verify`. The command fails if the archive up to there has been rewritten
+    #[arg(long, global = true, value_name = "HASH")]
+    digest: Option<B256>,
+    /// Log level, or filters
+    #[arg(long, global = true, env = "RUST_LOG", value_name = "FILTER", default_value = "warn,pervade=info")]
+    log: String,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Copy a node's history to the archive, and tell the node what it may prune
+    Run(RunArgs),
+    /// Read every file, and report those that are missing, changed or unlisted
+    Verify,
+    /// Write readings as CSV or JSON Lines
+    Export {
+        /// Output file, which must not exist yet. A name that ends in .jsonl or .ndjson selects JSON Lines
+        file: PathBuf,
+        #[command(flatten)]
+        query: ReadingQuery,
+        /// Include private readings
+        #[arg(long)]
+        private: bool,
+    },
+    /// Write a proof bundle for a public thing or asset, which `pervade verify` checks
+    Prove {
+        #[command(flatten)]
+        proof: ProofArgs,
+        #[command(flatten)]
+        query: ReadingQuery,
+    },
+    /// Write the proof of a bill, which `pervade verify` checks
+    ProveBill {
+        /// Number of the agreement
+        agreement: u64,
+        #[command(flatten)]
+        proof: ProofArgs,
+        /// Number of the agreement's period
+        #[arg(long, value_name = "NUMBER")]
+        period: NonZeroU16,
+        /// Number of the agreement's item
+        #[arg(long, value_name = "NUMBER", default_value = "1")]
+        item: NonZeroUsize,
+    },
+}
+
+#[derive(Args)]
+struct RunArgs {
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key with the roles read and debug
+    #[arg(
+        long,
+        env = "PERVADE_RPC",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "http://127.0.0.1:8545"
+    )]
+    rpc: String,
+    /// Also archive the private readings and bills that the node holds. The API key needs the role private
+    #[arg(long, env = "PERVADE_ARCHIVE_PRIVATE")]
+    private: bool,
+    /// Time between two updates. A longer one gives fewer and denser files, but delays erasures
+    #[arg(long, env = "PERVADE_ARCHIVE_INTERVAL", value_name = "SECONDS", default_value = "3600")]
+    interval: NonZeroU64,
+    /// Exit after the blocks up to the current head, or at the first error
+    #[arg(long)]
+    once: bool,
+}
+
+#[derive(Args)]
+struct ProofArgs {
+    /// Output file, which must not exist yet
+    file: PathBuf,
+    /// Archived block that the verifier trusts, as printed by `pervade checkpoint`
+    #[arg(long, value_name = "NUMBER:HASH")]
+    checkpoint: Option<TrustedBlock>,
+}
+
+#[tokio::main(worker_threads = 1)]
+async fn main() -> ExitCode {
+    let Err(error) = Box::pin(execute(Cli::parse())).await else { return ExitCode::SUCCESS };
+    eprintln!("pervade-archiver: {error}");
+    ExitCode::FAILURE
+}
+
+async fn execute(cli: Cli) -> Result<()> {
+    let filter = EnvFilter::try_new(&cli.log).map_err(|error| format!("--log: {error}"))?;
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(stderr);
+    log.log_internal_errors(false).with_ansi(stderr().is_terminal()).with_target(false).init();
+    let mut archive = Archive::at(&cli.archive, cli.ca.as_deref())?;
+    if cli.digest.is_some() || !matches!(cli.command, Command::Run(_)) {
+        archive.refresh().await?;
+    }
+    if cli.digest.is_some_and(|digest| archive.manifests().iter().all(|manifest| manifest.digest != digest)) {
+        return Err("--digest: the archive has been rewritten or shortened; restore it from a backup".into());
+    }
+    match cli.command {
+        Command::Run(args) => return Box::pin(run(args, archive)).await,
+        Command::Verify => {
+            let (digest, problems) = (archive.last()?.digest, archive.verify().await?);
+            if !problems.is_empty() {
+                return Err(format!("the archive is damaged:\n{}", problems.join("\n")).into());
+            }
+            println!("verified   every file\ndigest     {digest}");
+        }
+        Command::Export { file, query, private } => {
+            let (query, format) = (ReadingQuery { private, ..query }, ExportFormat::of_file(&file));
+            let count = write_new(&file, async |output| export(&archive, &query, format, output).await).await?;
+            println!("exported   {count} readings to {}", file.display());
+        }
+        Command::Prove { proof: ProofArgs { file, checkpoint }, query } => {
+            let count = write_new(&file, async |out| prove_readings(&archive, &query, checkpoint, out).await).await?;
+            println!("proved     the readings of {count} blocks in {}", file.display());
+        }
+        Command::ProveBill { agreement, proof: ProofArgs { file, checkpoint }, period, item } => {
+            let bill = BillId { agreement, period: period.get() - 1, item: item.get() - 1 };
+            write_new(&file, async |output| prove_bill(&archive, bill, checkpoint, output).await).await?;
+            println!("proved     the bill in {}", file.display());
+        }
+    }
+    let last = archive.last()?;
+    let [from, to] = [last.first_time, last.last_time].map(|time| format_time(time.saturating_mul(1_000)));
+    println!("archive    blocks {} to {}, from {from} to {to}", last.first_block, last.next_block.saturating_sub(1));
+    Ok(())
+}
+
+async fn run(args: RunArgs, archive: Archive) -> Result<()> {
+    let node = HttpRpcClient::new(&args.rpc).map_err(|_| "--rpc: use the form http://127.0.0.1:8545")?;
+    let mut archiver = Archiver::new(Arc::new(node.with_timeout(PAGE_TIMEOUT)), archive).with_private(args.private);
+    if args.once {
+        return Ok(archiver.catch_up(Duration::ZERO).await?);
+    }
+    // The first process of a container ignores the signals that it does not handle.
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    tokio::select! {
+        () = archiver.run(Duration::from_secs(args.interval.get())) => {}
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+    Ok(())
+}
+
+/// Creates a file that appears only when it is complete.
+async fn write_new<T>(path: &Path, write: impl AsyncFnOnce(&mut File) -> Result<T, ArchiveError>) -> Result<T> {
+    if path.exists() {
+        return Err(format!("{} already exists; delete it or choose another name", path.display()).into());
+    }
+    let unfinished = path.with_added_extension("part");
+    let mut file = File::create(&unfinished).map_err(|error| format!("{}: {error}", path.display()))?;
+    let written = write(&mut file).await.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+    file.sync_all()?;
+    pervade_fs::persist(&unfinished, path)?;
+    Ok(written)
+}

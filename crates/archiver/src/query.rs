@@ -1,0 +1,157 @@
+//! Selects readings from an archive, and exports them.
+use crate::{
+    Archive,
+    error::{Result, invalid, malformed},
+    manifest::Contents,
+    table::{self, Row},
+};
+use alloy_primitives::B256;
+use pervade_contracts::{Rules, private::DAY_SECONDS, thing_name};
+use pervade_semantics::parse_rfc3339;
+use pervade_sinks::{Event, ExportFormat, ReadingFilter, ReadingWriter, format_time};
+use std::io::Write;
+
+/// The most by which a reading is normally dated ahead of its block, as a node assumes for blocks that it never had.
+const LEAD_MS_MAX: u64 = 2 * Rules::LATEST.limits.observed_ahead_ms_max;
+
+/// A selection of archived readings.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct ReadingQuery {
+    /// The things, assets and properties.
+    #[command(flatten)]
+    pub filter: ReadingFilter,
+    /// Start of the range of event times: a UTC date or an RFC 3339 time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<u64>,
+    /// End of the range, which is not included
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to: Option<u64>,
+    /// Use whatever the archive has, instead of failing if it does not span the range
+    #[arg(long)]
+    pub retained: bool,
+    /// Whether to include private readings.
+    #[arg(skip)]
+    pub private: bool,
+}
+
+fn parse_time(text: &str) -> Result<u64, &'static str> {
+    let time_ms = parse_rfc3339(text).or_else(|| parse_rfc3339(&format!("{text}T00:00:00Z")));
+    time_ms.and_then(|it| it.try_into().ok()).ok_or("use a date such as 2026-03-01, or 2026-03-01T12:00:00Z")
+}
+
+/// A value of `--thing`. Without a node, a bare ID is resolved by the readings that carry it.
+struct NamedThing<'a> {
+    name: &'a str,
+    identifier: Option<B256>,
+    is_bare: bool,
+    is_found: bool,
+}
+
+impl NamedThing<'_> {
+    fn matches(&mut self, row: Row<'_>) -> Result<bool> {
+        let (name, thing) = (self.name, row.source.thing);
+        if self.is_bare && row.source.id.as_deref() == Some(name) {
+            let known = *self.identifier.get_or_insert(thing);
+            if known != thing {
+                return Err(invalid(format!("--thing: {known} and {thing} both have the ID {name}; pass one of them")));
+            }
+        }
+        let is_match = self.identifier.is_some_and(|it| it == thing || Some(it) == row.reading.field.fleet);
+        self.is_found |= is_match;
+        Ok(is_match)
+    }
+}
+
+impl ReadingQuery {
+    /// Fails if the archive is known to lack readings of the range.
+    fn check_coverage(&self, archive: &Archive) -> Result<()> {
+        let (last, from) = (archive.last()?, self.from.unwrap_or(0));
+        let after = |seconds: u64| seconds.saturating_mul(1_000).saturating_add(LEAD_MS_MAX);
+        let public = archive.manifests().iter().rfind(|it| self.private && !it.private && from <= after(it.last_time));
+        let lack = if last.first_block > 1 && from <= after(last.first_time) {
+            format!("is complete only after {}", format_time(after(last.first_time)))
+        } else if self.to.is_some_and(|to| to / 1_000 > last.last_time) {
+            format!("ends at {}", format_time(last.last_time * 1_000))
+        } else if let Some(public) = public {
+            format!("has all private readings only after {}", format_time(after(public.last_time)))
+        } else {
+            return Ok(());
+        };
+        if self.retained {
+            Ok(())
+        } else {
+            Err(invalid(format!("the archive {lack}; narrow the range, or pass --retained")))
+        }
+    }
+
+    /// Calls `visit` with the matching readings of each segment, in chain order.
+    pub(crate) async fn scan(&self, archive: &Archive, mut visit: impl FnMut(&[Event]) -> Result<()>) -> Result<()> {
+        self.check_coverage(archive)?;
+        let (times, filter) = (self.from.unwrap_or(0)..self.to.unwrap_or(u64::MAX), self.filter.without_things());
+        let mut things = Vec::new();
+        for name in &self.filter.thing {
+            let identifier = name.parse().ok().or(self.filter.owner.map(|owner| thing_name(owner, name)));
+            things.push(NamedThing { name, identifier, is_bare: identifier.is_none(), is_found: false });
+        }
+        let (end, mut files) = (archive.last()?.next_block, archive.files());
+        let days = times.start / 1_000 / DAY_SECONDS..times.end.div_ceil(1_000 * DAY_SECONDS);
+        files.retain(|file| match &file.contents {
+            Contents::Readings { day, streams } => {
+                days.contains(&u64::from(*day)) && (self.private || streams.is_empty())
+            }
+            _ => false,
+        });
+        let allows = |list: &[B256], name| list.is_empty() || list.contains(&name);
+        for segment in files.chunk_by(|one, other| one.segment == other.segment) {
+            let mut found = Vec::new();
+            for file in segment {
+                for event in table::decode(archive.read(file).await?).map_err(malformed)? {
+                    let Some(row) = Row::of(&event) else { continue };
+                    let mut is_match = things.is_empty();
+                    for thing in &mut things {
+                        is_match |= thing.matches(row)?;
+                    }
+                    is_match &= event.id.block < end && times.contains(&event.time_ms);
+                    is_match &= allows(&filter.subject, row.reading.subject);
+                    if is_match && allows(&filter.property, row.reading.field.property) {
+                        found.push(event);
+                    }
+                }
+            }
+            found.sort_unstable_by_key(|event| event.id);
+            visit(&found)?;
+        }
+        match things.iter().find(|thing| !thing.is_found) {
+            None => Ok(()),
+            Some(NamedThing { name, .. }) => Err(invalid(format!(
+                "--thing: the archive has no reading of {name} on these days. The ID of a fleet needs --owner, that \
+                 of its device must be without, and private readings can only be exported, with --private"
+            ))),
+        }
+    }
+}
+
+/// Writes readings as `pervade readings export` does, and returns their number.
+///
+/// # Errors
+/// Returns an error if the archive does not span the range, or if a file of the range is missing or has been changed.
+pub async fn export(
+    archive: &Archive,
+    query: &ReadingQuery,
+    format: ExportFormat,
+    output: &mut dyn Write,
+) -> Result<usize> {
+    let gaps: usize = archive.manifests().iter().map(|manifest| manifest.private_gaps).sum();
+    let delayed_streams = archive.last()?.cursor()?.delayed.len();
+    if query.private && gaps + delayed_streams > 0 {
+        tracing::warn!(gaps, delayed_streams, "the archive lacks disputed, rejected or delayed private messages");
+    }
+    let (mut writer, mut count) = (ReadingWriter::new(output, format)?, 0);
+    writer.write(&[])?;
+    let write = |events: &[Event]| {
+        count += events.len();
+        Ok(writer.write(events)?)
+    };
+    query.scan(archive, write).await?;
+    Ok(count)
+}

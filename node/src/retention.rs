@@ -1,0 +1,117 @@
+//! Decides which blocks a node with an archive may prune.
+//!
+//! The archiver copies a bill when it reaches the block that settled it. By then, the agent may have released the much
+//! older blocks with the offer and the readings. The node therefore notes what it could prune now, and prunes that only
+//! after the archive has passed the current head. Nothing is stored, because a restart merely delays pruning.
+use crate::{
+    NodeError,
+    config::{GcMode, HistoryConfig},
+};
+use pervade_storage::Storage;
+
+const DAY_SECONDS: f64 = 86_400.0;
+
+impl HistoryConfig {
+    /// Returns the least number of blocks that the node keeps, or `None` if it keeps all.
+    pub(crate) fn blocks_kept(&self) -> Option<u64> {
+        self.chain.or(self.days.map(|_| 1))
+    }
+
+    pub(crate) fn check_pruning(&self, mode: GcMode) -> Result<(), NodeError> {
+        let reason = match (self.days, self.chain) {
+            (None, None) => return Ok(()),
+            (Some(_), Some(_)) => "conflicts with --history.chain; remove one of them",
+            (Some(days), _) if !days.is_finite() || days <= 0.0 => "must be a positive number, such as 90 or 0.5",
+            _ if mode == GcMode::Archive => "conflicts with --gcmode archive, which keeps all blocks",
+            _ => return Ok(()),
+        };
+        let setting = if self.days.is_some() { "history.days" } else { "history.chain" };
+        Err(NodeError::Setting { setting, reason: reason.into() })
+    }
+}
+
+/// The blocks that a node needed at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct NeededBlocks {
+    first: u64,
+    head: u64,
+}
+
+impl NeededBlocks {
+    /// Returns the blocks of the retention period and of open agreements.
+    pub(crate) fn now(storage: &Storage, history: &HistoryConfig) -> Self {
+        // An agreement that has released its blocks must have ended by `head`, so the order matters.
+        let evidence = storage.first_evidence_block();
+        let head = storage.head();
+        let recent = match history.days {
+            Some(days) => {
+                let start = head.header().timestamp.saturating_sub((days * DAY_SECONDS).ceil() as u64);
+                let time_of = |number| Some(storage.header(number).ok()??.timestamp);
+                first_block_from(start, storage.first_block(), head.number(), time_of)
+            }
+            None => (head.number() + 1).saturating_sub(history.chain.unwrap_or(u64::MAX)),
+        };
+        Self { first: evidence.clamp(recent.saturating_sub(history.agreements), recent), head: head.number() }
+    }
+}
+
+/// Returns the first block from `low` to `high` that is not known to be older than `time`.
+fn first_block_from(time: u64, mut low: u64, mut high: u64, time_of: impl Fn(u64) -> Option<u64>) -> u64 {
+    while low < high {
+        let middle = low.midpoint(high);
+        if time_of(middle).is_some_and(|found| found < time) { low = middle + 1 } else { high = middle }
+    }
+    low
+}
+
+/// The hold on pruning that follows the archiver.
+#[derive(Default)]
+pub(crate) struct ArchiveHold {
+    first: u64,
+    waiting: Option<NeededBlocks>,
+}
+
+impl ArchiveHold {
+    /// Returns the first block to keep, given the first one that the archive lacks.
+    pub(crate) fn advance(&mut self, unarchived: u64, now: impl FnOnce() -> NeededBlocks) -> u64 {
+        if let Some(passed) = self.waiting.take_if(|needed| needed.head < unarchived) {
+            self.first = passed.first;
+        }
+        self.waiting.get_or_insert_with(now);
+        self.first = self.first.min(unarchived);
+        self.first
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_evidence_stays_until_the_archive_has_the_settlement() {
+        let mut hold = ArchiveHold::default();
+        let mut advance = |unarchived, first, head| hold.advance(unarchived, || NeededBlocks { first, head });
+        // An agreement needs block 10 until block 200 settles it.
+        assert_eq!(advance(90, 10, 100), 0);
+        assert_eq!(advance(101, 150, 200), 10);
+        assert_eq!(advance(200, 250, 300), 10);
+        assert_eq!(advance(201, 350, 400), 150);
+        assert_eq!(advance(120, 450, 500), 120, "the archive was restored from a backup");
+    }
+
+    #[test]
+    fn blocks_of_exactly_the_retention_age_are_kept() {
+        let first = |time| first_block_from(time, 4, 20, |number| Some(number / 2));
+        assert_eq!([0, 2, 3, 10, 11].map(first), [4, 4, 6, 20, 20]);
+        assert_eq!(first_block_from(5, 4, 20, |_| None), 4);
+    }
+
+    #[test]
+    fn days_must_be_positive_and_the_only_limit() {
+        let is_valid = |days, chain, mode| {
+            HistoryConfig { blocks: 1, sinks: 0, agreements: 0, chain, days: Some(days) }.check_pruning(mode).is_ok()
+        };
+        assert_eq!([0.5, 0.0, f64::NAN].map(|days| is_valid(days, None, GcMode::Full)), [true, false, false]);
+        assert!(!is_valid(1.0, Some(9), GcMode::Full) && !is_valid(1.0, None, GcMode::Archive));
+    }
+}

@@ -1,0 +1,46 @@
+//! `pervade_getArchiveBlocks`, which returns whole blocks with their receipts.
+use super::missing_block;
+use crate::{RpcError, proof_bundle::BUILD_TIME_MAX, receipt_proof::encoded};
+use alloy_primitives::Bytes;
+use flate2::{Compression, write::GzEncoder};
+use pervade_rpc_types::ArchiveBlocks;
+use pervade_storage::Storage;
+use std::{
+    io::{self, Write},
+    time::Instant,
+};
+
+/// The uncompressed size after which a page ends with the current block.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+/// The level of gzip. Higher levels take much longer and save little.
+const LEVEL: Compression = Compression::new(2);
+
+pub(super) fn page(storage: &Storage, first: u64, last: u64) -> Result<ArchiveBlocks, RpcError> {
+    let (head, started) = (storage.head().number(), Instant::now());
+    if last > head {
+        return Err(RpcError::BeyondHead { requested: last, head });
+    }
+    if first > last {
+        return Err(RpcError::argument(1, "the last block is before the first one"));
+    }
+    let (mut blocks, mut receipts) = (Vec::new(), Vec::new());
+    for number in first..=last {
+        // The certificate comes first, because a missing one is not an error even if the block was just pruned.
+        blocks.extend_from_slice(&storage.certificate(number)?.unwrap_or_default());
+        let block = storage.block(number)?.ok_or_else(|| missing_block(storage, number))?;
+        blocks.extend(alloy_rlp::encode(&block.block));
+        let all = storage.receipts(number)?.ok_or_else(|| missing_block(storage, number))?;
+        receipts.extend(alloy_rlp::encode(Vec::from_iter(all.iter().map(|receipt| Bytes::from(encoded(receipt))))));
+        if blocks.len() + receipts.len() >= PAGE_BYTES_MAX || started.elapsed() > BUILD_TIME_MAX {
+            break;
+        }
+    }
+    let internal = |error: io::Error| RpcError::Internal { reason: error.to_string() };
+    Ok(ArchiveBlocks { blocks: compress(&blocks).map_err(internal)?, receipts: compress(&receipts).map_err(internal)? })
+}
+
+fn compress(bytes: &[u8]) -> io::Result<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), LEVEL);
+    encoder.write_all(bytes)?;
+    encoder.finish().map(Bytes::from)
+}

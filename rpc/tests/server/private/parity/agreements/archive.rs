@@ -1,0 +1,113 @@
+//! An archive gives the same exports, bundles and bills as its node, and forgets what the node erases.
+use super::{
+    proofs::{settled_of, verify},
+    *,
+};
+use pervade_archiver::{Archive, ArchiveError, Archiver, BillId, ReadingQuery, TrustedBlock};
+use pervade_billing::proof::BillFile;
+use pervade_sinks::{BundleVerifier, ExportFormat, ReadingFilter};
+use std::{fs, path::Path, time::Duration};
+
+/// The node with a registry of sinks, which the fixture lacks. It checks that no position is ahead of the archive.
+struct Registered(Arc<dyn NodeClient>, String);
+
+#[async_trait::async_trait]
+impl NodeClient for Registered {
+    async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        if method != "pervade_submitSinkStatus" {
+            return self.0.request(method, params).await;
+        }
+        let names = fs::read_dir(format!("{}/receipts", self.1)).into_iter().flatten();
+        let last = names.map(|it| it.unwrap().file_name().to_str().unwrap()[13..25].parse::<u64>().unwrap()).max();
+        assert_eq!(params[0]["nextBlock"], hex_of(last.unwrap_or(0) + 1));
+        Ok(RawValue::from_string("true".into()).unwrap())
+    }
+}
+
+async fn update(market: &Market, directory: &Path, is_private: bool) -> Archive {
+    let location = directory.to_str().unwrap();
+    let [written, mut read] = [(); 2].map(|()| Archive::at(location, None).unwrap());
+    let node = Arc::new(Registered(market.fixture.local(), location.into()));
+    Box::pin(Archiver::new(node, written).with_private(is_private).catch_up(Duration::ZERO)).await.unwrap();
+    assert_eq!(read.verify().await.unwrap(), [""; 0]);
+    read
+}
+
+async fn exported(archive: &Archive, query: &ReadingQuery) -> Result<Vec<Value>, ArchiveError> {
+    let mut file = Vec::new();
+    pervade_archiver::export(archive, query, ExportFormat::Jsonl, &mut file).await?;
+    Ok(serde_json::Deserializer::from_slice(&file).into_iter().map(Result::unwrap).collect())
+}
+
+async fn on_node(market: &Market) -> Vec<Value> {
+    crate::private::feed::export(&market.fixture, 1_000, &mut EventId::default()).await
+}
+
+fn head(market: &Market) -> TrustedBlock {
+    let head = market.fixture.node.storage.head();
+    TrustedBlock { number: head.number(), hash: head.hash }
+}
+
+/// Returns the verified amounts of both items of the public, the private and the confidential agreement.
+async fn bills(market: &Market, archive: &Archive) -> [[Option<i128>; 2]; 3] {
+    let mut amounts = [[None; 2]; 3];
+    for (index, amount) in amounts.as_flattened_mut().iter_mut().enumerate() {
+        let (bill, mut file) = (BillId { agreement: index as u64 / 2 + 1, period: 0, item: index % 2 }, Vec::new());
+        if pervade_archiver::prove_bill(archive, bill, Some(head(market)), &mut file).await.is_ok() {
+            *amount = Some(verify(market, &serde_json::from_slice::<BillFile>(&file).unwrap().bill).unwrap());
+        }
+    }
+    amounts
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn public_archive_matches_the_node_and_refuses_a_damaged_file() {
+    let (market, directory) = (settled_of(1).await, tempfile::tempdir().unwrap());
+    let (archive, mut public) = (update(&market, directory.path(), false).await, on_node(&market).await);
+    public.retain(|reading| reading["private"].is_null());
+    assert_eq!((exported(&archive, &ReadingQuery::default()).await.unwrap(), 8), (public.clone(), public.len()));
+    assert_eq!(bills(&market, &archive).await, [[Some(7), Some(1)], [None; 2], [None; 2]]);
+    assert!(!directory.path().join("private").exists());
+    for (private, to) in [(true, None), (false, Some(market.fixture.now_ms() + 1_000))] {
+        let error = exported(&archive, &ReadingQuery { private, to, ..Default::default() }).await.unwrap_err();
+        assert!(error.to_string().contains("--retained"), "{error}");
+    }
+
+    let filter = ReadingFilter { thing: vec![twins::public_id(1)], ..Default::default() };
+    let query = ReadingQuery { filter, from: Some((market.start + 3_000) * 1_000), ..Default::default() };
+    let prove = async || {
+        let mut file = Vec::new();
+        pervade_archiver::prove_readings(&archive, &query, Some(head(&market)), &mut file).await.map(|_| file)
+    };
+    let bundle = serde_json::from_slice(&prove().await.unwrap()).unwrap();
+    let proved = BundleVerifier::new(None, Some(head(&market).hash)).verify(&bundle).unwrap();
+    let texts = exported(&archive, &query).await.unwrap().into_iter().map(|it| it["text"].clone());
+    assert_eq!(Vec::from_iter(texts), Vec::from_iter(proved.iter().map(|it| &it.text[..])));
+    assert_eq!((proved.len(), &proved[0].text[..]), (2, "5"));
+    for name in ["receipts", "blocks", "readings"] {
+        let mut path = directory.path().join(name);
+        while path.is_dir() {
+            path = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
+        }
+        fs::write(&path, "other").unwrap();
+        assert!(matches!(prove().await, Err(ArchiveError::Changed(path)) if path.starts_with(name)));
+        fs::remove_file(path).unwrap();
+        assert!(matches!(prove().await, Err(ArchiveError::Missing(path)) if path.starts_with(name)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasure_reaches_private_readings_and_bills_whatever_the_settings() {
+    let (market, directory) = (settled_of(1).await, tempfile::tempdir().unwrap());
+    let (query, day) = (ReadingQuery { private: true, retained: true, ..Default::default() }, market.start / 86_400);
+    let steps = [(None, 16, [Some(7), Some(1)]), (Some(Some(1)), 12, [None, Some(1)]), (Some(None), 8, [None; 2])];
+    for (erased, count, private) in steps {
+        if let Some(device) = erased {
+            market.fixture.erase(device, day as u32).await;
+        }
+        let archive = update(&market, directory.path(), erased.is_none()).await;
+        let readings = exported(&archive, &query).await.unwrap();
+        assert_eq!((readings.len(), readings), (count, on_node(&market).await));
+        assert_eq!(bills(&market, &archive).await, [[Some(7), Some(1)], private, private]);
+    }
+}
