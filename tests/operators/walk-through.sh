@@ -77,9 +77,10 @@ holders_of_secrets() {
   (
     cd "/hosts/$1/etc/pervade"
     jq --raw-output .crypto.ciphertext validator.json agent.json gateway.json
-    grep -ohE '[0-9a-f]{32,}' ./*password.txt api-keys.txt nodekey
+    jq --raw-output .crypto.ciphertext "/hosts/$1"/root/*-keys/*.json
+    grep -ohE '[0-9a-f]{32,}' "/hosts/$1"/root/*-keys/*.txt ./*password.txt api-keys.txt nodekey
   ) > /tmp/secrets
-  [ "$(wc -l < /tmp/secrets)" -eq 8 ] || echo 'an unexpected number of secrets'
+  [ "$(wc -l < /tmp/secrets)" -eq 14 ] || echo 'an unexpected number of secrets'
   for host in a b c d e courier; do
     ! grep -rqsFf /tmp/secrets --exclude '*.deb' "/hosts/$host"/{root,tmp,etc/pervade} || echo "$host"
   done | xargs
@@ -89,10 +90,12 @@ check_members() {
   local host
   for host; do
     [ "$(holders_of_secrets "$host")" = "$host" ] || fail "the secrets of $host are on: $(holders_of_secrets "$host")"
+    on "$host" sh -ec 'for key in /root/*-keys/*; do runuser -u pervade -- test ! -r "$key"; test ! -e "/etc/pervade/${key##*/}"; done' ||
+      fail "the node of $host can read the key of the admin, the voter or the treasury"
     ! on "$host" pervade status > /dev/null 2>&1 || fail "$host serves clients without an API key"
     on "$host" journalctl --unit pervade --grep 'gateway started' > /dev/null || fail "$host has no gateway"
   done
-  [ "$(client a member list | grep -c '^account')" -eq $((2 * $#)) ] || fail 'a member lacks its agent or its gateway'
+  [ "$(client a member list | grep -c '^account')" -eq $((4 * $#)) ] || fail 'a member lacks one of its accounts'
 }
 
 run_block() {

@@ -31,11 +31,23 @@ fn every_change_by_the_assembler_is_rejected_or_shown() {
     for value in [&founder["validatorKey"], &founder["agent"], &founder["gateway"], &founder["node"], admin] {
         assert!(shown.to_lowercase().contains(&value.as_str().unwrap().to_lowercase()), "{value}: {shown}");
     }
-    assert!(shown.matches("of b: 50 ether").count() == 3 && !shown.contains("warning"), "{shown}");
+    assert!(shown.matches("of b: 5 ether").count() == 4 && !shown.contains("warning"), "{shown}");
+    // Each role has its own key, and the node has none that can vote, manage the member or spend its reserves.
+    let address = |file: &Path| pervade_node::keys::stored_address(file).ok().flatten();
+    let of_node =
+        Vec::from_iter(fs::read_dir(dir.join("b")).unwrap().filter_map(|file| address(&file.unwrap().path())));
+    for (role, line) in
+        [("admin", "admin        @"), ("voter", "validator      @ of b"), ("treasury", "@ of b: 50 ether")]
+    {
+        let account = address(&dir.join(format!("b-keys/{role}.json"))).unwrap();
+        assert!(shown.contains(&line.replace('@', &account.to_string())) && !of_node.contains(&account), "{role}");
+    }
+    assert!(!shown.contains(&address(&dir.join("b/validator.json")).unwrap().to_string()));
 
     for (field, value, reason) in [
         ("/founders/1/name", json!("c"), "has not signed"),
         ("/founders/1/node", genesis["founders"][0]["node"].clone(), "has not signed"),
+        ("/founders/1/treasury", json!(OTHER), "has not signed"),
         ("/founders/1/agent", json!(OTHER), "has not signed"),
         ("/founders/1/signatures/2", founder["signatures"][0].clone(), "has not signed"),
         ("/config/pervade/members/0/admin", json!(OTHER), "not those that the founders signed"),
@@ -72,6 +84,7 @@ fn founders_and_later_members_get_closed_and_authenticated_settings() {
     fail(dir, "member init c --host c.example.org:30303 --dir c", "neither a host name nor an IP address");
     fail(dir, "member init c --host 0.0.0.0 --dir c", "cannot connect to 0.0.0.0");
     fail(dir, "member init c --host c.example.org --port 0 --dir c", "--port");
+    fail(dir, "member init c --host c.example.org --dir c --keys c/keys", "inside the node's directory");
     succeed(dir, "member init d --host a.example.org --dir d");
     fail(dir, "genesis new --chain-id 7 a.member.json d.member.json", "same host and port");
 

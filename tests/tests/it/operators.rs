@@ -80,7 +80,7 @@ async fn governance_commands_cast_and_explain_votes() {
         "proposal   1: emptyBlockPeriodMs becomes 5 s",
         "power 1 of 4 in favor, 2 more needed, ends in 7 days",
         &format!("not voted  {} (power 1)", accounts[3]),
-        "pervade governance vote 1 --key validator.json --password password.txt",
+        "pervade governance vote 1 --key KEYSTORE --password FILE",
     ] {
         assert!(proposed.contains(part), "{part} is not in\n{proposed}");
     }

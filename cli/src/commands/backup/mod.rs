@@ -103,6 +103,9 @@ pub fn run(args: &BackupArgs) -> Result<(), NodeError> {
         }
     }
     print_field("warning", "it holds keys and private readings without encryption, and later erasures do not reach it");
+    if dir.join(super::founding::OWN_FILE).exists() {
+        print_field("note", "the keys of the admin, the voter and the treasury need a backup of their own");
+    }
     let mut findings = DataDir::new(args.backup.join(DATA_PART)).check_files()?;
     if let Some((spec, storage)) = &chain {
         findings.compare_with_chain(spec, storage);

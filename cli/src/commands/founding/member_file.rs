@@ -1,6 +1,7 @@
 //! The signed public file with which a member founds or joins a network.
+use super::keys::ROLES;
 use crate::commands::governance::node_id;
-use alloy_primitives::{Address, Bytes, FixedBytes, Signature};
+use alloy_primitives::{Address, Bytes, FixedBytes, Signature, U256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::{ChainSpec, MemberConfig, ValidatorConfig, consensus_address, is_member_name, params};
@@ -9,7 +10,7 @@ use pervade_p2p::Multiaddr;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fs, net::IpAddr};
 
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 /// The end of the name of a member file, by which commands tell it from their other kinds of argument.
 pub(crate) const MEMBER_FILE_SUFFIX: &str = ".member.json";
 /// The top-level field of a genesis file that holds the founders' files. Nodes ignore it.
@@ -23,19 +24,24 @@ pub(crate) struct Statement {
     name: String,
     /// The multiaddress of the member's node.
     node: String,
-    /// The compressed consensus key. Its account votes, and is the member's admin.
+    /// The compressed consensus key.
     validator_key: Bytes,
+    admin: Address,
+    /// The validator's account.
+    voter: Address,
+    treasury: Address,
     agent: Address,
     gateway: Address,
-    /// The EIP-191 signatures of [`Self::text`] by the three keys. Each signs, because an account belongs to its member
+    /// The EIP-191 signatures of [`Self::text`] by the six keys. Each signs, because an account belongs to its member
     /// forever.
-    signatures: [Bytes; 3],
+    signatures: [Bytes; 6],
 }
 
 impl Statement {
     fn text(&self) -> String {
-        let Self { format, name, node, validator_key, agent, gateway, signatures: _ } = self;
-        format!("Pervade member file {format}\n{name}\n{node}\n{validator_key}\n{agent}\n{gateway}")
+        let Self { format, name, node, validator_key, admin, voter, treasury, agent, gateway, signatures: _ } = self;
+        let accounts = format!("{admin}\n{voter}\n{treasury}\n{agent}\n{gateway}");
+        format!("Pervade member file {format}\n{name}\n{node}\n{validator_key}\n{accounts}")
     }
 
     fn verify(self) -> Result<MemberFile, String> {
@@ -45,11 +51,15 @@ impl Statement {
         check_name(&self.name).map_err(|reason| format!("name: {reason}"))?;
         check_address(&self.node).map_err(|reason| format!("node: {reason}"))?;
         let key = FixedBytes::<33>::try_from(&self.validator_key[..]).ok();
-        let admin =
+        let consensus =
             key.and_then(|key| consensus_address(&key)).ok_or("validatorKey: is not a compressed public key")?;
-        let (accounts, nodes) = (vec![self.agent, self.gateway], vec![node_id(&self.node)?]);
-        let member = MemberConfig { accounts, nodes, ..MemberConfig::new(self.name.clone(), admin) };
-        for (account, signature) in member.all_accounts().zip(&self.signatures) {
+        let (accounts, nodes) = (vec![self.voter, self.treasury, self.agent, self.gateway], vec![node_id(&self.node)?]);
+        let member = MemberConfig { accounts, nodes, ..MemberConfig::new(self.name.clone(), self.admin) };
+        let signers = Vec::from_iter([consensus].into_iter().chain(member.all_accounts()));
+        if BTreeSet::from_iter(&signers).len() < signers.len() {
+            return Err("two roles have the same key; remove one of the keystores, and repeat `member init`".into());
+        }
+        for (account, signature) in signers.into_iter().zip(&self.signatures) {
             let signer = Signature::from_raw(signature).and_then(|it| it.recover_address_from_msg(self.text()));
             if signer.ok() != Some(account) {
                 return Err(format!(
@@ -58,8 +68,11 @@ impl Statement {
                 ));
             }
         }
-        let validator =
-            ValidatorConfig { account: admin, public_key: self.validator_key.clone(), power: params::POWER_DEFAULT };
+        let validator = ValidatorConfig {
+            account: self.voter,
+            public_key: self.validator_key.clone(),
+            power: params::POWER_DEFAULT,
+        };
         Ok(MemberFile { member, validator, statement: self })
     }
 }
@@ -73,14 +86,17 @@ pub struct MemberFile {
 }
 
 impl MemberFile {
-    /// Signs a file with the keys of the validator, the agent and the gateway.
-    pub(super) fn sign(name: &str, node: String, keys: &[PrivateKeySigner; 3]) -> Result<Self, String> {
-        let [validator, agent, gateway] = keys;
+    /// Signs a file with the consensus key, and the keys of its accounts in their order.
+    pub(super) fn sign(name: &str, node: String, keys: &[PrivateKeySigner; 6]) -> Result<Self, String> {
+        let [validator, admin, voter, treasury, agent, gateway] = keys;
         let mut statement = Statement {
             format: FORMAT,
             name: name.to_owned(),
             node,
             validator_key: compressed_public_key(validator),
+            admin: admin.address(),
+            voter: voter.address(),
+            treasury: treasury.address(),
             agent: agent.address(),
             gateway: gateway.address(),
             signatures: Default::default(),
@@ -132,6 +148,17 @@ impl MemberFile {
         Ok(founders)
     }
 
+    /// Returns the role of one of the member's accounts.
+    pub(crate) fn role(&self, account: Address) -> Option<&'static str> {
+        self.member.all_accounts().zip(ROLES).find(|(known, _)| *known == account).map(|(_, role)| role)
+    }
+
+    /// Returns the first funds of each account: `amount` for the treasury, and a tenth of it for each other one.
+    pub(crate) fn funds(&self, amount: U256) -> Vec<(Address, U256)> {
+        let share = |account| if account == self.statement.treasury { amount } else { amount / U256::from(10) };
+        self.member.all_accounts().map(|account| (account, share(account))).collect()
+    }
+
     /// Returns the multiaddress of the member's node.
     pub(crate) fn address(&self) -> &str {
         &self.statement.node
@@ -165,15 +192,19 @@ mod tests {
 
     #[test]
     fn signs_the_documented_text_and_rejects_an_address_that_injects_settings() {
-        let keys = [1, 2, 3].map(|byte| PrivateKeySigner::from_bytes(&B256::with_last_byte(byte)).unwrap());
+        let keys = [1, 2, 3, 4, 5, 6].map(|byte| PrivateKeySigner::from_bytes(&B256::with_last_byte(byte)).unwrap());
         let node = |host: &str| format!("/dns/{host}/tcp/1/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5");
         let lines = [
-            "Pervade member file 1\nacme",
+            "Pervade member file 2\nacme",
             &node("a"),
             "0x0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798",
             "0x2B5AD5c4795c026514f8317c7a215E218DcCD6cF\n0x6813Eb9362372EEF6200f3b1dbC3f819671cBA69",
+            "0x1efF47bc3a10a45D4B230B5d10E37751FE6AA718\n0xe1AB8145F7E55DC933d51a18c793F901A3A0b276",
+            "0xE57bFE9F44b819898F47BF37E5AF72a0783e1141",
         ];
         assert_eq!(MemberFile::sign("acme", node("a"), &keys).unwrap().statement.text(), lines.join("\n"));
         assert!(MemberFile::sign("acme", node("a\"]\nclosed=false#"), &keys).unwrap_err().starts_with("node: "));
+        let shared = [0, 0, 2, 3, 4, 5].map(|index| keys[index].clone());
+        assert!(MemberFile::sign("acme", node("a"), &shared).unwrap_err().starts_with("two roles"));
     }
 }

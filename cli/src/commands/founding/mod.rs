@@ -4,10 +4,12 @@
 //!  each host: member init ──► NAME.member.json ──► anyone: genesis new ──► genesis.json ──► each host: member join
 //!                                    └── later ──► validators: member admit, member trust, propose-validator
 //! ```
+mod keys;
 mod member_file;
 mod second_node;
 mod settings;
 
+pub use keys::KeyDirs;
 pub use member_file::MemberFile;
 pub(crate) use member_file::{FOUNDERS_FIELD, MEMBER_FILE_SUFFIX};
 pub use second_node::SecondNodeArgs;
@@ -17,25 +19,19 @@ use super::{genesis::GenesisFile, print_field};
 use crate::{
     node_dir::{CLIENT_FILE, NodeDir},
     testnet::{
-        AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE,
-        NODE_KEY_FILE, PASSWORD_FILE, check_host, multiaddress, write_api_key, write_key,
+        AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE, check_host,
+        multiaddress, write_api_key,
     },
 };
-use alloy_signer_local::PrivateKeySigner;
 use clap::Args;
 use member_file::{check_address, check_name};
-use pervade_node::{
-    NodeError,
-    checkpoint::Checkpoint,
-    keys::{read_keystore, read_password},
-};
+use pervade_node::{NodeError, checkpoint::Checkpoint};
 use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
 use std::{fs, net::IpAddr, path::PathBuf};
 
 /// The copy of the member's own file in the node's directory.
 pub(super) const OWN_FILE: &str = "member.json";
-/// The keystores and password files of a member's accounts.
-const VALIDATOR_KEY: [&str; 2] = [KEYSTORE_FILE, PASSWORD_FILE];
+/// The keystores and password files of the node's accounts.
 const AGENT_KEY: [&str; 2] = [AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE];
 const GATEWAY_KEY: [&str; 2] = ["gateway.json", "gateway-password.txt"];
 
@@ -52,9 +48,9 @@ pub struct InitArgs {
     #[arg(long, value_name = "PORT", default_value_t = PORT_DEFAULT)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     pub port: u16,
-    /// The directory for the keys.
+    /// The directories for the keys.
     #[command(flatten)]
-    pub node: NodeDir,
+    pub dirs: KeyDirs,
 }
 
 /// Arguments of `pervade member join`.
@@ -101,8 +97,9 @@ fn peer(text: &str) -> Result<String, String> {
     }
 }
 
-/// Generates the keys that the directory lacks, and writes the member file to the working directory.
-pub(super) fn init(InitArgs { name, host, port, node }: &InitArgs) -> Result<(), NodeError> {
+/// Generates the keys that the directories lack, and writes the member file to the working directory.
+pub(super) fn init(InitArgs { name, host, port, dirs }: &InitArgs) -> Result<(), NodeError> {
+    let node = &dirs.node;
     check_host(host)?;
     if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
         let reason = format!("the other members cannot connect to {host}; specify this host's name or address");
@@ -110,19 +107,15 @@ pub(super) fn init(InitArgs { name, host, port, node }: &InitArgs) -> Result<(),
     }
     require_unconfigured(node)?;
     node.create_dir(&node.dir)?;
-    for [keystore, password] in [VALIDATOR_KEY, AGENT_KEY, GATEWAY_KEY].map(|key| key.map(|name| node.dir.join(name))) {
-        if !keystore.exists() {
-            write_key(&keystore, &password, &PrivateKeySigner::random())?;
-        }
-    }
+    let keys = dirs.create(name)?;
     if !node.dir.join(API_KEYS_FILE).exists() {
         write_api_key(&node.dir)?;
     }
     let peer_id = load_or_create_node_key(&node.dir.join(NODE_KEY_FILE))?.public().to_peer_id();
-    for name in [VALIDATOR_KEY, AGENT_KEY, GATEWAY_KEY, [API_KEYS_FILE, NODE_KEY_FILE]].concat() {
+    for name in [API_KEYS_FILE, NODE_KEY_FILE] {
         node.hand_over(&node.dir.join(name))?;
     }
-    let file = MemberFile::sign(name, multiaddress(host, *port, &peer_id.to_string()), &read_keys(node)?);
+    let file = MemberFile::sign(name, multiaddress(host, *port, &peer_id.to_string()), &keys);
     let file = file.map_err(|reason| NodeError::Setting { setting: "host", reason })?;
     let json = format!("{:#}\n", serde_json::json!(file.statement));
     let public = PathBuf::from(format!("{name}{MEMBER_FILE_SUFFIX}"));
@@ -130,7 +123,9 @@ pub(super) fn init(InitArgs { name, host, port, node }: &InitArgs) -> Result<(),
     pervade_fs::replace(&public, json.as_bytes()).map_err(NodeError::file("write", &public))?;
     print_field("admin", &file.member.admin.to_string());
     print_field("node", file.address());
-    print_field("secret", &format!("the keys in {}", node.dir.display()));
+    print_field("secret", &format!("the node's keys in {}", node.dir.display()));
+    let offline = format!("the keys of the admin, the voter and the treasury in {}", dirs.offline(name).display());
+    print_field("secret", &format!("{offline}. `pervade backup` lacks them, so store them safely, off this host"));
     print_field("next", &format!("send {}, which is public, to the other members", public.display()));
     Ok(())
 }
@@ -184,14 +179,6 @@ pub(super) fn own_file(node: &NodeDir) -> Result<MemberFile, NodeError> {
         setting: "dir",
         reason: format!("{path}: {reason}; run `pervade member init` first"),
     })
-}
-
-/// Opens the keys of the validator, the agent and the gateway.
-pub(super) fn read_keys(node: &NodeDir) -> Result<[PrivateKeySigner; 3], NodeError> {
-    let read = |[keystore, password]: [&str; 2]| -> Result<PrivateKeySigner, NodeError> {
-        Ok(read_keystore(&node.dir.join(keystore), &read_password(Some(&node.dir.join(password)))?)?)
-    };
-    Ok([read(VALIDATOR_KEY)?, read(AGENT_KEY)?, read(GATEWAY_KEY)?])
 }
 
 fn require_unconfigured(node: &NodeDir) -> Result<(), NodeError> {

@@ -15,7 +15,7 @@ pub struct NewArgs {
     #[arg(value_name = "MEMBER_FILE", value_parser = MemberFile::read)]
     #[arg(required_unless_present = "validators", conflicts_with_all = ["validators", "members"])]
     pub founders: Vec<MemberFile>,
-    /// Initial balance in ether of each founder's admin, agent and gateway
+    /// Initial balance in ether of each founder's treasury. Its admin, voter, agent and gateway each get a tenth of it
     #[arg(long, value_name = "ETHER", default_value = "10000", value_parser = ether)]
     pub balance: U256,
     /// Chain ID (EIP-155) of the network
@@ -109,10 +109,10 @@ impl NewArgs {
         network.timestamp = self.timestamp.unwrap_or(now);
         network.members = self.members;
         network.funded = self.funded;
-        for MemberFile { member, validator, .. } in self.founders {
-            network.funded.extend(member.all_accounts().map(|account| (account, self.balance)));
-            network.validators.push(validator);
-            network.members.push(member);
+        for founder in self.founders {
+            network.funded.extend(founder.funds(self.balance));
+            network.validators.push(founder.validator);
+            network.members.push(founder.member);
         }
         network.gas_limit = self.gas_limit;
         network.transaction_gas_limit = self.transaction_gas_limit;

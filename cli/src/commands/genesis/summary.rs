@@ -85,7 +85,11 @@ fn parties(pervade: &PervadeConfig, founders: &[MemberFile]) -> Vec<(&'static st
         let signed = if founder.is_some() { "signed by its keys" } else { "not signed" };
         lines.push(("member", format!("{}, ID {}, {signed}; may {may}", member.name, index + 1)));
         lines.push(("  admin", member.admin.to_string()));
-        lines.extend(member.accounts.iter().map(|account| ("  account", account.to_string())));
+        for account in &member.accounts {
+            let role = founder.and_then(|founder| founder.role(*account));
+            lines
+                .push(("  account", role.map_or_else(|| account.to_string(), |role| format!("{account}, its {role}"))));
+        }
         match founder {
             Some(founder) => lines.push(("  node", founder.address().to_owned())),
             None => lines.extend(member.nodes.iter().map(|node| ("  node", node.to_string()))),

@@ -287,7 +287,7 @@ impl Ballot {
                 return fund.into_iter().chain([last]).collect();
             }
             (ProposalStatus::Open, None) => {
-                format!("the remaining validators run: {}", vote("validator.json", "password.txt"))
+                format!("the remaining validators run, with their accounts: {}", vote("KEYSTORE", "FILE"))
             }
             (ProposalStatus::Waiting, _) => {
                 "no action needed: at most a third of the voting power can change per block, and other changes \
@@ -339,7 +339,7 @@ mod tests {
         for line in [
             "state power 1 of 4 in favor, 2 more needed, ends in 2 hours".to_owned(),
             format!("not voted {} (power 1)", Address::repeat_byte(4)),
-            "next the remaining validators run: pervade governance vote 3 --key validator.json --password password.txt"
+            "next the remaining validators run, with their accounts: pervade governance vote 3 --key KEYSTORE"
                 .to_owned(),
         ] {
             assert!(text.contains(&line), "{line} is not in\n{text}");

@@ -6,8 +6,7 @@ use super::{
 };
 use crate::{
     account::{Account, AccountArgs},
-    commands::founding::{self, InitArgs, JoinArgs, MemberFile, SecondNodeArgs, TrustArgs},
-    node_dir::NodeDir,
+    commands::founding::{self, InitArgs, JoinArgs, KeyDirs, MemberFile, SecondNodeArgs, TrustArgs},
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, Bytes, U64, U256};
@@ -32,7 +31,7 @@ pub enum MemberCommand {
     Init(InitArgs),
     /// Write the settings of this member's node for a genesis file
     Join(JoinArgs),
-    /// After this member's admission, add the accounts of its agent and its gateway to it
+    /// After this member's admission, add the accounts of its voter, treasury, agent and gateway to it
     Activate(ActivateArgs),
     /// Add another validator's node to the trusted peers in this node's settings, or update its address
     Trust(TrustArgs),
@@ -62,9 +61,9 @@ pub enum MemberCommand {
 /// Arguments of `pervade member activate`.
 #[derive(Debug, Args)]
 pub struct ActivateArgs {
-    /// The directory of the keys.
+    /// The directories of the keys.
     #[command(flatten)]
-    pub node: NodeDir,
+    pub dirs: KeyDirs,
     /// A node of the network.
     #[command(flatten)]
     pub remote: RemoteArgs,
@@ -285,11 +284,11 @@ async fn consent(args: ConsentArgs) -> Result<(), NodeError> {
 
 /// Adds the accounts of the member's own file. An admission cannot, because a consent is valid for only one chain.
 async fn activate(args: &ActivateArgs) -> Result<(), NodeError> {
-    let (name, [admin, agent, gateway]) =
-        (founding::own_file(&args.node)?.member.name, founding::read_keys(&args.node)?);
+    let name = founding::own_file(&args.dirs.node)?.member.name;
+    let (admin, others) = args.dirs.read_accounts(&name)?;
     let admin = Account::with_key(Remote::new(&args.remote.rpc), admin).await?;
     let member = IGovernance::memberCall { memberId: member_id(&admin.node, &name).await? };
-    for key in [agent, gateway] {
+    for key in others {
         let account = key.address();
         if admin.view(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?.memberId != member.memberId {
             let call = IGovernance::addAccountCall { account, consent: sign_consent(&admin.node, &name, &key).await? };

@@ -14,7 +14,7 @@ use std::path::Path;
 /// The number of random bytes in a generated password.
 const PASSWORD_BYTES: usize = 16;
 
-/// Generates a key and proposes it. The validator's account does not change and keeps voting with the old keystore.
+/// Generates a key and proposes it. The validator's account does not change.
 pub(super) async fn run(args: &RotateArgs) -> Result<(), NodeError> {
     let voter = voter(&args.proposal.account).await?;
     let account = voter.address();

@@ -1,0 +1,82 @@
+//! A member's keys. The node's directory has only those with which the node signs.
+use crate::{
+    node_dir::{NodeDir, create_private_dir},
+    testnet::{KEYSTORE_FILE, PASSWORD_FILE, write_key},
+};
+use alloy_signer_local::PrivateKeySigner;
+use clap::Args;
+use pervade_node::{
+    NodeError,
+    keys::{read_keystore, read_password},
+};
+use std::path::{Path, PathBuf};
+
+/// The roles of a member's accounts, in the order of its file. People hold the first three, and the node the others.
+pub(super) const ROLES: [&str; 5] = ["admin", "voter", "treasury", "agent", "gateway"];
+const OFFLINE_ROLES: usize = 3;
+
+/// The directories of a member's keys.
+#[derive(Debug, Args)]
+pub struct KeyDirs {
+    /// Directory of the keys that the node must not have: those of the admin, the voter and the treasury [default:
+    /// NAME-keys]
+    #[arg(long, value_name = "DIR")]
+    pub keys: Option<PathBuf>,
+    /// The directory of the other keys.
+    #[command(flatten)]
+    pub node: NodeDir,
+}
+
+impl KeyDirs {
+    pub(super) fn offline(&self, name: &str) -> PathBuf {
+        self.keys.clone().unwrap_or_else(|| format!("{name}-keys").into())
+    }
+
+    /// Returns the keystore and the password file of each role.
+    fn files(&self, name: &str) -> [[PathBuf; 2]; 5] {
+        ROLES.map(|role| {
+            let dir = if ROLES[..OFFLINE_ROLES].contains(&role) { self.offline(name) } else { self.node.dir.clone() };
+            [format!("{role}.json"), format!("{role}-password.txt")].map(|file| dir.join(file))
+        })
+    }
+
+    /// Generates the keys that do not exist. Returns the consensus key, followed by that of each role.
+    pub(super) fn create(&self, name: &str) -> Result<[PrivateKeySigner; 6], NodeError> {
+        let (node, offline) = (&self.node, self.offline(name));
+        let resolve = |path: &Path| path.canonicalize().map_err(NodeError::file("open", path));
+        let place = if offline.exists() { offline.as_path() } else { pervade_fs::parent(&offline) };
+        if resolve(place)?.starts_with(resolve(&node.dir)?) {
+            let reason = format!("{} is inside the node's directory; choose a place outside it", offline.display());
+            return Err(NodeError::Setting { setting: "keys", reason });
+        }
+        if !offline.exists() {
+            create_private_dir(&offline)?;
+        }
+        let open = |files: &[PathBuf; 2]| -> Result<PrivateKeySigner, NodeError> {
+            if files[0].exists() {
+                return read(files);
+            }
+            let key = PrivateKeySigner::random();
+            write_key(&files[0], &files[1], &key).map(|()| key)
+        };
+        let [admin, voter, treasury, agent, gateway] = &self.files(name);
+        let consensus = &[KEYSTORE_FILE, PASSWORD_FILE].map(|file| node.dir.join(file));
+        let keys = [open(consensus)?, open(admin)?, open(voter)?, open(treasury)?, open(agent)?, open(gateway)?];
+        [consensus, agent, gateway].into_iter().flatten().try_for_each(|file| node.hand_over(file))?;
+        Ok(keys)
+    }
+
+    /// Opens the key of the admin, and those of the other accounts.
+    pub(crate) fn read_accounts(&self, name: &str) -> Result<(PrivateKeySigner, Vec<PrivateKeySigner>), NodeError> {
+        let [admin, others @ ..] = self.files(name);
+        if !admin[0].exists() {
+            let reason = format!("{} does not exist; name the directory from `member init`", admin[0].display());
+            return Err(NodeError::Setting { setting: "keys", reason });
+        }
+        Ok((read(&admin)?, others.iter().map(read).collect::<Result<_, _>>()?))
+    }
+}
+
+fn read([keystore, password]: &[PathBuf; 2]) -> Result<PrivateKeySigner, NodeError> {
+    Ok(read_keystore(keystore, &read_password(Some(password))?)?)
+}
