@@ -220,8 +220,3 @@ const _: () = {
     assert!(WINDOW_SECONDS_LEFT_MIN >= crate::limits::ATTEMPT_TIMEOUT.as_secs());
     assert!(WINDOW_SECONDS_MAX >= WINDOW_SECONDS);
 };
-/// TEMPORARY
-pub(crate) fn off(name: char) -> bool {
-    static OFF: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| std::env::var("FO_OFF").unwrap_or_default());
-    cfg!(test) && OFF.contains(name)
-}

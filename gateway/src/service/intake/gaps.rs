@@ -1,11 +1,13 @@
 //! Estimates how long a message can have waited at its source.
 //!
 //! Gateways match each other's messages by time, so the estimate errs on the early side. A message can have waited
-//! since the start of a gap: a period in which the gateway was down, disconnected, paused or out of journal space, or
-//! in which the connection was silent and may have stalled.
+//! since the start of a gap: a period in which the gateway was down, disconnected, paused, overloaded or out of journal
+//! space, or in which the connection was silent and may have stalled.
 
 /// The longest delay that does not count as a gap, in milliseconds.
 pub(super) const DELAY_MS_MAX: u64 = 2_000;
+/// The longest time that an acknowledgment may take without the source holding messages back, in milliseconds.
+const ACKNOWLEDGMENT_MS_MAX: u64 = 1_000;
 /// The longest time for which a connection can stall before its keep-alive fails, in milliseconds.
 pub(super) const STALL_MS_MAX: u64 = 60_000;
 /// The time that a backlog may take to arrive, as a multiple of the length of its gap.
@@ -23,7 +25,7 @@ struct Gap {
 
 /// The gaps of one subscription. All times are in Unix milliseconds.
 #[derive(Debug)]
-pub(super) struct Gaps {
+pub(crate) struct Gaps {
     gap: Option<Gap>,
     /// The arrival time of the last message.
     received_ms: u64,
@@ -39,13 +41,13 @@ pub(super) struct Gaps {
 
 impl Gaps {
     /// Starts with a gap since `complete_until_ms`, which is 0 if the subscription has never had a message.
-    pub(super) fn new(complete_until_ms: u64, now_ms: u64) -> Self {
+    pub(crate) fn new(complete_until_ms: u64, now_ms: u64) -> Self {
         let gap = Some(Gap { start_ms: complete_until_ms, caught_up_ms: None });
         Self { gap, received_ms: 0, running_ms: now_ms, interrupted_ms: now_ms, disconnected_ms: now_ms, session_ms: 0 }
     }
 
     /// Returns the time before which the source has no undelivered message.
-    pub(super) fn complete_until_ms(&self) -> u64 {
+    pub(crate) fn complete_until_ms(&self) -> u64 {
         let live_ms = self.received_ms.max(self.running_ms.saturating_sub(STALL_MS_MAX));
         self.gap.map_or(live_ms.saturating_sub(DELAY_MS_MAX), |gap| gap.start_ms).max(self.session_ms)
     }
@@ -58,9 +60,17 @@ impl Gaps {
     }
 
     /// Records that the gateway cannot take messages at the moment.
-    pub(super) fn on_interruption(&mut self, now_ms: u64) {
+    pub(crate) fn on_interruption(&mut self, now_ms: u64) {
         self.gap = Some(Gap { start_ms: self.complete_until_ms(), caught_up_ms: None });
         (self.interrupted_ms, self.running_ms) = (now_ms, now_ms);
+    }
+
+    /// Records the time for which a message has waited for its acknowledgment. A broker limits the messages in flight,
+    /// so a slow journal builds up a backlog there, although messages keep arriving without a pause.
+    pub(crate) fn on_unacknowledged(&mut self, waited_ms: u64, now_ms: u64) {
+        if waited_ms > ACKNOWLEDGMENT_MS_MAX {
+            self.on_interruption(now_ms);
+        }
     }
 
     /// Records that the subscription has no connection.
@@ -78,7 +88,7 @@ impl Gaps {
 
     /// Records that the subscription is connected and that no message is waiting. It must be called more often than
     /// [`DELAY_MS_MAX`], or the process counts as having been paused.
-    pub(super) fn on_idle(&mut self, now_ms: u64) {
+    pub(crate) fn on_idle(&mut self, now_ms: u64) {
         if now_ms.saturating_sub(self.running_ms) > DELAY_MS_MAX {
             self.on_interruption(now_ms);
         } else if now_ms.saturating_sub(self.received_ms.max(self.interrupted_ms)) >= DELAY_MS_MAX {
@@ -88,7 +98,7 @@ impl Gaps {
     }
 
     /// Records a message and returns the earliest time at which the source can have had it.
-    pub(super) fn on_message(&mut self, arrived_ms: u64, now_ms: u64) -> u64 {
+    pub(crate) fn on_message(&mut self, arrived_ms: u64, now_ms: u64) -> u64 {
         let is_late = now_ms.saturating_sub(self.running_ms.min(arrived_ms)) > DELAY_MS_MAX;
         if !is_late {
             self.gap.take_if(|gap| gap.caught_up_ms.is_some_and(|caught_up_ms| caught_up_ms <= arrived_ms));
@@ -144,6 +154,15 @@ mod tests {
         assert_eq!(stream(&mut gaps, START + 10_500, START + 11_000), START + 1_000 - DELAY_MS_MAX);
         (12..=500).for_each(|seconds| gaps.on_idle(START + seconds * 1_000));
         assert_eq!(gaps.complete_until_ms(), START + 500_000 - STALL_MS_MAX - DELAY_MS_MAX);
+    }
+
+    #[test]
+    fn late_acknowledgment_is_a_gap() {
+        for (waited_ms, since_ms) in [(ACKNOWLEDGMENT_MS_MAX, START + 900), (ACKNOWLEDGMENT_MS_MAX + 1, START)] {
+            let mut gaps = live();
+            gaps.on_unacknowledged(waited_ms, START);
+            assert_eq!(stream(&mut gaps, START, START + 1_000), since_ms - DELAY_MS_MAX);
+        }
     }
 
     #[test]

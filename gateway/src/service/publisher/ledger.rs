@@ -12,10 +12,11 @@
 use super::{
     lanes::{Lane, Lanes},
     limits::{
-        ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, GRACE_MS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_PAUSE,
-        SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS, WAITING_MS_MAX,
+        ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_PAUSE, SOURCES_MAX,
+        TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
     },
     matching::{ChainEntry, Doubts, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
+    reception::Reception,
     store::{Result, Store, decode, next_of_source, read, write},
 };
 use crate::journal::{EntryKind, JournalError, JournaledMessage, Page, Table};
@@ -87,15 +88,6 @@ pub(super) struct SourceState {
     reassigned_at_ms: u64,
 }
 
-/// How current a subscribed source is.
-#[derive(Debug, Clone, Copy, Default)]
-struct Reception {
-    /// The time before which all of its messages have been admitted.
-    complete_until_ms: u64,
-    /// The time at which it last delivered a message or `complete_until_ms` advanced.
-    advanced_at_ms: u64,
-}
-
 /// The durable state of the comparison. [`Ledger::save`] must end each transaction that changes it.
 #[derive(Debug)]
 pub(super) struct Ledger {
@@ -106,11 +98,9 @@ pub(super) struct Ledger {
     pub(super) backlog_at_ms: u64,
     /// The number of journal entries that were found on chain since this was last reset.
     pub(super) settled: usize,
-    /// The sources that have a message waiting for space in the journal.
-    pub(super) waiting: BTreeSet<B256>,
+    pub(super) reception: Reception,
     sources: BTreeMap<B256, SourceState>,
     changed: BTreeSet<B256>,
-    reception: BTreeMap<B256, Reception>,
     started_at_ms: u64,
     saved_block: u64,
     is_changed: bool,
@@ -138,10 +128,9 @@ impl Ledger {
             now_ms,
             backlog_at_ms: now_ms,
             settled: 0,
-            waiting: BTreeSet::new(),
+            reception: Reception::default(),
             sources,
             changed: BTreeSet::new(),
-            reception: BTreeMap::new(),
             started_at_ms: now_ms,
             saved_block: position.block,
             is_changed: stored.is_none(),
@@ -189,7 +178,7 @@ impl Ledger {
     /// Returns the sources that are subscribed or have pending entries.
     pub(super) fn active_sources(&self) -> BTreeSet<B256> {
         let pending = self.sources.iter().filter(|(_, state)| state.pending > 0).map(|(source, _)| source);
-        pending.chain(self.reception.keys()).copied().collect()
+        pending.chain(self.reception.sources()).copied().collect()
     }
 
     fn source_mut(&mut self, source: B256) -> &mut SourceState {
@@ -270,28 +259,6 @@ impl Ledger {
         Doubts { number: self.position.unverifiable_until, arrived_ms, horizon_ms: self.position.horizon_ms }
     }
 
-    /// Sets the subscribed sources, each with the time before which all of its messages have been admitted.
-    pub(super) fn set_progress(&mut self, progress: &BTreeMap<B256, u64>) {
-        self.reception.retain(|source, _| progress.contains_key(source));
-        for (source, complete_until_ms) in progress {
-            let current = Reception { complete_until_ms: *complete_until_ms, advanced_at_ms: self.now_ms };
-            let known = self.reception.entry(*source).or_insert(current);
-            if *complete_until_ms > known.complete_until_ms {
-                *known = current;
-            }
-        }
-    }
-
-    /// Returns whether a chain entry that matches nothing in the journal is likely to arrive soon.
-    pub(super) fn is_awaited(&self, entry: &ChainEntry) -> bool {
-        let unknown = Reception { complete_until_ms: 0, advanced_at_ms: self.started_at_ms };
-        let reception = self.reception.get(&entry.source).unwrap_or(&unknown);
-        let patience_ms = if self.waiting.contains(&entry.source) { WAITING_MS_MAX } else { ABSENT_AFTER_MS };
-        let is_delivering = self.now_ms.saturating_sub(reception.advanced_at_ms) < patience_ms;
-        self.now_ms < entry.time_ms.saturating_add(GRACE_MS)
-            || (is_delivering && reception.complete_until_ms <= entry.time_ms)
-    }
-
     /// Admits a page of the journal's entries up to the number `until`. Returns whether more are left.
     pub(super) fn admit(&mut self, store: &mut dyn Store, until: u64) -> Result<bool> {
         if self.position.admitted >= until {
@@ -306,9 +273,7 @@ impl Ledger {
     }
 
     fn admit_entry(&mut self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
-        if let Some(reception) = self.reception.get_mut(&entry.source) {
-            reception.advanced_at_ms = self.now_ms;
-        }
+        self.reception.on_delivery(entry.source);
         if entry.arrived_at_ms.saturating_sub(entry.earliest_ms) >= BACKLOG_MS {
             self.backlog_at_ms = self.now_ms;
         }
@@ -417,6 +382,7 @@ impl Ledger {
     pub(super) fn remove(&mut self, store: &mut dyn Store, number: u64) -> Result<Option<JournaledMessage>> {
         let Some(entry) = store.remove(number)? else { return Ok(None) };
         Pending::delete(store, &entry)?;
+        self.reception.on_space(entry.source);
         let source = self.source_mut(entry.source);
         source.pending = source.pending.saturating_sub(1);
         if source.pending == 0 {
@@ -447,7 +413,7 @@ impl Ledger {
 
     /// Deletes some of the remembered chain entries that can no longer arrive. Returns whether there were many.
     pub(super) fn clean_up(&mut self, store: &mut dyn Store) -> Result<bool> {
-        self.lanes.clean_up(self.now_ms, |source| self.reception.get(&source).map(|known| known.complete_until_ms));
+        self.lanes.clean_up(self.now_ms, |source| self.reception.complete_until_ms(source));
         let rows = store.rows(REMEMBERED, &[], self.expired_until.as_deref(), PAGE_ROWS)?;
         self.expired_until = rows.get(PAGE_ROWS - 1).map(|row| row.key.clone());
         // A subscription may still be starting, or be restored by its owner.
@@ -455,7 +421,7 @@ impl Ledger {
         let mut expired = 0;
         for row in &rows {
             let remembered = Remembered::decode(row)?;
-            let complete_until_ms = self.reception.get(&remembered.entry.source).map(|known| known.complete_until_ms);
+            let complete_until_ms = self.reception.complete_until_ms(remembered.entry.source);
             let end_ms = remembered.entry.time_ms.saturating_add(TOLERANCE_MS + ABSENT_AFTER_MS);
             if complete_until_ms.or(unsubscribed_ms).is_some_and(|time_ms| time_ms > end_ms) {
                 remembered.delete(store)?;

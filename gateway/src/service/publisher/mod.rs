@@ -32,6 +32,7 @@ mod message;
 mod outbound;
 mod pace;
 mod private;
+mod reception;
 mod routes;
 mod signed;
 mod signer;
@@ -210,14 +211,14 @@ impl Publisher {
     /// Applies the input to the journal and decides what to do next.
     pub(crate) fn step(&mut self, store: &mut dyn Store, input: &Input) -> Result<Output> {
         let (mut output, now_ms) = (Output::default(), input.now_ms);
+        self.ledger.reception.tick(now_ms.saturating_sub(self.ledger.now_ms), &input.waiting);
         if now_ms < std::mem::replace(&mut self.ledger.now_ms, now_ms) {
             self.streams.values_mut().for_each(StreamState::on_clock_set_back);
             self.signed.values_mut().for_each(SignedQueue::on_clock_set_back);
         }
         if let Some(progress) = &input.progress {
-            self.ledger.set_progress(progress);
+            self.ledger.reception.set_progress(progress);
         }
-        self.ledger.waiting.clone_from(&input.waiting);
         if let Some(start) = input.gap {
             self.ledger.skip_to(start);
             self.streams.values_mut().for_each(StreamState::reset);

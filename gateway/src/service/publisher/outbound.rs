@@ -110,15 +110,6 @@ impl Outbound {
         self.confirmations().is_some()
     }
 
-    pub(super) fn is_revision(&self) -> bool {
-        !self.reneges.is_empty()
-    }
-
-    /// Returns whether each entry has a quorum, so that a revision sets none aside.
-    pub(super) fn is_supported(&self) -> bool {
-        (0..self.members.len()).all(|index| self.supporters(index) >= self.needed())
-    }
-
     pub(super) fn has_verdict(&self, gateway: Address) -> bool {
         self.verdicts.contains_key(&gateway)
     }

@@ -130,6 +130,7 @@ impl Proposal {
     /// Returns the verdict, or `None` if a message is missing that is likely to arrive.
     fn judge(&mut self, cx: &Context<'_>, predecessors: &mut Predecessors) -> Result<Option<PeerMessage>> {
         let mut times_ms = vec![0; self.batch.entries.len()];
+        let is_pipelined = !predecessors.marks.is_empty();
         self.consumed.clear();
         for (entry, time_ms) in self.batch.entries.iter().zip(&mut times_ms) {
             let proposed = ChainEntry::new(entry, true);
@@ -139,7 +140,9 @@ impl Proposal {
                     predecessors.add(consumed);
                     self.consumed.push(Consumed { time_ms: entry.time_ms, ..consumed });
                 }
-                Check::Missing if cx.ledger.is_awaited(&proposed) => return Ok(None),
+                Check::Missing if cx.ledger.reception.is_awaited(&proposed, is_pipelined, cx.input.now_ms) => {
+                    return Ok(None);
+                }
                 Check::Missing | Check::Unacceptable => {}
             }
         }

@@ -31,11 +31,7 @@ impl StreamState {
     pub(super) fn extend(&mut self, cx: &mut Context<'_>, head: B256, is_due: bool) -> Result<()> {
         let now_ms = cx.input.now_ms;
         let waiting = self.pipeline.iter().find(|outbound| !outbound.is_submitted);
-        let is_stalled = |first: &Outbound| {
-            (self.quorum.is_contested && !crate::service::limits::off('c'))
-                || first.is_confirmed()
-                || now_ms >= first.created_at_ms + STALLED_AFTER_MS
-        };
+        let is_stalled = |first: &Outbound| first.is_confirmed() || now_ms >= first.created_at_ms + STALLED_AFTER_MS;
         if self.pipeline.len() >= PIPELINE_MAX || waiting.is_some_and(is_stalled) {
             return Ok(());
         }

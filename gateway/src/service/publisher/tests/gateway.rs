@@ -87,24 +87,30 @@ impl Gateway {
         }
     }
 
+    /// Adds a message to the journal, with the window in which it can have been sent.
+    pub(super) fn journal(&mut self, owner: Address, sent: &Sent, window_ms: std::ops::Range<u64>) {
+        let (source, device) = match device(sent.device) {
+            Device::Thing(thing) => (thing, None),
+            Device::Instance { fleet, id, .. } => (fleet, Some(FleetDevice { id, variables: Vec::new() })),
+        };
+        self.store.push(JournaledMessage {
+            owner,
+            source,
+            thing: sent.thing(),
+            device,
+            payload: sent.payload.clone(),
+            arrived_at_ms: window_ms.end,
+            earliest_ms: window_ms.start,
+            is_possible_duplicate: self.redelivered > 0,
+            ..JournaledMessage::default()
+        });
+    }
+
     fn receive(&mut self, owner: Address, now_ms: u64) {
-        for sent in self.queue.drain(..self.queue.len().min(RATE).min(self.space)) {
+        for sent in Vec::from_iter(self.queue.drain(..self.queue.len().min(RATE).min(self.space))) {
             self.space -= 1;
-            let (source, device) = match device(sent.device) {
-                Device::Thing(thing) => (thing, None),
-                Device::Instance { fleet, id, .. } => (fleet, Some(FleetDevice { id, variables: Vec::new() })),
-            };
-            self.store.push(JournaledMessage {
-                owner,
-                source,
-                thing: sent.thing(),
-                device,
-                payload: sent.payload.clone(),
-                arrived_at_ms: self.arrivals_ms.pop_front().unwrap_or(now_ms),
-                earliest_ms: self.drained_at_ms.saturating_sub(1_000),
-                is_possible_duplicate: self.redelivered > 0,
-                ..JournaledMessage::default()
-            });
+            let arrived_ms = self.arrivals_ms.pop_front().unwrap_or(now_ms);
+            self.journal(owner, &sent, self.drained_at_ms.saturating_sub(1_000)..arrived_ms);
             self.redelivered = self.redelivered.saturating_sub(1);
             self.journaled.push_back(sent);
         }
@@ -181,6 +187,7 @@ impl Gateway {
             delay_ms: self.delay_ms,
             urgent: sources.first().copied().filter(|_| self.has_urgent_source).into_iter().collect(),
             progress,
+            waiting: if self.space == 0 { sources.clone() } else { BTreeSet::new() },
             vetted_until: self.store.last_number,
             ..Input::default()
         };

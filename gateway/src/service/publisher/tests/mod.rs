@@ -7,6 +7,7 @@ mod gateway;
 mod hostile;
 mod scenarios;
 mod signed;
+mod starved;
 mod steps;
 mod store;
 mod world;
