@@ -35,6 +35,9 @@ pub struct GatewayStatus {
     pub journal: JournalStatus,
     /// The streams in which the gateway publishes unsigned messages, followed by its private streams.
     pub streams: Vec<StreamStatus>,
+    /// The things and fleets that have several gateways or are being handed over.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub shared: BTreeMap<B256, SharedSource>,
     /// The number of lookups of changed things, and of first connections of their subscriptions, that are in progress.
     pub lookups: usize,
     /// The base URL at which the gateway receives webhooks, or an empty string.
@@ -75,6 +78,30 @@ pub struct GatewayContact {
     pub last_contact_ms: u64,
     /// The last status that the gateway has reported.
     pub status: GatewayStatus,
+}
+
+/// A gateway's progress with a thing or fleet, which shows when the owner can change its gateways without a loss.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SharedSource {
+    /// The [`Self::assignment_of`] the gateways and the handover that this gateway has applied.
+    pub assignment: U64,
+    /// The time before which all messages have reached the journal, in Unix milliseconds.
+    pub received_until_ms: u64,
+    /// The arrival time of the last message that no other gateway receives, such as a webhook's, or 0.
+    pub exclusive_at_ms: u64,
+}
+
+impl SharedSource {
+    /// Returns a short hash of a thing's gateways, and of the lists in the handover of a private stream.
+    pub fn assignment_of(gateways: &[Address], handover: &[Vec<Address>]) -> U64 {
+        let mut hasher = alloy_primitives::Keccak256::new();
+        for list in handover.iter().map(Vec::as_slice).chain([gateways]) {
+            hasher.update((list.len() as u64).to_be_bytes());
+            list.iter().for_each(|gateway| hasher.update(gateway));
+        }
+        U64::from(hasher.finalize().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes)))
+    }
 }
 
 /// A subscription to a property or event.

@@ -42,7 +42,7 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), NodeError> {
         if found.private && gateways.len() < found.gateways.len() {
             let reason = format!(
                 "{new} already serves the private stream {thing}, and merging two gateways would lose messages in \
-                 transit; use a new account"
+                 transit; use a new account, or hand the devices over with `pervade fleet add`"
             );
             return Err(NodeError::Setting { setting: "NEW", reason });
         }

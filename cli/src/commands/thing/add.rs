@@ -303,13 +303,11 @@ async fn gateways(account: &Account, args: &AddArgs) -> Result<Vec<Address>, Nod
 /// Sets the thing's options, trust level, gateways, allowance and grants, and waits for the embedded gateway to subscribe.
 pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
     let gateways = gateways(account, args).await?;
-    if !args.private.private && !args.private.devices_paused {
-        super::handover::check(account, thing, &gateways).await?;
-    }
     if let Some(value) = args.allowance {
         allowance::grant_each(account, &gateways, value).await?;
     }
     options::set(account, thing, &args.options).await?;
+    Box::pin(super::handover::run(account, thing, args)).await?;
     // A private stream is registered together with its gateways.
     if !args.private.private {
         assign_gateways(account, thing, args.min_trust, &gateways).await?;

@@ -1,27 +1,234 @@
-//! Keeps a change of a public thing's gateways from losing readings.
-use crate::{account::Account, commands::names};
+//! Changes the gateways of a thing or fleet while its devices keep sending.
+//!
+//! | step    | gateways on chain | lists of a private stream | until                                                  |
+//! |---------|-------------------|---------------------------|--------------------------------------------------------|
+//! | overlap | old and new       | old, new                  | all have subscribed, and received what was sent before |
+//! | drain   | old and new       | new                       | those that leave have published their backlog          |
+//! | finish  | new               | new, and then none        |                                                        |
+//!
+//! No step loses a message, however long it lasts, so the command can be interrupted and repeated. Private gateways
+//! cannot compare their messages. During the overlap, both gateways of a device that moves commit and mark its messages.
+use super::{AddArgs, print_field, private};
+use crate::{
+    account::Account,
+    commands::{
+        names,
+        private::{now, stream_on_chain},
+    },
+};
 use alloy_primitives::{Address, B256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, batch::Stream};
 use pervade_node::NodeError;
+use pervade_rpc_types::{GatewayContact, GatewayStatus, RegisteredThing, SharedSource, TrustLevel};
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
 
-/// Rejects gateways that replace all current ones of a thing or fleet that has readings. The old ones could no longer
-/// publish their backlog, and the new ones would miss what is sent until they subscribe.
-pub(super) async fn check(account: &Account, thing: B256, gateways: &[Address]) -> Result<(), NodeError> {
-    let current = names::get(&account.node, thing).await?.map(|known| known.gateways).unwrap_or_default();
-    if current.is_empty() || current.iter().any(|gateway| gateways.contains(gateway)) {
+/// The longest wait for one step. A quiet subscription needs a minute to rule out a stalled connection.
+const STEP_TIME_MAX: Duration = Duration::from_secs(600);
+const POLL: Duration = Duration::from_millis(500);
+/// The amount by which the clocks of the gateways may be ahead of this host's, in seconds.
+const SKEW_SECONDS: u64 = 3;
+const FORCE: &str = "If no message is in transit, or a gateway is lost for good, pass --no-handover";
+
+/// Moves a thing that has readings to other gateways. The caller assigns those of a public thing afterward.
+pub(super) async fn run(account: &Account, thing: B256, args: &AddArgs) -> Result<(), NodeError> {
+    let new = args.gateways.as_slice();
+    let Some(known) = names::get(&account.node, thing).await?.filter(|_| !new.is_empty()) else { return Ok(()) };
+    let lists = if known.private { private::definition(account, &args.id).await?.handover() } else { Vec::new() };
+    let (old, leaving) = (known.gateways.clone(), without(&known.gateways, new));
+    let all = [old.clone(), without(new, &old)].concat();
+    if lists.is_empty() && leaving.is_empty() && all == old {
         return Ok(());
     }
-    for name in ["source", "fleet"] {
-        let page: Value = account.node.call("pervade_getObservations", json!([{name: thing, "limit": "0x1"}])).await?;
-        if !page["observations"][0].is_null() {
-            let reason = format!(
-                "replacing all gateways at once would lose the messages in transit. Add --gateway {} as well, and \
-                 remove it once `pervade gateway list` shows that the new ones have subscribed and it has no backlog. \
-                 If nothing is in transit, pass --devices-paused",
-                current[0]
-            );
-            return Err(NodeError::Setting { setting: "gateway", reason });
+    let mut handover = Handover { account, id: &args.id, thing, known, lists };
+    if args.private.no_handover || !handover.is_served().await? {
+        if handover.known.private {
+            handover.apply(new, Vec::new()).await?;
         }
+        return Ok(());
+    }
+    if handover.known.trust_level == TrustLevel::Quorum {
+        // With all gateways at once, the threshold would rise beyond those that have the messages in transit.
+        check_quorum(&old, new)?;
+        if !leaving.is_empty() {
+            // One of them may have just joined. Those of other members report only to their own nodes.
+            let (mut staying, contacts) = (without(&old, &leaving), handover.contacts().await?);
+            staying.retain(|gateway| contacts.iter().any(|contact| contact.status.account == *gateway));
+            handover.await_reception(&staying, &[]).await?;
+            handover.await_backlog(&staying).await?;
+        }
+        return Ok(());
+    }
+    // A new quorum could not confirm what only the old gateways have received.
+    let draining = if args.min_trust == Some(super::add::TrustLevel::Quorum) { old.clone() } else { leaving.clone() };
+    if !handover.known.private && draining.is_empty() {
+        return Ok(());
+    }
+    handover.statuses(&all).await?;
+    let mut lists = if handover.lists.is_empty() { vec![old] } else { handover.lists.clone() };
+    lists.retain(|list| list != new);
+    handover.apply(&all, [lists, vec![new.to_vec()]].concat()).await?;
+    if handover.known.private {
+        print_field("warning", "until the handover ends, devices that move get second readings, marked as duplicates");
+    }
+    handover.await_reception(&all, &leaving).await?;
+    handover.apply(&all, vec![new.to_vec()]).await?;
+    handover.await_backlog(&draining).await?;
+    if handover.known.private {
+        // A gateway reads the chain before the definition, and must not combine the long list with no handover.
+        handover.apply(new, vec![new.to_vec()]).await?;
+        handover.wait(new, "apply the new list", |_, _| true).await?;
+        handover.apply(new, Vec::new()).await?;
     }
     Ok(())
+}
+
+fn without(all: &[Address], some: &[Address]) -> Vec<Address> {
+    all.iter().filter(|gateway| !some.contains(gateway)).copied().collect()
+}
+
+/// Requires that the gateways that stay can confirm the messages that the new ones have not received.
+fn check_quorum(old: &[Address], new: &[Address]) -> Result<(), NodeError> {
+    let needed = Stream { owner: Address::ZERO, gateways: new.to_vec(), is_quorum: true }.threshold();
+    match new.len() - without(new, old).len() {
+        staying if staying >= needed => Ok(()),
+        staying => Err(refusal(format!(
+            "the new quorum needs {needed} gateways, but only {staying} of them have the messages in transit. Change \
+             fewer at a time, or lower --min-trust first"
+        ))),
+    }
+}
+
+fn refusal(reason: String) -> NodeError {
+    NodeError::Setting { setting: "gateway", reason: format!("{reason}. {FORCE}") }
+}
+
+/// A thing, with its gateways and lists as they are on chain.
+struct Handover<'a> {
+    account: &'a Account,
+    id: &'a str,
+    thing: B256,
+    known: RegisteredThing,
+    lists: Vec<Vec<Address>>,
+}
+
+impl Handover<'_> {
+    /// Returns whether a gateway has published for the thing.
+    async fn is_served(&self) -> Result<bool, NodeError> {
+        let node = &self.account.node;
+        if self.known.private {
+            return Ok(stream_on_chain(node, self.thing).await?.is_some_and(|stream| stream.lastCommitTime > 0));
+        }
+        let description = pervade_gateway::Thing::parse(self.known.description.as_bytes());
+        if self.known.gateways.is_empty() || description.is_ok_and(|thing| thing.subscribable().is_empty()) {
+            return Ok(false);
+        }
+        for name in ["source", "fleet"] {
+            let page: Value = node.call("pervade_getObservations", json!([{name: self.thing, "limit": "0x1"}])).await?;
+            if !page["observations"][0].is_null() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Sets the lists of a private stream, and then the gateways.
+    async fn apply(&mut self, gateways: &[Address], lists: Vec<Vec<Address>>) -> Result<(), NodeError> {
+        if self.known.private && self.lists != lists {
+            private::set_handover(self.account, self.id, &lists).await?;
+            self.lists = lists;
+        }
+        if self.known.gateways != gateways {
+            let call = IThings::assignGatewaysCall { thing: self.thing, gateways: gateways.to_vec() };
+            self.account.send(THINGS_ADDRESS, &call).await?;
+            self.known.gateways = call.gateways;
+        }
+        Ok(())
+    }
+
+    /// Waits until the gateways have every message that was sent before the last of them had subscribed.
+    async fn await_reception(&self, gateways: &[Address], leaving: &[Address]) -> Result<(), NodeError> {
+        self.wait(gateways, "subscribe", |_, _| true).await?;
+        let since_ms = (now() + 1 + SKEW_SECONDS) * 1_000;
+        self.wait(gateways, "receive earlier messages", |_, source| source.received_until_ms >= since_ms).await?;
+        for status in self.statuses(leaving).await? {
+            if status.shared.get(&self.thing).is_some_and(|source| source.exclusive_at_ms >= since_ms) {
+                return Err(refusal(format!(
+                    "{} still receives messages that no other gateway gets. Send them to a new gateway, and repeat \
+                     this command",
+                    status.account
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the gateways have published the messages that they have received so far.
+    async fn await_backlog(&self, gateways: &[Address]) -> Result<(), NodeError> {
+        let since_ms = (now() + 1 + SKEW_SECONDS) * 1_000;
+        let is_published = |status: &GatewayStatus, source: &SharedSource| {
+            source.received_until_ms >= since_ms
+                && match self.known.private {
+                    true => status.streams.iter().any(|stream| stream.id == self.thing && stream.messages == 0),
+                    false => status.journal.oldest_ms.is_none_or(|oldest_ms| oldest_ms >= since_ms),
+                }
+        };
+        self.wait(gateways, "publish its backlog", is_published).await
+    }
+
+    /// Waits until each gateway has applied the current step, is connected to the sources, and `is_done`.
+    async fn wait(
+        &self,
+        gateways: &[Address],
+        action: &str,
+        is_done: impl Fn(&GatewayStatus, &SharedSource) -> bool,
+    ) -> Result<(), NodeError> {
+        let (assignment, started) = (SharedSource::assignment_of(&self.known.gateways, &self.lists), Instant::now());
+        let is_ready = |status: &GatewayStatus| {
+            let mut subscriptions = status.sources.iter().filter(|source| source.thing == self.thing);
+            subscriptions.all(|source| source.state == pervade_rpc_types::SourceState::Connected)
+                && status.shared.get(&self.thing).is_some_and(|it| it.assignment == assignment && is_done(status, it))
+        };
+        for gateway in gateways {
+            print_field("handover", &format!("waiting for {gateway} to {action}"));
+            while !self.statuses(&[*gateway]).await?.iter().all(is_ready) {
+                if started.elapsed() > STEP_TIME_MAX {
+                    return Err(refusal(format!(
+                        "{gateway} did not {action}, so the handover is unfinished. Check `pervade gateway list`, and \
+                         repeat this command"
+                    )));
+                }
+                tokio::time::sleep(POLL).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn contacts(&self) -> Result<Vec<GatewayContact>, NodeError> {
+        self.account.node.call("pervade_getGateways", json!([])).await
+    }
+
+    async fn statuses(&self, gateways: &[Address]) -> Result<Vec<GatewayStatus>, NodeError> {
+        let contacts = self.contacts().await?;
+        let status = |gateway: &Address| {
+            let found = contacts.iter().find(|contact| contact.status.account == *gateway);
+            let unknown = || format!("{gateway} does not report to this node. Start it with this node first in --rpc");
+            found.map(|contact| contact.status.clone()).ok_or_else(|| refusal(unknown()))
+        };
+        gateways.iter().map(status).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quorum_changes_only_so_that_the_gateways_that_stay_can_confirm() {
+        let all = [1, 2, 3, 4, 5, 6].map(Address::repeat_byte);
+        for (new, is_safe) in [(0..5, true), (0..6, false), (1..5, true), (2..6, false), (0..3, true)] {
+            assert_eq!(check_quorum(&all[..4], &all[new.clone()]).is_ok(), is_safe, "{new:?}");
+        }
+    }
 }

@@ -6,7 +6,7 @@
 //! ```
 mod decoding;
 mod formats;
-mod gaps;
+pub(super) mod gaps;
 mod latest;
 mod redelivery;
 mod registers;
@@ -22,7 +22,7 @@ use super::{
     envelope,
     limits::{FUTURE_MAX, JOURNAL_RETRY},
     message_cache::{CachedMessage, MessageCache},
-    private::{PrivateFeed, unwrap_envelope},
+    private::{Duty, PrivateFeed, unwrap_envelope},
     status::{StatusBoard, count_messages},
     subscriptions::Feed,
 };
@@ -42,7 +42,10 @@ use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_private_streams::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
 use repeats::Repeats;
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
 pub(crate) const ONLINE_PAYLOAD: &[u8] = b"pervade:online";
@@ -91,8 +94,9 @@ pub(super) struct Intake {
     has_stale_backlog: bool,
     /// The warning that is due if the broker turns out to have a backlog.
     backlog_warning: Option<&'static str>,
-    /// A token of which each message holds a clone until it is durable.
-    unsynced: Arc<()>,
+    /// A token of which each message holds a clone until it is durable. The value is the longest time that this has
+    /// taken since it was last read, in milliseconds.
+    unsynced: Arc<AtomicU64>,
     /// The number of messages so far, which decides those that are sampled.
     messages: u64,
 }
@@ -155,11 +159,24 @@ impl Intake {
 
     /// Records that the subscription is connected and has no message.
     pub(super) async fn on_idle(&mut self) {
-        self.gaps.on_idle(self.to.journal.now_ms());
+        let now_ms = self.to.journal.now_ms();
+        if Arc::strong_count(&self.unsynced) > 1 {
+            // The broker may only be silent because it waits for these acknowledgments.
+            return self.gaps.on_interruption(now_ms);
+        }
+        self.gaps.on_unacknowledged(self.unsynced.swap(0, Ordering::Relaxed), now_ms);
+        self.gaps.on_idle(now_ms);
+        self.feed.complete_until_ms.store(self.gaps.complete_until_ms(), Ordering::Relaxed);
+        self.end_stale_backlog().await;
+    }
+
+    /// Acknowledges a private message that another gateway commits. It still shows how far the source has delivered.
+    fn leave_to_other_gateway(&mut self, message: InboundMessage, arrived_ms: u64, now_ms: u64) {
+        self.gaps.on_message(arrived_ms, now_ms);
         if Arc::strong_count(&self.unsynced) == 1 {
             self.feed.complete_until_ms.store(self.gaps.complete_until_ms(), Ordering::Relaxed);
-            self.end_stale_backlog().await;
         }
+        message.ack_handle.accept();
     }
 
     /// Stops marking messages once the backlog of an abandoned session has arrived.
@@ -181,7 +198,11 @@ impl Intake {
         let now_ms = self.to.journal.now_ms();
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
-        let packed = message.body.clone();
+        self.gaps.on_unacknowledged(self.unsynced.swap(0, Ordering::Relaxed), now_ms);
+        if self.is_exclusive(&message) {
+            self.feed.exclusive_at_ms.store(now_ms, Ordering::Relaxed);
+        }
+        let (packed, received_at) = (message.body.clone(), message.received_at);
         if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
             let (reason, is_too_large) =
                 (rejected("rejected", self.feed.conceal(code, reason)), code == FailureCode::TooLarge);
@@ -197,7 +218,7 @@ impl Intake {
         };
         let converted = match converted {
             Ok(Some(converted)) => converted,
-            Ok(None) => return message.ack_handle.accept(),
+            Ok(None) => return self.leave_to_other_gateway(message, arrived_ms, now_ms),
             Err(reason) => {
                 let is_too_large =
                     is_refused || (parts.is_empty() && message.body.len() > Rules::LATEST.limits.payload_bytes_max);
@@ -272,13 +293,14 @@ impl Intake {
         let acknowledge = self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms);
         let (feed, unsynced) = (self.feed.clone(), self.unsynced.clone());
         let on_synced = Box::new(move || {
+            unsynced.fetch_max(received_at.elapsed().as_millis() as u64, Ordering::Relaxed);
             acknowledge();
             feed.complete_until_ms.store(update.state.complete_until_ms, Ordering::Relaxed);
             drop(unsynced);
         });
         let entry = (verdict != DeliveryStatus::Duplicate).then_some(JournaledMessage {
             earliest_ms: if is_retained { 0 } else { earliest_ms },
-            is_possible_duplicate: verdict == DeliveryStatus::Uncertain,
+            is_possible_duplicate: converted.is_possible_duplicate || verdict == DeliveryStatus::Uncertain,
             ..converted
         });
         let (append, tenant) = (Append { parts, entry, feed: Some(update), on_synced }, self.feed.tenant);
@@ -339,9 +361,8 @@ impl Intake {
         let feed = &self.feed;
         let id = if feed.is_fleet { fleet::instance_id(&feed.id, &message.variables) } else { Ok(feed.id.clone()) };
         let device_id = id.map_err(|_| rejected("rejected", NO_DEVICE.to_owned()))?;
-        // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
-        let is_offset = matches!(message.identity.id, MessageId::Offset(_));
-        if (is_offset || !message.identity.connection.is_exclusive) && !private.is_responsible(&device_id) {
+        let duty = if self.is_exclusive(message) { Duty::Sole } else { private.duty(&device_id) };
+        if duty == Duty::None {
             count_messages("other-gateway", 1);
             return Ok(None);
         }
@@ -349,7 +370,15 @@ impl Intake {
         let message = Message { time_ms, mapping, payload: Bytes::copy_from_slice(payload), ..Message::default() };
         let message = unwrap_envelope(message).map_err(|reason| rejected("rejected", reason))?;
         message.claimed_id().map(|signed| self.check_signed_time(signed.time_ms, time_ms)).transpose()?;
-        Ok(Some(JournaledMessage::private(feed.tenant, feed.source, device_id, message)))
+        let entry = JournaledMessage::private(feed.tenant, feed.source, device_id, message);
+        Ok(Some(JournaledMessage { is_possible_duplicate: duty == Duty::Shared, ..entry }))
+    }
+
+    /// Returns whether no other gateway receives a message.
+    fn is_exclusive(&self, message: &InboundMessage) -> bool {
+        // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
+        (message.identity.connection.is_exclusive && !matches!(message.identity.id, MessageId::Offset(_)))
+            || self.feed.private.as_ref().is_some_and(|private| private.has_own_source())
     }
 
     fn check_signed_time(&self, signed_ms: u64, arrived_ms: u64) -> Result<(), String> {

@@ -60,6 +60,7 @@ fn outline(status: &GatewayStatus) -> impl PartialEq {
         .iter()
         .filter_map(|stream| stream.held_back)
         .filter(|reason| *reason != pervade_rpc_types::HoldReason::Capacity);
-    let stages = (intake.collect::<Vec<_>>(), held.min());
+    let assignments = Vec::from_iter(status.shared.values().map(|source| source.assignment));
+    let stages = (intake.collect::<Vec<_>>(), held.min(), assignments);
     (&status.sources, status.subscriptions, status.problem.is_empty(), &status.journal.problem, lists, stages)
 }

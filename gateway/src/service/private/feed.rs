@@ -1,14 +1,33 @@
 //! The parts of a subscription that differ for a private stream.
 use crate::{config::Split, identity::fingerprint, service::envelope};
 use alloy_primitives::{Address, B256, Bytes, keccak256};
+use parking_lot::RwLock;
 use pervade_private_streams::{Message, PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
 
-/// The settings that all subscriptions of a private stream share.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct PrivateFeed {
-    own: Address,
-    /// The gateways among which the devices are divided.
+/// A gateway's part in committing the messages of a device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Duty {
+    None,
+    /// The device is being handed over, so another gateway may commit the same messages.
+    Shared,
+    Sole,
+}
+
+/// The gateways among which the devices are divided.
+#[derive(Debug, Clone)]
+struct Division {
     gateways: Vec<Address>,
+    /// The lists that apply instead during a handover.
+    handover: Vec<Vec<Address>>,
+}
+
+/// The settings that all subscriptions of a private stream share.
+#[derive(Debug)]
+pub(crate) struct PrivateFeed {
+    /// The current and the former accounts of this gateway.
+    own: Vec<Address>,
+    split: Split,
+    division: RwLock<Division>,
     /// A secret for the names of sessions. The journal stores hashes of them together with brokers and topics.
     pub(crate) salt: B256,
     pub(crate) is_fleet: bool,
@@ -20,16 +39,55 @@ impl PrivateFeed {
     }
 
     pub(crate) fn with_salt(own: Address, gateways: &[Address], split: Split, salt: B256, is_fleet: bool) -> Self {
-        Self { own, gateways: if split == Split::Hash { gateways.to_vec() } else { vec![own] }, salt, is_fleet }
+        let division = RwLock::new(Division { gateways: gateways.to_vec(), handover: Vec::new() });
+        Self { own: vec![own], split, division, salt, is_fleet }
     }
 
-    /// Returns whether this gateway commits the messages of a device. It does if the hash of its position in the list
+    /// Adds the lists of a handover, which may name any of the `accounts` that this gateway has had.
+    pub(crate) fn with_handover(mut self, handover: Vec<Vec<Address>>, accounts: Vec<Address>) -> Self {
+        self.own.extend(accounts);
+        self.division.get_mut().handover = handover;
+        self
+    }
+
+    pub(crate) fn handover(&self) -> Vec<Vec<Address>> {
+        self.division.read().handover.clone()
+    }
+
+    /// Takes over the gateways of a later lookup. The subscriptions stay connected, and so miss nothing.
+    pub(crate) fn follow(&self, later: &Self) {
+        let division = later.division.read().clone();
+        *self.division.write() = division;
+    }
+
+    /// Returns whether this gateway receives other messages than the stream's other gateways.
+    pub(crate) fn has_own_source(&self) -> bool {
+        self.split == Split::None
+    }
+
+    /// Returns whether this gateway commits the messages of a device. It does if the hash of its position in a list
     /// with the device's ID is the highest. Replacing a gateway's account therefore moves no device, and adding or
     /// removing the last gateway moves none between the others.
-    pub(crate) fn is_responsible(&self, device_id: &str) -> bool {
+    pub(crate) fn duty(&self, device_id: &str) -> Duty {
         let score = |position: u32| fingerprint([position.to_be_bytes().as_slice(), device_id.as_bytes()]);
-        let chosen = || self.gateways.iter().zip(0..).max_by_key(|(_, position)| score(*position));
-        self.gateways.len() == 1 || chosen().is_some_and(|(gateway, _)| *gateway == self.own)
+        let chosen = |list: &[Address]| match list {
+            [only] => Some(*only),
+            _ => list.iter().zip(0..).max_by_key(|(_, position)| score(*position)).map(|(gateway, _)| *gateway),
+        };
+        let Division { gateways, handover } = &*self.division.read();
+        let lists = if handover.is_empty() { std::slice::from_ref(gateways) } else { handover.as_slice() };
+        match lists.iter().filter_map(|list| chosen(list)).filter(|gateway| self.own.contains(gateway)).count() {
+            0 => Duty::None,
+            count if count < lists.len() => Duty::Shared,
+            _ => Duty::Sole,
+        }
+    }
+}
+
+impl PartialEq for PrivateFeed {
+    /// Compares the settings that cannot change while a subscription runs.
+    fn eq(&self, other: &Self) -> bool {
+        (self.split, self.salt, self.is_fleet) == (other.split, other.salt, other.is_fleet)
     }
 }
 

@@ -8,7 +8,7 @@
 mod feed;
 mod task;
 
-pub(crate) use feed::{PrivateFeed, unwrap_envelope};
+pub(crate) use feed::{Duty, PrivateFeed, unwrap_envelope};
 
 use super::{
     chain::Chain,

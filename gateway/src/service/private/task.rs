@@ -21,8 +21,7 @@ use std::sync::Arc;
 use tokio::time::sleep;
 
 const UNREPLACED: &str = "the stream names this gateway's old key; its owner must run `pervade gateway replace`";
-const MOVED: &str =
-    "devices have changed gateways; unless they were paused, messages in transit may be lost or repeated";
+const MOVED: &str = "devices have changed gateways without a handover, so messages in transit may be lost or repeated";
 const UNASSIGNED: &str = "the stream was retired or assigned to other gateways before its messages were committed";
 
 pub(super) struct StreamTask {
@@ -93,17 +92,19 @@ impl StreamTask {
             status.owner = registered.owner;
             std::mem::replace(&mut status.gateways, registered.gateways.clone())
         };
-        // A contract or a script can change the list without the check of `pervade fleet add`.
+        let principal = principal.map_err(|failure| Hold::node(failure.reason))?;
+        let definition = self.definition().await?;
+        let handover = definition.handover();
+        // A contract or a script can change the list without the handover of `pervade fleet add`.
         let share = |gateways: &[Address]| (gateways.len(), gateways.iter().position(|it| *it == context.own));
-        if !before.is_empty() && share(&before) != share(&registered.gateways) {
+        if handover.is_empty() && !before.is_empty() && share(&before) != share(&registered.gateways) {
             count_messages("loss-warning", 1);
             context.status.reject(stream, MOVED);
         }
-        let principal = principal.map_err(|failure| Hold::node(failure.reason))?;
-        let definition = self.definition().await?;
         let (Definition { id, is_fleet, secret, .. }, description) =
             (definition.clone(), definition.gateway_description());
-        let feed = PrivateFeed::new(context.own, &registered.gateways, context.settings.split, secret, is_fleet);
+        let feed = PrivateFeed::new(context.own, &registered.gateways, context.settings.split, secret, is_fleet)
+            .with_handover(handover, context.journal.accounts());
         context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(Hold::node)?;
         let registered = RegisteredThing { id, description, trust_level: TrustLevel::Gateway, ..registered };
         self.deliver(Lookup::Defined(OwnedThing { registered, principal: Ok(principal) }, Arc::new(feed))).await;

@@ -378,13 +378,15 @@ impl Session {
     }
 
     fn update_status(&self, state: &ServiceState) {
+        // The backlog is counted afterward, so that it includes all that has been received.
+        let shared = state.subscriptions.shared();
         self.status.set_tenants(state.tenant_statuses());
         self.status.set_journal(&state.journal);
         // A lookup delivers its result before it stops being counted.
         let lookups = state.private.lookups().saturating_add(state.subscriptions.lookups());
         let private = state.private.statuses(&state.journal);
         self.status.update(|status| {
-            status.lookups = lookups;
+            (status.lookups, status.shared) = (lookups, shared);
             status.streams = self.streams.statuses.iter().cloned().chain(private).collect();
             status.head = self.processed_block;
             status.open_requests =

@@ -193,20 +193,20 @@ async fn compare_backlogs(gateway_count: u32, is_signed: bool) -> eyre::Result<(
     Ok(())
 }
 
-/// Checks that the second gateway of the private fleet can only be removed during a pause.
+/// Checks the changes of gateways for which no handover is possible. The delivery test has those with one.
 async fn remove_private_gateway(testbed: &CliTestbed, model: &str, remaining: &GatewayProcess) -> eyre::Result<()> {
     let [one, other] = [0, 1].map(|index| gateway_key(index).address());
     let fleet = "fleet add urn:private:{{N}} --mqtt BROKER/private/{{N}} --private --no-check";
     let remove = format!("{fleet} {model} --gateway {one}");
     let add = format!("{remove} --gateway {other} --gateway {}", gateway_key(2).address());
-    for command in [&remove, &add, &format!("gateway replace {other} {one}")] {
+    for command in [&add, &format!("gateway replace {other} {one}")] {
         assert!(testbed.run(command).unwrap_err().to_string().contains("in transit"), "{command}");
     }
     let public = format!("fleet add urn:public:{{{{N}}}} --mqtt BROKER/public/{{{{N}}}} --no-check {model}");
     let replace = format!("{public} --gateway {}", gateway_key(2).address());
     assert!(testbed.run(&replace).unwrap_err().to_string().contains("in transit"));
-    testbed.run(&format!("{replace} --gateway {one}"))?;
-    assert!(testbed.run(&format!("{remove} --devices-paused"))?.contains("may keep queuing"));
+    testbed.run(&format!("{replace} --gateway {one} --gateway {other}"))?;
+    assert!(testbed.run(&format!("{remove} --no-handover"))?.contains("may keep queuing"));
     let url = format!("http://127.0.0.1:{}/metrics", remaining.metrics_port());
     let is_reported = async || Ok(reqwest::get(&url).await?.text().await?.contains(r#"outcome="loss-warning"} 1"#));
     wait_until("the gateway's report of the change", is_reported).await

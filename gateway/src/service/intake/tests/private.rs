@@ -196,3 +196,35 @@ async fn drops_copies_without_a_signed_time_and_rejects_a_time_that_is_far_ahead
     assert_eq!(private_payloads(&journal).await, "a1 a2 b1 a3");
     assert!(format!("{:?}", intake.to.status.get().rejections).contains("ten minutes"));
 }
+
+#[tokio::test]
+async fn handover_loses_nothing_and_marks_every_copy_while_gateways_are_a_step_apart() {
+    let (all, mut window) = ([1, 2, 3].map(Address::repeat_byte), AckWindow::new());
+    let (old, new) = (vec![all[0], all[1]], vec![all[1], all[2]]);
+    let steps = [
+        (&old[..], vec![]),
+        (&all[..], vec![old.clone(), new.clone()]),
+        (&all[..], vec![new.clone()]),
+        (&new[..], vec![]),
+    ];
+    // Each pair of consecutive steps, with each set of gateways that have reached the later one.
+    let cases = || (0..steps.len() - 1).flat_map(|step| (0..8).map(move |ahead: usize| (step, ahead)));
+    let mut committed = Vec::new();
+    for (index, own) in all.into_iter().enumerate() {
+        let journal = Journal::in_memory();
+        let mut intake = fleet_intake(&journal, own, &old).await;
+        for (step, ahead) in cases() {
+            let (gateways, handover) = steps[step + (ahead >> index & 1)].clone();
+            let later = PrivateFeed::new(own, gateways, Split::Hash, B256::ZERO, true).with_handover(handover, vec![]);
+            intake.feed.private.as_ref().unwrap().follow(&later);
+            for device in ["a", "b", "c", "d", "e", "f"] {
+                intake.receive(from(&mut window, device, &format!("{step}{ahead}{device}"), Identity::default())).await;
+            }
+        }
+        committed.extend(private_payloads(&journal).await.split(' ').map(str::to_owned));
+    }
+    let distinct = std::collections::BTreeSet::from_iter(committed.iter().map(|one| one.trim_end_matches('?')));
+    assert_eq!(distinct.len(), cases().count() * 6);
+    assert!(distinct.iter().all(|payload| committed.iter().filter(|one| one == payload).count() <= 1));
+    assert!(!committed.iter().any(|one| one.starts_with('2') && one.ends_with('?')));
+}
