@@ -10,8 +10,11 @@
 //! The test is a black box. It drives the `pervade` binary, reads logs with `eth_getLogs`, and shares no code with the
 //! gateway. A seed determines the messages and the faults, but not how the operating system schedules the processes.
 mod checker;
+mod consortium;
 mod devices;
 mod faults;
+mod handover;
+mod lost_node;
 mod process;
 mod reader;
 mod scenario;
@@ -49,6 +52,9 @@ pub struct DeliveryOptions {
     /// Total number of faults, which is divided among the scenarios
     #[arg(long, default_value_t = 500)]
     pub faults: usize,
+    /// Number of nodes that the scenario lost-node destroys
+    #[arg(long, default_value_t = 50)]
+    pub lost_nodes: usize,
     /// Seed of the messages and the faults [default: random]
     #[arg(long, default_value_t = rand::random::<u32>().into(), hide_default_value = true)]
     pub seed: u64,
@@ -125,14 +131,22 @@ pub async fn check_delivery(dir: &Path, options: &DeliveryOptions) -> eyre::Resu
     let scenarios = if options.scenarios.is_empty() { all } else { &options.scenarios };
     println!("seed {}\n{}", options.seed, DeliveryReport::HEADER);
     let (permits, mut runs) = (Arc::new(Semaphore::new(options.jobs as usize)), JoinSet::new());
-    for (index, &scenario) in scenarios.iter().enumerate() {
-        let share = |total: usize| (total + index) / scenarios.len();
+    // The other two have faults of their own, and send for as long as those take.
+    let sized = Vec::from_iter(scenarios.iter().filter(|one| !matches!(one, Scenario::Handover | Scenario::LostNode)));
+    for &scenario in scenarios {
+        let (index, lost_nodes) = (sized.iter().position(|one| **one == scenario), options.lost_nodes);
+        let share = |total: usize| index.map_or(0, |index| (total + index) / sized.len());
         let (messages, faults) = (share(options.messages), share(options.faults));
         let workload = Workload { messages, faults, rate: options.rate, seed: options.seed ^ (scenario as u64) << 32 };
         let (dir, permit) = (dir.join(scenario.to_string()), permits.clone().acquire_owned().await?);
         // Each scenario has its own thread, because starting processes and checking histories block it.
         runs.spawn_blocking(move || {
-            let outcome = Handle::current().block_on(run(&dir, scenario, workload)).wrap_err(scenario);
+            let outcome = match scenario {
+                Scenario::Handover => Handle::current().block_on(handover::run(&dir)),
+                Scenario::LostNode => Handle::current().block_on(lost_node::run(&dir, lost_nodes, workload.seed)),
+                _ => Handle::current().block_on(run(&dir, scenario, workload)),
+            };
+            let outcome = outcome.wrap_err(scenario);
             match &outcome {
                 Ok(report) => println!("{report}"),
                 Err(error) => println!("{error:#}"),

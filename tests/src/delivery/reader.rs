@@ -85,7 +85,7 @@ impl LogReader {
         if testbed.scenario == Scenario::MqttPrivate {
             wait_until("the private readings", async || {
                 for (readings, tag) in readings.iter_mut().zip(&testbed.things) {
-                    *readings = private_readings(&testbed.nodes[0].rpc, *tag).await?;
+                    *readings = stored_readings(&testbed.nodes[0].rpc, *tag).await?;
                 }
                 Ok(readings.iter().map(Vec::len).sum::<usize>() >= self.count())
             })
@@ -95,8 +95,8 @@ impl LogReader {
     }
 }
 
-/// Returns the readings of a private device in the order of their commitments.
-async fn private_readings(rpc: &Rpc, tag: B256) -> eyre::Result<Vec<Recorded>> {
+/// Returns the readings of a device from a node's history, in the order of their blocks.
+pub(super) async fn stored_readings(rpc: &Rpc, tag: B256) -> eyre::Result<Vec<Recorded>> {
     let (mut filter, mut readings) = (json!({ "source": tag, "fromBlock": "0x0", "order": "oldestFirst" }), Vec::new());
     loop {
         let page = rpc.call("pervade_getObservations", json!([filter])).await?;

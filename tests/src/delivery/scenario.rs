@@ -28,6 +28,10 @@ pub enum Scenario {
     MqttSigned,
     /// The same with a private fleet
     MqttPrivate,
+    /// MQTT, a public and a private fleet whose gateways are replaced, added and removed
+    Handover,
+    /// MQTT, a private device under an agreement, whose owner keeps losing one of its two nodes for good
+    LostNode,
 }
 
 impl Scenario {
@@ -41,8 +45,9 @@ impl Scenario {
     pub(super) fn gateways(self) -> usize {
         match self {
             Self::MqttSingle | Self::MqttEmbedded | Self::AmqpSingle => 1,
-            Self::MqttSite | Self::MqttSigned | Self::MqttPrivate => 1,
+            Self::MqttSite | Self::MqttSigned | Self::MqttPrivate | Self::LostNode => 1,
             Self::MqttFailover | Self::AmqpFailover => 2,
+            Self::Handover => 3,
             Self::MqttQuorum | Self::AmqpQuorum | Self::MqttCluster => 4,
         }
     }

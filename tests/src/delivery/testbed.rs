@@ -29,8 +29,9 @@ pub(super) const EXCHANGE: &str = "amq.direct";
 /// The size of a standalone gateway's journal. It holds a few thousand messages, so that long faults fill it.
 const JOURNAL_MEGABYTES: u32 = 1;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-const MODEL: &str = r#"{"iri": "urn:example:delivery", "properties": [{"iri": "urn:example:value"}]}"#;
-const MAPPING: &str = r#"{"format": "Json", "observations": [{"property": "urn:example:value", "value": "$.value"}]}"#;
+pub(super) const MODEL: &str = r#"{"iri": "urn:example:delivery", "properties": [{"iri": "urn:example:value"}]}"#;
+pub(super) const MAPPING: &str =
+    r#"{"format": "Json", "observations": [{"property": "urn:example:value", "value": "$.value"}]}"#;
 
 /// A validator.
 pub(super) struct Node {

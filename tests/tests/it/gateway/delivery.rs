@@ -8,6 +8,7 @@ async fn check(scenarios: &[Scenario]) -> eyre::Result<()> {
     let options = DeliveryOptions {
         messages: 600 * count,
         faults: 8 * count,
+        lost_nodes: 4,
         seed: 1,
         scenarios: scenarios.into(),
         rate: 20,
@@ -31,4 +32,9 @@ async fn slow_messages_arrive_once_and_in_order_in_the_other_deployments() -> ey
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_remote_site_loses_nothing_to_outages_a_new_key_or_a_restore() -> eyre::Result<()> {
     check(&[Scenario::MqttSite, Scenario::MqttSigned, Scenario::MqttPrivate]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_changing_gateways_or_destroying_a_node_loses_nothing() -> eyre::Result<()> {
+    check(&[Scenario::Handover, Scenario::LostNode]).await
 }
