@@ -34,10 +34,8 @@ RETENTION_SECONDS = 3
 STORE_KILLS_MAX = 4
 # The load has this many steps. After each, the node's sums and disk use are recorded.
 STEPS = 120
-# The observation index is pruned 4,096 blocks at a time, so the chain must be several times as long.
-READINGS_PER_BLOCK = 400
-# With fewer readings, the node's disk use is only printed.
-LEVEL_READINGS_MIN = 6_000_000
+# The observation index is pruned 4,096 blocks at a time. On a shorter chain, the node's disk use is only printed.
+LEVEL_BLOCKS_MIN = 18_000
 # The most by which the peak disk use of the last third may exceed the earlier one. Without pruning, it is 1.5.
 GROWTH_MAX = 1.15
 QUERY = "SELECT property, count(*), CAST(sum(value) AS VARCHAR) FROM {} WHERE property LIKE 'urn:example:p%' AND date >= '2020-01-01' GROUP BY ALL"
@@ -184,7 +182,7 @@ def run_load(node, load, options):
         sent, readings = load.messages, options.readings * step // STEPS
         load.send(-(-readings // options.values))
         load.wait(load.messages if step == STEPS else sent)
-        while (lacking := readings // READINGS_PER_BLOCK - node.head()) > 0:
+        while (lacking := options.blocks * step // STEPS - node.head()) > 0:
             node.rpc("hardhat_mine", hex(min(lacking, 100)), "0x0")
         load.ask_node()
         if sink and readings >= min(POSTGRES_READINGS, options.readings):
@@ -230,8 +228,9 @@ def check_damage(node, copy):
 def check_bucket(scope, options):
     store = SeaweedFS(scope)
     os.environ.update(store.environment, PERVADE_ARCHIVE="s3://history/acme")
-    retention = ["--gcmode", "full", "--history.blocks", 16, "--history.days", RETENTION_SECONDS / 86_400]
-    node = Node(scope, "--dev.period", "100ms", "--cache", 48, *retention)
+    retention = ["--gcmode", "full", "--history.blocks", 256, "--history.days", RETENTION_SECONDS / 86_400]
+    # The cache also sets the size of the write buffers, which must be small compared to this history.
+    node = Node(scope, "--dev.period", "100ms", "--cache", 12, *retention)
     settle_trip(node)
     # A reading of an earlier day has a partition of its own, so that reading it takes no time.
     node.publish("truck", {"ts": int(time.time()) - 86_400, "temperature": -1.5, "lat": 1, "lon": 2})
@@ -241,7 +240,7 @@ def check_bucket(scope, options):
     checkpoint, billed = ["--checkpoint", node.run("checkpoint").strip()], node.head()
     node.add("thing", "urn:example:secret", "secret", node.write_mapping("secret", AIR), "--private")
     node.publish("secret", {"temperature": 21.5}, retain=True)
-    node.rpc("hardhat_mine", hex(300), "0x0")
+    node.rpc("hardhat_mine", hex(600), "0x0")
     node.kill()
     assert "--ignore-archive" in node.run("datadir", "prune", "--datadir", "node", "--keep", 1, "--keep-blocks", 1, "--ignore-agreements")
     node.publish("truck", b"", retain=True)
@@ -288,7 +287,7 @@ def check_bucket(scope, options):
     assert store.put("?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
     assert "without versioning" in archiver(node, "run", "--once", "--private", succeeds=False)
     assert postgres_bytes >= RATIO_MIN * parquet, "the Parquet files are too large"
-    assert growth <= GROWTH_MAX or readings < LEVEL_READINGS_MIN, "the node's disk use does not level off"
+    assert growth <= GROWTH_MAX or options.blocks < LEVEL_BLOCKS_MIN, "the node's disk use does not level off"
 
 
 def check_directory(scope):
@@ -312,6 +311,7 @@ def check_directory(scope):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--readings", type=int, default=10_000_000)
+    parser.add_argument("--blocks", type=int, default=25_000, help="the least length of the chain")
     parser.add_argument("--values", type=int, default=32, help="readings per message")
     parser.add_argument("--devices", type=int, default=1_000)
     parser.add_argument("--seed", type=int, default=random.randrange(2**32))
@@ -326,7 +326,7 @@ def main():
         try:
             check_bucket(scope, options)
         except Exception:
-            subprocess.run(["tail", "-n", "8", *scope.path.glob("*.log")])
+            subprocess.run("for log in *.log; do grep -Hv ' INFO ' $log | tail -n 8; done", shell=True, cwd=scope.path)
             raise
     print(f"passed in {time.monotonic() - started:.0f} s")
 
