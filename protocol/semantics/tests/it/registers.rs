@@ -65,6 +65,7 @@ fn mbus_totals_come_from_the_right_registers() {
         // A total that stays at zero is unused.
         (energy, "010300 81100301 81200302", "3 1 2 [energy]"),
         (energy, "010300", "0"),
+        (energy, "010300 81100300 1f", "0 0"),
         (energy, "0903ee 81100301", "1 [energy (invalid)]"),
     ] {
         assert_eq!(summary(&explain(mapping, &hex::decode(digits.replace(' ', "")).unwrap())), expected, "{digits}");
