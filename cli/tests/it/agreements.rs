@@ -29,8 +29,9 @@ struct Market {
 impl Market {
     fn open() -> Self {
         let (dir, [port]) = (tempfile::tempdir().unwrap(), pervade_testkit::free_ports().unwrap());
-        let arguments =
-            format!("node --dev --dev.period 0 --http.port 0 --ws.port 0 --gateway.webhooks 127.0.0.1:{port}");
+        // An unoptimized node on a busy machine computes reviews and bills slowly.
+        let flags = "--dev --dev.period 0 --http.port 0 --ws.port 0 --rpc.evmtimeout 120s";
+        let arguments = format!("node {flags} --gateway.webhooks 127.0.0.1:{port}");
         let mut node = pervade(dir.path()).args(arguments.split(' ')).stdout(Stdio::piped()).spawn().unwrap();
         let url = format!("http://{}", http_address(&mut node));
         let start = UNIX_EPOCH.elapsed().unwrap().as_secs() - 30 * 3_600;

@@ -55,8 +55,15 @@ impl Rpc {
     /// # Panics
     /// Panics if the HTTP client cannot be built, which does not happen without TLS.
     pub fn new(url: impl Into<String>) -> Self {
-        let client =
-            reqwest::Client::builder().no_proxy().timeout(RESPONSE_TIMEOUT).build().expect("a plain HTTP client");
+        Self::with_timeout(url, RESPONSE_TIMEOUT)
+    }
+
+    /// Like [`Self::new`], but with another timeout for each response.
+    ///
+    /// # Panics
+    /// Panics in the same case as [`Self::new`].
+    pub fn with_timeout(url: impl Into<String>, timeout: Duration) -> Self {
+        let client = reqwest::Client::builder().no_proxy().timeout(timeout).build().expect("a plain HTTP client");
         Self { url: url.into(), client, next_id: AtomicU64::new(1) }
     }
 

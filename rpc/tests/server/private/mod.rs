@@ -189,7 +189,10 @@ fn hex_of(number: u64) -> String {
 
 impl Fixture {
     async fn start(member: u32) -> Self {
-        Self::start_with(member, true, config()).await
+        // No result may depend on the speed of the machine.
+        let mut config = config();
+        config.limits.call_time_max = std::time::Duration::from_secs(120);
+        Self::start_with(member, true, config).await
     }
 
     async fn start_with(member: u32, is_fleet: bool, config: RpcConfig) -> Self {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::private::{
     Steps,
-    network::{Member, now},
+    network::{CALL_TIME, Member, now},
 };
 use alloy_primitives::{Bytes, U256};
 use eyre::{ContextCompat, ensure};
@@ -46,7 +46,8 @@ async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<
         let (broker, config) = prepare(root)?;
         fs::write(root.join("gateway.toml"), config)?;
         let options = NodeOptions::dev(&root.join("data")).arg("--gateway").arg(root.join("gateway.toml"));
-        let settings = ["--gcmode=full", "--history.blocks=16", "--history.chain=16", "--metrics=127.0.0.1:0"];
+        let settings =
+            ["--gcmode=full", "--history.blocks=16", "--history.chain=16", "--metrics=127.0.0.1:0", CALL_TIME];
         let node = RunningNode::start(&settings.iter().fold(options, |options, it| options.arg(it))).await?;
         let member = |index| Member::of_development_node(root, &node, index);
         let market = Market::new(broker, [member(0)?, member(1)?, member(2)?, member(3)?]).await?;

@@ -73,7 +73,9 @@ pub async fn settle_all(market: &Market, visibility: Visibility) -> eyre::Result
     ];
     let settle = async |(file, amounts): (Value, Vec<i128>)| {
         let agreed = Deal::agree(market.honest(), file.clone()).await?;
-        let response = if amounts.len() > 1 { "1h" } else { "2s" };
+        // After the response time, an arbiter rules without batches, which a lagging owner does not serve yet.
+        let silence = if visibility == Visibility::Private { "15s" } else { "2s" };
+        let response = if amounts.len() > 1 { "1h" } else { silence };
         let disputed = Deal::agree([north, south], with(closing(file), json!({ "responseTime": response }))).await?;
         if amounts.len() > 1 {
             // The arbiter has had no part in the first period, but needs its carry.

@@ -23,8 +23,12 @@ use tokio::{process::Command, sync::Mutex};
 
 /// The members, in the order of their nodes. The first two are competing carriers.
 const MEMBERS: [&str; 4] = ["north", "south", "retailer", "auditor"];
-/// The settings of every node. The defaults are minutes.
-const SETTINGS: [&str; 2] = ["--private.challenge-delay=5s", "--private.retry-interval=500ms"];
+/// The time for a review or a bill, which an unoptimized node on a busy machine computes slowly.
+pub const CALL_TIME: &str = "--rpc.evmtimeout=60s";
+/// The time for a response, which includes the wait behind other reviews.
+const RESPONSE_MAX: Duration = Duration::from_secs(150);
+/// The settings of every node. The defaults of the first two are minutes.
+const SETTINGS: [&str; 3] = ["--private.challenge-delay=5s", "--private.retry-interval=500ms", CALL_TIME];
 /// The maximum time for one command.
 const COMMAND_MAX: Duration = Duration::from_secs(60);
 
@@ -55,7 +59,7 @@ impl Member {
             index,
             name: MEMBERS[index],
             dir,
-            rpc: Rpc::new(format!("{url}/{api_key}")),
+            rpc: Rpc::with_timeout(format!("{url}/{api_key}"), RESPONSE_MAX),
             anonymous: Rpc::new(url),
             key: dev_account(index as u32),
             root: root.to_owned(),
@@ -65,7 +69,8 @@ impl Member {
 
     /// Returns a funded account of a development node, under the name of a member.
     pub fn of_development_node(root: &Path, node: &RunningNode, index: usize) -> eyre::Result<Self> {
-        let (name, key, rpc) = (MEMBERS[index], dev_account(index as u32), Rpc::new(node.rpc.url()));
+        let (name, key, rpc) =
+            (MEMBERS[index], dev_account(index as u32), Rpc::with_timeout(node.rpc.url(), RESPONSE_MAX));
         fs::create_dir_all(root.join("keys"))?;
         pervade_node::keys::write_keystore(&member_keystore(root, name), &key, "")?;
         let (dir, root, sender) = (root.to_owned(), root.to_owned(), Mutex::new(()));
