@@ -134,15 +134,30 @@ impl CliTestbed {
         self.broker.publish(topic, vec![payload.as_ref().to_vec()]).await
     }
 
+    /// Returns a thing's observations, oldest first. It reads all pages, because a busy node ends a page early.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not respond.
+    pub async fn observations(&self, thing: B256) -> eyre::Result<Vec<Value>> {
+        let mut filter = json!({ "source": thing, "fromBlock": "0x0", "order": "oldestFirst" });
+        let mut all = Vec::new();
+        loop {
+            let page = self.node.rpc.call("pervade_getObservations", json!([filter])).await?;
+            all.extend_from_slice(page["observations"].as_array().wrap_err("no observations")?);
+            if page["next"].is_null() {
+                return Ok(all);
+            }
+            filter["cursor"] = page["next"].clone();
+        }
+    }
+
     /// Returns a thing's temperature observations from `pervade_getObservations`, oldest first.
     ///
     /// # Errors
     /// Returns an error if the node does not respond.
     pub async fn temperatures(&self, thing: B256) -> eyre::Result<Vec<Value>> {
-        let filter = json!({ "source": thing, "fromBlock": "0x0", "order": "oldestFirst" });
-        let page = self.node.rpc.call("pervade_getObservations", json!([filter])).await?;
-        let all = page["observations"].as_array().wrap_err("no observations")?;
-        Ok(all.iter().filter(|entry| entry["observation"]["iri"] == TEMPERATURE).cloned().collect())
+        let all = self.observations(thing).await?;
+        Ok(all.into_iter().filter(|entry| entry["observation"]["iri"] == TEMPERATURE).collect())
     }
 
     /// Publishes a payload repeatedly until the chain has a temperature for the thing. The broker drops messages until

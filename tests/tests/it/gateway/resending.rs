@@ -6,7 +6,7 @@ use serde_json::{Value, from_value, json};
 
 const ID: &str = "urn:example:logger";
 const MAPPING: &str = "--mapping models/climate/json-sensor.mapping.json";
-/// The number of hourly readings in the backlog. All of them fit into one page of a query.
+/// The number of hourly readings in the backlog.
 const HOURS: u64 = 96;
 
 async fn late_and_repeated_messages_count_once(is_private: bool) -> eyre::Result<()> {
@@ -58,11 +58,10 @@ async fn late_and_repeated_messages_count_once(is_private: bool) -> eyre::Result
         let copies = backlog.lines().rev().chain(backlog.lines().take(9)).map(|line| line.as_bytes().to_vec());
         testbed.broker.publish("logger", copies.collect()).await?;
         reading(last_hour, "--mqtt BROKER/logger")?;
-        let (filter, mut times) = (json!([{ "source": thing, "fromBlock": "0x0" }]), Vec::new());
+        let mut times = Vec::new();
         wait_until("the backlog", async || {
             times.clear();
-            let page = testbed.node.rpc.call("pervade_getObservations", filter.clone()).await?;
-            for entry in page["observations"].as_array().into_iter().flatten() {
+            for entry in testbed.observations(thing).await? {
                 times.push(from_value::<U64>(entry["observation"]["timeMs"].clone())?.to::<u64>() / 1_000);
             }
             Ok((0..=last_hour).all(|hour| times.contains(&at(hour))))
