@@ -5,86 +5,31 @@ Each build gets a development node, Mosquitto and a proxy that counts and delays
 `pervade-gateway` next to its binary, or else `pervade gateway`. Every phase fails unless all of its messages reach the chain.
 """
 import argparse
-import contextlib
 import json
 import os
 import queue
 import random
 import re
-import socket
 import statistics
 import subprocess
 import sys
-import threading
 import time
 import urllib.request
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "kit"))
 import testkit
+from link import Link, background
 from testkit import ROOT, Process, Scope, free_port, start_mosquitto
 
 MAPPING = ROOT / "contracts/models/climate/json-sensor.mapping.json"
 OWNER = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"
 THINGS = f"0x{0x7101:040x}"
-# The proxy sees only payloads. A segment also has IP and TCP headers, a TLS record and an acknowledgment.
-SEGMENT_BYTES, SEGMENT_OVERHEAD = 1400, 52 + 22 + 52
 DAY = 86_400
-
-
-def background(work, *arguments):
-    threading.Thread(target=work, args=arguments, daemon=True).start()
 
 
 def until(what, condition):
     return testkit.until(what, condition, seconds=300)
-
-
-class Link:
-    """A TCP proxy with a delay in each direction."""
-
-    def __init__(self, target):
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.port, self.target = self.listener.getsockname()[1], target
-        self.bytes, self.delay, self.is_up, self.sockets, self.connected_at = 0, 0, True, [], 0
-        background(self.accept)
-
-    def accept(self):
-        while True:
-            near = self.listener.accept()[0]
-            if not self.is_up:
-                near.close()
-                continue
-            far = socket.create_connection(("127.0.0.1", self.target))
-            if not self.sockets:
-                self.connected_at = time.monotonic()
-            for source, sink in (near, far), (far, near):
-                source.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                self.sockets.append(source)
-                transit = queue.Queue()
-                background(self.read, source, transit)
-                background(self.write, sink, transit)
-
-    def read(self, source, transit):
-        with contextlib.suppress(OSError):
-            while data := source.recv(65_536):
-                self.bytes += len(data) + SEGMENT_OVERHEAD * -(-len(data) // SEGMENT_BYTES)
-                transit.put((time.monotonic() + self.delay, data))
-        transit.put(None)
-
-    @staticmethod
-    def write(sink, transit):
-        with contextlib.suppress(OSError):
-            for due, data in iter(transit.get, None):
-                time.sleep(max(0, due - time.monotonic()))
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
-
-    def cut(self):
-        self.is_up = False
-        while self.sockets:
-            with contextlib.suppress(OSError):
-                self.sockets.pop().shutdown(socket.SHUT_RDWR)
 
 
 class Site:

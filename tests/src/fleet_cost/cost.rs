@@ -37,15 +37,13 @@ pub(super) struct Load {
     /// The longest time between blocks, unless it is the default.
     pub(super) empty_block_period_ms: Option<u64>,
     pub(super) validators: u16,
-    /// Whether the fleet is a private stream of the first validator's member.
-    pub(super) is_private: bool,
 }
 
 impl Load {
     /// Returns the load of a public fleet on four validators.
-    pub(super) fn public(gateways: u16, devices: usize, rate: usize, seconds: usize, block_period_ms: u64) -> Self {
+    pub(super) fn new(gateways: u16, devices: usize, rate: usize, seconds: usize, block_period_ms: u64) -> Self {
         let (empty_block_period_ms, validators) = (None, VALIDATORS);
-        Self { gateways, devices, rate, seconds, block_period_ms, empty_block_period_ms, validators, is_private: false }
+        Self { gateways, devices, rate, seconds, block_period_ms, empty_block_period_ms, validators }
     }
 
     pub(super) fn messages(self) -> usize {

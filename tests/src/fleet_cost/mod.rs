@@ -4,20 +4,17 @@
 //! readings ──► Mosquitto ──► one gateway, or a quorum of four ──► four validators
 //! ```
 //!
-//! Most measurements are parts of [`crate::speed`]. [`soak()`] checks that a large fleet runs steadily, and
-//! [`capacity()`] does so for a private fleet on one validator. All drive `pervade` processes from outside.
-mod capacity;
+//! Most measurements are parts of [`crate::speed`]. [`soak()`] checks that a large fleet runs steadily.
+//! All drive `pervade` processes from outside.
 mod control;
 mod cost;
 mod datadir;
 mod network;
 mod postgres;
-mod private;
 mod readings;
 mod soak;
 mod sums;
 
-pub use capacity::{CapacityOptions, capacity};
 pub(crate) use network::Release;
 pub use soak::{SoakOptions, soak};
 pub(crate) use sums::{FleetHistory, HistoryOptions};
@@ -31,7 +28,7 @@ pub(crate) struct Fleets {
     /// Number of devices
     #[arg(long, default_value_t = 3_000)]
     devices: usize,
-    /// Number of devices of the large and the private fleet
+    /// Number of devices of the large fleet
     #[arg(long, default_value_t = 100_000)]
     large_devices: usize,
     /// Messages per second
@@ -47,7 +44,7 @@ pub(crate) struct Fleets {
 
 impl Fleets {
     fn load(&self, gateways: u16, devices: usize) -> Load {
-        Load::public(gateways, devices, self.rate, self.fleet_seconds, self.block_period_ms)
+        Load::new(gateways, devices, self.rate, self.fleet_seconds, self.block_period_ms)
     }
 
     async fn warmed_up(&self, release: &Release, gateways: u16, devices: usize) -> eyre::Result<WatchedFleet> {
@@ -73,10 +70,6 @@ impl Fleets {
 
     pub(crate) async fn idle(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
         WatchedFleet::start(release, self.load(1, self.devices)).await?.idle().await
-    }
-
-    pub(crate) async fn private(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
-        private::measure(release, Load { is_private: true, ..self.load(1, self.large_devices) }).await
     }
 
     pub(crate) fn postgres(&self) -> eyre::Result<Vec<Figure>> {

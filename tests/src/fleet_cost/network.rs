@@ -2,12 +2,11 @@
 use super::{control::echo_address, cost::Load};
 use crate::{
     gateway::{Mosquitto, allow, gateway_key, large_budget, write_gateway},
-    harness::{Rpc, dev_account, free_port_range, parse_quantity},
+    harness::{Rpc, free_port_range, parse_quantity},
     load::usage_of,
 };
 use alloy_primitives::{B256, keccak256};
 use eyre::{Context, ContextCompat, ensure};
-use pervade_cli::testnet::{AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE};
 use pervade_testkit::Process;
 use serde_json::{Value, json};
 use std::{
@@ -19,8 +18,6 @@ use std::{
 use tempfile::TempDir;
 
 pub(super) const VALIDATORS: u16 = 4;
-/// The validator whose member reads a private stream. The first one's member owns it.
-pub(super) const READER: u16 = 1;
 pub(super) const TEMPERATURE: &str = "http://qudt.org/vocab/quantitykind/Temperature";
 const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
 pub(super) const PRESSURE: &str = "http://qudt.org/vocab/quantitykind/AtmosphericPressure";
@@ -30,8 +27,6 @@ pub(super) const HOUR_MS: u64 = 3_600_000;
 const POLL: Duration = Duration::from_millis(500);
 /// The maximum time to wait for a start or for a backlog.
 const WAIT_MAX: Duration = Duration::from_secs(900);
-/// The same for a private stream, which never has a long backlog.
-const PRIVATE_WAIT_MAX: Duration = Duration::from_secs(120);
 /// The time without a gateway transaction after which a load counts as finished.
 const QUIET: Duration = Duration::from_secs(3);
 
@@ -93,14 +88,13 @@ pub(super) struct Network {
     /// The first of the ports: one per validator for each of peers, RPC, node metrics and gateway metrics.
     port: u16,
     block_period: Duration,
-    is_private: bool,
     pub(super) directory: TempDir,
 }
 
 impl Network {
     /// Starts a network with default settings. More than one gateway makes a quorum.
     pub(super) async fn start(release: &Release, load: Load, clock: Clock) -> eyre::Result<Self> {
-        let Load { gateways, devices, block_period_ms, validators, is_private, .. } = load;
+        let Load { gateways, devices, block_period_ms, validators, .. } = load;
         let directory = tempfile::Builder::new().prefix("pervade-fleet-").tempdir()?;
         let port = free_port_range(usize::from(4 * VALIDATORS))?;
         let mut init = format!(
@@ -111,8 +105,7 @@ impl Network {
         init.extend(load.empty_block_period_ms.map(|period| format!(" --empty-block-period-ms {period}")));
         output(release.command(directory.path()).args(init.split(' ')))?;
         // Nagle's algorithm would add to the delays that are measured next to a public fleet.
-        let broker =
-            Mosquitto::with_settings(directory.path(), if is_private { "" } else { "set_tcp_nodelay true\n" })?;
+        let broker = Mosquitto::with_settings(directory.path(), "set_tcp_nodelay true\n")?;
         let rpc = Rpc::new(url(port + VALIDATORS + validators - 1));
         let block_period = Duration::from_millis(block_period_ms);
         let mut network = Self {
@@ -124,17 +117,10 @@ impl Network {
             added: String::new(),
             port,
             block_period,
-            is_private,
             directory,
         };
         network.nodes = (0..validators).map(|index| network.spawn_node(index)).collect::<Result<_, _>>()?;
         network.wait("the first block", async |network| Ok(network.head().await? > 0)).await?;
-        if is_private {
-            let is_synced = async |network: &Self| {
-                Ok(network.private_rpc(0)?.call("pervade_privateStatus", json!([])).await?["isSynced"] == true)
-            };
-            network.wait("the owner's private store", is_synced).await?;
-        }
         network.added = network.add_fleet(gateways, devices, clock)?;
         network.gateways = (0..gateways).map(|index| network.spawn_gateway(index)).collect::<Result<_, _>>()?;
         let subscribed = async |network: &Self| Ok(!network.gateway_counts("subscriptions").await?.contains(&0));
@@ -148,16 +134,9 @@ impl Network {
         self.directory.path().join(format!("node{index}"))
     }
 
-    /// Returns a client of a validator that has the role `private`.
-    pub(super) fn private_rpc(&self, index: u16) -> eyre::Result<Rpc> {
-        let keys = fs::read_to_string(self.node_directory(index).join(API_KEYS_FILE))?;
-        let key = keys.split_whitespace().next().wrap_err("no API key")?;
-        Ok(Rpc::new(format!("{}/{key}", url(self.port + VALIDATORS + index))))
-    }
-
-    /// Returns the validators whose cost counts. The first one serves the gateway, and the second reads a private stream.
+    /// Returns the validators whose cost counts. The first one serves the gateway.
     pub(super) fn measured_nodes(&self) -> &[Process] {
-        if self.is_private { &self.nodes[usize::from(READER) + 1..] } else { &self.nodes[1..] }
+        &self.nodes[1..]
     }
 
     pub(super) fn spawn_node(&self, index: u16) -> eyre::Result<Process> {
@@ -168,16 +147,8 @@ impl Network {
 
     fn spawn_gateway(&self, index: u16) -> eyre::Result<Process> {
         let directory = self.directory.path().join(format!("gateway{index}"));
-        let (mut config, mut rpc) =
-            (allow("mqtt", BROKER_HOST, "127.0.0.1", self.broker.port), url(self.port + VALIDATORS + index));
-        if self.is_private {
-            // The owner is not a development account. Heartbeats would only disturb the network without messages.
-            config =
-                config.replace(&dev_account(0).address().to_string(), "*") + "[private]\nheartbeat_seconds = 3600\n";
-            rpc = self.private_rpc(0)?.url().to_owned();
-        } else {
-            config += &large_budget();
-        }
+        let config = allow("mqtt", BROKER_HOST, "127.0.0.1", self.broker.port) + &large_budget();
+        let rpc = url(self.port + VALIDATORS + index);
         write_gateway(&directory, index.into(), &config)?;
         let arguments = format!(
             "gateway --rpc {rpc} --metrics 127.0.0.1:{} --config gateway.toml --key gateway.json --password gateway.password --journal-dir journal",
@@ -202,9 +173,8 @@ impl Network {
         }
         fs::write(directory.join("air.mapping.json"), mapping.to_string())?;
 
-        let rpc = if self.is_private { self.private_rpc(0)?.url().to_owned() } else { self.rpc.url().to_owned() };
         let mut add = self.release.command(directory);
-        add.args(["fleet", "add", FLEET, "--rpc", &rpc]);
+        add.args(["fleet", "add", FLEET, "--rpc", self.rpc.url()]);
         let topic = format!("{}/air/{{{{NAME}}}}", self.broker_url());
         add.args(["--mqtt", &topic, "--mapping", "air.mapping.json"]);
         if gateways > 1 {
@@ -212,17 +182,6 @@ impl Network {
         }
         for index in 0..gateways {
             add.args(["--gateway", &gateway_key(index.into()).address().to_string()]);
-        }
-        if self.is_private {
-            let owner = self.node_directory(0);
-            add.arg("--key")
-                .arg(owner.join(AGENT_KEYSTORE_FILE))
-                .arg("--password")
-                .arg(owner.join(AGENT_PASSWORD_FILE));
-            if self.nodes.len() > READER.into() {
-                add.args(["--reader", &format!("member{READER}")]);
-            }
-            return output(add.arg("--private"));
         }
         add.args(self.release.is_tuned.then_some("--no-latest"));
         output(add.args(["--admit", &devices.to_string(), "--grant", &echo_address().to_string()]))
@@ -246,8 +205,11 @@ impl Network {
                 return Ok(());
             }
             self.check()?;
-            let limit = if self.is_private { PRIVATE_WAIT_MAX } else { WAIT_MAX };
-            ensure!(started.elapsed() < limit, "timed out waiting for {what}: {outcome:?}\n{}", self.diagnosis().await);
+            ensure!(
+                started.elapsed() < WAIT_MAX,
+                "timed out waiting for {what}: {outcome:?}\n{}",
+                self.diagnosis().await
+            );
             tokio::time::sleep(POLL).await;
         }
     }

@@ -1,20 +1,11 @@
 //! Generates the readings of a fleet and publishes them at a steady rate.
-use eyre::Context;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use rumqttc::{AsyncClient, Event, MqttOptions, Packet, QoS};
-use std::{
-    io::{Read, Write},
-    net::TcpStream,
-    time::Duration,
-};
+use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// The maximum number of unacknowledged messages.
 const IN_FLIGHT: u16 = 1_000;
-/// The pause between two writes of encoded packets.
-const BURST_INTERVAL: Duration = Duration::from_millis(2);
-/// The time after which a broker that does not respond fails the run.
-const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The values of one message.
 #[derive(Clone, Copy)]
@@ -118,62 +109,4 @@ pub(super) async fn publish(
         eyre::Ok(())
     };
     tokio::try_join!(send, acknowledge).map(|_| ())
-}
-
-/// One encoded MQTT 3.1.1 PUBLISH packet for each device, so that publishing costs little even in a debug build.
-pub(super) struct Packets {
-    bytes: Vec<u8>,
-    /// The end of each packet in `bytes`.
-    ends: Vec<usize>,
-}
-
-impl Packets {
-    pub(super) fn new(devices: usize) -> Self {
-        let (mut bytes, mut ends) = (Vec::new(), Vec::new());
-        for Message { topic, payload } in Readings::new(devices).messages().take(devices) {
-            let length = topic.len() + payload.len() + 4;
-            assert!(length < 128, "the length of a packet must fit into one byte");
-            for part in [&[0x32, length as u8, 0, topic.len() as u8], topic.as_bytes(), &[0, 0], payload.as_bytes()] {
-                bytes.extend_from_slice(part);
-            }
-            ends.push(bytes.len());
-        }
-        Self { bytes, ends }
-    }
-
-    /// Publishes like [`publish`], but blocks. Each device repeats its reading.
-    pub(super) fn publish(&self, port: u16, count: usize, rate: usize) -> eyre::Result<()> {
-        const CONNECT: &[u8] = b"\x10\x11\x00\x04MQTT\x04\x02\x00\x00\x00\x05fleet";
-        /// The size of a CONNACK packet, and of a PUBACK packet.
-        const ACK_BYTES: usize = 4;
-        let mut socket = TcpStream::connect(("127.0.0.1", port))?;
-        socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(BROKER_TIMEOUT))?;
-        socket.set_write_timeout(Some(BROKER_TIMEOUT))?;
-        let mut burst = CONNECT.to_vec();
-        let (started, mut sent, mut acks) = (std::time::Instant::now(), 0, vec![0; ACK_BYTES]);
-        loop {
-            socket.write_all(&burst).wrap_err("the broker does not take messages")?;
-            socket.read_exact(&mut acks).wrap_err("the broker does not acknowledge messages")?;
-            if sent == count {
-                return Ok(());
-            }
-            let due = || ((started.elapsed().as_secs_f64() * rate as f64) as usize).min(count);
-            if due() < sent + usize::from(IN_FLIGHT) {
-                std::thread::sleep(BURST_INTERVAL);
-            }
-            let until = due().min(sent + usize::from(IN_FLIGHT));
-            burst.clear();
-            for number in sent..until {
-                let (device, start) = (number % self.ends.len(), burst.len());
-                burst.extend_from_slice(
-                    &self.bytes[if device == 0 { 0 } else { self.ends[device - 1] }..self.ends[device]],
-                );
-                let (id, at) = ((number % usize::from(u16::MAX)) as u16 + 1, start + 4 + usize::from(burst[start + 3]));
-                [burst[at], burst[at + 1]] = id.to_be_bytes();
-            }
-            acks.resize((until - sent) * ACK_BYTES, 0);
-            sent = until;
-        }
-    }
 }

@@ -62,7 +62,7 @@ struct Sample {
 /// Returns an error if a process fails, a message is lost or duplicated, or a target is missed.
 pub async fn soak(options: &SoakOptions) -> eyre::Result<()> {
     let release = Release { is_tuned: !options.latest, ..Release::of(&pervade_binary()?)? };
-    let load = Load::public(1, options.devices, options.rate, options.minutes * 60, BLOCK_PERIOD_MS_DEFAULT);
+    let load = Load::new(1, options.devices, options.rate, options.minutes * 60, BLOCK_PERIOD_MS_DEFAULT);
     let mut fleet = WatchedFleet::start(&release, load).await?;
     fleet.echo.watch_silence(&fleet.network).await?;
     fleet.warm_up().await?;

@@ -62,7 +62,7 @@ pub(crate) struct FleetHistory {
 impl FleetHistory {
     pub(crate) async fn load(release: &Release, options: &HistoryOptions) -> eyre::Result<Self> {
         let devices = options.sum_devices;
-        let load = Load::public(1, devices, UPLOAD_RATE, 0, BLOCK_PERIOD_MS);
+        let load = Load::new(1, devices, UPLOAD_RATE, 0, BLOCK_PERIOD_MS);
         let load = Load { validators: 1, empty_block_period_ms: Some(EMPTY_BLOCK_PERIOD_MS), ..load };
         let mut network = Network::start(release, load, Clock::Payload).await?;
         network.wait("the first blocks", async |network| Ok(network.head().await? >= MARGIN_BLOCKS)).await?;

@@ -81,8 +81,6 @@ enum Part {
     Idle,
     /// The cost per message with a quorum of four gateways
     Quorum,
-    /// The cost per message of a private fleet
-    Private,
     /// Small reads from one node
     Reads,
     /// Transfers on one node
@@ -101,7 +99,7 @@ impl Part {
             Self::Large | Self::Quorum => &[Tuned, Baseline, Current],
             Self::Idle => &[Tuned, Baseline],
             Self::Reads | Self::Transfers => &[Current, Baseline, Reference],
-            Self::Sums | Self::Private | Self::Latency | Self::Cluster => &[Current, Baseline],
+            Self::Sums | Self::Latency | Self::Cluster => &[Current, Baseline],
         }
     }
 }
@@ -172,7 +170,6 @@ impl PartBench<'_> {
             Part::Large => runtime.block_on(options.fleets.large(&release)),
             Part::Idle => runtime.block_on(options.fleets.idle(&release)),
             Part::Quorum => runtime.block_on(options.fleets.quorum(&release)),
-            Part::Private => runtime.block_on(options.fleets.private(&release)),
             Part::Sums => {
                 let history = match self.histories.entry(subject) {
                     Entry::Occupied(known) => known.into_mut(),

@@ -1,0 +1,78 @@
+"""Measures devices that sign, private fleets and agreements. docs/development/benchmarks.md describes the parts."""
+import argparse
+import inspect
+import signal
+import statistics
+import sys
+import traceback
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "kit"))
+from network import Network, progress
+from parts import COMPARED, SUSTAINED
+from testkit import Scope
+
+PARTS = {part.__name__: part for part in COMPARED + SUSTAINED}
+SIZES = {"devices": "number of devices", "seconds": "duration of the load", "rate": "public messages per second",
+         "days": "length of the billed period", "readings": "quarter hours in each message of a billed meter"}
+
+
+def number(value):
+    return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
+
+
+def measure(part, binary, sizes, record):
+    """Runs a part on a new network, and returns whether it has succeeded."""
+    with Scope() as scope:
+        try:
+            for name, value in part(lambda validators: Network(scope, binary.resolve(), validators), **sizes):
+                if value is not None:
+                    progress(f"{name}: {number(value)}")
+                    record(name, value)
+            return True
+        except (Exception, KeyboardInterrupt) as error:
+            traceback.print_exc()
+            for log in sorted(scope.path.glob("*.log")):
+                for line in [it for it in log.read_text().splitlines() if "WARN" in it or "ERROR" in it][-3:]:
+                    progress(f"{log.stem}: {line}")
+            if isinstance(error, KeyboardInterrupt):
+                sys.exit(1)
+            return False
+
+
+def print_table(rows, columns):
+    print(f"{'median ± half of the range':74}", *(f"{it:>20}" for it in columns), "     ratio" * (len(columns) - 1))
+    for (part, name), row in rows.items():
+        medians = {column: statistics.median(values) for column, values in row.items()}
+        cells = {it: f"{number(medians[it])} ±{number((max(row[it]) - min(row[it])) / 2)}" for it in row}
+        ratio = number(medians["current"] / medians["baseline"]) if len(row) == 2 and medians["baseline"] else ""
+        print(f"{part:9}{name:65}", *(f"{cells.get(it, ''):>20}" for it in columns), f"{ratio:>10}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("--baseline", type=Path, help="an older binary, from release 0.2.0 on")
+    parser.add_argument("--only", default=",".join(it.__name__ for it in COMPARED), help="some of " + ",".join(PARTS))
+    parser.add_argument("--runs", type=int, default=3, help="runs per binary; utility, carrier and month run once")
+    for name, text in SIZES.items():
+        parser.add_argument(f"--{name}", type=int, help=text)
+    options = parser.parse_args()
+    parts = [PARTS.get(name) or parser.error(f"--only: there is no part {name}") for name in options.only.split(",")]
+    binaries = ({"baseline": options.baseline} if options.baseline else {}) | {"current": options.binary}
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    rows, failed = {}, []
+    for part in parts:
+        sizes = {name: size for name in inspect.signature(part).parameters if (size := vars(options).get(name))}
+        for column in ["current"] if part in SUSTAINED else list(binaries) * options.runs:
+            def record(name, value):
+                rows.setdefault((part.__name__, name), {}).setdefault(column, []).append(value)
+            print(f"{part.__name__}, {column}", file=sys.stderr)
+            if not measure(part, binaries[column], sizes, record):
+                failed.append(f"{part.__name__} ({column})")
+    print_table(rows, binaries)
+    sys.exit(f"these runs have failed: {', '.join(failed)}" if failed else 0)
+
+
+if __name__ == "__main__":
+    main()
