@@ -122,14 +122,15 @@ fuzz: deps ## Run the fuzzers: make fuzz FUZZ=payload FUZZ_SECONDS=600
 
 # The directory of the cost fuzzer. A later run continues from its inputs.
 COSTS ?= $(TARGET_DIR)/costs
-# `--workspace` selects the features with which the dependencies are already compiled.
+# `--workspace` selects the features with which the dependencies are already compiled. With so much coverage, the
+# entropic schedule of libFuzzer would take half of the time.
 fuzz-costs: deps ## Search for inputs that cost a node more than their gas: make fuzz-costs FUZZ_SECONDS=3600
 	cargo build --release --workspace --bin costs
 	RUSTC_WORKSPACE_WRAPPER=$(abspath tests/costs/instrument) \
 		cargo build --release --workspace --bin cost-fuzzer --features pervade-costs/libfuzzer-sys
 	$(TARGET_DIR)/release/costs $(COSTS) prepare
 	cd $(COSTS) && $(abspath $(TARGET_DIR))/release/cost-fuzzer corpus seeds -max_total_time=$(FUZZ_SECONDS) -max_len=500000 \
-		-timeout=60 -rss_limit_mb=4096 -entropic_scale_per_exec_time=1 -verbosity=0 -print_funcs=0 -print_final_stats=1
+		-timeout=60 -rss_limit_mb=4096 -entropic=0 -mutate_depth=2 -verbosity=0 -print_funcs=0 -print_final_stats=1
 	$(TARGET_DIR)/release/costs $(COSTS) climb $$(($(FUZZ_SECONDS) / 10))
 	$(TARGET_DIR)/release/costs $(COSTS) report
 

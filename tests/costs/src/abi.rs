@@ -46,6 +46,11 @@ impl Function {
         FUNCTIONS.iter().filter(|it| data.starts_with(&it.selector)).min_by_key(|it| it.address != to)
     }
 
+    /// Returns whether the function stores a selector, which usually means that it schedules a call.
+    pub(crate) fn takes_callback(&self) -> bool {
+        self.changes_state && self.parameters.sol_type_name().contains("bytes4")
+    }
+
     pub(crate) fn decode(&self, data: &[u8]) -> Option<DynSolValue> {
         self.parameters.abi_decode_params(&data[4..]).ok()
     }

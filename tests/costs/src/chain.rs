@@ -1,13 +1,14 @@
 //! The replay chains of `evm-ext`, in archive nodes.
 use crate::run::{Bindings, Server, StateCache};
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, U256};
 use alloy_rlp::Decodable;
 use alloy_signer_local::PrivateKeySigner;
+use eyre::WrapErr;
 use flate2::read::GzDecoder;
 use pervade_chainspec::{ChainSpec, ProtocolVersion, params::SYSTEM_ACCOUNT};
 use pervade_evm_ext::{
-    ProposalAttributes, ProposalTransaction, TransactionSource, canonical::interpret_block, propose_block,
-    recover_block,
+    ProposalAttributes, ProposalTransaction, TransactionSource, canonical::interpret_block, execute_block,
+    propose_block, recover_block, validate_block,
 };
 use pervade_storage::{Block, ExecutedBlock, HistoryMode, RecoveredBlock, Storage, StorageOptions};
 use std::{
@@ -50,8 +51,7 @@ impl Chain {
         Ok(Self { name, server: OnceLock::new(), spec: Arc::new(spec), storage, cache: StateCache::default() })
     }
 
-    /// Executes and indexes the recorded transactions. It builds the blocks anew, so that a changed price can be fuzzed
-    /// before the chains are recorded again.
+    /// Executes and indexes the recorded blocks.
     pub(crate) fn import(directory: &Path, name: &'static str) -> eyre::Result<Self> {
         let chain = Self::open(directory, name)?;
         let mut files = fs::read_dir(recording(name))?.map(|it| Ok(it?.path())).collect::<eyre::Result<Vec<_>>>()?;
@@ -64,7 +64,7 @@ impl Chain {
         let mut rest = &encoded[..];
         while !rest.is_empty() {
             let recorded = recover_block(Block::decode(&mut rest)?, &|_| None)?;
-            chain.storage.commit_unsynced(chain.propose(&recorded)?, None)?;
+            chain.append(Arc::new(recorded)).wrap_err("the rules have changed; run `make record-rules`")?;
         }
         chain.storage.sync()?;
         for number in chain.storage.next_unindexed_block().unwrap_or_default()..=chain.storage.head().number() {
@@ -76,6 +76,13 @@ impl Chain {
         }
         chain.storage.flush_and_compact()?;
         Ok(chain)
+    }
+
+    /// Validates, executes and commits the next block, which checks its receipts and its state root.
+    pub(crate) fn append(&self, block: Arc<RecoveredBlock>) -> eyre::Result<()> {
+        let Self { spec, storage, .. } = self;
+        validate_block(spec, storage.head().header(), U256::ZERO, &block, storage)?;
+        Ok(storage.commit_unsynced(execute_block(spec, &storage.latest_view(), block, true, U256::ZERO)?, None)?)
     }
 
     /// Returns a block, or the last one if the chain is shorter.

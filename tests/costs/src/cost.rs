@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     IndexTime,
     Memory,
     State,
-    UnpaidRuns,
+    UnpaidBlocks,
     RpcTime,
     RpcMemory,
 }
@@ -31,8 +31,8 @@ impl Kind {
             // This is 256 MiB for the largest transaction.
             Self::Memory => 16.0,
             Self::State => 2.0,
-            // A delay that doubles each time passes the range of the timers after this many runs.
-            Self::UnpaidRuns => 40.0,
+            // A delay that doubles each time passes the range of the timers after this many steps.
+            Self::UnpaidBlocks => 40.0,
             Self::RpcTime => 2.0,
             Self::RpcMemory => 256.0,
         }
@@ -44,7 +44,7 @@ impl Kind {
             Self::IndexTime => "CPU time of the index in ns per gas",
             Self::Memory => "peak memory in bytes per gas",
             Self::State => "state growth at Ethereum's prices, relative to the gas",
-            Self::UnpaidRuns => "runs of one scheduled call for which nobody pays",
+            Self::UnpaidBlocks => "blocks that work on one object, and for which nobody pays",
             Self::RpcTime => "CPU time of an RPC request, relative to the deadline of calls",
             Self::RpcMemory => "peak memory of an RPC request in MiB",
         }

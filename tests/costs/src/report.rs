@@ -27,8 +27,8 @@ const EXCLUDED: [(&str, &str); 2] = [
 const PHASES: [&str; 6] = ["scheduled call", "index", "private reader", "private trigger", "terms", "eth_simulateV1"];
 /// The number of passes over the worst inputs. They are far apart, so that a busy moment cannot spoil all of them.
 const PASSES: usize = 7;
-/// The share of its limit below which a cost is not measured again.
-const REPEATED_SHARE_MIN: f64 = 0.3;
+/// The share of its limit below which a cost gets only three passes.
+const REPEATED_SHARE_MIN: f64 = 0.25;
 /// The gas to which the loops of the worst inputs are extended, so that their first, cold call hardly counts.
 const LONG_LOOP_GAS: u64 = 2_000_000;
 /// The number of rows for each kind of cost, besides those over the limit.
@@ -109,10 +109,11 @@ fn print_costs(directory: &Path, chains: &BTreeMap<&str, Chain>, inputs: &[Input
     let inputs = distinct(inputs.iter().flat_map(|it| [it.clone(), with_long_loops(it.clone())]).collect());
     let costs_of = |input: &Input| run(&chains[&*input.chain], input).costs;
     let (mut all, mut ecrecover) = (Vec::from_iter(inputs.iter().map(costs_of)), f64::INFINITY);
-    for _ in 1..PASSES {
+    for pass in 1..PASSES {
         ecrecover = ecrecover.min(ecrecover_time(&chains[CHAINS[0]]));
         for (input, costs) in inputs.iter().zip(&mut all) {
-            if costs.0.iter().any(|((kind, _), value)| *value > REPEATED_SHARE_MIN * kind.limit(ecrecover)) {
+            if pass < 3 || costs.0.iter().any(|((kind, _), value)| *value > REPEATED_SHARE_MIN * kind.limit(ecrecover))
+            {
                 costs.keep_least(&costs_of(input));
             }
         }

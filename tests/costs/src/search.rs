@@ -6,7 +6,7 @@ use crate::{
     cost::{Key, Kind},
     input::{Input, Step},
     mutate::{ByteMutator, Mutator, methods},
-    run::{ecrecover_time, measure, run},
+    run::{ecrecover_time, run},
     seeds,
 };
 use cpu_time::ProcessTime;
@@ -21,6 +21,10 @@ use std::{
 
 /// The factor by which a cost must exceed the worst one so far.
 const GAIN_MIN: f64 = 1.05;
+/// The number of further runs that must confirm such a cost.
+const REPETITIONS: usize = 2;
+/// The CPU time beyond which an input is only kept for its cost, and not for its coverage.
+const QUICK_SECONDS_MAX: f64 = 0.03;
 /// The share of mutations that start from one of the worst inputs, instead of libFuzzer's choice.
 const CLIMBING_SHARE: f64 = 0.5;
 
@@ -73,7 +77,7 @@ pub fn climb(directory: &Path, time: Duration) -> eyre::Result<()> {
         size
     })?;
     if search.worst.is_empty() {
-        Input::read_all(&directory.join("seeds"))?.iter().for_each(|seed| search.run(&seed.encode()));
+        Input::read_all(&directory.join("seeds"))?.iter().for_each(|seed| _ = search.run(&seed.encode()));
     }
     let (started, mut runs) = (ProcessTime::now(), 0);
     while started.elapsed() < time {
@@ -96,6 +100,14 @@ struct Worst {
     input: Input,
 }
 
+impl Worst {
+    /// Returns whether another input is worse, or about as bad and much quicker. A finding is never traded for speed.
+    fn yields_to(&self, share: f64, seconds: f64) -> bool {
+        let least = if self.share > 1.0 { self.share } else { self.share / GAIN_MIN };
+        share > GAIN_MIN * self.share || (share >= least && 2.0 * seconds < self.seconds)
+    }
+}
+
 /// The state of a search.
 pub struct Search {
     directory: PathBuf,
@@ -115,37 +127,43 @@ impl Search {
         let mutator = Mutator::new(Input::read_all(&directory.join("seeds"))?, mutate_bytes);
         let ecrecover = ecrecover_time(&chains[CHAINS[0]]);
         let mut search = Self { directory: directory.into(), chains, mutator, ecrecover, worst: BTreeMap::new() };
-        Input::read_all(&directory.join("worst"))?.iter().for_each(|input| search.run(&input.encode()));
+        Input::read_all(&directory.join("worst"))?.iter().for_each(|input| _ = search.run(&input.encode()));
         Ok(search)
     }
 
-    /// Runs an encoded input, and saves it if it is the worst for one of its costs.
+    /// Runs an encoded input, and saves it if it is the worst for one of its costs. Returns whether it is quick enough
+    /// for the corpus.
     ///
     /// # Panics
     /// Panics if the node's code does, or if a block cannot be completed.
-    pub fn run(&mut self, bytes: &[u8]) {
-        let Some(input) = Input::decode(bytes) else { return };
-        let (chain, started) = (&self.chains[&*input.chain], ProcessTime::now());
-        let (mut costs, seconds) = (run(chain, &input).costs, started.elapsed().as_secs_f64());
+    pub fn run(&mut self, bytes: &[u8]) -> bool {
+        let Some(input) = Input::decode(bytes) else { return false };
+        let timed_run = || {
+            let started = ProcessTime::now();
+            (run(&self.chains[&*input.chain], &input).costs, started.elapsed().as_secs_f64())
+        };
         let share = |key: &Key, value: f64| value / key.0.limit(self.ecrecover);
-        for _ in 0..2 {
-            let known = |key: &Key| self.worst.get(key).map_or(0.0, |worst| worst.share);
-            costs.0.retain(|key, value| share(key, *value) > GAIN_MIN * known(key));
-            if costs.0.is_empty() {
-                return;
+        let is_worse =
+            |key: &Key, value, seconds| self.worst.get(key).is_none_or(|it| it.yields_to(share(key, value), seconds));
+        let (mut costs, mut seconds) = timed_run();
+        for repetition in 0.. {
+            costs.0.retain(|key, value| is_worse(key, *value, seconds));
+            if costs.0.is_empty() || repetition == REPETITIONS {
+                break;
             }
-            costs.keep_least(&measure(chain, &input, 1));
+            let again = timed_run();
+            costs.keep_least(&again.0);
+            seconds = seconds.min(again.1);
         }
         for (key, value) in costs.0 {
             let share = share(&key, value);
-            if self.worst.get(&key).is_none_or(|worst| share > worst.share) {
-                if share > 1.0 {
-                    eprintln!("{}: {share:.1} times the limit of {}", key.1, key.0.unit());
-                }
-                fs::write(worst_file(&self.directory, &key), bytes).expect("the directory is writable");
-                self.worst.insert(key, Worst { share, seconds, input: input.clone() });
+            if share > 1.0 {
+                eprintln!("{}: {share:.1} times the limit of {}", key.1, key.0.unit());
             }
+            fs::write(worst_file(&self.directory, &key), bytes).expect("the directory is writable");
+            self.worst.insert(key, Worst { share, seconds, input: input.clone() });
         }
+        seconds <= QUICK_SECONDS_MAX
     }
 
     /// Returns a mutation of an encoded input, or of one of the worst inputs.
@@ -157,14 +175,14 @@ impl Search {
         Some(input.encode())
     }
 
-    /// Chooses a kind of cost, and then prefers the inputs that are close to its limit and quick to run.
+    /// Divides the time among the kinds of cost, and within each kind prefers the inputs that are close to its limit.
     fn choose_worst(&mut self) -> Option<Input> {
-        use Kind::*;
-        let kinds =
-            [(Time, 24), (Memory, 8), (IndexTime, 4), (State, 1), (UnpaidRuns, 1), (RpcTime, 1), (RpcMemory, 1)];
-        let (kind, _) = kinds.choose_weighted(&mut self.mutator.random, |it| it.1).ok()?;
-        let candidates = Vec::from_iter(self.worst.iter().filter(|(key, _)| key.0 == *kind).map(|it| it.1));
-        let weight = |worst: &&Worst| worst.share.min(1.0) / worst.seconds.max(0.01);
-        Some(candidates.choose_weighted(&mut self.mutator.random, weight).ok()?.input.clone())
+        let (mut totals, promise) = (BTreeMap::new(), |worst: &Worst| worst.share.clamp(0.001, 1.0).powi(2));
+        self.worst.iter().for_each(|(key, worst)| *totals.entry(key.0).or_insert(0f64) += promise(worst));
+        let weight = |(key, worst): &(&Key, &Worst)| {
+            let parts = if matches!(key.0, Kind::Time | Kind::Memory) { 4.0 } else { 1.0 };
+            parts * promise(worst) / totals[&key.0] / worst.seconds.max(QUICK_SECONDS_MAX / 10.0)
+        };
+        Some(Vec::from_iter(&self.worst).choose_weighted(&mut self.mutator.random, weight).ok()?.1.input.clone())
     }
 }

@@ -3,7 +3,7 @@ use crate::{
     abi::Function,
     chain::{Chain, KEYS, OWNER},
     input::{Call, Input, LOOP_GAS, Mode, Step},
-    run::run,
+    run::{SIMULATIONS, run},
     samples::samples,
 };
 use alloy_consensus::Transaction as _;
@@ -15,6 +15,7 @@ use pervade_contracts::{
     IPrivateStreams, ISemantics as abi,
     addresses::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
+use pervade_precompiles::things::evaluation_gas;
 use pervade_semantics::Format;
 use pervade_storage::StateReader;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,9 +53,14 @@ pub(crate) fn recorded(chain: &Chain) -> eyre::Result<Vec<Input>> {
                 let mut candidates =
                     [needed, [&earlier[..], std::slice::from_ref(&call)].concat()].map(input).into_iter();
                 if let Some(mut seed) = candidates.find(|it| run(chain, it).succeeded.contains(&function.name)) {
+                    let is_first = seeded.insert(&function.name);
+                    if (is_first && function.changes_state) || evaluation_gas(&receipt.logs) > 0 {
+                        let method = SIMULATIONS[seeds.len() % SIMULATIONS.len()].into();
+                        let steps = [&seed.steps[..], &[Step::Simulate { method, overrides: Vec::new() }]].concat();
+                        seeds.push(Input { steps, ..seed.clone() });
+                    }
                     seed.steps.extend(continuation(chain, number, &call)?);
                     seeds.push(seed);
-                    seeded.insert(&function.name);
                 }
             }
             earlier.extend(function.changes_state.then_some(call));
@@ -80,7 +86,7 @@ fn continuation(chain: &Chain, number: u64, call: &Call) -> eyre::Result<Vec<Ste
         let (mapping, definitions) = define(Format::Json, EACH_NUMBER);
         steps.extend(definitions);
         steps.push(Step::Private { mapping, payload: "[1,90,1]".into(), trigger });
-    } else if !call.value.is_zero() {
+    } else if Function::of(call.to, &call.data).is_some_and(Function::takes_callback) {
         steps.push(Step::Wait { seconds: 1, blocks: 64 });
     }
     Ok(steps)

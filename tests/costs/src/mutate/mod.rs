@@ -59,9 +59,9 @@ impl Mutator {
             let (count, has_calls) = (input.steps.len(), input.calls().next().is_some());
             let index = self.random.random_range(0..count);
             match self.random.random_range(0..24) {
-                0 if count > 1 => drop(input.steps.remove(index)),
-                1 => input.block = input.block.saturating_add_signed(self.pick(&[-1, 1, 2, 8, 64])),
-                2..6 if has_calls && count < STEPS_MAX => {
+                0 | 1 if count > 1 => drop(input.steps.remove(index)),
+                2 => input.block = input.block.saturating_add_signed(self.pick(&[-1, 1, 2, 8, 64])),
+                3..6 if has_calls && count < STEPS_MAX => {
                     let step = self.step(input);
                     input.steps.insert(self.pick(&[index, count, count]), step);
                 }

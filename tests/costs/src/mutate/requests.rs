@@ -2,6 +2,7 @@
 use super::Mutator;
 use alloy_dyn_abi::DynSolType;
 use alloy_primitives::hex;
+use pervade_billing::{offer, templates};
 use rand::{Rng, seq::IndexedRandom};
 use serde_json::{Value, json};
 use std::sync::LazyLock;
@@ -53,6 +54,10 @@ impl Mutator {
                 "Address" => known(DynSolType::Address),
                 "Hash" => known(DynSolType::FixedBytes(32)),
                 "Bytes" => known(DynSolType::Bytes),
+                "OfferFile" => {
+                    let template = templates::all().choose(&mut self.random).expect("a template");
+                    serde_json::from_str(offer::example(template.name).expect("an example")).expect("JSON")
+                }
                 "Quantity" => json!(self.number(64)),
                 "Block" => json!(self.number(10)),
                 _ if depth > DEPTH_MAX => Value::Null,

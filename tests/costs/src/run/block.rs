@@ -14,8 +14,8 @@ use alloy_sol_types::SolValue;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, SYSTEM_ACCOUNT, THINGS_ADDRESS};
 use pervade_evm_ext::{BlockExecutor, BlockState, TransactionError, canonical::interpret_block};
 use pervade_precompiles::things::evaluation_gas;
-use pervade_storage::{Block, RecoveredBlock, StateReader, Transaction};
-use std::collections::BTreeMap;
+use pervade_storage::{Block, RecoveredBlock, StateChanges, StateReader, Transaction};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The fee cap of all transactions, in wei per gas.
 const FEE_MAX: u128 = 100_000_000_000;
@@ -46,6 +46,8 @@ impl Run<'_> {
         let (spec, before, header) = (&*self.chain.spec, self.state.clone(), self.header.clone());
         let mut executor = self.phases.add(|| BlockExecutor::new(spec, &header, true, BlockState::new(&before)))?;
         self.phases.add(|| executor.start(&header))?;
+        // These belong to the chain's own clock and queues.
+        let of_chain = if calls.is_empty() { BTreeSet::new() } else { things_slots(&executor.changes()) };
         let block = Block { header: header.clone(), body: Default::default() };
         let block = RecoveredBlock { hash: B256::ZERO, block, senders: Vec::new() };
         let mut builder = Builder { executor, state: &before, chain_id: spec.chain_id(), sent: BTreeMap::new(), block };
@@ -58,13 +60,20 @@ impl Run<'_> {
         }
         let Builder { executor, block, .. } = builder;
         let (result, changes) = self.phases.add(|| executor.finish(&header, &[], None))?;
+        let written = things_slots(&changes);
         self.growth += self.state.apply(changes)?;
 
         // The fees of scheduled calls come from deposits, which the precompile holds.
         let deposits = |state: &Fork<'_>| state.account(&THINGS_ADDRESS).map(|it| it.map(|it| it.balance));
-        if calls.is_empty() && !spec.has_free_gas() && deposits(&before)? == deposits(&self.state)? {
-            for transaction in &block.block.body.transactions {
-                *self.unpaid.entry(transaction.input().clone()).or_default() += 1;
+        let is_unpaid = calls.is_empty() && !spec.has_free_gas() && deposits(&before)? == deposits(&self.state)?;
+        for slot in written {
+            if is_unpaid {
+                self.unpaid.entry(slot).and_modify(|writes| *writes += 1);
+            } else if !calls.is_empty()
+                && !of_chain.contains(&slot)
+                && before.storage(&THINGS_ADDRESS, &slot)?.is_zero()
+            {
+                self.unpaid.insert(slot, 0);
             }
         }
 
@@ -113,6 +122,10 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+fn things_slots(changes: &StateChanges) -> BTreeSet<U256> {
+    changes.accounts.get(&THINGS_ADDRESS).into_iter().flat_map(|it| it.storage.keys().copied()).collect()
 }
 
 impl Builder<'_> {

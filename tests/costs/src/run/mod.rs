@@ -13,7 +13,7 @@ use crate::{
     input::{Call, Input, Step},
 };
 use alloy_consensus::{Header, crypto::secp256k1::sign_message};
-use alloy_primitives::{Address, B256, Bytes};
+use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::{SolCall, SolValue};
 use parking_lot::Mutex;
 use pervade_contracts::ISemantics::defineMappingCall;
@@ -54,8 +54,8 @@ struct Run<'a> {
     growth: i64,
     /// The work of all blocks outside of their transactions.
     phases: Usage,
-    /// The number of unpaid runs of each scheduled call.
-    unpaid: BTreeMap<Bytes, u32>,
+    /// The slots of Things that the calls have created, each with the number of unpaid blocks that changed it later.
+    unpaid: BTreeMap<U256, u32>,
     outcome: Outcome,
 }
 
@@ -136,7 +136,7 @@ impl Run<'_> {
         if gas > 0 {
             costs.add_usage(Kind::Time, "start and end of blocks", self.phases, gas);
             costs.add(Kind::State, self.chain.name, self.growth as f64 / gas as f64);
-            costs.add(Kind::UnpaidRuns, self.chain.name, self.unpaid.into_values().max().unwrap_or_default().into());
+            costs.add(Kind::UnpaidBlocks, self.chain.name, self.unpaid.into_values().max().unwrap_or_default().into());
         }
         self.outcome
     }
