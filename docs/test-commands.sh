@@ -34,6 +34,10 @@ venv=${PERVADE_CLIENTS_VENV:-$root/tests/clients/.venv}
 clients=$root/tests/clients
 for tool in "$clients"/node_modules/@foundry-rs/*/bin/*; do ln -s "$tool" "$work/bin/"; done
 export PATH="$work/bin:$venv/bin:$PATH:/usr/sbin" FOUNDRY_OFFLINE=true FOUNDRY_SOLC=$clients/solc.mjs
+# Calls have a low priority, so an unoptimized node on a busy machine can exceed the default limit.
+export PERVADE_RPC_EVMTIMEOUT=60s
+# Many blocks wait in loops without a limit of their own.
+block_time_max=20m
 
 . "$root/tests/kit/testkit.sh"
 
@@ -75,7 +79,8 @@ run_block() {
     [ -z "$own_network" ] || echo "pwd > '$directory/cwd'" >>"$script"
     # If such a document creates a project, that brings its own compiler.
     local own_compiler=${own_network:+$(grep 'pervade new-contract' "$1" || true)}
-    env ${own_compiler:+--unset FOUNDRY_SOLC} bash -euo pipefail "$script" || return 1
+    env ${own_compiler:+--unset FOUNDRY_SOLC} timeout --foreground --verbose "$block_time_max" \
+        bash -euo pipefail "$script" || return 1
     while IFS= read -r line; do
         grep -qF -- "$line" "$directory/output" || { echo "missing in the output: $line"; return 1; }
     done < <(awk -v want="$2" '/^```sh,test/ { seen++ } /^```/ { inside = /^```text,expect/ && seen == want; next } inside' "$1")

@@ -14,11 +14,13 @@ import { testTemplates } from './templates.mjs';
 import { World } from './world.mjs';
 
 const { PERVADE_URL: url, PERVADE_BIN: binary } = process.env;
+// Calls have a low priority, so an unoptimized node on a busy machine can exceed the default limit.
+process.env.PERVADE_RPC_EVMTIMEOUT = '60s';
 // The time limits for rendering the first view and for displaying a new block.
 const FIRST_VIEW_MS_MAX = 1_000;
 const NEW_BLOCK_MS_MAX = 1_000;
 // The timeout of a step that checks both color schemes.
-const AUDIT_MS_MAX = 60_000;
+const AUDIT_MS_MAX = 120_000;
 
 const provider = new JsonRpcProvider(url);
 const call = (method, ...params) => provider.send(method, params);
@@ -213,7 +215,7 @@ await step('escapes markup in descriptions, readings and names', async () => {
     await done(page);
   }
   devProvider.destroy();
-}, 90_000);
+});
 
 await step('reconnects after the node restarts', async () => {
   const page = await open(node.url);

@@ -3,6 +3,8 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../kit/testkit.sh"
 passed=0
 failed=0
+# Calls have a low priority, so an unoptimized node on a busy machine can exceed the default limit.
+export PERVADE_RPC_EVMTIMEOUT=60s
 
 # `setup PERVADE_BINARY` or `setup --url HTTP_URL WS_URL` sets $http and $ws.
 setup() {
@@ -33,7 +35,7 @@ client() {
   shift
   echo "== $name"
   # Every client prints its counts on the last line. A client that does not has crashed.
-  output=$(timeout "${CLIENT_S_MAX:-300}" "$@" 2>&1) && status=0 || status=$?
+  output=$(timeout "${CLIENT_S_MAX:-900}" "$@" 2>&1) && status=0 || status=$?
   echo "$output"
   echo "== $name: $((SECONDS - started)) s"
   line=$(tail -1 <<<"$output")

@@ -80,9 +80,8 @@ client pervade-client.py "$venv/bin/python" python_package.py "$http"
 [ "$1" = --url ] || client light ./light.sh "$1" "$venv/bin/python"
 client cast ./cast.sh "$http" "$ws"
 client curl ./curl.sh "$http" "$venv/bin/python"
-# The npm package takes minutes to compile the mocks on a slow machine.
-CLIENT_S_MAX=900 client forge ./forge.sh "$http"
-CLIENT_S_MAX=900 client terms ./terms.sh
+client forge ./forge.sh "$http"
+client terms ./terms.sh
 wait "$hardhat"
 client hardhat ./hardhat.sh "$http" "${1#--url}"
 wait "$c"

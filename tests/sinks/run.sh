@@ -20,5 +20,6 @@ case ${2:-} in
     "$engines/bin/pip" install --quiet --no-compile --disable-pip-version-check duckdb==2.0.1 chdb==4.6.0 chdb-core==26.11.1
     exec "$python" "$here/archive.py" --engines "$engines/bin/python" "${@:3}"
     ;;
-  *) exec "$python" "$here/main.py" "${@:2}" ;;
+  # Calls have a low priority, so an unoptimized node on a busy machine can exceed the default limit.
+  *) PERVADE_RPC_EVMTIMEOUT=60s exec "$python" "$here/main.py" "${@:2}" ;;
 esac
