@@ -115,7 +115,7 @@ mod tests {
         .concat();
         let with_strings = signatures.iter().filter(|signature| signature.contains("string"));
         let names: BTreeSet<_> = with_strings.map(|signature| signature.split_once('(').unwrap().0).collect();
-        let expected = ["Declared", "EnrollmentQuotaSet", "ModelDefined", "ThingRegistered"];
+        let expected = ["Declared", "EnrollmentQuotaSet", "ModelDefined", "Requested", "ThingRegistered"];
         assert_eq!(names, BTreeSet::from(expected));
     }
 

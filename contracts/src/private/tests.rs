@@ -100,9 +100,10 @@ fn a_leaf_binds_the_boundary_between_payload_and_signature() {
 
 #[test]
 fn a_batch_overlaps_every_second_that_it_touches() {
-    let batch = BatchHeader { firstMs: 10_999, lastMs: 20_000, ..BatchHeader::default() };
+    let batch = BatchHeader { count: 1, firstMs: 10_999, lastMs: 20_000, ..BatchHeader::default() };
     let spans = [(0, 10), (0, 11), (20, 21), (21, u64::MAX), (15, 15)];
     assert_eq!(spans.map(|(from, to)| batch.overlaps(from, to)), [false, true, true, false, false]);
+    assert!(!BatchHeader { count: 0, ..batch }.overlaps(0, 11), "a removed batch overlaps nothing");
 }
 
 #[test]
