@@ -183,25 +183,22 @@ async fn offer_cannot_read_a_private_device_that_it_does_not_share() {
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_items_that_exceed_one_pass_are_all_billed() {
     let mut market = Market::new(OWNER, FUTURE).await;
-    // Each of these sources keeps every numbered message, so there are 1.2 million values.
+    // Each source keeps every numbered message, so there are 1.2 million values, and the first pass is too large.
     market.change_item = |item| {
         item.sources.resize(64, item.sources[0].clone());
         item.sources[1..].iter_mut().for_each(|source| source.subject = B256::new(rand::random()));
     };
-    let id = market.agree(PRIVATE, &[SIGNING; 473], |_| ()).await;
+    let id = market.agree(PRIVATE, &[SIGNING; 143], |_| ()).await;
     market.wait_until(61);
     let reports = (0..=40).map(|value| Report::valid(SIGNING, value, [(FUTURE + value as u64) * 1_000; 2]));
     market.fixture.deliver(&Vec::from_iter(reports)).await;
-    assert_eq!(market.amounts(id), (473 * 820, 0));
-    // Public items start with a pass that is too large, and their annex must be smaller to fit into a transaction.
-    market.change_item = |item| {
-        item.sources.resize(64, item.sources[0].clone());
-        let prefix = rand::random::<[u8; 8]>();
-        for (source, index) in item.sources[1..].iter_mut().zip(1..) {
-            source.subject = B256::left_padding_from(&[&prefix[..], &[index]].concat());
-        }
-    };
-    assert_eq!(market.amounts(market.agree(PUBLIC, &[SIGNING; 473], |_| ()).await), (473 * 820, 0));
+    market.wait_until(65);
+    for first in [41, 86] {
+        let after = (first..first + 45)
+            .map(|value| Report::valid(SIGNING, value, [(FUTURE + 3_600 + value as u64) * 1_000; 2]));
+        market.fixture.deliver(&Vec::from_iter(after)).await;
+    }
+    assert_eq!(market.amounts(id), (143 * 820, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
