@@ -35,7 +35,17 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     bytes32 private constant DEATH_CERTIFICATE = bytes32(uint256(1));
 
     /// @dev The live or the late state of a Threshold or Geofence trigger.
-    struct Latch { bool fired; }
+    struct Latch {
+        bool fired;
+        uint64 previousMs;
+        uint64 fromMs;                      // The times between readings that counted as one excursion.
+        uint64 toMs;
+        uint64 floorMs;                     // Earlier times count as such if `hasOldBridge` is set.
+        bool hasOldBridge;
+        bool ascended;
+        bool descended;
+        bool notified;
+    }
 
     /// @dev The state of a trigger for one thing and subject.
     struct Track {
@@ -174,9 +184,9 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         else if (t.kind == IThings.TriggerKind.Silence) fires = _silence(_states[record.id], t, track, firing);
         else if (t.kind == IThings.TriggerKind.Colocated) fires = _colocated(record, firing);
         else if (t.kind == IThings.TriggerKind.Encountered) fires = _encountered(_states[record.id], t, firing);
-        else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(t, _latch(track, firing), firing);
+        else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(record, track, firing);
         else if (t.kind == IThings.TriggerKind.Sustained) fires = _sustained(t, track, firing, reading.timeMs != 0);
-        else fires = _threshold(t, track, firing, _latestMs[_latestKey(message, reading)]);
+        else fires = _threshold(record, track, firing, _latestMs[_latestKey(message, reading)]);
         if (fires) _fire(record, firing);
     }
 
@@ -192,28 +202,61 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         return keccak256(abi.encode(message.thing, reading.subject, message.model, reading.property));
     }
 
-    /// @dev Selects the live or the late state, and sets `firing.late`.
-    function _latch(Track storage track, IThings.Firing memory firing) private returns (Latch storage) {
-        firing.late = firing.timeMs < track.watermarkMs;
+    /// @dev Evaluates a reading in the live or the late state, and returns whether that state has fired or is armed again.
+    function _cross(Record storage record, Track storage track, IThings.Firing memory firing, bool beyond, bool back) private returns (bool) {
+        uint64 timeMs = firing.timeMs;
+        firing.late = timeMs < track.watermarkMs;
+        Latch storage latch = firing.late ? track.late : track.live;
         if (!firing.late) {
-            track.watermarkMs = firing.timeMs;
-            return track.live;
+            track.watermarkMs = timeMs;
+            if (!latch.fired && beyond && latch.toMs != 0) track.live = _restarted(latch, latch.toMs);
+        } else if (_isUndecided(track, timeMs, back) && !latch.notified) {
+            IThings.Firing memory notice = abi.decode(abi.encode(firing), (IThings.Firing));
+            (notice.kind, latch.notified) = (IThings.FiringKind.Undecided, true);
+            _fire(record, notice);
         }
-        if (firing.timeMs > track.backlogMarkMs) {
-            delete track.late;
-            track.backlogMarkMs = track.watermarkMs;
+        if (latch.fired && !back) {
+            _bridge(latch, latch.previousMs);
+            _bridge(latch, timeMs);
         }
-        return track.late;
+        latch.previousMs = timeMs;
+        if (latch.fired ? !back : !beyond) return false;
+        if (latch.fired) firing.kind = IThings.FiringKind.Cleared;
+        latch.fired = !latch.fired;
+        return true;
     }
 
-    function _threshold(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, uint64 latestMs) private returns (bool) {
+    /// @dev Follows the order of a backlog, and returns whether two excursions may have counted as one.
+    function _isUndecided(Track storage track, uint64 timeMs, bool back) private returns (bool) {
+        Latch storage late = track.late;
+        if (timeMs > track.backlogMarkMs) {
+            track.late = _restarted(late, track.backlogMarkMs);
+            (track.backlogMarkMs, late.previousMs) = (track.watermarkMs, timeMs);
+        }
+        if (timeMs < late.floorMs || timeMs > late.previousMs) late.ascended = true;
+        if (timeMs < late.floorMs || timeMs < late.previousMs) late.descended = true;
+        return back ? _mayBridge(track.live, timeMs) || _mayBridge(late, timeMs) : late.fired && late.ascended && late.descended;
+    }
+
+    function _restarted(Latch storage latch, uint64 floorMs) private view returns (Latch memory next) {
+        (next.floorMs, next.hasOldBridge) = (floorMs, latch.hasOldBridge || latch.toMs != 0);
+    }
+
+    function _bridge(Latch storage latch, uint64 timeMs) private {
+        if (latch.toMs == 0 || timeMs < latch.fromMs) latch.fromMs = timeMs;
+        if (timeMs > latch.toMs) latch.toMs = timeMs;
+    }
+
+    function _mayBridge(Latch storage latch, uint64 timeMs) private view returns (bool) {
+        return (latch.fromMs <= timeMs && timeMs < latch.toMs) || (latch.hasOldBridge && timeMs < latch.floorMs);
+    }
+
+    function _threshold(Record storage record, Track storage track, IThings.Firing memory firing, uint64 latestMs) private returns (bool) {
+        IThings.Trigger storage t = record.config;
         bool unfiltered = t.mappingId == 0 && t.minTrustLevel <= IThings.TrustLevel.Gateway && t.endTime == 0;
         if (unfiltered && latestMs > track.watermarkMs) track.watermarkMs = latestMs;
-        Latch storage latch = _latch(track, firing);
         (bool beyond, bool back) = _compare(t, firing);
-        if (back) latch.fired = false;
-        if (!beyond || latch.fired) return false;
-        return latch.fired = true;
+        return _cross(record, track, firing, beyond, back) && beyond;
     }
 
     function _sustained(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool timestamped) private returns (bool) {
@@ -258,15 +301,14 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (thing != t.thing && resolution != 0) time += (resolution - (time + uint32(bytes4(thing))) % resolution) % resolution;
     }
 
-    function _geofence(IThings.Trigger storage t, Latch storage latch, IThings.Firing memory firing) private returns (bool) {
+    function _geofence(Record storage record, Track storage track, IThings.Firing memory firing) private returns (bool) {
+        IThings.Trigger storage t = record.config;
         int256[] memory area = t.area;
         int256 outside;
         if (area.length == 1) outside = MockGeodesy.chord(area[0], firing.value) - _meters(t.radiusMeters);
         else if (!MockGeodesy.contains(area, firing.value)) outside = MockGeodesy.distanceToEdge(area, firing.value) + 1;
-        if (latch.fired ? outside <= _meters(t.hysteresis) : outside > 0) return false;
-        if (latch.fired) firing.kind = IThings.FiringKind.Cleared;
-        latch.fired = !latch.fired;
-        return true;
+        bool back = outside > _meters(t.hysteresis);
+        return _cross(record, track, firing, outside <= 0, back);
     }
 
     function _colocated(Record storage record, IThings.Firing memory firing) private returns (bool) {

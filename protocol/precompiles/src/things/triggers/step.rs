@@ -66,10 +66,10 @@ pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, readin
         TriggerKind::Sustained => sustain(frame, trigger, thing, reading)?,
         TriggerKind::Threshold => {
             let side = side_of_value(frame, trigger, reading)?;
-            track(frame, trigger, thing, reading, side)?
+            return track(frame, trigger, thing, reading, side);
         }
         TriggerKind::Geofence => match side_of_position(frame, trigger, reading)? {
-            Some(side) => track(frame, trigger, thing, reading, side)?,
+            Some(side) => return track(frame, trigger, thing, reading, side),
             None => None,
         },
         TriggerKind::Exposure => {
@@ -118,28 +118,23 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     })
 }
 
-fn track(
-    frame: &mut Frame<'_>,
-    trigger: &Trigger,
-    thing: B256,
-    reading: &Reading,
-    side: Side,
-) -> Result<Option<Firing>> {
+fn track(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading, side: Side) -> Result<Vec<Firing>> {
     let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
     let latest_ms = reading.latest_ms.filter(|_| definition::follows_latest_value(&trigger.config));
-    let live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?).at_least(latest_ms.unwrap_or_default());
-    let (slot, mut state) = match live.for_live(reading) {
-        Some(state) => (live_slot, state),
-        None => {
-            let slot = offset(live_slot, 1);
-            (slot, Track::from_word(frame.load(THINGS_ADDRESS, slot)?).for_late(live, reading))
-        }
-    };
-    let kind = state.step(&trigger.config, side);
-    if latest_ms.is_none() || slot != live_slot || state.has_fired() != live.has_fired() {
-        frame.store(THINGS_ADDRESS, slot, state.word())?;
+    let mut live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?).at_least(latest_ms.unwrap_or_default());
+    if live.is_late(reading.time_ms) {
+        let slot = offset(live_slot, 1);
+        let mut late = Track::from_word(frame.load(THINGS_ADDRESS, slot)?);
+        let kinds = late.step_late(&trigger.config, live, reading.time_ms, side);
+        frame.store(THINGS_ADDRESS, slot, late.word())?;
+        return Ok(kinds.into_iter().map(|kind| Firing { late: true, ..firing_of(kind, thing, reading) }).collect());
     }
-    Ok(kind.map(|kind| Firing { late: slot != live_slot, ..firing_of(kind, thing, reading) }))
+    let had_fired = live.has_fired();
+    let kind = live.step_live(&trigger.config, reading.time_ms, side);
+    if latest_ms.is_none() || had_fired || live.has_fired() {
+        frame.store(THINGS_ADDRESS, live_slot, live.word())?;
+    }
+    Ok(Vec::from_iter(kind.map(|kind| firing_of(kind, thing, reading))))
 }
 
 fn sustain(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! A failure prints its seed. `make test-triggers SEED=N` runs that history alone.
+mod bridges;
 mod chain;
 mod generate;
 mod geometry;
@@ -23,12 +24,13 @@ use parking_lot::Mutex;
 use pervade_contracts::IThings::{Firing, FiringKind, Trigger, TriggerKind as Kind};
 use std::{
     collections::BTreeMap,
-    ops::Range,
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
 /// The number of failed histories after which a run stops.
 const FAILURES_MAX: usize = 10;
+/// The number of consecutive seeds that the fast test checks.
+const FAST_SEEDS: u64 = 100;
 
 fn has_reading(firing: &Firing) -> bool {
     firing.number != 0 || firing.kind == FiringKind::Undecided
@@ -110,8 +112,9 @@ impl Coverage {
         count("fires", true, &|firing| firing.kind == Triggered);
         count("fires for a fleet", has_thing, &|firing| trigger.thing == ids.fleet && firing.number != 0);
         count("fires for another subject", has_thing, &|firing| firing.number != 0 && firing.subject != firing.thing);
-        count("fires late", matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence), &|firing| firing.late);
-        count("is undecided", kind == Kind::Sustained, &|firing| firing.kind == FiringKind::Undecided);
+        let takes_backlogs = matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence);
+        count("fires late", takes_backlogs, &|firing| firing.late && firing.number != 0);
+        count("is undecided", takes_backlogs, &|firing| firing.kind == FiringKind::Undecided);
         count("passes an instance", kind == Kind::Colocated, &|firing| {
             trigger.thing == ids.fleet && firing.number != 0 && firing.thing == trigger.otherThing
         });
@@ -130,8 +133,12 @@ impl Coverage {
         self.count("exposed, covered and empty slots".to_owned(), outcome.exposures.iter().any(is_mixed));
     }
 
+    fn missing(&self) -> Vec<&String> {
+        self.0.iter().filter(|(_, count)| **count == 0).map(|(behavior, _)| behavior).collect()
+    }
+
     fn assert_complete(&self) {
-        let missing: Vec<_> = self.0.iter().filter(|(_, count)| **count == 0).map(|(behavior, _)| behavior).collect();
+        let missing = self.missing();
         assert!(missing.is_empty(), "no history covered {missing:?}");
         assert!(KINDS.iter().all(|kind| self.0.contains_key(&format!("{kind:?}: fires"))), "{self:?}");
     }
@@ -148,6 +155,38 @@ impl Sampling {
     const ALL: Self = Self { second_split: 1, mock: 1 };
 }
 
+/// Returns a history, two splits of it, and the model's outcomes for each.
+fn draw(seed: u64, ids: Ids) -> (Setup, [Vec<Operation>; 2], [Vec<Outcome>; 2]) {
+    // In a few histories, a distance is so close to a limit that the model cannot decide. They are drawn again.
+    (0..u64::from(u8::MAX))
+        .find_map(|attempt| {
+            let mut generator = Generator::new(seed + (attempt << 32), ids);
+            let (setup, splits) = (generator.history(), [generator.split(), generator.split()]);
+            let expected = [model::run(ids, &setup, &splits[0])?, model::run(ids, &setup, &splits[1])?];
+            Some((setup, splits, expected))
+        })
+        .unwrap()
+}
+
+/// Returns the first seeds, and one for each behavior that they lack. The search runs only the model, which is cheap.
+fn covering_seeds() -> Vec<u64> {
+    let (ids, mut coverage, mut seeds) = (Chain::precompile().ids, Coverage::default(), Vec::new());
+    for seed in 0..5_000_u64 {
+        let missing = coverage.missing().len();
+        if seed >= FAST_SEEDS && missing == 0 {
+            break;
+        }
+        let (setup, _, expected) = draw(seed, ids);
+        for (trigger, outcome) in setup.triggers.iter().zip(&expected[0]) {
+            coverage.record(&ids, trigger, outcome);
+        }
+        if seed < FAST_SEEDS || coverage.missing().len() < missing {
+            seeds.push(seed);
+        }
+    }
+    seeds
+}
+
 struct Checker<'a> {
     precompile: Chain,
     mock: Chain,
@@ -158,15 +197,7 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check(&mut self, seed: u64) {
         let ids = self.precompile.ids;
-        // In a few histories, a distance is so close to a limit that the model cannot decide. They are drawn again.
-        let (setup, splits, expected) = (0..u64::from(u8::MAX))
-            .find_map(|attempt| {
-                let mut generator = Generator::new(seed + (attempt << 32), ids);
-                let (setup, splits) = (generator.history(), [generator.split(), generator.split()]);
-                let expected = [model::run(ids, &setup, &splits[0])?, model::run(ids, &setup, &splits[1])?];
-                Some((setup, splits, expected))
-            })
-            .unwrap();
+        let (setup, splits, expected) = draw(seed, ids);
         let first = self.precompile.run(&setup, &splits[0]);
         assert_matches_model("precompile", &first, &expected[0], &setup, &splits[0]);
         if seed.is_multiple_of(self.sampling.mock) {
@@ -192,7 +223,7 @@ impl Checker<'_> {
 }
 
 /// Checks one history for each seed, on all cores.
-fn check(seeds: Range<u64>, sampling: Sampling) -> Coverage {
+fn check(seeds: impl Iterator<Item = u64> + Send, sampling: Sampling) -> Coverage {
     let (seeds, failed, coverage) = (Mutex::new(seeds), Mutex::new(Vec::new()), Mutex::default());
     let next_seed = || seeds.lock().next().filter(|_| failed.lock().len() < FAILURES_MAX);
     std::thread::scope(|scope| {
@@ -220,7 +251,7 @@ fn check(seeds: Range<u64>, sampling: Sampling) -> Coverage {
 
 #[test]
 fn precompile_and_mock_match_the_model_in_any_split() {
-    check(0..1_000, Sampling::ALL).assert_complete();
+    check(covering_seeds().into_iter(), Sampling::ALL).assert_complete();
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The reference model of `docs/reference/triggers.md`. It shares only the ABI types with the precompile.
 use crate::trigger_model::{
+    bridges::Bridges,
     geometry::{chord, distance_outside},
     history::{Call, Content, Ids, Intervention, Message, Operation, Outcome, Point, Query, Reading, Rule, Setup},
     runs::{Sample, Timeline},
@@ -46,6 +47,7 @@ struct Subject {
     has_fired: [bool; 2],
     watermark: u64,
     watermark_at_reset: u64,
+    bridges: Bridges,
     timeline: Timeline,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
@@ -68,6 +70,8 @@ struct State {
     /// The latest time at which a thing has reported a subject, and that time at their previous firing.
     reported: BTreeMap<(B256, B256), u64>,
     used: BTreeMap<(B256, B256), u64>,
+    /// The notice that precedes the firing of the current reading.
+    undecided: Option<Firing>,
     next_time: u64,
     queue: VecDeque<Firing>,
     firings: u64,
@@ -156,7 +160,8 @@ impl Model {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
                 let waiting = self.s.waiting.remove(&thing).unwrap_or_default();
-                for firing in waiting.into_iter().chain(self.evaluate(reading, timestamp_ms.is_some())) {
+                let own = self.evaluate(reading, timestamp_ms.is_some());
+                for firing in waiting.into_iter().chain(self.s.undecided.take()).chain(own) {
                     if self.status == Status::Active {
                         self.fire(firing);
                     }
@@ -237,28 +242,32 @@ impl Model {
         reading.late = time < subject.watermark;
         subject.watermark = subject.watermark.max(time);
         if reading.late && time > subject.watermark_at_reset {
+            subject.bridges.start_backlog(subject.watermark_at_reset);
             (subject.has_fired[1], subject.watermark_at_reset) = (false, subject.watermark);
         }
-        let has_fired = &mut subject.has_fired[usize::from(reading.late)];
-        let had_fired = *has_fired;
-        if t.kind == Kind::Geofence {
+        let Verdict { is_beyond, is_back } = if t.kind == Kind::Geofence {
             let (area, position): (Vec<_>, _) =
                 (t.area.iter().copied().map(Point::unpack).collect(), Point::unpack(reading.value));
-            let slack = if had_fired { margin } else { 0 };
-            *has_fired = match area[..] {
+            let mut is_within = |slack: u64| match area[..] {
                 [center] => !exceeds(chord(center, position), radius + slack),
                 _ => distance_outside(&area, position).is_none_or(|distance| !exceeds(distance, slack)),
             };
-            let kind = if had_fired { FiringKind::Cleared } else { FiringKind::Triggered };
-            return (*has_fired != had_fired).then_some(Firing { kind, ..reading });
-        }
-        let Verdict { is_beyond, is_back } = compare(t, &reading);
+            Verdict { is_beyond: is_within(0), is_back: !is_within(margin) }
+        } else {
+            compare(t, &reading)
+        };
         if t.kind == Kind::Sustained {
             let kind = subject.timeline.receive(t, Sample { time, is_beyond, is_back }, has_timestamp)?;
             return Some(Firing { kind, ..reading });
         }
-        *has_fired = is_beyond || (had_fired && !is_back);
-        (is_beyond && !had_fired).then_some(reading)
+        let had_fired = subject.has_fired[usize::from(reading.late)];
+        let has_fired = is_beyond || (had_fired && !is_back);
+        subject.has_fired[usize::from(reading.late)] = has_fired;
+        if subject.bridges.receive(time, reading.late, is_back, [had_fired, has_fired]) {
+            s.undecided = Some(Firing { kind: FiringKind::Undecided, ..reading.clone() });
+        }
+        let kind = if had_fired { FiringKind::Cleared } else { FiringKind::Triggered };
+        (has_fired != had_fired && (has_fired || t.kind == Kind::Geofence)).then_some(Firing { kind, ..reading })
     }
 
     fn exposure(&self, query: &Query) -> [u64; 3] {

@@ -1,6 +1,6 @@
 //! Tests of each kind of trigger.
 use super::*;
-use FiringKind::{Cleared, Dropped, Triggered};
+use FiringKind::{Cleared, Dropped, Triggered, Undecided};
 use pervade_contracts::{IThings::Comparison, OFFLINE_MAPPING};
 use pervade_precompiles::things::is_trigger_raised;
 
@@ -85,6 +85,21 @@ fn backlog_fires_once_per_excursion_in_either_order() {
 }
 
 #[test]
+fn backlog_that_splits_a_live_excursion_causes_one_notice() {
+    let mut world = World::new();
+    let (thing, area) = (world.thing, vec![position(63.4, 10.4)]);
+    world.create(world.on_temperature(TriggerKind::Threshold));
+    world.create(Trigger { area, radiusMeters: 50, ..world.on_thing(TriggerKind::Geofence) });
+    let steps = [(1, true, Some(Triggered)), (9, true, None), (4, false, Some(Undecided)), (5, false, None)];
+    for (second, is_beyond, call) in steps {
+        world.report(&[(second, if is_beyond { 12 } else { 4 })]);
+        assert_eq!(kinds(&world.deliver()), Vec::from_iter(call), "the value at {second}");
+        let calls = world.move_to(thing, second, if is_beyond { 63.4 } else { 64.0 }, 10.4);
+        assert_eq!(kinds(&calls), Vec::from_iter(call), "the position at {second}");
+    }
+}
+
+#[test]
 fn filters_select_readings() {
     let mut world = World::new();
     let (thing, other) = (world.thing, B256::repeat_byte(7));
@@ -144,7 +159,7 @@ fn sustained_tells_the_contract_about_a_reading_that_it_cannot_place() {
     world.report(&Vec::from_iter((0..20).map(|minute| (60 * minute, 4))));
     world.report(&[(1, 4), (2, 12), (3, 13)]);
     let calls = Vec::from_iter(world.deliver().iter().map(|it| (it.kind, it.number, it.value, it.timeMs)));
-    assert_eq!((calls, world.status(id)), (vec![(FiringKind::Undecided, 0, int(1_200), ms(2))], TriggerStatus::Active));
+    assert_eq!((calls, world.status(id)), (vec![(Undecided, 0, int(1_200), ms(2))], TriggerStatus::Active));
 }
 
 #[test]
