@@ -8,8 +8,8 @@ use super::{
 use crate::{RpcError, api::Api, private::latest_state};
 use alloy_primitives::{B256, U256};
 use pervade_contracts::IThings::{
-    ActionFailed, SuspensionReason, Trigger, TriggerCreated, TriggerKind, TriggerStatus, TriggerSuspended, Triggered,
-    triggerOfReturn,
+    ActionFailed, FiringKind, SuspensionReason, Trigger, TriggerCreated, TriggerKind, TriggerStatus, TriggerSuspended,
+    Triggered, triggerOfReturn,
 };
 use pervade_evm_ext::{canonical::value_json, things};
 use pervade_rpc_types::StageProblem;
@@ -136,7 +136,9 @@ impl Watch {
             None => "if it should have fired, check its limit, exponent, duration and times".into(),
         };
         let idle = problem(unmet(config, &readings.unwrap_or_default()), fix).filter(|_| is_waiting);
-        Ok([matched, Finding { count: Some(firings), fault: None, idle }, self.delivery(api, calls_max)?])
+        let calls = newest::<Triggered>(api, &[&[self.id.into()]], calls_max)?;
+        let idle = undecided(calls.iter().map(|(block, call)| (*block, call.firing.kind))).or(idle);
+        Ok([matched, Finding { count: Some(firings), fault: None, idle }, self.delivery(api, calls)?])
     }
 
     /// Returns the reason why the trigger evaluates nothing.
@@ -167,9 +169,8 @@ impl Watch {
         })
     }
 
-    fn delivery(&self, api: &Api, calls_max: usize) -> Result<Finding, RpcError> {
+    fn delivery(&self, api: &Api, mut calls: Vec<(u64, Triggered)>) -> Result<Finding, RpcError> {
         let (config, id) = (&self.state.trigger, [B256::from(self.id)]);
-        let mut calls = newest::<Triggered>(api, &[&id], calls_max)?;
         calls.retain(|(_, call)| call.firing.number != 0);
         let base_fee = u128::from(api.storage().head().header().base_fee_per_gas.unwrap_or_default());
         let fault = match calls.first() {
@@ -193,6 +194,15 @@ impl Watch {
     }
 }
 
+/// Reports the first `Undecided` notice among calls, each of which is given with its block number.
+fn undecided(calls: impl IntoIterator<Item = (u64, FiringKind)>) -> Option<StageProblem> {
+    let (block, _) = calls.into_iter().find(|(_, kind)| matches!(kind, FiringKind::Undecided))?;
+    problem(
+        format!("it lacked the history to decide about a reading, and sent an Undecided notice in block {block}"),
+        "look for a missed event with `pervade thing history`",
+    )
+}
+
 /// Describes a condition that has not fired, next to the readings that it has seen.
 fn unmet(config: &Trigger, readings: &[&ObservationRecord]) -> String {
     let values = || readings.iter().filter_map(|reading| value_json(reading).parse::<f64>().ok());
@@ -208,5 +218,17 @@ fn unmet(config: &Trigger, readings: &[&ObservationRecord]) -> String {
             )
         }
         _ => "its condition has not been met".into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn undecided_notice_is_reported_despite_a_newer_firing() {
+        assert!(undecided([(9, FiringKind::Triggered), (8, FiringKind::Resumed)]).is_none());
+        let found = undecided([(9, FiringKind::Triggered), (8, FiringKind::Undecided)]).unwrap();
+        assert!(found.reason.ends_with("notice in block 8"), "{}", found.reason);
     }
 }
