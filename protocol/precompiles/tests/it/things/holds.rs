@@ -67,7 +67,7 @@ impl Fleet {
     /// Returns what a member may read of a batch from the first second of a day.
     fn scope(&mut self, member: u32, day: u64) -> Scope {
         let (stream, time_ms) = (self.stream, day * DAY_SECONDS * 1_000);
-        let batch = BatchHeader { firstMs: time_ms, lastMs: time_ms, ..BatchHeader::default() };
+        let batch = BatchHeader { count: 1, firstMs: time_ms, lastMs: time_ms, ..BatchHeader::default() };
         let scope = self.harness.as_protocol(THINGS_ADDRESS, |frame| {
             Ok(private::scope(&private::stream(frame, stream)?, &private::readers(frame, stream)?, member, &batch))
         });
