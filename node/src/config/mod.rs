@@ -263,7 +263,8 @@ impl NodeConfig {
         if self.network.backfill.is_some() && self.history.blocks_kept().is_some() {
             return invalid(
                 "backfill",
-                "conflicts with --history.chain and --history.days, which would prune the downloaded blocks".into(),
+                "conflicts with --history.chain or --history.days, which would prune the blocks; remove one of them"
+                    .into(),
             );
         }
         crate::dev::check_unlock(self)?;
