@@ -64,6 +64,11 @@ fn mbus_totals_come_from_the_right_registers() {
         (energy, "81100301 1f", "1 !"),
         // A total that stays at zero is unused.
         (energy, "010300 81100301 81200302", "3 1 2 [energy]"),
+        (energy, "01833b00 8110833b01 8120833b02", "3 1 2 [energy forward]"),
+        (energy, "010300 8110833b01 8120833b02", "3 1 2 [energy]"),
+        (energy, "01833c00 8110833c01 8120833c02", "3 1 2 [energy returned]"),
+        (water, "011300 81101309 81201302", "11 [volume]"),
+        (water, "011300", "0"),
         (energy, "010300", "0"),
         (energy, "010300 81100300 1f", "0 0"),
         (energy, "0903ee 81100301", "1 [energy (invalid)]"),
@@ -94,6 +99,9 @@ fn p1_totals_cover_every_tariff_and_dialect() {
         (unpaired, "7500"),
         ("1-0:1.8.0(0*Wh) 1-0:1.8.1(5*Wh)", "5 5 [1-0:1.8.0]"),
         ("1-0:1.8.0(0*Wh)", "0"),
+        ("1-0:2.8.0(0*Wh) 1-0:2.8.1(5*Wh)", "5 5 [1-0:2.8.0]"),
+        ("1-0:1.8.0*255(0*Wh) 1-0:1.8.1*255(5*Wh) 1-0:1.8.2*255(6*Wh)", "11 5 6 [1-0:1.8.0*255]"),
+        ("1-0:2.8.1*255(5*Wh) 1-0:2.8.3*255(6*Wh)", "5 ! [1-0:2.8.3*255]"),
     ] {
         assert_eq!(summary(&explain(&bundled("smart-meter/dsmr"), telegram(lines).as_bytes())), expected, "{lines}");
     }
@@ -172,6 +180,23 @@ fn each_register_of_a_charging_record_is_read_or_named() {
     let end = json!({"TM": "2027-01-15T08:00:00,000+0000 S", "TX": "E", "RV": 2});
     let session = json!([{"TX": "B", "RI": "1-0:1.8.0", "RV": 1}, end, {"RI": "1-0:99.8.0", "RV": 3}]);
     assert_eq!(unread(session), "$.RD[2].RV");
+}
+
+#[test]
+fn a_session_has_one_quantity_and_its_register_must_start_at_zero() {
+    let sessions = |begin: u64| {
+        let readings = json!([
+            {"TM": "2027-01-15T07:00:00,000+0000 S", "TX": "B", "RI": "1-0:1.8.0", "RV": 900, "RU": "Wh", "ST": "G"},
+            {"RI": "1-0:1.8.0*198", "RV": begin},
+            {"TM": "2027-01-15T08:00:00,000+0000 S", "TX": "E", "RI": "1-0:1.8.0", "RV": 910},
+            {"RI": "1-0:1.8.0*198", "RV": begin + 11},
+        ]);
+        let record = format!(r#"OCMF|{}|{{"SD":"00"}}"#, json!({"PG": "T1", "RD": readings}));
+        let found = explain(&bundled("smart-meter/ocmf"), record.as_bytes()).result.unwrap().observations;
+        let session = alloy_primitives::keccak256("urn:pervade:meter/SessionEnergy");
+        Vec::from_iter(found.iter().filter(|it| it.property == session).map(|it| it.number.to_string())).join(" ")
+    };
+    assert_eq!([0, 100].map(sessions), ["11", ""]);
 }
 
 #[test]
