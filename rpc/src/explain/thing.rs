@@ -65,7 +65,14 @@ impl Device {
         let last = readings.iter().flatten().next();
         let header = last.and_then(|last| api.storage().header(last.block).ok()?);
         let is_newer = |time_ms: u64| last.is_none_or(|last| time_ms > last.record.time_ms);
-        let gap = gaps.into_iter().flatten().filter(|gap| is_newer(gap.from_time_ms.to())).map(|gap| gap.reason).max();
+        let mut gaps = gaps.unwrap_or_default();
+        if gaps.iter().any(|gap| gap.reason.is_rejection()) {
+            // A rejected message is dated by its arrival and a reading by its device, so only the chain orders them.
+            // A search for no readings ends at the newest one, and has passed only the rejections after it.
+            gaps = recent(api, has_role, &thing, 0)?.1;
+        }
+        gaps.retain(|gap| gap.reason.is_rejection() || is_newer(gap.from_time_ms.to()));
+        let gap = gaps.iter().map(|gap| gap.reason).max();
         let (mappings, last_commit_time) = (description.as_deref().map(mappings), header.map_or(0, |it| it.timestamp));
         Ok(Some(Self { thing, stream, mappings, readings, last_commit_time, batches, gap }))
     }

@@ -170,6 +170,17 @@ async fn gaps_are_estimated_and_an_undeclared_reset_is_doubtful() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rejection_is_explained_until_a_reading_follows_it_however_old() {
+    let mut world = Community::new(mapping()).await;
+    let (bad, old) = ((1, "{".to_owned()), reading(1, START_MS / 1_000 - 3_600, 5));
+    for (payload, is_rejected) in [(bad.clone(), true), (old, false), (bad, true)] {
+        world.deliver(world.mapping, &[payload]).await;
+        let path = world.fixture.node.call("pervade_explain", json!([{"thing": world.device(1, 1)}])).await;
+        assert_eq!(path.to_string().contains("the newest messages are rejected"), is_rejected, "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_meters_own_signature_counts_once_on_both_paths() {
     let mut document = mapping();
     (document["signature"], document["sequence"]) = (json!({"signed": {"to": "|"}}), json!("$.t"));
