@@ -34,6 +34,16 @@ impl Meter<'_> {
         } else if self.is_among(&PLUGS) {
             let message = format!("A power cut can return source {number} to a saved total. {hidden}");
             add("volatile-counter", Risk::Nobody, message);
+        } else if self.is_dated_by_arrival() && self.register["isSessions"] != true {
+            let message = format!("Check that source {number} cannot fall back to a saved total. {hidden}");
+            add("volatile-counter", Risk::Nobody, message);
+        }
+        if self.is_dated_by_arrival() {
+            let message = format!(
+                "Source {number} is dated by its arrival, so old messages that are sent in place of current ones can \
+                 be billed again. Give the mapping the meter's time, or compare the bills with its display."
+            );
+            add("repeated-messages", Risk::Nobody, message);
         }
         if varies(self.register) && self.is_dated_by_arrival() {
             let message = format!(

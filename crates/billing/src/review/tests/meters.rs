@@ -58,6 +58,16 @@ fn a_varying_price_needs_the_meters_own_time() {
 }
 
 #[test]
+fn a_meter_without_a_clock_has_its_warnings_at_a_fixed_price_too() {
+    for (name, is_warned) in [("mbus", true), ("dsmr", false)] {
+        let mapping = document(&bundled(&format!("smart-meter/{name}.mapping")), &bundled("smart-meter/model"));
+        let changes = json!({"sources.0.trust": "gateway", "parameters.registers.0.prices": [{"value": "0.30"}]});
+        let world = World { mapping, ..World::new("metered") }.with(changes);
+        assert_eq!(["repeated-messages", "volatile-counter"].map(|code| notes(&world, code)), [is_warned; 2]);
+    }
+}
+
+#[test]
 fn the_supplier_must_accept_a_counter_that_has_fallen() {
     for (lowered, is_refused) in [(6..10, true), (6..7, false)] {
         let mut world = meter(500, 0);
