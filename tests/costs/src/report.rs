@@ -31,6 +31,8 @@ const PASSES: usize = 7;
 const REPEATED_SHARE_MIN: f64 = 0.25;
 /// The gas to which the loops of the worst inputs are extended, so that their first, cold call hardly counts.
 const LONG_LOOP_GAS: u64 = 2_000_000;
+/// The largest call that the pool accepts within a transaction to the looper.
+const ATTACK_BYTES_MAX: usize = pervade_txpool::TRANSACTION_BYTES_MAX - 512;
 /// The number of rows for each kind of cost, besides those over the limit.
 const ROWS: usize = 8;
 
@@ -146,7 +148,9 @@ fn write_attacks(directory: &Path, chain: &Chain, inputs: &[Input]) -> eyre::Res
     let mut candidates = Vec::new();
     for input in inputs {
         let mut setup = Vec::new();
-        for call in input.calls().filter(|call| PRECOMPILE_ADDRESSES.contains(&call.to)) {
+        for call in
+            input.calls().filter(|call| PRECOMPILE_ADDRESSES.contains(&call.to) && call.data.len() <= ATTACK_BYTES_MAX)
+        {
             if let Mode::Loop { gas_each, .. } = call.mode {
                 let steps = setup.iter().chain([call]).cloned().map(Step::Call).collect();
                 let costs = measure(chain, &Input { chain: chain.name.into(), block: 0, steps }, 2);
@@ -158,6 +162,8 @@ fn write_attacks(directory: &Path, chain: &Chain, inputs: &[Input]) -> eyre::Res
             setup.extend(call.defined_id().map(|_| Call::new(call.from, call.to, call.data.clone())));
         }
     }
+    let mut seen = BTreeSet::new();
+    candidates.retain(|it| seen.insert((it.1["data"].as_str().map(str::len), it.1["definitions"].to_string())));
     let mut attacks = Vec::new();
     for kind in [Kind::Time, Kind::Memory] {
         let highest = |costs: &Costs| costs.0.iter().filter(|it| it.0.0 == kind).map(|it| *it.1).fold(0.0, f64::max);

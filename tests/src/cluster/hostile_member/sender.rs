@@ -10,6 +10,8 @@ use std::{collections::VecDeque, time::Instant};
 use tokio::time::sleep;
 
 pub(super) const GAS_LIMIT: u64 = 16_000_000;
+/// Fees that keep such a transaction below the cap of `--rpc.txfeecap`.
+const FEES: Fees = Fees { max_fee: 10_000_000_000, tip: 1_000_000_000 };
 
 /// A transaction without its nonce and fees.
 #[derive(Clone)]
@@ -49,7 +51,7 @@ impl Sender {
     pub(super) async fn send(&mut self, drafts: Vec<Draft>) -> eyre::Result<Vec<B256>> {
         let (mut hashes, mut calls) = (Vec::new(), Vec::new());
         for Draft { to, value, data, gas } in drafts {
-            let (hash, raw) = sign(&self.key, DEV_CHAIN_ID, self.nonce, to, value, data, gas, Fees::default());
+            let (hash, raw) = sign(&self.key, DEV_CHAIN_ID, self.nonce, to, value, data, gas, FEES);
             self.nonce += 1;
             hashes.push(hash);
             calls.push(("eth_sendRawTransaction", json!([raw])));
