@@ -8,7 +8,7 @@ import {Proxy} from "./openzeppelin/proxy/Proxy.sol";
 
 /// @title The permanent address of a named service, which runs the code of its current version
 /// @notice Triggers, requests, grants, funds and tables belong to this address, so `upgradeTo` passes them all on in one step.
-/// It is an ERC-1967 proxy. Call it with the ABI of the version. See docs/concepts/services.md.
+/// It is an ERC-1967 proxy. Call it with the ABI of the version. See docs/understand/services.md.
 contract Service is Proxy {
     IThings private constant THINGS = IThings(0x0000000000000000000000000000000000007101);
     bytes32 private constant IMPLEMENTATION_SLOT = 0x360894a13ba1a3210667c828492db98dca3e2076cc3735a920a3ca505d382bbc;

@@ -17,7 +17,7 @@ root=$work/root
 if [ "${binary##*/}" = pervade-gateway ]; then
   package=pervade-gateway control=deploy/packaging/debian-gateway
   install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/packaging/pervade-gateway.service
-  install -D -m 644 -t "$root/usr/share/doc/$package" docs/how-to/remote-site.md
+  install -D -m 644 -t "$root/usr/share/doc/$package" docs/connect/remote-site.md
 else
   package=pervade control=deploy/packaging/debian
   install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/packaging/pervade{,-signer,-archiver}.service

@@ -23,7 +23,7 @@ done
 "$binary" completions fish > "$files/completions/pervade.fish"
 "$binary" man "$files/man"
 cp -r LICENSE CHANGELOG.md deploy/monitoring deploy/packaging/*.service "$files/"
-cp docs/how-to/install.md "$files/INSTALL.md"
+cp docs/start/install.md "$files/INSTALL.md"
 
 rm -rf "$out"
 mkdir -p "$out"

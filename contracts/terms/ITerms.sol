@@ -21,7 +21,7 @@ struct Input {
 }
 
 /// @title Payment terms as a pure function of readings
-/// @notice docs/how-to/custom-terms.md shows how to write, test and offer terms.
+/// @notice docs/build/custom-terms.md shows how to write, test and offer terms.
 /// @dev Terms also declare `check(Parameters)`, which reverts for unusable parameters and puts their type into the ABI.
 interface ITerms {
     /// @notice Returns what the customer owes the supplier. The bill's range must contain the amount that any missing readings could give.

@@ -10,7 +10,7 @@ import {MockMessage, MockReading, MockTriggerRules} from "./MockTriggerRules.sol
 /// @title The triggers and grants of the Things mock
 /// @notice Triggers follow docs/reference/triggers.md, which a differential test verifies. The test supplies readings with
 /// `receiveMessage` or `receiveNumber`, and delivers the firings with `endBlock`. Any account can act as a thing's owner.
-/// docs/concepts/triggers.md lists the differences from the precompile.
+/// docs/understand/triggers.md lists the differences from the precompile.
 abstract contract MockTriggers is MockTriggerRules {
     uint8 private constant WATCH = 1 << 3;
     /// @dev The gas of a system transaction besides its action.

@@ -10,21 +10,21 @@ groups:
         annotations:
           summary: "Consensus is stalled"
           description: "More than two thirds of the voting power must be online. `pervade status` lists the missing validators and the next step."
-          runbook: docs/how-to/run-a-network.md#when-validators-fail
+          runbook: docs/operate/run-a-network.md#when-validators-fail
       - alert: PervadeValidatorMissing
         expr: max by (job) (increase(pervade_consensus_missed_proposals_total[10m])) > 2
         labels: { severity: warning }
         annotations:
           summary: "A validator is missing its proposer slots"
           description: "The network continues as long as more than two thirds of the voting power signs. `pervade status` lists the missing validators."
-          runbook: docs/how-to/run-a-network.md#when-validators-fail
+          runbook: docs/operate/run-a-network.md#when-validators-fail
       - alert: PervadeDoubleSigning
         expr: max by (job) (pervade_consensus_evidence_total) > 0
         labels: { severity: critical }
         annotations:
           summary: "A validator signed conflicting messages at the same height"
           description: "Its key is in use by two processes or is compromised. `pervade_getEvidence` returns the evidence, and the log shows the validator's address. If the key is stolen, vote to remove it."
-          runbook: docs/how-to/run-a-network.md#if-a-key-is-in-use-elsewhere
+          runbook: docs/operate/run-a-network.md#if-a-key-is-in-use-elsewhere
 
   - name: pervade-node
     rules:
@@ -35,14 +35,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           description: "The node has exited or its host is unreachable. Check `journalctl -u pervade`. The exit code shows whether a restart can help."
-          runbook: docs/how-to/run-a-node.md#stop-a-node
+          runbook: docs/operate/run-a-node.md#stop-a-node
       - alert: PervadeRestarts
         expr: resets(pervade_uptime_seconds[30m]) > 2
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} restarted {{ $value }} times in 30 minutes"
           description: "The node keeps exiting, typically for lack of memory, file descriptors or disk space. Check its log."
-          runbook: docs/how-to/run-a-node.md#stop-a-node
+          runbook: docs/operate/run-a-node.md#stop-a-node
       - alert: PervadeBehind
         expr: max by (job) (pervade_head_number) - on (job) group_right () pervade_head_number > 10
         for: 5m
@@ -50,7 +50,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} blocks behind the others"
           description: "The node is syncing slowly or not at all. Possible causes are a slow CPU or disk, no peers, or a version that does not support a fork."
-          runbook: docs/how-to/troubleshoot.md#missed-blocks
+          runbook: docs/operate/troubleshoot.md#missed-blocks
       - alert: PervadeNoPeers
         expr: pervade_peers == 0 and on (job) count by (job) (up) > 1
         for: 5m
@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no peers"
           description: "Check that port 30303 is open for TCP and UDP and that the addresses in `trusted-peers` are correct. `pervade admin peers` lists the connected peers."
-          runbook: docs/how-to/run-a-network.md#on-real-hosts
+          runbook: docs/operate/run-a-network.md#on-real-hosts
       - alert: PervadeNotSigning
         expr: increase(pervade_consensus_missed_blocks_total[10m]) > 0.9 * increase(pervade_blocks_total[10m]) > 0
         for: 5m
@@ -66,7 +66,7 @@ groups:
         annotations:
           summary: "The validator {{ $labels.instance }} is synced but is not signing"
           description: "Check its log. Another process may be using its key, its sign state may be missing, or its votes may arrive too late."
-          runbook: docs/how-to/troubleshoot.md#missed-blocks
+          runbook: docs/operate/troubleshoot.md#missed-blocks
       - alert: PervadeClockSkew
         # The gauge keeps its last value, so the skew is only current if the value is changing.
         expr: abs(pervade_clock_skew_seconds) > 0.5 and changes(pervade_clock_skew_seconds[10m]) > 0
@@ -75,7 +75,7 @@ groups:
         annotations:
           summary: "The clocks of {{ $labels.instance }} and of another validator differ by {{ $value | humanizeDuration }}"
           description: "Check that NTP is running on both hosts. If several nodes report skew, the faulty host is the validator named in their logs."
-          runbook: docs/how-to/troubleshoot.md#clock-skew
+          runbook: docs/operate/troubleshoot.md#clock-skew
       - alert: PervadeChainTimeAhead
         expr: pervade_chain_time_ahead_seconds > 5
         for: 1m
@@ -83,21 +83,21 @@ groups:
         annotations:
           summary: "Chain time is {{ $value | humanizeDuration }} ahead of the clock of {{ $labels.instance }}"
           description: "If only this node reports it, its clock is behind. Otherwise block time stands still until the real time catches up: timers, deadlines and silence triggers are delayed, and readings are dated in the future."
-          runbook: docs/how-to/troubleshoot.md#chain-time-is-ahead
+          runbook: docs/operate/troubleshoot.md#chain-time-is-ahead
       - alert: PervadeUpgradeScheduled
         expr: pervade_protocol_scheduled_version > pervade_protocol_supported_version
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not support the scheduled protocol version {{ $value }}"
           description: "The node stops executing blocks when the version is activated. Install a newer release before then; `pervade status` shows the time."
-          runbook: docs/how-to/upgrade.md#if-a-node-is-left-behind
+          runbook: docs/operate/upgrade.md#if-a-node-is-left-behind
       - alert: PervadeUpgradeRequired
         expr: pervade_upgrade_required == 1
         labels: { severity: critical }
         annotations:
           summary: "Upgrade required: {{ $labels.instance }} has stopped executing blocks"
           description: "The chain has activated a protocol version that this node does not support. It serves only old data until a newer release is installed."
-          runbook: docs/how-to/upgrade.md#if-a-node-is-left-behind
+          runbook: docs/operate/upgrade.md#if-a-node-is-left-behind
       - alert: PervadeDiskSlow
         # Each block waits for a disk sync. State is written in batches of up to eight blocks, so a larger backlog is growing.
         expr: |
@@ -107,21 +107,21 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is too slow"
           description: "Block commits are waiting for the disk, which slows the node down."
-          runbook: docs/how-to/troubleshoot.md#missed-blocks
+          runbook: docs/operate/troubleshoot.md#missed-blocks
       - alert: PervadeCorruptData
         expr: pervade_corrupt_reads_total > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has read corrupt data ({{ $labels.store }})"
           description: "Queries that need this data fail. Stop the node and run `pervade datadir check`."
-          runbook: docs/how-to/troubleshoot.md#corrupt-files
+          runbook: docs/operate/troubleshoot.md#corrupt-files
       - alert: PervadeExecutionPanics
         expr: pervade_txpool_quarantined > 0 or increase(pervade_execution_panics_total[30m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "A bug made block execution panic on {{ $labels.instance }}"
           description: "The node keeps running. Its log and the files in `txpool/quarantine` name the cause. Report them as a vulnerability."
-          runbook: docs/how-to/troubleshoot.md#execution-panics
+          runbook: docs/operate/troubleshoot.md#execution-panics
       - alert: PervadeIndexBehind
         expr: pervade_index_lag_seconds > 10 or pervade_index_stopped == 1
         for: 1m
@@ -129,14 +129,14 @@ groups:
         annotations:
           summary: "The observation index of {{ $labels.instance }} lags or has stopped"
           description: "Queries for recent readings fail, and sinks wait. `/ready` and the log have the reason."
-          runbook: docs/how-to/asset-history.md#for-operators
+          runbook: docs/build/asset-history.md#for-operators
       - alert: PervadeEventsSkipped
         expr: max by (job) (increase(pervade_observations_over_budget_total[30m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "The observation index skipped events of a contract"
           description: "Their mapping takes more work than the transaction's gas allows. The nodes' logs name the block and the mapping."
-          runbook: docs/how-to/asset-history.md#limits
+          runbook: docs/build/asset-history.md#limits
       - alert: PervadeDiskFull
         expr: pervade_disk_free_bytes / pervade_disk_size_bytes < 0.2
         for: 5m
@@ -200,7 +200,7 @@ groups:
         annotations:
           summary: "The gateway of {{ $labels.instance }} cannot reach {{ $labels.affordance }} of {{ $labels.thing }}"
           description: "`pervade gateway list` shows the reason."
-          runbook: docs/how-to/remote-site.md
+          runbook: docs/connect/remote-site.md
       - alert: PervadeRemoteSourceFailing
         expr: pervade_linked_gateway_sources_failing > 0 and time() - pervade_linked_gateway_last_contact_seconds < 120
         for: 5m
@@ -208,7 +208,7 @@ groups:
         annotations:
           summary: "The gateway {{ $labels.gateway }} cannot reach {{ $value }} of its sources"
           description: "`pervade gateway list` on {{ $labels.instance }} shows the reasons."
-          runbook: docs/how-to/remote-site.md
+          runbook: docs/connect/remote-site.md
       # The gateway may have failed over, and a node forgets it in a restart. A retired gateway alerts for a day.
       - alert: PervadeGatewaySilent
         expr: 300 < time() - max by (job, gateway) (max_over_time(pervade_linked_gateway_last_contact_seconds[1d])) < 86400
@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: "No node has had contact with the gateway {{ $labels.gateway }} for five minutes"
           description: "If it is running, it collects readings until its journal is full. Commands do not reach it."
-          runbook: docs/how-to/remote-site.md
+          runbook: docs/connect/remote-site.md
       - alert: PervadeGatewayUnfunded
         expr: pervade_gateway_unfunded == 1
         for: 1m
@@ -241,7 +241,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot copy new private batches to its member's other nodes"
           description: "Publishing continues, but losing this node would lose readings."
-          runbook: docs/how-to/second-node.md
+          runbook: docs/operate/second-node.md
       - alert: PervadePrivateFailing
         expr: pervade_private_failing == 1
         for: 5m
@@ -273,7 +273,7 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.instance }} is more than three hours behind"
           description: "The node cannot prune, so its disk fills up, and erasures do not reach the archive. Check pervade-archiver."
-          runbook: docs/how-to/archive.md
+          runbook: docs/operate/archive.md
       - alert: PervadeSinkBehind
         expr: pervade_sink_lag_seconds{sink!="archive"} > 900
         for: 5m

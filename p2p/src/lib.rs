@@ -51,7 +51,7 @@
 //!
 //! This crate does not interpret or validate messages, choose which peer to query, or handle validator keys.
 //!
-//! Each module documents its wire format. `docs/reference/network-protocol.md` has the complete specification.
+//! Each module documents its wire format. `docs/specification/network-protocol.md` has the complete specification.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing))]

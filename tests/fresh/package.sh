@@ -70,7 +70,7 @@ man_page=$(dpkg -L pervade | grep '/pervade-node.1.gz$') && [ -s "$man_page" ] |
 [[ $(fish -c 'complete -C"pervade --log.format json no"') = node* ]] || fail 'fish completions do not work'
 
 pervade testnet init --validators 1 --dir "$work/network" --empty-block-period-ms 200 > /dev/null
-# These steps follow docs/how-to/install.md.
+# These steps follow docs/start/install.md.
 cp -p "$work"/network/node0/* /etc/pervade/
 chown pervade: /etc/pervade/*
 start

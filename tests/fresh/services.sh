@@ -20,7 +20,7 @@ if [ "${1:-}" = --inside ]; then
     fail "timed out waiting for the status: $1"
   }
 
-  # These steps follow docs/how-to/install.md.
+  # These steps follow docs/start/install.md.
   cd /root
   pervade testnet init --validators 1 --dir network --empty-block-period-ms 200 > /dev/null
   cp -p network/node0/* /etc/pervade/

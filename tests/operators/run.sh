@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tutorial docs/tutorials/deploy-a-consortium.md on Debian hosts in namespaces. Requires root.
+# Runs the tutorial docs/operate/deploy-a-consortium.md on Debian hosts in namespaces. Requires root.
 #
 #     run.sh PERVADE     Start the hosts with the binary PERVADE, and upgrade them to a second package of it.
 #     run.sh --prepare   Only download the hosts' operating system.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Boots the hosts that docs/tutorials/deploy-a-consortium.md requires, runs the tutorial's `sh,hosts` blocks unchanged,
+# Boots the hosts that docs/operate/deploy-a-consortium.md requires, runs the tutorial's `sh,hosts` blocks unchanged,
 # and checks the network after each numbered step. run.sh starts this script.
 set -euo pipefail
 source /src/tests/fresh/systemd.sh
@@ -170,7 +170,7 @@ check_step() {
 prepare
 for host in "${!address[@]}"; do new_host "$host"; done
 echo "the hosts are up after $SECONDS s"
-sed -n '/^## Steps/,/^## /p' /src/docs/tutorials/deploy-a-consortium.md > /tmp/page
+sed -n '/^## Steps/,/^## /p' /src/docs/operate/deploy-a-consortium.md > /tmp/page
 while IFS= read -r -u 3 line; do
   case $line in
     '### '*)

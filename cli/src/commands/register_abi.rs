@@ -1,7 +1,7 @@
 //! `pervade register-abi`: publishes a contract's ABI, with which every node's explorer decodes its calls and events.
 //!
 //! Each account keeps the ABIs that it registers in a database of its own. Readers decide whether that account is authorized
-//! for the contract, so no consensus rule is involved. `docs/how-to/explorer.md` describes the format.
+//! for the contract, so no consensus rule is involved. `docs/build/explorer.md` describes the format.
 use super::{block_on, print_field};
 use crate::account::{Account, AccountArgs};
 use alloy_json_abi::JsonAbi;

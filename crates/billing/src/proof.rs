@@ -1,4 +1,4 @@
-//! The proof of one bill for an outsider. `docs/reference/proof-bundles.md` describes the file.
+//! The proof of one bill for an outsider. `docs/specification/proof-bundles.md` describes the file.
 //!
 //! ```text
 //!  Offered log ──► annex root ──► item ──► parameters, limits ─┐

@@ -15,7 +15,7 @@
 //! - Data that an applied [`Tombstone`] covers is in no file, and is never written again.
 //! - Errors and `Debug` output contain no payloads, device IDs, salts or secrets.
 //!
-//! The hashes are those of [`pervade_contracts::private`]. `docs/reference/storage-format.md` specifies the encodings.
+//! The hashes are those of [`pervade_contracts::private`]. `docs/specification/storage-format.md` specifies the encodings.
 
 mod batch;
 mod codec;

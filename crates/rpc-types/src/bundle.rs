@@ -1,5 +1,5 @@
 //! The argument and the response of `pervade_getProofBundle`. The format is specified in
-//! `docs/reference/proof-bundles.md`.
+//! `docs/specification/proof-bundles.md`.
 use crate::{CertifiedHeader, ValidatorChange};
 use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Bytes, U64, keccak256};

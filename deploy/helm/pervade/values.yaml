@@ -1,4 +1,4 @@
-# See docs/how-to/kubernetes.md. Each `secret` names an existing Secret, which is mounted at /etc/pervade.
+# See docs/operate/kubernetes.md. Each `secret` names an existing Secret, which is mounted at /etc/pervade.
 
 # The image that you built from deploy/Dockerfile, with its tag or digest. Required.
 image: ""

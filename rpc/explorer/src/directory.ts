@@ -1,4 +1,4 @@
-/** Finds the names behind addresses: members, and contracts whose ABI is registered. See docs/how-to/explorer.md. */
+/** Finds the names behind addresses: members, and contracts whose ABI is registered. See docs/build/explorer.md. */
 import type { Abi } from "viem";
 import { concat, getContractAddress, hexToString, keccak256, pad, stringToHex } from "viem/utils";
 import { DATABASE, GOVERNANCE, PRECOMPILES, readPrecompile, topic } from "./chain";

@@ -120,15 +120,15 @@ pub(super) fn reason(namespace: &str) -> Option<&'static str> {
              private transactions."
         }
         "ibft" | "qbft" => {
-            "`pervade_getValidators` returns the validators. [Governance votes](../concepts/governance.md) change them."
+            "`pervade_getValidators` returns the validators. [Governance votes](../understand/governance.md) change them."
         }
         "miner" => {
-            "The gas limit and the fees are chain parameters, which [governance votes](../concepts/governance.md) change."
+            "The gas limit and the fees are chain parameters, which [governance votes](../understand/governance.md) change."
         }
         "net" => "`admin_nodeInfo` returns the addresses.",
         "ots" => "Use `erigon_getHeaderByNumber`.",
         "perm" => {
-            "[Permissions](../concepts/governance.md#permissions) are granted by governance votes and apply on all nodes."
+            "[Permissions](../understand/governance.md#permissions) are granted by governance votes and apply on all nodes."
         }
         "testing" => "Only validators produce blocks.",
         "trace" => "The steps of `vmTrace` include their gas.",

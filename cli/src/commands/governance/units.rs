@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn every_documented_parameter_has_a_unit() {
-        let book = include_str!("../../../../docs/concepts/governance.md");
+        let book = include_str!("../../../../docs/understand/governance.md");
         let parameters = book.split("## Parameters").nth(1).and_then(|rest| rest.split("\n## ").next()).unwrap();
         let names: Vec<_> = parameters.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
         assert_eq!(names, PARAMETERS.map(|(name, _)| name));

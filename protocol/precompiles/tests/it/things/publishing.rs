@@ -183,7 +183,7 @@ fn message_for_another_network_with_the_same_chain_id_is_rejected() {
     send(&mut harness, RELAYER, &IThings::publishCall { message }).unwrap();
 }
 
-/// Checks the test vector in `docs/how-to/program-a-device.md`.
+/// Checks the test vector in `docs/connect/program-a-device.md`.
 #[test]
 fn signature_matches_documented_test_vector() {
     let device = Device::new(7);

@@ -247,7 +247,7 @@ async fn wrong_clocks_give_the_same_times_and_trust_levels() {
     }
 }
 
-/// This is the row about replays in the table in `docs/concepts/private-streams.md`.
+/// This is the row about replays in the table in `docs/understand/private-streams.md`.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_chain_rejects_a_sequence_number_that_returns_at_another_time() {
     let mut fixture = Fixture::with_twins(OWNER).await;
