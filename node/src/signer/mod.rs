@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The signer does not trust the node, and parses the bytes to be signed itself. [`pervade_consensus::ProtectedSigner`]
-//! describes its slashing protection, and `docs/decisions/0038-signer.md` explains the design.
+//! describes its slashing protection, and `docs/decisions/consensus.md` explains the design.
 mod address;
 mod client;
 mod joining;

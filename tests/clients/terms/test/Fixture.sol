@@ -53,7 +53,7 @@ abstract contract Fixture is TermsTest {
         _expect(range, value, value, value);
     }
 
-    /// @dev Reports the gas per reading, and requires it to stay within a third of what decision 111 allows.
+    /// @dev Reports the gas per reading, and requires it to stay below 10,000.
     function _measure(ITerms terms, Input memory input) internal view {
         uint256 readings;
         for (uint256 i = 0; i < input.series.length; i++) readings += input.series[i].length;

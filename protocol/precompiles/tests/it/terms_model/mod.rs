@@ -1,4 +1,4 @@
-//! Exhaustive checks of the life cycle in `docs/decisions/0112-settlement.md`, which is not implemented yet.
+//! Exhaustive checks of the life cycle in `docs/decisions/agreements.md`.
 //!
 //! Each model also runs with planted faults, and names the promise that each of them breaks. The models use only the
 //! standard library, so `rustc --edition 2024 --test mod.rs` builds them too.
