@@ -233,7 +233,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lacked a batch of a private stream for more than 10 minutes"
           description: "No peer delivers it, or the node is fetching older batches. `pervade_privateStatus` names the stream."
-          runbook: docs/reference/private-node.md
+          runbook: docs/reference/private-streams.md
       - alert: PervadePrivateReplicasMissing
         expr: pervade_private_missing_replicas > 0
         for: 5m
@@ -249,7 +249,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot store private batches or send their transactions"
           description: "Statements, erasures and firings may be delayed. The node's log has the reason."
-          runbook: docs/reference/private-node.md
+          runbook: docs/reference/private-streams.md
       - alert: PervadeAgreementAtRisk
         expr: pervade_agreements_at_risk > 0
         for: 1m

@@ -1,4 +1,4 @@
-//! The node's part in private streams. `docs/reference/private-node.md` describes it for operators.
+//! The node's part in private streams. `docs/reference/private-streams.md` describes it for operators.
 //!
 //! ```text
 //!             ┌─► follower ── promote, erase ──►┌───────┐◄── stage, read ── service ◄── JSON-RPC
