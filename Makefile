@@ -16,9 +16,11 @@ FIXTURES ?=
 # The directory and size of the `make devnet` network. Starting it again in the same directory resumes the chain.
 DEVNET ?= devnet
 VALIDATORS ?= 4
+# The names of the validators' members. A network of another size numbers them.
+MEMBERS ?= $(if $(filter 4,$(VALIDATORS)),vendor carrier shipper auditor)
 .PHONY: devnet dev demo
 devnet: release ## Build and run four validators at http://127.0.0.1:8545 to 8548
-	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) --dir $(DEVNET) --gateway.webhooks 127.0.0.1:8090
+	exec $(TARGET_DIR)/release/pervade devnet --validators $(VALIDATORS) $(MEMBERS:%=--member %) --dir $(DEVNET) --gateway.webhooks 127.0.0.1:8090
 
 dev: release ## Build and run a single development node at http://127.0.0.1:8545
 	exec $(TARGET_DIR)/release/pervade node --dev

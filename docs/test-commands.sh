@@ -6,7 +6,7 @@
 # PERVADE is the binary (default: target/test/release/pervade). FILE selects a document (default: all).
 #
 # The ports 8545 (node), 8090 (webhooks), 1883 (mosquitto) and 1884 in the documents are replaced with free ports.
-# The blocks can use the repository's `contracts` and `tests` directories and the tools that tests/clients/run.sh installs: npm
+# The blocks can use the repository's `contracts`, `examples` and `tests` directories and the tools that tests/clients/run.sh installs: npm
 # packages, Foundry and web3.py. A document that mentions localhost:5432 or localhost:9092 gets PostgreSQL or a mock
 # Kafka cluster with the topic `pervade`.
 #
@@ -78,7 +78,7 @@ run_block() {
     fi
     [ -z "$own_network" ] || echo "pwd > '$directory/cwd'" >>"$script"
     # If such a document creates a project, that brings its own compiler.
-    local own_compiler=${own_network:+$(grep 'pervade new-contract' "$1" || true)}
+    local own_compiler=${own_network:+$(grep 'pervade contract new' "$1" || true)}
     env ${own_compiler:+--unset FOUNDRY_SOLC} timeout --foreground --verbose "$block_time_max" \
         bash -euo pipefail "$script" || return 1
     while IFS= read -r line; do
@@ -104,6 +104,7 @@ for file in "${documents[@]}"; do
     export PERVADE_RPC=http://127.0.0.1:$port
     directory=$(mktemp -d -p "$work")
     ln -s "$root/contracts" "$directory/contracts"
+    ln -s "$root/examples" "$directory/examples"
     ln -s "$root/tests" "$directory/tests"
     ln -s "$root/tests/clients/node_modules" "$directory/node_modules"
     # A document that follows `make devnet` can use the binary and the directory that it creates.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the result of the README's example on the node at URL. It needs only curl.
+# Checks the result of the quick start's example on the node at URL. It needs only curl.
 #
 #     first-alarm.sh URL
 set -euo pipefail

@@ -24,10 +24,10 @@ until curl --silent --fail --output /dev/null http://localhost:8545/ready; do
   sleep 1
 done
 # Run the README's example after `make devnet`.
-awk '/^```sh,test/ { inside = 1; next } /^```/ { inside = 0 } inside' README.md > /tmp/example.sh
+awk '/^```sh,test$/ { inside = 1; next } /^```/ { inside = 0 } inside' README.md > /tmp/example.sh
 bash -euo pipefail /tmp/example.sh | tee /tmp/example.log
-grep -q 'raised the alarm' /tmp/example.log
-echo "received the first alarm after $((SECONDS - started)) s"
+grep -q '^due  *1800.00 EUR' /tmp/example.log
+echo "received the first bill after $((SECONDS - started)) s"
 # Make forwards SIGTERM to its child. (Ctrl-C needs no forwarding, because the terminal signals every process.)
 kill -TERM "$network"
 wait "$network" || true
