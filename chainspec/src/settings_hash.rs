@@ -1,6 +1,6 @@
 //! The hash of a network's settings. It is the `mixHash` of block 0, so the genesis hash covers the settings.
 //!
-//! `docs/reference/genesis.md` specifies the encoding. A setting that is added later must leave it unchanged at its
+//! `docs/specification/blocks.md` specifies the encoding. A setting that is added later must leave it unchanged at its
 //! default, or every existing network would get another genesis hash.
 use crate::{Activation, BaseFeeRule, BeneficiaryRule, PermissionRule, PervadeConfig, PrecompileActivations};
 use alloy_primitives::{B256, Keccak256, U256};
