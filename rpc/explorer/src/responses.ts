@@ -72,8 +72,8 @@ export async function signersOf(binding: Binding, proof: Hex): Promise<SignedRes
 }
 
 /**
- * Decodes the responses that gateways broadcast before a report is on chain. See docs/reference/gateway.md for the
- * layout.
+ * Decodes the responses that gateways broadcast before a report is on chain. See
+ * docs/specification/network-protocol.md for the layout.
  */
 export function decodeGossipedResponses(binding: Binding, messages: Hex[], resultHash: (result: Hex) => Hex): Promise<SignedResponse[]> {
   return keepFulfilled(
