@@ -1,4 +1,4 @@
-//! The hashes and proofs of private streams. `docs/reference/private-streams.md` specifies them.
+//! The hashes and proofs of private streams. `docs/specification/private-streams.md` specifies them.
 //!
 //! ```text
 //! secret, ID ──► device salt ──► blinded ID ──► stream        (a single thing, or a fleet)
