@@ -1,4 +1,4 @@
-//! Private streams, whose messages stay off chain. `docs/reference/private-streams.md` specifies them, and their
+//! Private streams, whose messages stay off chain. `docs/specification/private-streams.md` specifies them, and their
 //! triggers are in `triggers/private`. The public functions are read-only queries for the rest of the node.
 //!
 //! ```text

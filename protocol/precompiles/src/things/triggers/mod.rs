@@ -1,4 +1,4 @@
-//! Triggers, which call a contract at a given time or when readings meet a condition. `docs/reference/triggers.md`
+//! Triggers, which call a contract at a given time or when readings meet a condition. `docs/specification/triggers.md`
 //! specifies their behavior.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! The reference model of `docs/reference/triggers.md`. It shares only the ABI types with the precompile.
+//! The reference model of `docs/specification/triggers.md`. It shares only the ABI types with the precompile.
 use crate::trigger_model::{
     bridges::Bridges,
     geometry::{chord, distance_outside},
