@@ -6,7 +6,7 @@ import {IThings} from "./IThings.sol";
 
 /// @title Private streams, which are part of the Things precompile at 0x0000000000000000000000000000000000007101
 /// @notice Keeps the messages of a thing or fleet off chain. The chain stores commitments to them, the members that may read them, and the
-/// firings of triggers. docs/reference/private-streams.md specifies these functions.
+/// firings of triggers. docs/specification/private-streams.md specifies these functions.
 /// Times are in Unix seconds, except for names that end in Ms. A day is a Unix time divided by 86,400. A device is named by its tag.
 interface IPrivateStreams is IPrecompile {
     /// @notice The reason for InvalidCommitment.
