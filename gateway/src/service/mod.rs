@@ -72,8 +72,8 @@ use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use futures_util::future::BoxFuture;
 use limits::{NODE_BOOT_WAIT, NODE_RETRY, NODE_RETRY_MAX, NODE_STABLE_AFTER};
-use session::{ServiceState, Session};
-use std::{sync::Arc, time::Instant};
+use session::{Connection, ServiceState, Session};
+use std::{convert::Infallible, sync::Arc, time::Instant};
 
 /// A gateway, consisting of protocol bindings, an account, a journal and a connection to a node.
 pub struct Gateway {
@@ -126,17 +126,15 @@ impl Gateway {
     }
 
     async fn serve(&self) {
-        let mut state =
-            ServiceState::new(self.bindings.clone(), self.key.address(), self.journal.clone(), self.status.clone());
-        self.status.set_tenants(state.tenant_statuses());
+        let mut state = ServiceState::new(self);
         // The journal reports its own failures.
-        let _ = state.subscriptions.load_assignments().await;
+        let _ = state.subscriptions().load_assignments().await;
         let (mut last_logged, mut outage_start) = (None, Instant::now());
         let mut connecting = Box::pin(self.connect());
         let mut connected = match tokio::time::timeout(NODE_BOOT_WAIT, &mut connecting).await {
             Ok(connected) => connected,
             Err(_) => {
-                state.subscriptions.collect_offline();
+                state.subscriptions().collect_offline();
                 connecting.await
             }
         };
@@ -144,22 +142,19 @@ impl Gateway {
             let connected_at = Instant::now();
             let opened = async {
                 connected?;
-                Session::open(self.node.clone(), self.key.clone(), self.status.clone(), &mut state).await
+                Connection::open(self).await
             };
             let error = match opened.await {
-                Ok(mut session) => match session.step(&mut state).await {
-                    Ok(()) => {
-                        if last_logged.take().is_some() {
-                            tracing::info!("gateway recovered");
-                        }
-                        session.run(&mut state).await
-                    }
-                    Err(error) => error,
-                },
+                Ok(connection) => {
+                    let mut session = Session::new(state, connection);
+                    let Err(error) = run_session(&mut session, &mut last_logged).await;
+                    state = session.close();
+                    error
+                }
                 Err(error) => error,
             };
             self.node.link().into_iter().for_each(Link::disconnect);
-            state.subscriptions.collect_offline();
+            state.subscriptions().collect_offline();
             let problem = error.to_string();
             self.status.update(|status| status.problem.clone_from(&problem));
             // Log only when the error changes, so that a long outage produces one line.
@@ -173,5 +168,17 @@ impl Gateway {
             tokio::time::sleep((outage_start.elapsed() / 8).clamp(NODE_RETRY, NODE_RETRY_MAX)).await;
             connected = self.connect().await;
         }
+    }
+}
+
+/// Runs a session until a call to the node fails. Its first iteration ends the outage that was `last_logged`.
+async fn run_session(session: &mut Session, last_logged: &mut Option<String>) -> Result<Infallible, GatewayError> {
+    session.start().await?;
+    session.step().await?;
+    if last_logged.take().is_some() {
+        tracing::info!("gateway recovered");
+    }
+    loop {
+        session.step().await?;
     }
 }

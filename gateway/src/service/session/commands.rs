@@ -1,26 +1,63 @@
 //! Connects the command queues to the node: lists the open commands, and sends their claims and reports.
-use super::{ServiceState, Session};
+use super::{SessionContext, fleet_commands, sender::TransactionSender, tenants::served_requests};
 use crate::{
-    error::GatewayError,
+    GatewayError,
     service::{
-        admission::ServedRequest,
-        chain::is_command,
+        admission::{Jobs, ServedRequest},
+        chain::{ThingRequest, is_command},
         clock::host_seconds,
         commands::{AttemptContext, Commands, Startup, Submission},
+        limits::RESTORE_CHECKS_MAX,
         link::Link,
     },
 };
 use alloy_primitives::U256;
 use std::{collections::BTreeSet, time::Instant};
 
-impl Session {
-    fn is_rolled_back(&self, commands: &Commands) -> bool {
-        commands.is_rolled_back(self.chain.link().and_then(Link::node_seconds))
+/// The open commands that this gateway serves.
+#[derive(Default)]
+pub(super) struct CommandRunner {
+    /// The queues, once their records have been read from the journal.
+    pub(super) queues: Option<Commands>,
+    /// The time at which the publisher found the last restore that the queues reflect.
+    known_restore_ms: Option<u64>,
+    /// The number of iterations for which commands may still wait for the publisher to catch up.
+    restore_checks: u8,
+}
+
+impl CommandRunner {
+    /// Prepares for a new session, whose publisher has to catch up first.
+    pub(super) fn restart(&mut self) {
+        self.restore_checks = RESTORE_CHECKS_MAX;
+    }
+
+    /// Returns the number of open commands.
+    pub(super) fn open_requests(&self) -> usize {
+        self.queues.as_ref().map_or(0, |commands| commands.backlog.iter().count())
+    }
+
+    /// Returns the number of running attempts.
+    pub(super) fn attempts(&self) -> usize {
+        self.queues.as_ref().map_or(0, Commands::attempts)
+    }
+
+    /// Waits until an attempt ends, or returns `None` if none is running.
+    pub(super) async fn wait_for_attempt(&mut self) -> Option<()> {
+        self.queues.as_mut()?.attempt_ended().await
+    }
+
+    /// Admits a new command if this gateway serves it.
+    pub(super) async fn admit(&mut self, context: &SessionContext, request: ThingRequest) -> Result<(), GatewayError> {
+        let served = served_requests(context, &Jobs::new(), vec![request]).await?.pop();
+        if let (Some(ServedRequest { request, tenant }), Some(commands)) = (served, &mut self.queues) {
+            commands.admit(request, tenant);
+        }
+        Ok(())
     }
 
     /// Loads all open commands. The node lists the newest first, so none may start before the last page.
-    pub(super) async fn list_commands(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let outdated = state.commands.as_mut().filter(|commands| self.is_rolled_back(commands));
+    pub(super) async fn list(&mut self, context: &SessionContext) -> Result<(), GatewayError> {
+        let outdated = self.queues.as_mut().filter(|commands| is_rolled_back(context, commands));
         let is_rolled_back = outdated.is_some();
         if let Some(commands) = outdated {
             tracing::warn!(
@@ -29,91 +66,99 @@ impl Session {
             );
             commands.stop().await;
         }
-        let (mut page, mut cursor) = self.chain.open_requests(state.own, None).await?;
-        if is_rolled_back || state.commands.is_none() {
+        let (mut page, mut cursor) = context.chain.open_requests(context.own, None).await?;
+        if is_rolled_back || self.queues.is_none() {
             let unlisted = cursor.unwrap_or_default().saturating_sub(U256::ONE);
             let newest = page.first().map_or(unlisted, |request| request.request_id);
-            let tenants = state.bindings.tenants().limits().len();
-            let restored_at_ms = state.journal.summary().restored_at_ms;
+            let tenants = context.bindings.tenants().limits().len();
+            let restored_at_ms = context.journal.summary().restored_at_ms;
             let startup = Startup {
                 newest,
                 now: host_seconds(),
-                is_restored: is_rolled_back || restored_at_ms != state.known_restore_ms,
-                never_rolled_back: state.bindings.never_rolled_back(),
+                is_restored: is_rolled_back || restored_at_ms != self.known_restore_ms,
+                never_rolled_back: context.bindings.never_rolled_back(),
             };
-            state.commands = Some(Commands::open(&state.journal, state.own, tenants, startup).await?);
-            state.known_restore_ms = restored_at_ms;
+            self.queues = Some(Commands::open(&context.journal, context.own, tenants, startup).await?);
+            self.known_restore_ms = restored_at_ms;
         }
-        let backlog = state.commands.as_mut().and_then(|commands| commands.begin_listing(self.head.number.to()));
+        let backlog = self.queues.as_mut().and_then(|commands| commands.begin_listing(context.head_number()));
         let (Some(mut backlog), mut open) = (backlog, BTreeSet::new()) else { return Ok(()) };
         loop {
             page.retain(is_command);
             open.extend(page.iter().map(|request| request.request_id));
-            for ServedRequest { request, tenant } in self.served_requests(state, page).await? {
+            for ServedRequest { request, tenant } in served_requests(context, &Jobs::new(), page).await? {
                 backlog.insert(request, tenant);
             }
             if cursor.is_none() {
                 break;
             }
-            (page, cursor) = self.chain.open_requests(state.own, cursor).await?;
+            (page, cursor) = context.chain.open_requests(context.own, cursor).await?;
         }
-        if let Some(commands) = &mut state.commands {
-            commands.see_block(self.chain.head_number().await?.to());
+        if let Some(commands) = &mut self.queues {
+            commands.see_block(context.chain.head_number().await?.to());
             commands.finish_listing(backlog, &open);
         }
         Ok(())
     }
 
     /// Performs the due steps of all commands.
-    pub(super) async fn run_commands(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
+    pub(super) async fn run(
+        &mut self,
+        context: &mut SessionContext,
+        sender: &mut TransactionSender,
+        is_publisher_busy: bool,
+    ) -> Result<(), GatewayError> {
         // The publisher goes first, because the blocks that it has missed can show that the journal was restored.
-        if self.restore_checks > 0 && self.streams.has_more {
+        if self.restore_checks > 0 && is_publisher_busy {
             self.restore_checks -= 1;
             return Ok(());
         }
         self.restore_checks = 0;
-        if state.journal.summary().restored_at_ms != state.known_restore_ms {
-            state.commands = None;
+        if context.journal.summary().restored_at_ms != self.known_restore_ms {
+            self.queues = None;
         }
-        let head = self.head.number.to();
-        if state.commands.as_ref().is_none_or(|commands| self.is_rolled_back(commands) || commands.needs_listing(head))
+        let head = context.head_number();
+        if self.queues.as_ref().is_none_or(|commands| is_rolled_back(context, commands) || commands.needs_listing(head))
         {
-            self.list_commands(state).await?;
+            self.list(context).await?;
         }
-        let Some(commands) = &mut state.commands else { return Ok(()) };
-        let context = AttemptContext {
-            chain: self.chain.clone(),
-            clock: self.clock,
-            bindings: state.bindings.clone(),
-            ownership: state.ownership.clone(),
-            status: self.status.clone(),
+        let Some(commands) = &mut self.queues else { return Ok(()) };
+        let attempts = AttemptContext {
+            chain: context.chain.clone(),
+            clock: context.clock,
+            bindings: context.bindings.clone(),
+            ownership: context.ownership.clone(),
+            status: context.status.clone(),
         };
         let mut updates = Vec::new();
-        for (id, submission) in commands.advance(&context, &state.usage).await? {
+        for (id, submission) in commands.advance(&attempts, &sender.spending.usage).await? {
             if id.device.is_some() {
                 updates.push((id, submission));
                 continue;
             }
-            let Some(commands) = &state.commands else { break };
             let Some((request, tenant)) = commands.backlog.get(id) else { continue };
-            if !self.may_send_for_request(state, tenant) {
+            if !sender.may_send_for_request(tenant) {
                 commands.defer(id);
                 continue;
             }
-            let (request_hash, now_ms) = (request.request_hash, self.clock.milliseconds(Instant::now()));
+            let now_ms = context.clock.milliseconds(Instant::now());
             match submission {
-                Submission::Claim => self.send_custody(state, id.request, tenant, request_hash).await?,
+                Submission::Claim => sender.send_custody(context, request, tenant).await?,
                 Submission::Report(verdict) => {
-                    if let Some(report) = verdict.into_report(request, &self.key, self.chain.domain, now_ms) {
-                        self.send_report(state, id.request, tenant, report).await?;
+                    if let Some(report) = verdict.into_report(request, &context.key, context.chain.domain, now_ms) {
+                        sender.send_report(context, request, tenant, report).await?;
                     }
                 }
             }
         }
         updates.sort_by_key(|(id, _)| *id);
         for batch in updates.chunk_by(|a, b| a.0.request == b.0.request).collect::<Vec<_>>() {
-            self.update_devices(state, batch).await?;
+            fleet_commands::update_devices(context, sender, commands, batch).await?;
         }
         Ok(())
     }
+}
+
+fn is_rolled_back(context: &SessionContext, commands: &Commands) -> bool {
+    commands.is_rolled_back(context.chain.link().and_then(Link::node_seconds))
 }

@@ -5,17 +5,19 @@
 //!               └─no──► allowed by the enrollment rule? ──yes──────────────► checked; its batch enrolls the device
 //!                                   └──no──► listed as waiting; the message becomes a dead letter
 //! ```
-use super::{ServiceState, Session, instances::InstanceCache};
+use super::{SessionContext, instances::InstanceCache};
 use crate::{
     GatewayError, Tenant,
     journal::{EntryKind, FleetDevice, JournaledMessage, Page},
     service::{
+        chain::Chain,
         intake::ONLINE_PAYLOAD,
         limits::{ENTRIES_CHECKED_MAX, INSTANCES_MAX, URGENCY_RECHECK},
         publisher::SignedSource,
         rejections::Origin,
         rotation,
-        status::{WaitingDevice, count_messages},
+        status::{StatusBoard, WaitingDevice, count_messages},
+        subscriptions::SubscriptionManager,
     },
 };
 use alloy_primitives::B256;
@@ -131,35 +133,38 @@ impl Fleets {
             Admission::Admitted
         }
     }
-}
 
-impl Session {
-    /// Checks the next page of new entries.
-    pub(super) async fn check_entries(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (after, last_number) = (state.fleets.checked_until, state.journal.last_number());
+    /// Checks the next page of new entries. `admitted` is the last entry that belongs to the publisher, once that is known.
+    pub(super) async fn check_entries(
+        &mut self,
+        context: &SessionContext,
+        subscriptions: &mut SubscriptionManager,
+        admitted: Option<u64>,
+    ) -> Result<(), GatewayError> {
+        let (after, last_number) = (self.checked_until, context.journal.last_number());
         if after >= last_number {
-            if !state.fleets.unenrolled.is_empty() && state.journal.summary().backlogs.is_empty() {
-                state.fleets.unenrolled = Arc::default();
+            if !self.unenrolled.is_empty() && context.journal.summary().backlogs.is_empty() {
+                self.unenrolled = Arc::default();
             }
             return Ok(());
         }
-        let Some(admitted) = self.streams.admitted() else { return Ok(()) };
+        let Some(admitted) = admitted else { return Ok(()) };
         let page = Page { after, limit: ENTRIES_CHECKED_MAX };
-        let entries = state.journal.transact(move |transaction| transaction.entries(page)).await?;
-        let rules = self.look_up_devices(&mut state.fleets, &entries).await?;
-        state.fleets.active.extend(entries.iter().map(|entry| entry.source));
-        if state.fleets.active_since.elapsed() >= URGENCY_RECHECK {
-            state.fleets.active_since = Instant::now();
-            let urgent = &std::mem::take(&mut state.fleets.active) & &state.subscriptions.urgent();
-            state.subscriptions.refresh(self.chain.clone(), urgent);
+        let entries = context.journal.transact(move |transaction| transaction.entries(page)).await?;
+        let rules = self.look_up_devices(&context.chain, &entries).await?;
+        self.active.extend(entries.iter().map(|entry| entry.source));
+        if self.active_since.elapsed() >= URGENCY_RECHECK {
+            self.active_since = Instant::now();
+            let urgent = &std::mem::take(&mut self.active) & &subscriptions.urgent();
+            subscriptions.refresh(context.chain.clone(), urgent);
         }
         let mut dropped = Vec::new();
         for entry in &entries {
-            let is_served = state.bindings.tenants().limits().contains_key(&entry.tenant);
-            let admit = |device| state.fleets.admit(entry, device, rules.get(&entry.source));
+            let is_served = context.bindings.tenants().limits().contains_key(&entry.tenant);
+            let admit = |device| self.admit(entry, device, rules.get(&entry.source));
             match entry.device.as_ref().map_or(Admission::Admitted, admit) {
                 Admission::Admitted if entry.kind == EntryKind::Signed && is_served => {
-                    let known = state.fleets.signed.entry(entry.tenant).or_default().entry(entry.source).or_default();
+                    let known = self.signed.entry(entry.tenant).or_default().entry(entry.source).or_default();
                     (known.last_number, known.count) = (entry.number, known.count + 1);
                 }
                 Admission::Admitted => {}
@@ -168,34 +173,34 @@ impl Session {
                 admission => dropped.push((entry, admission)),
             }
         }
-        for (source, known) in state.fleets.signed.values_mut().flatten().filter(|(_, one)| one.last_number > after) {
-            let gateways = state.subscriptions.gateways(*source);
-            known.rank = rotation::rank((*source).into(), 0, gateways, state.own).unwrap_or_default();
+        for (source, known) in self.signed.values_mut().flatten().filter(|(_, one)| one.last_number > after) {
+            let gateways = subscriptions.gateways(*source);
+            known.rank = rotation::rank((*source).into(), 0, gateways, context.own).unwrap_or_default();
         }
         let unpublished: Vec<_> = dropped.iter().map(|(entry, _)| JournaledMessage::clone(entry)).collect();
-        state.subscriptions.keep(&unpublished).await;
-        state.journal.remove(dropped.iter().map(|(entry, _)| entry.number).collect()).await?;
+        subscriptions.keep(&unpublished).await;
+        context.journal.remove(dropped.iter().map(|(entry, _)| entry.number).collect()).await?;
         for (entry, admission) in dropped {
             match admission {
                 Admission::Admitted | Admission::Ignored => {}
-                Admission::Waiting => self.mark_waiting(entry),
+                Admission::Waiting => mark_waiting(&context.status, entry),
                 Admission::Rejected(reason) => {
                     count_messages("rejected", 1);
                     let (source, device) = (entry.source, entry.device.clone().unwrap_or_default());
-                    let topic = state.subscriptions.topic(source, entry.mapping, &device.variables).unwrap_or_default();
-                    self.status.reject(Origin { source, device: device.id, topic }, reason);
+                    let topic = subscriptions.topic(source, entry.mapping, &device.variables).unwrap_or_default();
+                    context.status.reject(Origin { source, device: device.id, topic }, reason);
                 }
             }
         }
-        state.fleets.checked_until = entries.last().map_or(last_number, |entry| entry.number);
+        self.checked_until = entries.last().map_or(last_number, |entry| entry.number);
         Ok(())
     }
 
     /// Looks up the devices and fleets that are not cached. Returns the enrollment rules of the fleets that have
     /// unenrolled devices.
     async fn look_up_devices(
-        &self,
-        fleets: &mut Fleets,
+        &mut self,
+        chain: &Chain,
         entries: &[JournaledMessage],
     ) -> Result<BTreeMap<B256, IThings::enrollmentQuotaOfReturn>, GatewayError> {
         let of_fleets = || entries.iter().filter(|entry| entry.device.is_some());
@@ -203,35 +208,35 @@ impl Session {
         // one for which no place is left.
         let (mut rules, mut unknown) = (BTreeMap::new(), BTreeSet::new());
         for entry in of_fleets() {
-            if let btree_map::Entry::Vacant(variables) = fleets.variables.entry(entry.source) {
-                let registered = self.chain.thing(entry.source).await?.unwrap_or_default();
+            if let btree_map::Entry::Vacant(variables) = self.variables.entry(entry.source) {
+                let registered = chain.thing(entry.source).await?.unwrap_or_default();
                 let names = fleet::variables(&registered.id, &registered.description);
                 variables.insert(names.into_iter().map(str::to_owned).collect());
             }
-            if fleets.instances.get(&entry.thing).is_none_or(|instance| instance.fleet.is_zero()) {
+            if self.instances.get(&entry.thing).is_none_or(|instance| instance.fleet.is_zero()) {
                 unknown.insert(entry.thing);
                 if let btree_map::Entry::Vacant(rule) = rules.entry(entry.source) {
-                    rule.insert(self.chain.admission(entry.source).await?);
+                    rule.insert(chain.admission(entry.source).await?);
                 }
             }
         }
         let unknown = Vec::from_iter(unknown);
         let pages = unknown.chunks(Rules::LATEST.limits.batch_messages_max);
         let calls = Vec::from_iter(pages.map(|things| IThings::instancesOfCall { things: things.to_vec() }));
-        let lookups = Vec::from_iter(calls.iter().map(|call| self.chain.view(call)));
+        let lookups = Vec::from_iter(calls.iter().map(|call| chain.view(call)));
         let found = try_join_all(lookups).await?;
         for (thing, instance) in unknown.into_iter().zip(found.into_iter().flatten()) {
-            fleets.instances.insert(thing, instance);
+            self.instances.insert(thing, instance);
         }
         Ok(rules)
     }
+}
 
-    /// Lists the device of a dropped entry as waiting for the owner. Keeping such entries would let anyone who can
-    /// publish to the fleet's topics fill the journal.
-    pub(super) fn mark_waiting(&self, entry: &JournaledMessage) {
-        let Some(FleetDevice { id, variables }) = entry.device.clone() else { return };
-        count_messages("unenrolled", 1);
-        let device = WaitingDevice { fleet: entry.source, id, values: variables.into_iter().collect(), messages: 1 };
-        self.status.add_waiting(entry.thing, device);
-    }
+/// Lists the device of a dropped entry as waiting for the owner. Keeping such entries would let anyone who can
+/// publish to the fleet's topics fill the journal.
+pub(super) fn mark_waiting(status: &StatusBoard, entry: &JournaledMessage) {
+    let Some(FleetDevice { id, variables }) = entry.device.clone() else { return };
+    count_messages("unenrolled", 1);
+    let device = WaitingDevice { fleet: entry.source, id, values: variables.into_iter().collect(), messages: 1 };
+    status.add_waiting(entry.thing, device);
 }

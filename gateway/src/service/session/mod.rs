@@ -1,400 +1,298 @@
-//! The service loop. A [`Session`] lasts until a call to the node fails, and [`ServiceState`] holds the state that
-//! outlives it.
-mod blocks;
+//! The service loop. A [`Session`] lasts until a call to the node fails. It waits for events, passes the node's logs to
+//! its components, and gives each of them a turn.
+//!
+//! | Component | Responsibility |
+//! |---|---|
+//! | [`Receivers`] | The subscriptions and private streams, which append messages to the journal |
+//! | [`Fleets`] | Checking new entries of the journal against the enrollment of their devices |
+//! | [`Streams`] | Publishing the checked entries |
+//! | [`Reads`] | The jobs of open reads |
+//! | [`CommandRunner`] | The queues of open writes and invocations |
+//! | [`TransactionSender`] | The transactions of the previous three, and the budgets of tenants |
+//! | [`Following`] | Deciding whether the gateway needs every block |
+//!
+//! No component knows the session. Its methods receive the [`SessionContext`] and the other components that they need.
+//! [`ServiceState`] carries the components that outlive a session to the next one.
 mod commands;
+mod context;
 mod fleet_commands;
 mod fleets;
+mod following;
 mod instances;
-mod private;
-mod sending;
+mod reads;
+mod receivers;
+mod sender;
+mod state;
 mod streams;
 mod tenants;
-mod updates;
+
+pub(super) use state::{Connection, ServiceState};
 
 use super::{
-    admission::{AttemptSlots, EvictedJobs, Jobs},
-    attempt::{AttemptOutcome, attempt},
-    chain::{Chain, ChainHead, is_command},
-    clock::{ChainClock, host_seconds},
-    commands::Commands,
-    diagnosis::Diagnoser,
-    funds::FundsMonitor,
-    intake::Destinations,
-    job::{JobAction, JobTime},
+    chain::{ChainHead, RequestStatus, ThingRequest, ThingsLog, is_command},
     keys::KeyCache,
-    limits::{IDLE, LIST_INTERVAL, LOOP_INTERVAL_MIN, NODE_RETRY, RESTORE_CHECKS_MAX},
-    link::{Link, Mirror},
-    message_cache::{CachedMessage, MessageCache},
-    node::NodeRpc,
-    ownership::Ownership,
-    private::PrivateStreams,
-    publisher::BatchId,
-    response::{GatewayResponse, ResponseBody},
-    status::{AttemptFailure, StatusBoard, count_attempt},
-    subscriptions::{LookedUp, SubscriptionManager},
-    transactions::Transactions,
-    usage::{AttemptPermit, Usage},
+    limits::{IDLE, LOOP_INTERVAL_MIN},
+    link::Mirror,
 };
-use crate::{
-    Bindings, GatewayError,
-    journal::{Journal, JournalError},
-};
-use alloy_primitives::{Address, U256};
-use alloy_signer_local::PrivateKeySigner;
+use crate::{GatewayError, JournalError};
+use alloy_primitives::{B256, U256};
+use alloy_sol_types::SolEvent;
+use commands::CommandRunner;
+use context::SessionContext;
 use fleets::Fleets;
-use parking_lot::Mutex;
-use std::{collections::BTreeSet, sync::Arc, time::Instant};
+use following::Following;
+use pervade_contracts::{IFleetCommands, IThings};
+use pervade_link::Update;
+use reads::Reads;
+use receivers::Receivers;
+use sender::TransactionSender;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
 use streams::Streams;
-use tokio::task::JoinSet;
 
-/// The purpose of one of the gateway's transactions.
-#[derive(Debug)]
-enum TransactionPurpose {
-    Report,
-    /// A claim of custody, with the time at which it was submitted.
-    Custody(Instant),
-    /// A batch of messages.
-    Ingest(BatchId),
-}
-
-/// A finished attempt.
-struct FinishedAttempt {
-    request: U256,
-    attempt: u32,
-    outcome: Result<AttemptOutcome, GatewayError>,
-}
-
-/// The state that survives node errors: jobs, running attempts, subscriptions and queued messages.
-pub(super) struct ServiceState {
-    own: Address,
-    bindings: Arc<Bindings>,
-    /// The commands, once their records have been read from the journal.
-    commands: Option<Commands>,
-    /// The time at which the publisher found the last restore that the commands reflect.
-    known_restore_ms: Option<u64>,
-    jobs: Jobs,
-    evicted: EvictedJobs,
-    running: JoinSet<FinishedAttempt>,
-    pub(super) subscriptions: SubscriptionManager,
-    looked_up: LookedUp,
-    journal: Journal,
-    message_cache: Arc<Mutex<MessageCache>>,
-    fleets: Fleets,
-    private: PrivateStreams,
-    funds: FundsMonitor,
-    ownership: Ownership,
-    usage: Usage,
-    sent: sending::SentHistory,
-}
-
-impl ServiceState {
-    pub(super) fn new(bindings: Arc<Bindings>, own: Address, journal: Journal, status: StatusBoard) -> Self {
-        journal.set_tenants(bindings.tenants().limits().len());
-        let ownership = Ownership::new(bindings.tenants().clone());
-        let destinations = Destinations::new(journal.clone(), status);
-        let message_cache = destinations.cache.clone();
-        let (subscriptions, looked_up) =
-            SubscriptionManager::new(own, bindings.clone(), ownership.clone(), destinations);
-        Self {
-            own,
-            ownership,
-            usage: Usage::new(bindings.tenants(), Instant::now()),
-            bindings,
-            commands: None,
-            known_restore_ms: None,
-            jobs: Jobs::new(),
-            evicted: EvictedJobs::default(),
-            running: JoinSet::new(),
-            subscriptions,
-            looked_up,
-            journal,
-            message_cache,
-            fleets: Fleets::default(),
-            private: PrivateStreams::default(),
-            funds: FundsMonitor::default(),
-            sent: sending::SentHistory::new(),
-        }
-    }
-}
-
-/// The state of one uninterrupted period of communication with the node.
+/// One uninterrupted period of communication with the node.
 pub(super) struct Session {
-    chain: Chain,
-    key: PrivateKeySigner,
-    transactions: Transactions<TransactionPurpose>,
-    status: StatusBoard,
-    diagnoser: Diagnoser,
-    head: ChainHead,
-    clock: ChainClock,
+    context: SessionContext,
     /// The number of the last processed block.
     processed_block: u64,
-    /// Whether some open requests have no job. They are paged through until there is enough capacity to list them all
-    /// again.
-    has_more: bool,
-    /// The time at which the last page was fetched, and the cursor of the next page.
-    listed: (Instant, Option<U256>),
-    /// The number of iterations for which commands may still wait for the publisher to catch up.
-    restore_checks: u8,
-    keys: KeyCache,
+    receivers: Receivers,
+    fleets: Fleets,
     streams: Streams,
-    following: updates::Following,
+    reads: Reads,
+    commands: CommandRunner,
+    sender: TransactionSender,
+    following: Following,
 }
 
 impl Session {
-    /// Starts a session by loading the chain head, the account's nonces and the open requests.
-    pub(super) async fn open(
-        node: Arc<dyn NodeRpc>,
-        key: PrivateKeySigner,
-        status: StatusBoard,
-        state: &mut ServiceState,
-    ) -> Result<Self, GatewayError> {
-        let chain = Chain::open(node.clone()).await?;
-        state.journal.bind(chain.domain.genesis_hash).await?;
-        // The lists below cover the blocks so far.
-        let first = chain.pushed(Mirror::take_update)?.map(|update| update.head);
-        let head = match &first {
-            Some(head) => head.into(),
-            None => chain.head().await?,
-        };
-        state.journal.see_node(head.timestamp.to(), node.link().and_then(Link::node_seconds));
-        let transactions = Transactions::open(&chain, &head, key.clone(), state.bindings.fees()).await?;
-        let now = Instant::now();
-        let mut session = Self {
-            diagnoser: Diagnoser::start(chain.clone(), status.clone()),
-            chain,
-            key,
-            transactions,
-            status,
-            head,
-            clock: ChainClock::new(head.timestamp.to(), host_seconds(), now),
-            processed_block: head.number.to(),
-            has_more: false,
-            listed: (now, None),
-            restore_checks: RESTORE_CHECKS_MAX,
-            keys: KeyCache::default(),
-            streams: Streams::default(),
-            following: updates::Following::default(),
-        };
+    /// Takes over the state of the previous session. Call [`Self::start`] next.
+    pub(super) fn new(state: ServiceState, connection: Connection) -> Self {
+        let ServiceState { mut receivers, fleets, mut reads, mut commands, spending } = state;
+        let Connection { context, transactions, first } = connection;
+        let mut sender = TransactionSender { transactions, spending };
         if let Some(head) = &first {
-            session.see_account(state, head);
+            sender.see_account(&context, head);
         }
-        session.open_private(state);
-        // A new journal must follow the chain from before its first message.
-        unless_disk_failed(session.open_publisher(state).await)?;
-        session.list_requests(state).await?;
-        unless_disk_failed(session.list_commands(state).await)?;
-        // Blocks since the previous session are skipped, so query the current state instead.
-        state.fleets.forget();
-        state.subscriptions.scan_all(session.chain.clone(), state.private.ids());
-        session.status.update(|status| {
-            status.problem.clear();
-            (status.head, status.lookups) = (session.processed_block, state.subscriptions.lookups());
-        });
-        Ok(session)
+        receivers.connect(&context);
+        reads.restart();
+        commands.restart();
+        let (processed_block, streams, following) = (context.head_number(), Streams::default(), Following::default());
+        Self { context, processed_block, receivers, fleets, streams, reads, commands, sender, following }
     }
 
-    /// Runs until a call to the node fails and returns that error.
-    pub(super) async fn run(mut self, state: &mut ServiceState) -> GatewayError {
-        loop {
-            if let Err(error) = self.step(state).await {
-                return error;
-            }
-        }
+    /// Ends the session, and returns the state for the next one.
+    pub(super) fn close(self) -> ServiceState {
+        let Self { receivers, fleets, reads, commands, sender, .. } = self;
+        ServiceState { receivers, fleets, reads, commands, spending: sender.spending }
+    }
+
+    /// Loads the publisher and the open requests.
+    pub(super) async fn start(&mut self) -> Result<(), GatewayError> {
+        // A new journal must follow the chain from before its first message.
+        unless_disk_failed(self.streams.open(&self.context, &self.sender).await)?;
+        // Blocks since the previous session are skipped, so query the current state instead.
+        self.reload().await?;
+        self.context.status.update(|status| {
+            status.problem.clear();
+            (status.head, status.lookups) = (self.processed_block, self.receivers.subscriptions.lookups());
+        });
+        Ok(())
     }
 
     /// Waits for an event and then runs one iteration of the service loop.
-    pub(super) async fn step(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (mut ended, delay) = (Vec::new(), IDLE.min(self.streams.delay()));
-        let is_healthy = state.journal.summary().failure.is_none();
+    pub(super) async fn step(&mut self) -> Result<(), GatewayError> {
+        self.wait().await;
+        self.receivers.finish_lookups();
+        self.sender.spending.usage.renew(Instant::now());
+        self.reads.finish_attempts(&mut self.context);
+        unless_disk_failed(self.check_entries().await)?;
+        self.receive().await?;
+        let Self { context, receivers, fleets, streams, reads, commands, sender, .. } = self;
+        unless_disk_failed(commands.run(context, sender, streams.has_more).await)?;
+        receivers.private.maintain(&context.journal);
+        reads.run(context, sender, &receivers.subscriptions).await?;
+        unless_disk_failed(streams.run(context, sender, receivers, fleets).await)?;
+        unless_disk_failed(receivers.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
+        self.update_status();
+        Ok(())
+    }
+
+    async fn wait(&mut self) {
+        let (journal, delay) = (&self.context.journal, IDLE.min(self.streams.delay()));
+        let is_healthy = journal.summary().failure.is_none();
         tokio::select! {
-            () = self.chain.wait_for_activity() => {}
+            () = self.context.chain.wait_for_activity() => {}
             () = tokio::time::sleep(delay) => {}
-            Some(done) = state.running.join_next() => ended.push(done),
-            Some(()) = async { state.commands.as_mut()?.attempt_ended().await } => {}
-            () = state.journal.wait_for_entry_after(state.fleets.checked_until()), if is_healthy => {}
-            () = state.journal.wait_for_urgent() => self.streams.has_more = true,
-            Some((id, lookup)) = state.looked_up.recv() => state.on_looked_up(id, lookup),
+            Some(()) = self.reads.wait_for_attempt() => {}
+            Some(()) = self.commands.wait_for_attempt() => {}
+            () = journal.wait_for_entry_after(self.fleets.checked_until()), if is_healthy => {}
+            () = journal.wait_for_urgent() => self.streams.has_more = true,
+            Some(()) = self.receivers.wait_for_lookup() => {}
             Some(()) = self.streams.queries.wait() => {}
         }
         // Wait briefly, so that a burst of events is handled in one iteration.
         tokio::time::sleep(LOOP_INTERVAL_MIN).await;
-        while let Some(done) = state.running.try_join_next() {
-            ended.push(done);
-        }
-        while let Ok((id, lookup)) = state.looked_up.try_recv() {
-            state.on_looked_up(id, lookup);
-        }
-        state.usage.renew(Instant::now());
-        for done in ended {
-            self.attempt_ended(state, done);
-        }
-        unless_disk_failed(self.check_entries(state).await)?;
-        self.receive(state).await?;
-        unless_disk_failed(self.run_commands(state).await)?;
-        state.private.maintain(&state.journal);
-        self.run_jobs(state).await?;
-        unless_disk_failed(self.drive_streams(state).await)?;
-        unless_disk_failed(state.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
-        self.update_status(state);
-        Ok(())
     }
 
-    fn now(&self) -> JobTime {
-        let own = Instant::now();
-        JobTime { chain: self.clock.seconds(own), own }
+    async fn check_entries(&mut self) -> Result<(), GatewayError> {
+        self.fleets.check_entries(&self.context, &mut self.receivers.subscriptions, self.streams.admitted()).await
     }
 
-    /// Loads all open reads. This runs at startup and whenever there are too many changes to process from logs.
-    async fn list_requests(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (mut open, mut cursor) = (BTreeSet::new(), None);
-        self.has_more = false;
-        loop {
-            let (mut page, next) = self.chain.open_requests(state.own, cursor).await?;
-            page.retain(|request| !is_command(request));
-            open.extend(page.iter().map(|request| request.request_id));
-            self.admit_requests(state, page).await?;
-            cursor = next;
-            if cursor.is_none() || self.has_more {
-                break;
-            }
+    /// Processes the new blocks, responses and rejections of transactions.
+    async fn receive(&mut self) -> Result<(), GatewayError> {
+        // The update that is taken afterward has the requests of all these responses.
+        let responses = self.context.chain.pushed(|mirror| mirror.responses.take())?;
+        if let Some(update) = self.context.chain.pushed(Mirror::take_update)? {
+            let now = Instant::now();
+            let made_at = now.checked_sub(Duration::from_millis(update.age_ms)).unwrap_or(now);
+            self.context.head = ChainHead::from(&update.head);
+            self.context.journal.see_block(update.head.timestamp);
+            // If the clock was ahead, requests may have been dropped as expired by mistake.
+            self.reads.has_more |= self.context.clock.see(update.head.timestamp, made_at);
+            self.process_blocks(update).await?;
         }
-        if !self.has_more {
-            state.jobs.retain(|id, _| open.contains(id));
-        }
-        self.list_responses(state).await
+        self.reads.record_responses(&self.context, &responses);
+        self.streams.on_finished(self.sender.take_rejected(&self.context).await?);
+        let is_awaited = self.reads.has_more || self.streams.screener.awaits_block(&self.context);
+        self.following.follow(&self.context.chain, &self.sender.transactions, self.processed_block, is_awaited).await
     }
 
-    /// Fetches one page of open requests and readmits the evicted ones that are due.
-    async fn list_page(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let (now, own) = (self.now(), state.own);
-        let (last, cursor) = self.listed;
-        if now.own.saturating_duration_since(last) < LIST_INTERVAL {
-            return Ok(());
+    /// Processes the blocks that were added since the last call.
+    async fn process_blocks(&mut self, update: Update) -> Result<(), GatewayError> {
+        let to = update.head.number;
+        self.streams.reader.add(self.processed_block, (!update.has_gap).then_some(update.batches));
+        if let Some(commands) = &self.commands.queues {
+            commands.see_block(to);
         }
-        let (mut page, next) = self.chain.open_requests(own, cursor).await?;
-        page.retain(|request| !is_command(request));
-        self.listed = (now.own, next);
-        let open = self.served_requests(state, page).await?;
-        state.evicted.readmit(&mut state.jobs, open, own, now);
-        self.list_responses(state).await
-    }
-
-    /// Performs the due actions of all jobs.
-    async fn run_jobs(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let now = self.now();
-        self.expire_jobs(state, now);
-        let (mut all, mut slots) = (Vec::new(), AttemptSlots::new(state.running.len(), &state.jobs));
-        for (id, job) in &mut state.jobs {
-            let (tenant, usage) = (job.tenant, &state.usage);
-            for action in job.actions(now, |attempt| slots.has_capacity(attempt) && usage.may_attempt(tenant, attempt))
-            {
-                let mut permit = None;
-                if let JobAction::Attempt(attempt) = &action {
-                    slots.acquire(*attempt);
-                    permit = usage.start_attempt(tenant, *attempt);
-                }
-                all.push((*id, action, permit));
-            }
-        }
-        for (id, action, permit) in all {
-            match action {
-                JobAction::Attempt(attempt) => self.start_attempt(state, id, attempt, permit),
-                JobAction::Broadcast(response) => self.broadcast(&response).await?,
-                JobAction::Report(report) => self.report(state, id, report).await?,
-                JobAction::Custody => self.take_custody(state, id).await?,
-            }
-        }
-        Ok(())
-    }
-
-    fn start_attempt(&self, state: &mut ServiceState, id: U256, number: u32, permit: Option<AttemptPermit>) {
-        let Some(job) = state.jobs.get(&id) else { return };
-        let (chain, bindings, request) = (self.chain.clone(), state.bindings.clone(), job.request.clone());
-        let (ownership, tenant) = (state.ownership.clone(), job.tenant);
-        let is_plain_read =
-            request.input.is_empty() && request.provider.is_none() && !request.aggregation.is_device_signed();
-        let is_current = |cached: &&CachedMessage| {
-            is_plain_read && cached.feed.is_some_and(|feed| state.subscriptions.is_current_version(feed))
-        };
-        let property = (request.thing, request.affordance.as_str().into());
-        let cached = state.message_cache.lock().get(&property).filter(is_current).cloned();
-        state.running.spawn(async move {
-            let _permit = permit;
-            let outcome = match ownership.authorize(&chain, &request, tenant).await {
-                Ok(Ok(served)) => {
-                    Box::pin(attempt(&chain, &bindings, &request, &served, cached, Default::default())).await
-                }
-                Ok(Err(failure)) => Ok(failure.into()),
-                Err(error) => Err(error),
+        let needs_reload = update.has_gap
+            || match self.apply_logs(update.logs, update.requests).await {
+                Ok(()) => false,
+                Err(GatewayError::Rpc { .. }) => true,
+                Err(error) => return Err(error),
             };
-            if outcome.is_err() {
-                // The attempt will be repeated. Delay it, because the node is busy or unreachable.
-                tokio::time::sleep(NODE_RETRY).await;
-            }
-            FinishedAttempt { request: id, attempt: number, outcome }
-        });
+        if needs_reload {
+            self.reload().await?;
+            self.streams.screener.keys = KeyCache::default();
+            self.streams.invalidate(|_| true);
+        }
+        self.processed_block = to;
+        self.streams.on_finished(self.sender.advance(&self.context, &update.head).await?);
+        self.reads.list_more(&self.context).await
     }
 
-    fn attempt_ended(&mut self, state: &mut ServiceState, done: Result<FinishedAttempt, tokio::task::JoinError>) {
-        let FinishedAttempt { request, attempt, outcome } = match done {
-            Ok(ended) => ended,
-            Err(error) => {
-                tracing::error!(%error, "attempt task failed");
-                return;
-            }
-        };
-        let Some(job) = state.jobs.get_mut(&request) else { return };
-        let outcome = match outcome {
-            Ok(outcome) => outcome,
-            Err(error) => {
-                tracing::warn!(%request, %error, "attempt interrupted by a node error");
-                job.attempt_lost();
-                return;
-            }
-        };
-        count_attempt(outcome.code);
-        if outcome.code != 0 {
-            tracing::info!(%request, attempt, code = outcome.code, reason = outcome.reason, "attempt failed");
-            let (code, reason) = (outcome.code, outcome.reason.clone());
-            self.status.failed(AttemptFailure { request_id: request, attempt, code, reason });
-        }
-        let mut observed_at_ms = self.clock.milliseconds(Instant::now());
-        if let Some(cached) = outcome.cached.clone() {
-            observed_at_ms = observed_at_ms.min(cached.at_ms);
-            if cached.feed.is_none() {
-                let property = (job.request.thing, job.request.affordance.as_str().into());
-                observed_at_ms =
-                    state.message_cache.lock().put(property, CachedMessage { at_ms: observed_at_ms, ..cached });
-            }
-        }
-        let request_hash = job.request.request_hash;
-        job.attempt_done(attempt, &outcome, |code, result| {
-            GatewayResponse::sign(
-                &self.key,
-                self.chain.domain,
-                ResponseBody { request, request_hash, attempt, code, result, observed_at_ms },
-            )
-        });
+    /// Queries the open requests and the things, in place of the logs of blocks that are not processed individually.
+    async fn reload(&mut self) -> Result<(), GatewayError> {
+        self.reads.list(&self.context).await?;
+        unless_disk_failed(self.commands.list(&self.context).await)?;
+        self.fleets.forget();
+        self.receivers.scan_all(&self.context);
+        Ok(())
     }
 
-    fn update_status(&self, state: &ServiceState) {
+    /// Passes each log to the components that it concerns. `requests` are those that the node has pushed with the logs.
+    async fn apply_logs(&mut self, logs: Vec<ThingsLog>, requests: Vec<ThingRequest>) -> Result<(), GatewayError> {
+        let mut requests: BTreeMap<B256, _> = requests.into_iter().map(|new| (new.request_id.into(), new)).collect();
+        let (mut changed, mut instances) = (BTreeSet::new(), BTreeSet::new());
+        for log in logs {
+            if self.streams.on_message_log(&self.sender, &log) {
+                continue;
+            }
+            let (Some(kind), Some(subject)) = (log.topics.first().copied(), log.topics.get(1).copied()) else {
+                continue;
+            };
+            match kind {
+                IThings::Requested::SIGNATURE_HASH => self.requested(subject.into(), requests.remove(&subject)).await?,
+                IThings::StatusChanged::SIGNATURE_HASH => self.status_changed(subject.into(), &log),
+                IFleetCommands::DevicesUpdated::SIGNATURE_HASH => {
+                    if let Some(commands) = &mut self.commands.queues {
+                        fleet_commands::devices_updated(commands, &log, self.sender.claimed_at(&log));
+                    }
+                }
+                IThings::ThingTransferred::SIGNATURE_HASH => {
+                    // Stop at once. The old subscription's messages must not become the new owner's data.
+                    self.receivers.subscriptions.set(subject, None);
+                    changed.insert(subject);
+                }
+                IThings::Enrolled::SIGNATURE_HASH => {
+                    self.context.status.enrolled(subject);
+                    self.fleets.enrolled(subject);
+                    instances.insert(subject);
+                }
+                // Retiring a fleet retires all of its instances.
+                IThings::ThingRetired::SIGNATURE_HASH if self.receivers.subscriptions.has_fleet(subject) => {
+                    self.fleets.forget();
+                    changed.insert(subject);
+                }
+                _ => {
+                    changed.insert(subject);
+                }
+            }
+        }
+        self.streams.screener.keys.forget(&changed);
+        self.streams.invalidate(|source| changed.contains(source));
+        changed.union(&instances).for_each(|thing| self.fleets.changed(*thing));
+        self.receivers.subscriptions.refresh(self.context.chain.clone(), &changed - &instances);
+        Ok(())
+    }
+
+    /// Admits a new request, which is looked up unless the node has pushed it.
+    async fn requested(&mut self, id: U256, pushed: Option<ThingRequest>) -> Result<(), GatewayError> {
+        let request = match pushed {
+            None => self.context.chain.request(id).await?,
+            pushed => pushed,
+        };
+        let Some(mut request) = request else { return Ok(()) };
+        if !is_command(&request) {
+            return self.reads.admit(&self.context, vec![request]).await;
+        }
+        // Another gateway may be sending it. The logs that follow show that, and close it again.
+        if request.gateways.len() > 1 && !request.is_open() {
+            request.status = RequestStatus::Queued;
+        }
+        self.commands.admit(&self.context, request).await
+    }
+
+    fn status_changed(&mut self, id: U256, log: &ThingsLog) {
+        let status = log.topics.get(2).map(|topic| U256::from_be_bytes(topic.0).saturating_to::<u8>());
+        match status.map(IThings::Status::try_from) {
+            Some(Ok(IThings::Status::Pending)) => {}
+            Some(Ok(IThings::Status::Queued)) => {
+                if let Some(commands) = &self.commands.queues {
+                    commands.claimed(id, self.sender.claimed_at(log));
+                }
+                self.reads.claimed(id);
+            }
+            status => {
+                let is_reported = matches!(status, Some(Ok(IThings::Status::Settled)));
+                let of_command = self.commands.queues.as_mut().and_then(|commands| commands.close(id, is_reported));
+                let tenant = self.reads.close(id).or(of_command);
+                if let (Some(tenant), Some(Ok(IThings::Status::Expired))) = (tenant, status) {
+                    tenants::note_if_held_back(&self.context.status, &self.sender.spending.usage, id, tenant);
+                }
+            }
+        }
+    }
+
+    fn update_status(&self) {
+        let Self { context, receivers, streams, reads, commands, sender, .. } = self;
+        let (board, journal, subscriptions) = (&context.status, &context.journal, &receivers.subscriptions);
         // The backlog is counted afterward, so that it includes all that has been received.
-        let shared = state.subscriptions.shared();
-        self.status.set_tenants(state.tenant_statuses());
-        self.status.set_journal(&state.journal);
-        // A lookup delivers its result before it stops being counted.
-        let lookups = state.private.lookups().saturating_add(state.subscriptions.lookups());
-        let private = state.private.statuses(&state.journal);
-        self.status.update(|status| {
+        let shared = subscriptions.shared();
+        board.set_tenants(tenants::tenant_statuses(&sender.spending.usage, subscriptions, journal));
+        board.set_journal(journal);
+        let lookups = receivers.lookups();
+        let private = receivers.private.statuses(journal);
+        board.update(|status| {
             (status.lookups, status.shared) = (lookups, shared);
-            status.streams = self.streams.statuses.iter().cloned().chain(private).collect();
+            status.streams = streams.statuses().iter().cloned().chain(private).collect();
             status.head = self.processed_block;
-            status.open_requests =
-                state.jobs.len() + state.commands.as_ref().map_or(0, |all| all.backlog.iter().count());
-            status.attempts = state.running.len() + state.commands.as_ref().map_or(0, Commands::attempts);
-            status.transactions = self.transactions.waiting();
-            status.subscriptions = state.subscriptions.len();
-            let (version, supported) = (self.head.protocol_version(), pervade_client::PROTOCOL_VERSION);
+            status.open_requests = reads.open_requests() + commands.open_requests();
+            status.attempts = reads.attempts() + commands.attempts();
+            status.transactions = sender.transactions.waiting();
+            status.subscriptions = subscriptions.len();
+            let (version, supported) = (context.head.protocol_version(), pervade_client::PROTOCOL_VERSION);
             if std::mem::replace(&mut status.protocol_version, version) != version && version > supported {
                 tracing::warn!(version, supported, "the chain has a newer protocol version; upgrade this gateway");
             }

@@ -6,7 +6,7 @@ use crate::{
         diagnosis::RejectedMessage,
         limits::{CLOCK_SKEW_MAX, PUSHED_BATCHES_MAX, STREAM_BATCHES_MAX},
         publisher::{Exception, Ingested, Input, Start},
-        session::{ServiceState, Session},
+        session::{SessionContext, sender::Spending},
     },
 };
 use alloy_primitives::{B256, Bytes};
@@ -50,27 +50,26 @@ impl BlockReader {
         self.after = Some(until);
         Some(BatchPage::Found { until, batches: self.batches.extract_if(.., |batch| batch.block <= until).collect() })
     }
-}
 
-impl Session {
     /// Adds the next blocks after `input.block` to the input.
-    pub(super) async fn read_blocks(
+    pub(super) async fn read(
         &mut self,
-        state: &mut ServiceState,
+        context: &SessionContext,
+        spending: &mut Spending,
         input: &mut Input,
     ) -> Result<(), GatewayError> {
-        let (cursor, head) = (input.block, self.head.number.to::<u64>());
+        let (cursor, head) = (input.block, context.head_number());
         if cursor >= head {
             return Ok(());
         }
-        let page = match self.streams.reader.take(cursor, head) {
+        let page = match self.take(cursor, head) {
             Some(page) => page,
-            None => self.chain.rpc("link_batches", json!([cursor, self.streams.reader.after.unwrap_or(head)])).await?,
+            None => context.chain.rpc("link_batches", json!([cursor, self.after.unwrap_or(head)])).await?,
         };
         match page {
             BatchPage::Found { until, batches } => {
                 for batch in batches {
-                    input.batches.extend(self.read_batch(state, batch).await?);
+                    input.batches.extend(read_batch(context, spending, batch).await?);
                 }
                 input.block = until;
             }
@@ -78,80 +77,83 @@ impl Session {
                 tracing::warn!(cursor, oldest, "node has pruned unread blocks; marking possible duplicates");
                 let time_ms = timestamp.saturating_add(2 * CLOCK_SKEW_MAX.as_secs()).saturating_mul(1_000);
                 input.block = oldest.saturating_sub(1);
-                input.gap = Some(Start { block: input.block, time_ms: time_ms.min(state.journal.now_ms()) });
+                input.gap = Some(Start { block: input.block, time_ms: time_ms.min(context.journal.now_ms()) });
             }
         }
         Ok(())
     }
+}
 
-    /// Decodes a batch, unless its owner is no longer a tenant. It is downloaded only if an earlier process has sent it
-    /// or the node has left it out.
-    async fn read_batch(
-        &self,
-        state: &mut ServiceState,
-        found: IngestedBatch,
-    ) -> Result<Option<Ingested>, GatewayError> {
-        #[derive(Deserialize)]
-        struct Transaction {
-            input: Bytes,
-        }
-        let IngestedBatch { transaction, hash, submitter, encoded, rejections, .. } = found;
-        let (method, mut encoded) = ("eth_getTransactionByHash", state.sent.batches.remove(&hash).or(encoded));
-        if encoded.is_none() {
-            let Transaction { input } = self.chain.rpc(method, json!([transaction])).await?;
-            encoded = IThings::ingestCall::abi_decode(&input).ok().map(|call| call.batch);
-        }
-        let batch = encoded.and_then(|encoded| Batch::decode(&encoded).ok()).ok_or_else(|| {
-            let reason = format!("transaction {transaction} has a BatchIngested log but no batch");
-            GatewayError::Node { method, reason }
-        })?;
-        if state.bindings.tenants().principal(batch.stream.owner).is_err() {
-            return Ok(None);
-        }
-        let exceptions = rejections.iter().filter_map(exception).collect();
-        let ingested = Ingested { batch, hash, submitter, exceptions };
-        if submitter == state.own {
-            self.explain_rejected_values(&ingested, &rejections);
-        }
-        Ok(Some(ingested))
+/// Decodes a batch, unless its owner is no longer a tenant. It is downloaded only if an earlier process has sent it
+/// or the node has left it out.
+async fn read_batch(
+    context: &SessionContext,
+    spending: &mut Spending,
+    found: IngestedBatch,
+) -> Result<Option<Ingested>, GatewayError> {
+    #[derive(Deserialize)]
+    struct Transaction {
+        input: Bytes,
     }
+    let IngestedBatch { transaction, hash, submitter, encoded, rejections, .. } = found;
+    let (method, mut encoded) = ("eth_getTransactionByHash", spending.batches.remove(&hash).or(encoded));
+    if encoded.is_none() {
+        let Transaction { input } = context.chain.rpc(method, json!([transaction])).await?;
+        encoded = IThings::ingestCall::abi_decode(&input).ok().map(|call| call.batch);
+    }
+    let batch = encoded.and_then(|encoded| Batch::decode(&encoded).ok()).ok_or_else(|| {
+        let reason = format!("transaction {transaction} has a BatchIngested log but no batch");
+        GatewayError::Node { method, reason }
+    })?;
+    if context.bindings.tenants().principal(batch.stream.owner).is_err() {
+        return Ok(None);
+    }
+    let exceptions = rejections.iter().filter_map(exception).collect();
+    let ingested = Ingested { batch, hash, submitter, exceptions };
+    if submitter == context.own {
+        explain_rejected_values(context, &ingested, &rejections);
+    }
+    Ok(Some(ingested))
+}
 
-    /// Finds the causes for the values that were rejected in otherwise accepted messages.
-    fn explain_rejected_values(&self, ingested: &Ingested, logs: &[ThingsLog]) {
-        let rejected = logs.iter().filter(|log| log.topics.first() == Some(&ISemantics::ValueRejected::SIGNATURE_HASH));
-        let things: BTreeSet<B256> = rejected.filter_map(|log| log.topics.get(1).copied()).collect();
-        for (index, entry) in ingested.batch.entries.iter().enumerate().filter(|_| !things.is_empty()) {
-            let thing = entry.device.thing();
-            if things.contains(&thing) && !ingested.exceptions.contains_key(&index) {
-                self.diagnoser.explain(RejectedMessage {
-                    thing,
-                    mapping: entry.mapping,
-                    payload: entry.payload.clone(),
-                    observed_at_ms: entry.time_ms,
-                    reason: String::new(),
-                    is_decoding: true,
-                });
-            }
+/// Finds the causes for the values that were rejected in otherwise accepted messages.
+fn explain_rejected_values(context: &SessionContext, ingested: &Ingested, logs: &[ThingsLog]) {
+    let rejected = logs.iter().filter(|log| log.topics.first() == Some(&ISemantics::ValueRejected::SIGNATURE_HASH));
+    let things: BTreeSet<B256> = rejected.filter_map(|log| log.topics.get(1).copied()).collect();
+    for (index, entry) in ingested.batch.entries.iter().enumerate().filter(|_| !things.is_empty()) {
+        let thing = entry.device.thing();
+        if things.contains(&thing) && !ingested.exceptions.contains_key(&index) {
+            context.diagnoser.explain(RejectedMessage {
+                thing,
+                mapping: entry.mapping,
+                payload: entry.payload.clone(),
+                observed_at_ms: entry.time_ms,
+                reason: String::new(),
+                is_decoding: true,
+            });
         }
     }
+}
 
-    /// Returns the heads of streams as of the last processed block. A node that has already pruned that state is asked
-    /// again after the next block.
-    pub(super) async fn look_up_heads(&self, streams: Vec<B256>) -> Result<BTreeMap<B256, B256>, GatewayError> {
-        let mut heads = BTreeMap::new();
-        for stream in streams {
-            let data = Bytes::from(IThings::streamHeadCall { stream }.abi_encode());
-            let params = json!([{ "to": THINGS_ADDRESS, "data": data }, self.head.number]);
-            let response: Bytes = match self.chain.rpc("eth_call", params).await {
-                Err(GatewayError::Rpc { .. }) => break,
-                response => response?,
-            };
-            let found = IThings::streamHeadCall::abi_decode_returns(&response)
-                .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })?;
-            heads.insert(stream, found.head);
-        }
-        Ok(heads)
+/// Returns the heads of streams as of the last processed block. A node that has already pruned that state is asked
+/// again after the next block.
+pub(super) async fn look_up_heads(
+    context: &SessionContext,
+    streams: Vec<B256>,
+) -> Result<BTreeMap<B256, B256>, GatewayError> {
+    let mut heads = BTreeMap::new();
+    for stream in streams {
+        let data = Bytes::from(IThings::streamHeadCall { stream }.abi_encode());
+        let params = json!([{ "to": THINGS_ADDRESS, "data": data }, context.head.number]);
+        let response: Bytes = match context.chain.rpc("eth_call", params).await {
+            Err(GatewayError::Rpc { .. }) => break,
+            response => response?,
+        };
+        let found = IThings::streamHeadCall::abi_decode_returns(&response)
+            .map_err(|error| GatewayError::Node { method: "eth_call", reason: error.to_string() })?;
+        heads.insert(stream, found.head);
     }
+    Ok(heads)
 }
 
 /// Returns the index of the entry that a `MessageRejected` log is about, and the cause.

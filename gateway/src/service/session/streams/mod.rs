@@ -6,23 +6,26 @@ mod reporting;
 mod sending;
 mod signed;
 
-use super::{ServiceState, Session};
+use super::{SessionContext, fleets::Fleets, receivers::Receivers, sender::TransactionSender};
 use crate::{
     GatewayError,
     journal::Transaction,
     service::{
-        chain::TrustLevel,
+        chain::{ThingsLog, TrustLevel},
         limits::{CLOCK_SKEW_MAX, IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
         link::check_not_behind,
         ownership::OwnedThing,
-        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start, Unrouted},
+        publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start, Submission, Unrouted},
+        subscriptions::SubscriptionManager,
     },
 };
 use alloy_primitives::{Address, B256};
 use blocks::BlockReader;
 use pervade_contracts::batch::Stream;
-use pervade_rpc_types::{HoldReason, StreamStatus};
+use pervade_rpc_types::StreamStatus;
 use private::Queries;
+use reporting::StreamReporter;
+use signed::Screener;
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -41,6 +44,7 @@ struct FutureProgress {
     last_number: u64,
 }
 
+/// The component that publishes the journal's messages. Each session starts with a new one.
 #[derive(Default)]
 pub(super) struct Streams {
     /// The state machine, or `None` if it must be loaded from the journal.
@@ -50,22 +54,18 @@ pub(super) struct Streams {
     first_nonce: u64,
     pub(super) reader: BlockReader,
     pub(super) queries: Queries,
+    pub(super) screener: Screener,
+    reporter: StreamReporter,
     routes: BTreeMap<B256, FutureRoute>,
     progress: Option<FutureProgress>,
     finished: Vec<BatchId>,
     outcomes: Vec<SignedOutcome>,
     pub(super) has_more: bool,
-    has_messages: bool,
     /// The time at which the next batch is due.
     due_at: Option<Instant>,
     /// Whether other gateways take part in any stream.
     has_peers: bool,
-    /// The number of unconfirmed messages after the last step.
-    unconfirmed: u64,
     stepped_at: Option<Instant>,
-    logged_at: BTreeMap<HoldReason, Instant>,
-    /// The status of each stream after the last step.
-    pub(super) statuses: Vec<StreamStatus>,
 }
 
 impl Streams {
@@ -73,7 +73,7 @@ impl Streams {
     pub(super) fn delay(&self) -> Duration {
         let period = match self.has_more {
             true => Duration::ZERO,
-            false if self.has_messages && self.has_peers => STREAM_POLL,
+            false if self.reporter.has_messages() && self.has_peers => STREAM_POLL,
             false => IDLE,
         };
         let next = self.stepped_at.map(|last| last + period).into_iter().chain(self.due_at).min();
@@ -92,48 +92,67 @@ impl Streams {
         }
     }
 
-    /// Records that the transaction of a batch has been included or replaced.
-    pub(super) fn on_finished(&mut self, batch: BatchId) {
-        self.finished.push(batch);
+    /// Returns the status of each stream after the last step.
+    pub(super) fn statuses(&self) -> &[StreamStatus] {
+        &self.reporter.statuses
     }
-}
 
-impl Session {
+    /// Records that the transactions of batches have been included, replaced or rejected.
+    pub(super) fn on_finished(&mut self, batches: Vec<BatchId>) {
+        self.finished.extend(batches);
+    }
+
+    /// Notes a log about signed messages, or returns `false` for any other.
+    pub(super) fn on_message_log(&mut self, sender: &TransactionSender, log: &ThingsLog) -> bool {
+        signed::read_outcome(sender, log, &mut self.outcomes)
+    }
+
     /// Loads the publisher from the journal.
-    pub(super) async fn open_publisher(&mut self, state: &ServiceState) -> Result<(), GatewayError> {
-        let (accounts, now_ms) = (state.journal.accounts(), state.journal.now_ms());
+    pub(super) async fn open(
+        &mut self,
+        context: &SessionContext,
+        sender: &TransactionSender,
+    ) -> Result<(), GatewayError> {
+        let (accounts, now_ms) = (context.journal.accounts(), context.journal.now_ms());
         // The windows of the first messages start a little before their subscriptions.
         let margin_ms = 2 * CLOCK_SKEW_MAX.as_secs() * 1_000;
-        let time_ms = self.head_ms().min(now_ms).saturating_sub(margin_ms);
-        let (start, sign) = (Start { block: self.head.number.to(), time_ms }, self.confirmation_signer());
+        let time_ms = context.head_ms().min(now_ms).saturating_sub(margin_ms);
+        let (start, sign) = (Start { block: context.head_number(), time_ms }, relay::confirmation_signer(context));
         let open =
             move |transaction: &mut Transaction<'_>| Publisher::open(transaction, &accounts, sign, start, now_ms);
-        let publisher = Box::new(state.journal.transact(open).await?);
-        check_not_behind(self.head.number.to(), publisher.cursor())?;
-        self.streams = Streams {
+        let publisher = Box::new(context.journal.transact(open).await?);
+        check_not_behind(context.head_number(), publisher.cursor())?;
+        *self = Self {
             admitted: Some(publisher.admitted()),
             publisher: Some(publisher),
-            first_nonce: self.transactions.next_nonce(),
+            first_nonce: sender.transactions.next_nonce(),
             has_more: true,
-            ..Streams::default()
+            screener: std::mem::take(&mut self.screener),
+            ..Self::default()
         };
         Ok(())
     }
 
     /// Runs one step of the publisher if there is a reason to. After an error, it is loaded again.
-    pub(super) async fn drive_streams(&mut self, state: &mut ServiceState) -> Result<(), GatewayError> {
-        let is_due = self.streams.delay().is_zero();
-        let is_retry_due = self.streams.stepped_at.is_none_or(|last| last.elapsed() >= IDLE);
-        self.streams.has_more = false;
-        self.streams.due_at.take_if(|_| is_due);
-        let Some(mut publisher) = self.streams.publisher.take() else {
+    pub(super) async fn run(
+        &mut self,
+        context: &SessionContext,
+        sender: &mut TransactionSender,
+        receivers: &mut Receivers,
+        fleets: &Fleets,
+    ) -> Result<(), GatewayError> {
+        let is_due = self.delay().is_zero();
+        let is_retry_due = self.stepped_at.is_none_or(|last| last.elapsed() >= IDLE);
+        self.has_more = false;
+        self.due_at.take_if(|_| is_due);
+        let Some(mut publisher) = self.publisher.take() else {
             if is_retry_due {
-                self.streams.stepped_at = Some(Instant::now());
-                self.open_publisher(state).await?;
+                self.stepped_at = Some(Instant::now());
+                self.open(context, sender).await?;
             }
             return Ok(());
         };
-        let input = self.gather_input(state, &mut publisher).await?;
+        let input = self.gather_input(context, sender, &mut receivers.subscriptions, fleets, &mut publisher).await?;
         let is_news = input.block != publisher.cursor()
             || input.vetted_until > publisher.admitted()
             || !(input.messages.is_empty()
@@ -142,16 +161,16 @@ impl Session {
                 && input.replies.is_empty()
                 && input.finished.is_empty());
         if !is_due && !is_news {
-            self.streams.publisher = Some(publisher);
+            self.publisher = Some(publisher);
             return Ok(());
         }
-        self.streams.stepped_at = Some(Instant::now());
-        let progress = self.take_progress(state, publisher.admitted());
-        let (signed, outcomes) = (state.fleets.signed.clone(), std::mem::take(&mut self.streams.outcomes));
-        let private = state.private.hand_over();
-        let (waiting, urgent) = (state.subscriptions.waiting(), state.subscriptions.urgent());
+        self.stepped_at = Some(Instant::now());
+        let progress = self.take_progress(context, &receivers.subscriptions, publisher.admitted());
+        let (signed, outcomes) = (fleets.signed.clone(), std::mem::take(&mut self.outcomes));
+        let private = receivers.private.hand_over();
+        let (waiting, urgent) = (receivers.subscriptions.waiting(), receivers.subscriptions.urgent());
         let input = Input { progress, signed, private, outcomes, waiting, urgent, ..input };
-        let (mut publisher, input, output, unpublished) = state
+        let (mut publisher, input, output, unpublished) = context
             .journal
             .transact(move |transaction| {
                 let output = publisher.step(transaction, &input)?;
@@ -159,84 +178,115 @@ impl Session {
                 Ok((publisher, input, output, unpublished))
             })
             .await?;
-        self.streams.admitted = Some(publisher.admitted());
-        self.streams.due_at = output.due_in_ms.map(|left_ms| Instant::now() + Duration::from_millis(left_ms));
-        self.streams.has_peers = !publisher.shared_streams().is_empty();
+        self.admitted = Some(publisher.admitted());
+        self.due_at = output.due_in_ms.map(|left_ms| Instant::now() + Duration::from_millis(left_ms));
+        self.has_peers = !publisher.shared_streams().is_empty();
         if !unpublished.is_empty() {
-            state.subscriptions.keep(&unpublished).await;
-            state.journal.transact(move |transaction| transaction.release(&unpublished)).await?;
+            receivers.subscriptions.keep(&unpublished).await;
+            context.journal.transact(move |transaction| transaction.release(&unpublished)).await?;
         }
-        self.report_messages(state, &output);
+        reporting::report_messages(context, &receivers.subscriptions, &output);
         for (stream, query) in output.queries {
-            self.streams.queries.start(self.chain.clone(), state.own, stream, query);
+            self.queries.start(context.chain.clone(), context.own, stream, query);
         }
         for message in &output.messages {
-            self.relay(state, message).await?;
+            relay::send(context, message).await?;
         }
         for submission in output.submissions {
-            self.submit(state, &mut publisher, submission).await?;
+            self.submit(context, sender, &receivers.subscriptions, &mut publisher, submission).await?;
         }
         if let Some(time_ms) = output.clock_ms {
             tracing::warn!(time_ms, "chain rejected arrival times as too early; check the host's clock");
-            state.journal.set_clock_back(time_ms);
+            context.journal.set_clock_back(time_ms);
         }
-        let is_behind = publisher.cursor() < self.head.number.to::<u64>() && publisher.wants_blocks();
-        self.streams.has_more |= output.has_more || is_behind || !input.routes.is_empty();
-        self.report_streams(state, &publisher, &input.capacity);
-        self.streams.publisher = Some(publisher);
+        let is_behind = publisher.cursor() < context.head_number() && publisher.wants_blocks();
+        self.has_more |= output.has_more || is_behind || !input.routes.is_empty();
+        self.reporter.report(context, &receivers.private, &publisher, &input.capacity);
+        self.publisher = Some(publisher);
         Ok(())
     }
 
-    fn head_ms(&self) -> u64 {
-        self.head.timestamp.to::<u64>().saturating_mul(1_000)
+    /// Sends a batch and tells the publisher the result.
+    async fn submit(
+        &mut self,
+        context: &SessionContext,
+        sender: &mut TransactionSender,
+        subscriptions: &SubscriptionManager,
+        publisher: &mut Publisher,
+        mut submission: Submission,
+    ) -> Result<(), GatewayError> {
+        let results = self.screener.screen(context, subscriptions, &submission.signed).await?;
+        publisher.screen(&mut submission, &results);
+        if submission.entries == 0 && !submission.is_private {
+            return Ok(());
+        }
+        let submission = &submission;
+        match sending::submit(context, sender, publisher, submission).await? {
+            Ok(hash) => {
+                self.queries.heartbeats.extend((submission.entries == 0).then_some((submission.id.stream, hash)));
+                publisher.on_sent(submission);
+            }
+            Err(refusal) => publisher.on_refused(submission, &refusal),
+        }
+        Ok(())
     }
 
     async fn gather_input(
         &mut self,
-        state: &mut ServiceState,
+        context: &SessionContext,
+        sender: &mut TransactionSender,
+        subscriptions: &mut SubscriptionManager,
+        fleets: &Fleets,
         publisher: &mut Publisher,
     ) -> Result<Input, GatewayError> {
         let mut input = Input { block: publisher.cursor(), ..Input::default() };
         if publisher.wants_blocks() {
-            self.read_blocks(state, &mut input).await?;
+            self.reader.read(context, &mut sender.spending, &mut input).await?;
         }
-        self.look_up_routes(state, publisher).await?;
-        let routes = self.streams.routes.extract_if(.., |_, route| route.block <= input.block);
+        self.look_up_routes(context, publisher).await?;
+        let routes = self.routes.extract_if(.., |_, route| route.block <= input.block);
         input.routes = routes.map(|(_, route)| route.update).collect();
-        if input.block == self.head.number.to::<u64>() {
-            input.latest_ms = Some(self.head_ms());
-            input.finished = std::mem::take(&mut self.streams.finished);
-            input.heads = self.look_up_heads(publisher.wanted_heads()).await?;
+        if input.block == context.head_number() {
+            input.latest_ms = Some(context.head_ms());
+            input.finished = std::mem::take(&mut self.finished);
+            input.heads = blocks::look_up_heads(context, publisher.wanted_heads()).await?;
         }
-        input.messages = self.receive_relayed(state, publisher)?;
-        input.replies = self.streams.queries.take_replies();
-        state.subscriptions.keep(&std::mem::take(&mut self.streams.queries.unenrolled)).await;
-        input.capacity = self.capacity(state);
-        (input.vetted_until, input.unenrolled) = (state.fleets.checked_until(), state.fleets.unenrolled());
-        (input.now_ms, input.delay_ms) = (state.journal.now_ms(), state.bindings.batch_delay_ms());
+        input.messages = relay::receive(context, publisher)?;
+        input.replies = self.queries.take_replies();
+        subscriptions.keep(&std::mem::take(&mut self.queries.unenrolled)).await;
+        input.capacity = sending::capacity(context, sender, self.first_nonce);
+        (input.vetted_until, input.unenrolled) = (fleets.checked_until(), fleets.unenrolled());
+        (input.now_ms, input.delay_ms) = (context.journal.now_ms(), context.bindings.batch_delay_ms());
         Ok(input)
     }
 
-    fn take_progress(&mut self, state: &ServiceState, admitted: u64) -> Option<BTreeMap<B256, u64>> {
-        let read =
-            || FutureProgress { progress: state.subscriptions.progress(), last_number: state.journal.last_number() };
-        self.streams.progress.get_or_insert_with(read);
-        self.streams.progress.take_if(|future| future.last_number <= admitted).map(|future| future.progress)
+    fn take_progress(
+        &mut self,
+        context: &SessionContext,
+        subscriptions: &SubscriptionManager,
+        admitted: u64,
+    ) -> Option<BTreeMap<B256, u64>> {
+        let read = || FutureProgress { progress: subscriptions.progress(), last_number: context.journal.last_number() };
+        self.progress.get_or_insert_with(read);
+        self.progress.take_if(|future| future.last_number <= admitted).map(|future| future.progress)
     }
 
-    async fn look_up_routes(&mut self, state: &ServiceState, publisher: &mut Publisher) -> Result<(), GatewayError> {
-        let sources =
-            publisher.take_wanted_routes(|source| !self.streams.routes.contains_key(source), STREAM_LOOKUPS_MAX);
+    async fn look_up_routes(
+        &mut self,
+        context: &SessionContext,
+        publisher: &mut Publisher,
+    ) -> Result<(), GatewayError> {
+        let sources = publisher.take_wanted_routes(|source| !self.routes.contains_key(source), STREAM_LOOKUPS_MAX);
         if sources.is_empty() {
             return Ok(());
         }
-        let (covers, mut updates) = (state.journal.last_number(), Vec::new());
+        let (covers, mut updates) = (context.journal.last_number(), Vec::new());
         for source in sources {
-            let route = route(state.ownership.thing(&self.chain, source).await?, state.own);
+            let route = route(context.ownership.thing(&context.chain, source).await?, context.own);
             updates.push(RouteUpdate { source, route, covers });
         }
-        let block = self.chain.head_number().await?.to();
-        self.streams.routes.extend(updates.into_iter().map(|update| (update.source, FutureRoute { update, block })));
+        let block = context.chain.head_number().await?.to();
+        self.routes.extend(updates.into_iter().map(|update| (update.source, FutureRoute { update, block })));
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use crate::{
     service::{
         limits::PEER_MESSAGE_AGE_MAX,
         publisher::{BatchId, Incoming, Outgoing, PeerMessage, Publisher, Sign},
-        session::{ServiceState, Session},
+        session::SessionContext,
     },
 };
 use alloy_primitives::{Address, B256, FixedBytes, Signature, U64, keccak256};
@@ -30,46 +30,40 @@ fn confirmer(batch: B256, signature: &FixedBytes<65>, domain: SigningDomain) -> 
     parsed.recover_address_from_prehash(&confirmation_digest(batch, domain)).ok().filter(|_| is_canonical)
 }
 
-impl Session {
-    pub(super) fn confirmation_signer(&self) -> Sign {
-        let (key, domain) = (self.key.clone(), self.chain.domain);
-        Box::new(move |batch| sign(&key, confirmation_digest(batch, domain)))
-    }
+pub(super) fn confirmation_signer(context: &SessionContext) -> Sign {
+    let (key, domain) = (context.key.clone(), context.chain.domain);
+    Box::new(move |batch| sign(&key, confirmation_digest(batch, domain)))
+}
 
-    /// Sends a message. If the node rejects it, it is lost like any other, and the publisher repeats it if necessary.
-    pub(super) async fn relay(&self, state: &ServiceState, outgoing: &Outgoing) -> Result<(), GatewayError> {
-        let (stream, thing, body) = (outgoing.stream, outgoing.source, outgoing.message.encode());
-        let sent_at_ms = state.journal.now_ms();
-        let signed = StreamMessage { stream, thing, sentAtMs: sent_at_ms, bodyHash: keccak256(&body) };
-        let signature = sign(&self.key, digest(&signed, self.chain.domain));
-        let message = SignedStreamMessage { stream, thing, sent_at_ms: U64::from(sent_at_ms), body, signature };
-        self.chain.notify(ToNode::Relay(RelayMessage::Stream(message))).await
-    }
+/// Sends a message. If the node rejects it, it is lost like any other, and the publisher repeats it if necessary.
+pub(super) async fn send(context: &SessionContext, outgoing: &Outgoing) -> Result<(), GatewayError> {
+    let (stream, thing, body) = (outgoing.stream, outgoing.source, outgoing.message.encode());
+    let sent_at_ms = context.journal.now_ms();
+    let signed = StreamMessage { stream, thing, sentAtMs: sent_at_ms, bodyHash: keccak256(&body) };
+    let signature = sign(&context.key, digest(&signed, context.chain.domain));
+    let message = SignedStreamMessage { stream, thing, sent_at_ms: U64::from(sent_at_ms), body, signature };
+    context.chain.notify(ToNode::Relay(RelayMessage::Stream(message))).await
+}
 
-    /// Returns the new messages of other gateways.
-    pub(super) fn receive_relayed(
-        &self,
-        state: &ServiceState,
-        publisher: &Publisher,
-    ) -> Result<Vec<Incoming>, GatewayError> {
-        if publisher.shared_streams().is_empty() {
-            return Ok(Vec::new());
+/// Returns the new messages of other gateways.
+pub(super) fn receive(context: &SessionContext, publisher: &Publisher) -> Result<Vec<Incoming>, GatewayError> {
+    if publisher.shared_streams().is_empty() {
+        return Ok(Vec::new());
+    }
+    let messages = context.chain.pushed(|mirror| mirror.stream_messages.take())?;
+    let oldest_ms = context.journal.now_ms().saturating_sub(PEER_MESSAGE_AGE_MAX.as_secs() * 1_000);
+    let decode = |RelayedMessage { stream, sender, body, .. }| {
+        let message = PeerMessage::decode(&body)?;
+        if let PeerMessage::Confirmation { batch, signature } = &message
+            && publisher.has_batch(BatchId { stream, hash: *batch })
+            && confirmer(*batch, signature, context.chain.domain) != Some(sender)
+        {
+            return None;
         }
-        let messages = self.chain.pushed(|mirror| mirror.stream_messages.take())?;
-        let oldest_ms = state.journal.now_ms().saturating_sub(PEER_MESSAGE_AGE_MAX.as_secs() * 1_000);
-        let decode = |RelayedMessage { stream, sender, body, .. }| {
-            let message = PeerMessage::decode(&body)?;
-            if let PeerMessage::Confirmation { batch, signature } = &message
-                && publisher.has_batch(BatchId { stream, hash: *batch })
-                && confirmer(*batch, signature, self.chain.domain) != Some(sender)
-            {
-                return None;
-            }
-            Some(Incoming { stream, sender, message })
-        };
-        let is_wanted = |one: &RelayedMessage| one.sent_at_ms.to::<u64>() >= oldest_ms;
-        Ok(messages.into_iter().filter(is_wanted).filter_map(decode).collect())
-    }
+        Some(Incoming { stream, sender, message })
+    };
+    let is_wanted = |one: &RelayedMessage| one.sent_at_ms.to::<u64>() >= oldest_ms;
+    Ok(messages.into_iter().filter(is_wanted).filter_map(decode).collect())
 }
 
 #[cfg(test)]

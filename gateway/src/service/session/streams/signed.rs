@@ -3,40 +3,60 @@ use crate::{
     GatewayError,
     service::{
         chain::ThingsLog,
+        keys::KeyCache,
         limits::CLOCK_SKEW_MAX,
         publisher::{Screening, SignedMember, SignedOutcome},
-        session::{ServiceState, Session, TransactionPurpose},
+        session::{
+            SessionContext,
+            sender::{TransactionPurpose, TransactionSender},
+        },
         status::count_messages,
+        subscriptions::SubscriptionManager,
     },
 };
 use alloy_sol_types::SolEvent;
 use pervade_contracts::IThings;
 use std::collections::BTreeSet;
 
-impl Session {
+/// The checker of signatures and sequence numbers.
+#[derive(Default)]
+pub(in crate::service::session) struct Screener {
+    pub(in crate::service::session) keys: KeyCache,
+    /// The block time up to which a key rotation could still make a signature valid.
+    until_seconds: u64,
+}
+
+impl Screener {
+    /// Returns whether a message waits for a later block, which may rotate its key.
+    pub(in crate::service::session) fn awaits_block(&self, context: &SessionContext) -> bool {
+        context.head.timestamp.to::<u64>() < self.until_seconds
+    }
+
     /// Returns the result for each message of a batch.
     pub(super) async fn screen(
         &mut self,
-        state: &ServiceState,
+        context: &SessionContext,
+        subscriptions: &SubscriptionManager,
         members: &[SignedMember],
     ) -> Result<Vec<Screening>, GatewayError> {
         // A device that counts up, and has no other gateway, needs no round trip.
         let is_suspect = |member: &&SignedMember| {
-            state.subscriptions.gateways(member.source).len() != 1 || !self.keys.is_newest(&member.message)
+            subscriptions.gateways(member.source).len() != 1 || !self.keys.is_newest(&member.message)
         };
         let suspects: Vec<_> = members.iter().filter(is_suspect).map(SignedMember::key).collect();
         let things = members.iter().map(|member| member.message.thing).collect();
-        let (answers, ()) = tokio::join!(self.chain.are_published(&suspects), self.keys.read(&self.chain, things));
+        let (answers, ()) =
+            tokio::join!(context.chain.are_published(&suspects), self.keys.read(&context.chain, things));
         let published: BTreeSet<_> = suspects.iter().zip(answers?).filter_map(|(key, is)| is.then_some(*key)).collect();
         let mut results = Vec::new();
         for member in members {
             results.push(if published.contains(&member.key()) {
                 count_messages("duplicate", 1);
                 Screening::Published
-            } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, self.chain.domain) {
+            } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, context.chain.domain) {
                 Screening::Passed
             } else {
-                self.following.until_seconds = state.journal.now_ms() / 1_000 + CLOCK_SKEW_MAX.as_secs() + 1;
+                self.until_seconds = context.journal.now_ms() / 1_000 + CLOCK_SKEW_MAX.as_secs() + 1;
                 Screening::Mismatch
             });
             // Signature verification is slow, so yield to other tasks.
@@ -44,21 +64,21 @@ impl Session {
         }
         Ok(results)
     }
+}
 
-    /// Notes a `MessagesSigned` or `MessageRejected` log, or returns `false` for any other. Only this gateway's
-    /// transactions count, because anyone can cause a rejection by submitting a forgery with the same sequence number.
-    pub(in crate::service::session) fn on_message_log(&mut self, log: &ThingsLog) -> bool {
-        let rejection = match log.topics.first().copied() {
-            Some(IThings::MessagesSigned::SIGNATURE_HASH) => None,
-            Some(IThings::MessageRejected::SIGNATURE_HASH) => {
-                let Ok(event) = IThings::MessageRejected::decode_raw_log(&log.topics, &log.data) else { return true };
-                Some(event)
-            }
-            _ => return false,
-        };
-        if let Some(&TransactionPurpose::Ingest(batch)) = self.transactions.purpose(log.transaction_hash) {
-            self.streams.outcomes.extend(batch.is_signed().then_some(SignedOutcome { batch, rejection }));
+/// Adds a `MessagesSigned` or `MessageRejected` log to `outcomes`, or returns `false` for any other. Only this gateway's
+/// transactions count, because anyone can cause a rejection by submitting a forgery with the same sequence number.
+pub(super) fn read_outcome(sender: &TransactionSender, log: &ThingsLog, outcomes: &mut Vec<SignedOutcome>) -> bool {
+    let rejection = match log.topics.first().copied() {
+        Some(IThings::MessagesSigned::SIGNATURE_HASH) => None,
+        Some(IThings::MessageRejected::SIGNATURE_HASH) => {
+            let Ok(event) = IThings::MessageRejected::decode_raw_log(&log.topics, &log.data) else { return true };
+            Some(event)
         }
-        true
+        _ => return false,
+    };
+    if let Some(&TransactionPurpose::Ingest(batch)) = sender.transactions.purpose(log.transaction_hash) {
+        outcomes.extend(batch.is_signed().then_some(SignedOutcome { batch, rejection }));
     }
+    true
 }

@@ -3,12 +3,15 @@ mod tenants;
 
 use super::*;
 use crate::{
-    GatewayConfig, SystemResolver, Tenant,
+    Bindings, GatewayConfig, Journal, SystemResolver, Tenant,
     journal::{EntryKind, FleetDevice, JournaledMessage},
-    service::{chain::RegisteredThing, ownership::OwnedThing, rotation, transactions::GAS_MAX},
+    service::{
+        Gateway, NodeRpc, StatusBoard, chain::RegisteredThing, ownership::OwnedThing, rotation, transactions::GAS_MAX,
+    },
 };
-use alloy_primitives::{B256, Bytes, U64, keccak256};
-use alloy_sol_types::{SolCall, SolEvent, SolValue};
+use alloy_primitives::{Address, Bytes, U64, keccak256};
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::{SolCall, SolValue};
 use async_trait::async_trait;
 use ed25519_dalek::{Signer, SigningKey};
 use pervade_contracts::{DeviceMessage, IThings, OFFLINE_MAPPING, digest};
@@ -17,7 +20,10 @@ use serde_json::{
     Value, json,
     value::{RawValue, to_raw_value},
 };
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering},
+};
 
 const OTHER: Address = Address::repeat_byte(2);
 /// A tenant whose budget allows one transaction.
@@ -116,7 +122,6 @@ fn signer() -> PrivateKeySigner {
 struct SessionFixture {
     node: Arc<ScriptedNode>,
     session: Session,
-    state: ServiceState,
     thing: B256,
 }
 
@@ -126,8 +131,7 @@ impl SessionFixture {
             GatewayConfig::from_text(&format!("[batch]\ndelay_ms = 0\n[[tenant]]\naccount = '{LIMITED}'\ngas = 1"));
         config.allow_url("mqtt://elsewhere.test", &[Tenant::Anyone, Tenant::Account(LIMITED)]).unwrap();
         let bindings = Bindings::new(config, SystemResolver).unwrap();
-        let (own, status) = (signer().address(), StatusBoard::default());
-        let mut state = ServiceState::new(Arc::new(bindings), own, Journal::in_memory(), status.clone());
+        let own = signer().address();
         let gateways = vec![own, OTHER];
         let is_first = |thing: &B256| rotation::rank((*thing).into(), 0, &gateways, own) == Some(0);
         let thing = (0..=u8::MAX).map(B256::repeat_byte).find(is_first).unwrap();
@@ -140,13 +144,15 @@ impl SessionFixture {
             is_rotated: AtomicBool::new(false),
             time,
         });
-        let session = Session::open(node.clone(), signer(), status, &mut state).await.unwrap();
+        let gateway = Gateway::new(node.clone(), bindings, signer(), Journal::in_memory(), StatusBoard::default());
+        let mut session = Session::new(ServiceState::new(&gateway), Connection::open(&gateway).await.unwrap());
+        session.start().await.unwrap();
         let description = r#"{"events": {"e": {"forms": [{"href": "mqtt://broker.test/door"}]}}}"#.to_owned();
         let registered =
             RegisteredThing { description, gateways, trust_level: TrustLevel::Gateway, ..Default::default() };
-        let principal = state.bindings.tenants().principal(registered.owner);
-        state.subscriptions.set(thing, Some(OwnedThing { registered, principal }));
-        Self { node, session, state, thing }
+        let principal = gateway.bindings.tenants().principal(registered.owner);
+        session.receivers.subscriptions.set(thing, Some(OwnedThing { registered, principal }));
+        Self { node, session, thing }
     }
 
     /// Returns a message from the thing, signed with the key from `seed`.
@@ -169,7 +175,7 @@ impl SessionFixture {
     async fn journal(&mut self, tenant: Tenant, messages: Vec<IThings::Message>) {
         let source = if tenant == Tenant::Anyone { self.thing } else { B256::with_last_byte(9) };
         for message in messages {
-            let (payload, arrived_at_ms) = (message.abi_encode().into(), self.state.journal.now_ms());
+            let (payload, arrived_at_ms) = (message.abi_encode().into(), self.session.context.journal.now_ms());
             let entry = JournaledMessage {
                 kind: EntryKind::Signed,
                 tenant,
@@ -184,11 +190,11 @@ impl SessionFixture {
                 feed: None,
                 on_synced: Box::new(|| {}),
             };
-            self.state.journal.append(tenant, append).await;
+            self.session.context.journal.append(tenant, append).await;
         }
-        self.state.journal.flush().await;
-        while self.state.fleets.checked_until() < self.state.journal.last_number() {
-            self.session.check_entries(&mut self.state).await.unwrap();
+        self.session.context.journal.flush().await;
+        while self.session.fleets.checked_until() < self.session.context.journal.last_number() {
+            self.session.check_entries().await.unwrap();
         }
     }
 
@@ -207,28 +213,26 @@ impl SessionFixture {
     /// Returns the numbers of the entries that remain in the journal.
     async fn remaining(&mut self) -> Vec<u64> {
         self.publish().await;
-        self.state.journal.all().await.iter().map(|entry| entry.number).collect()
+        self.session.context.journal.all().await.iter().map(|entry| entry.number).collect()
     }
 
     /// Processes a new block with the given timestamp.
     async fn see_block(&mut self, time: u64) {
         self.node.time.store(time, Ordering::Relaxed);
-        self.session.head = self.session.chain.head().await.unwrap();
+        self.session.context.head = self.session.context.chain.head().await.unwrap();
         let topics = vec![IThings::KeyRotated::SIGNATURE_HASH, self.node.thing];
         let rotated = pervade_link::ThingsLog { topics, ..Default::default() };
         let logs = Vec::from_iter(self.node.is_rotated.swap(false, Ordering::Relaxed).then_some(rotated));
         let head = pervade_link::Head { number: 1_000, balance: U256::MAX, ..Default::default() };
-        self.session
-            .process_blocks(&mut self.state, pervade_link::Update { head, logs, ..Default::default() })
-            .await
-            .unwrap();
+        self.session.process_blocks(pervade_link::Update { head, logs, ..Default::default() }).await.unwrap();
     }
 
     /// Publishes the due messages and returns the total number of transactions sent.
     async fn publish(&mut self) -> usize {
-        self.session.streams.has_more = true;
-        while self.session.streams.has_more {
-            self.session.drive_streams(&mut self.state).await.unwrap();
+        let Session { context, sender, receivers, fleets, streams, .. } = &mut self.session;
+        streams.has_more = true;
+        while streams.has_more {
+            streams.run(context, sender, receivers, fleets).await.unwrap();
         }
         self.node.sent.load(Ordering::Relaxed)
     }
@@ -242,9 +246,9 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
     fixture.receive_signed(&[(1, FIRST)]).await;
     assert_eq!((fixture.publish().await, fixture.remaining().await), (1, vec![2]));
     let topics = [IThings::MessagesSigned::SIGNATURE_HASH];
-    for (hash, remaining) in [(B256::ZERO, 1), (fixture.state.usage.pending()[0], 0)] {
+    for (hash, remaining) in [(B256::ZERO, 1), (fixture.session.sender.spending.usage.pending()[0], 0)] {
         let log = pervade_link::ThingsLog { topics: topics.to_vec(), data: Bytes::new(), transaction_hash: hash };
-        fixture.session.on_message_log(&log);
+        fixture.session.streams.on_message_log(&fixture.session.sender, &log);
         assert_eq!(fixture.remaining().await.len(), remaining);
     }
 }
@@ -277,7 +281,7 @@ async fn drops_forged_messages_and_keeps_genuine_one() {
     assert_eq!(fixture.remaining().await, [1, 2, 3], "the key may have changed in a later block");
     fixture.see_block(LATER).await;
     assert_eq!(fixture.remaining().await, [2]);
-    let rejections = fixture.session.status.get().rejections;
+    let rejections = fixture.session.context.status.get().rejections;
     assert_eq!(
         rejections.iter().map(|rejection| rejection.messages).collect::<Vec<_>>(),
         [2],
@@ -309,13 +313,14 @@ async fn keeps_messages_of_admissible_devices_until_they_are_enrolled() {
     for (id, mapping) in messages {
         let device = Some(FleetDevice { id: id.to_owned(), variables: Vec::new() });
         fixture
-            .state
+            .session
+            .context
             .journal
             .push(JournaledMessage { thing: keccak256(id), device, mapping, ..JournaledMessage::default() })
             .await;
     }
-    fixture.session.check_entries(&mut fixture.state).await.unwrap();
-    assert_eq!((fixture.remaining().await, fixture.state.fleets.checked_until()), (vec![1, 4], 4));
-    assert_eq!(*fixture.state.fleets.unenrolled(), [keccak256("ours1")].into());
-    assert!(fixture.session.status.get().waiting.into_keys().eq([keccak256("other")]));
+    fixture.session.check_entries().await.unwrap();
+    assert_eq!((fixture.remaining().await, fixture.session.fleets.checked_until()), (vec![1, 4], 4));
+    assert_eq!(*fixture.session.fleets.unenrolled(), [keccak256("ours1")].into());
+    assert!(fixture.session.context.status.get().waiting.into_keys().eq([keccak256("other")]));
 }

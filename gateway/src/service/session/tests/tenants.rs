@@ -21,11 +21,11 @@ async fn exhausted_tenant_keeps_its_messages_and_holds_back_nobody_else() {
     assert_eq!((fixture.publish().await, fixture.remaining().await.len()), (1, 2));
     fixture.receive_signed(&[(1, FIRST)]).await;
     assert_eq!(fixture.publish().await, 2);
-    for hash in fixture.state.usage.pending() {
-        fixture.state.usage.settle(hash, Some(1));
+    for hash in fixture.session.sender.spending.usage.pending() {
+        fixture.session.sender.spending.usage.settle(hash, Some(1));
     }
     assert_eq!(fixture.publish().await, 2);
-    fixture.state.usage.renew(Instant::now() + crate::service::limits::BUDGET_PERIOD);
+    fixture.session.sender.spending.usage.renew(Instant::now() + crate::service::limits::BUDGET_PERIOD);
     assert_eq!(fixture.publish().await, 3);
 }
 
