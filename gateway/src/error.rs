@@ -1,5 +1,5 @@
 //! Error types: failures of device requests, and errors of the gateway itself.
-use crate::identity::Variables;
+use crate::Variables;
 use pervade_chainspec::NEW_CHAIN_ADVICE;
 use std::path::PathBuf;
 

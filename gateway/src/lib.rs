@@ -1,15 +1,13 @@
 //! The Pervade gateway, which executes on-chain requests against devices and forwards their messages to the chain.
 //!
-//! The crate has two layers. [`Bindings`] turns the forms of a Thing Description into single requests and subscriptions
-//! over each supported protocol (see [`Profile`]). [`service`] builds on it to track open requests, retry them, sign and
-//! aggregate responses, and send transactions.
+//! | Module | Responsibility |
+//! |---|---|
+//! | `bindings` | [`Bindings`] performs requests and subscriptions. Each protocol has a folder in `bindings/protocols` |
+//! | `journal` | The [`Journal`] keeps messages on disk until they are on chain |
+//! | [`service`] | Tracks open requests, signs and aggregates responses, and publishes messages. Its loop is `service/session` |
+//! | `config`, `tenant` | The operator's configuration, and the accounts that the gateway serves |
 //!
-//! ```text
-//!  description ──► forms ─────┐                                     ┌─► response of one attempt
-//!  input ──► variables, data ─┴─► target ──► policy ──► binding ────┴─► messages, each with an ack handle
-//!                                              ▲
-//!                          configuration: allow list, aliases, credentials
-//! ```
+//! Only the service uses the journal, and no other module uses the service.
 //!
 //! # Invariants
 //! - Sockets are only opened to targets on the operator's allow list. A non-public address also needs an alias. Each
@@ -29,69 +27,16 @@
 #![deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing))]
 
-mod address;
-mod amqp;
-mod binding;
-mod call;
-mod coap;
-mod command;
-mod compression;
+mod bindings;
 mod config;
-mod device_field;
-mod dispatch;
 mod error;
-mod exchange;
-mod filter;
-mod http;
-mod identity;
-mod idle;
-mod ipfs;
 mod journal;
 pub mod limits;
-mod modbus;
-mod mqtt;
-mod opcua;
-mod policy;
-mod polling;
-mod profile;
-mod registry;
-mod sampling;
-mod scheme;
 pub mod service;
-mod sparkplug;
-mod subscription;
-mod target;
-mod telegram;
-mod template;
 mod tenant;
-mod thing;
-mod tls;
-mod transport;
-mod unpacker;
-mod webhook;
 
-pub use command::{COMMAND_TERM, CommandOutcome};
-pub use compression::{COMPRESSION_TERM, decompress};
+pub use bindings::*;
 pub use config::GatewayConfig;
-pub use device_field::{DEVICE_FIELD_TERM, DEVICE_TERM};
-pub use dispatch::{Bindings, ProbeReport};
 pub use error::{Failure, FailureCode, GatewayError, JournalError, MessageOrigin};
-pub use exchange::BindingResponse;
-pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM};
-pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosition, Variables};
-pub use ipfs::IpfsContent;
 pub use journal::{JOURNAL_MEGABYTES_DEFAULT, Journal};
-pub use modbus::{
-    ABSENT_TERM, BITS_TERM, DELAY_TERM, ECHO_TERM, MAX_REGISTERS_TERM, MESSAGE_WAIT_TERM, OFFSET_TERM,
-    SCALE_FACTOR_TERM, SCALE_TERM, TIMEOUT_TERM,
-};
-pub use mqtt::{WILL_FIELD_TERM, WILL_PAYLOAD_TERM, WILL_TOPIC_TERM};
-pub use policy::{Resolve, SystemResolver};
-pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
-pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM, INTERVAL_TERM, READ_BACK_TERM};
-pub use scheme::Scheme;
-pub use subscription::{AckHandle, Delivery, InboundMessage, Presence, Subscription};
-pub use telegram::CIPHER_TERM;
 pub use tenant::{Principal, Tenant, Tenants};
-pub use thing::{Assignment, DescriptionOrigin, Input, MAPPING_TERM, Operation, Thing};
-pub use webhook::{SECRETS_TERM, SENDER_TERM, SecretHash, WEBHOOK_BASE, WebhookSender};

@@ -1,6 +1,6 @@
 //! The `[batch]` section of the configuration.
 use super::invalid_field;
-use crate::{GatewayError, service::limits::BATCH_DELAY_MS_MAX};
+use crate::{GatewayError, config::limits::BATCH_DELAY_MS_MAX};
 use serde::Deserialize;
 
 /// The setting that trades delay for traffic and gas.

@@ -1,8 +1,8 @@
 //! The `[[credential]]` section of the configuration.
 use super::{host, invalid_field, read};
 use crate::{
+    bindings::TargetHost,
     error::GatewayError,
-    target::TargetHost,
     tenant::{Audience, Permission, Tenant},
 };
 use pervade_tls::{Credential, CredentialSection};

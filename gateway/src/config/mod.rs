@@ -48,6 +48,7 @@
 mod batch;
 mod credential;
 mod flags;
+pub(crate) mod limits;
 mod private;
 
 pub(crate) use credential::CredentialEntry;
@@ -55,12 +56,10 @@ pub(crate) use pervade_tls::{Credential, KeyPlacement, Secret, is_reserved_heade
 pub(crate) use private::{PrivateSettings, Split};
 
 use crate::{
+    CommandDelivery, Profile, Scheme,
+    bindings::{KeyFile, RawKeyFile, Target, TargetHost},
     error::GatewayError,
-    limits,
-    profile::{CommandDelivery, Profile, Protocol},
-    scheme::Scheme,
-    target::{Target, TargetHost},
-    telegram::{KeyFile, RawKeyFile},
+    limits::{ATTEMPT_TIMEOUT, CONFIGURED_MAX, IPFS_GATEWAYS_MAX, SECRET_FILE_BYTES_MAX},
     tenant::{Audience, Permission, RawTenant, Tenant},
 };
 use batch::BatchSettings;
@@ -81,9 +80,6 @@ const COMMON_FIELDS: &str =
 
 /// The parsed configuration section of a binding, which [`GatewayConfig::settings`] finds by its type.
 pub(crate) type Settings = Arc<dyn Any + Send + Sync>;
-
-/// A function that parses the section of a profile's binding. Files are relative to the given directory.
-type SectionParser = fn(&Profile, toml::Value, &Path) -> Result<Settings, GatewayError>;
 
 /// A validated gateway configuration. The default configuration allows nothing.
 #[derive(Debug, Clone)]
@@ -192,7 +188,7 @@ struct RawIpfsGateway {
 impl Default for GatewayConfig {
     fn default() -> Self {
         Self {
-            attempt_timeout: limits::ATTEMPT_TIMEOUT,
+            attempt_timeout: ATTEMPT_TIMEOUT,
             authorities: Vec::new(),
             allow: Vec::new(),
             aliases: Vec::new(),
@@ -258,8 +254,11 @@ impl GatewayConfig {
         self.has_default_budget = false;
     }
 
-    /// Implements [`Self::read`]. `parse` parses the sections that belong to bindings.
-    pub(crate) fn read_with(file: &Path, parse: SectionParser) -> Result<Self, GatewayError> {
+    /// Reads and validates a configuration file and the files that it refers to.
+    ///
+    /// # Errors
+    /// Returns a [`GatewayError`] that names the invalid field.
+    pub fn read(file: &Path) -> Result<Self, GatewayError> {
         let text = read(String::new(), file)?;
         let parsed: RawConfig = toml::from_str(&text)
             .map_err(|error| GatewayError::Syntax { file: file.to_owned(), problem: error.to_string() })?;
@@ -271,13 +270,13 @@ impl GatewayConfig {
             ("credential", parsed.credential.len()),
             ("keys", parsed.keys.len()),
         ];
-        if let Some((field, length)) = lengths.into_iter().find(|(_, length)| *length > limits::CONFIGURED_MAX) {
+        if let Some((field, length)) = lengths.into_iter().find(|(_, length)| *length > CONFIGURED_MAX) {
             return Err(invalid_field(field.to_owned(), length, "at most 1,024 entries are allowed"));
         }
-        if parsed.ipfs.len() > limits::IPFS_GATEWAYS_MAX {
+        if parsed.ipfs.len() > IPFS_GATEWAYS_MAX {
             return Err(invalid_field("ipfs".to_owned(), parsed.ipfs.len(), "at most 8 entries are allowed"));
         }
-        let max_ms = u64::try_from(limits::ATTEMPT_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        let max_ms = u64::try_from(ATTEMPT_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
         let attempt_ms = parsed.attempt_ms.unwrap_or(max_ms);
         if !(1..=max_ms).contains(&attempt_ms) {
             return Err(invalid_field(
@@ -319,7 +318,7 @@ impl GatewayConfig {
             sections: parsed
                 .sections
                 .into_iter()
-                .map(|(name, value)| configure(file, &name, value, parse))
+                .map(|(name, value)| configure(file, &name, value))
                 .collect::<Result<_, _>>()?,
             is_unrestricted: false,
             credentials: parsed
@@ -395,8 +394,8 @@ impl RawAlias {
 impl RawIpfsGateway {
     fn check(self, field: String) -> Result<Target, GatewayError> {
         let target = Target::parse(&self.url, None).ok();
-        let target = target.filter(|target| target.scheme.profile().protocol == Protocol::Http);
-        let target = target.filter(|target| crate::target::check_traversal(target).is_ok());
+        let target = target.filter(|target| target.scheme.profile().is_http());
+        let target = target.filter(|target| crate::bindings::check_traversal(target).is_ok());
         target
             .filter(|target| target.query.is_none())
             .ok_or_else(|| invalid_field(field, &self.url, "expected an http or https URL without a query"))
@@ -404,16 +403,16 @@ impl RawIpfsGateway {
 }
 
 /// Has the binding that owns the section `name` parse it.
-fn configure(file: &Path, name: &str, value: toml::Value, parse: SectionParser) -> Result<Settings, GatewayError> {
+fn configure(file: &Path, name: &str, value: toml::Value) -> Result<Settings, GatewayError> {
     let Some(profile) = Profile::all().find(|profile| profile.section == Some(name)) else {
         let sections: Vec<_> = Profile::all().filter_map(|profile| profile.section).collect();
         let problem = format!("unknown field `{name}`, expected one of {COMMON_FIELDS}, {}", sections.join(", "));
         return Err(GatewayError::Syntax { file: file.to_owned(), problem });
     };
-    if let Some(entries) = value.as_array().filter(|entries| entries.len() > limits::CONFIGURED_MAX) {
+    if let Some(entries) = value.as_array().filter(|entries| entries.len() > CONFIGURED_MAX) {
         return Err(invalid_field(name.to_owned(), entries.len(), "at most 1,024 entries are allowed"));
     }
-    parse(profile, value, file.parent().unwrap_or(Path::new(".")))
+    profile.configure(value, file.parent().unwrap_or(Path::new(".")))
 }
 
 /// Deserializes the section of a binding.
@@ -435,7 +434,7 @@ pub(crate) fn invalid_field(field: String, value: impl ToString, problem: &'stat
 pub(crate) fn read(field: String, file: &Path) -> Result<String, GatewayError> {
     let error = |error| GatewayError::File { field: field.clone(), file: file.to_owned(), error };
     let too_long = || std::io::Error::other("file exceeds 64 KiB");
-    if fs::metadata(file).map_err(error)?.len() > limits::SECRET_FILE_BYTES_MAX {
+    if fs::metadata(file).map_err(error)?.len() > SECRET_FILE_BYTES_MAX {
         return Err(error(too_long()));
     }
     fs::read_to_string(file).map_err(error)

@@ -2,7 +2,7 @@
 use super::invalid_field;
 use crate::{
     GatewayError,
-    service::limits::{PRIVATE_COMMIT_INTERVAL, PRIVATE_HEARTBEAT_INTERVAL, PRIVATE_INTERVAL_MAX, PRIVATE_TICK},
+    config::limits::{PRIVATE_COMMIT_INTERVAL, PRIVATE_HEARTBEAT_INTERVAL, PRIVATE_INTERVAL_MAX, PRIVATE_TICK},
 };
 use serde::Deserialize;
 use std::time::Duration;

@@ -61,7 +61,7 @@ fn parses_config_and_redacts_secrets() {
     )
     .unwrap();
     assert_eq!(config.allow[0].port, 443);
-    assert_eq!(config.attempt_timeout, limits::ATTEMPT_TIMEOUT);
+    assert_eq!(config.attempt_timeout, ATTEMPT_TIMEOUT);
     let debug = format!("{config:?}");
     assert!(!debug.contains("s3cret"), "{debug}");
     let Credential::Basic { user, password } = &config.credentials[0].credential else { panic!("{debug}") };

@@ -51,13 +51,15 @@ use std::{
     path::Path,
     sync::{Arc, mpsc},
     thread::JoinHandle,
-    time::Instant,
+    time::{Duration, Instant},
 };
 use tokio::sync::{Notify, oneshot};
 use writer::{Command, QueuedAppend, Writer};
 
 /// The default size of a journal in megabytes. It holds about 12 million typical messages.
 pub const JOURNAL_MEGABYTES_DEFAULT: u64 = 4_096;
+/// The maximum amount by which the gateway's clock may lag behind a validator's.
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
 /// The size of the messages that wait for a commit at which further appends wait.
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
 /// The bytes that an append without an entry counts toward [`QUEUED_BYTES_MAX`].
@@ -181,7 +183,7 @@ impl Journal {
     /// left untouched.
     pub fn open(directory: &Path, megabytes: u64, account: Address) -> Result<Self, JournalError> {
         let journal = Self::start(Box::new(Directory::lock(directory)?), megabytes.saturating_mul(1 << 20), account)?;
-        crate::tls::note_time(journal.now_ms());
+        crate::bindings::note_time(journal.now_ms());
         Ok(Self { directory: Some(directory.into()), ..journal })
     }
 
@@ -388,7 +390,7 @@ impl Journal {
     /// restarts, unless [`Self::set_clock_back`] is called.
     pub(crate) fn now_ms(&self) -> u64 {
         let now_ms = self.shared.clock.lock().now_ms();
-        crate::tls::note_time(now_ms);
+        crate::bindings::note_time(now_ms);
         now_ms
     }
 

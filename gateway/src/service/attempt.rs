@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     BindingResponse, Bindings, DescriptionOrigin, Failure, FailureCode, GatewayError, Input, Principal, Thing,
-    command::{Convention, Handover},
+    bindings::{Convention, Handover},
 };
 use alloy_primitives::{B256, Bytes, I256, hex::encode_prefixed};
 use alloy_sol_types::SolValue;

@@ -1,10 +1,9 @@
 //! The limits of the gateway service. Durations are local time unless stated otherwise.
+pub use crate::{config::limits::*, journal::CLOCK_SKEW_MAX};
 use std::time::Duration;
 
 /// The maximum number of requests in progress. Further requests wait on chain.
 pub const JOBS_MAX: usize = 8_192;
-/// The maximum number of concurrent attempts. Each may hold a socket for ten seconds.
-pub const ATTEMPTS_RUNNING_MAX: usize = 256;
 /// The maximum number of concurrent retries, so that unresponsive devices cannot starve new requests.
 pub const RETRIES_RUNNING_MAX: usize = ATTEMPTS_RUNNING_MAX / 2;
 /// The maximum number of evicted requests whose last attempt is remembered, at 40 bytes each.
@@ -109,10 +108,6 @@ pub const REPLACE_AFTER_BLOCKS: u64 = 3;
 pub const STREAM_POLL: Duration = Duration::from_millis(25);
 /// The time for which messages wait for a new key after their thing has stopped naming this gateway.
 pub const REASSIGNED_KEPT_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
-/// The default time between two public batches that are not full.
-pub const BATCH_DELAY_MS: u64 = 100;
-/// The maximum of that time. It is below the age of a message at which the alert rules fire.
-pub const BATCH_DELAY_MS_MAX: u64 = 600_000;
 /// The number of batches on chain after which the gateway leaves further blocks to the next iteration.
 pub const STREAM_BATCHES_MAX: usize = 16;
 /// The maximum number of things whose streams are looked up in one iteration.
@@ -131,8 +126,6 @@ pub const UNVERIFIED_MAX: usize = 4_096;
 /// The time after which an unverified message is submitted anyway if no block arrives, because some chains make no
 /// empty blocks. This is twice the usual interval between them.
 pub const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum amount by which the gateway's clock may lag behind a validator's.
-pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
 /// The maximum time by which a message may be ahead and still be held until it is due. Beyond that, the device's clock
 /// is assumed to be wrong.
 pub const FUTURE_MAX: Duration = Duration::from_secs(10 * 60);
@@ -154,19 +147,6 @@ pub const INTAKE_TICK: Duration = Duration::from_secs(1);
 pub const JOURNAL_RETRY: Duration = Duration::from_secs(5);
 /// The interval at which a full or failing journal is logged again.
 pub const JOURNAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of subscriptions. Each one holds a connection.
-pub const SUBSCRIPTIONS_MAX: usize = 1_024;
-/// The maximum number of tenants, so that each can have an attempt running.
-pub const TENANTS_MAX: usize = ATTEMPTS_RUNNING_MAX;
-/// The default gas budget for one period of a tenant that the operator has named. It suffices for a million signing
-/// devices that report every 15 minutes, and for catching up with their backlog.
-pub const BUDGET_GAS: u64 = 10_000_000_000;
-/// The default gas budget for one period that all other accounts share.
-pub const BUDGET_GAS_ANYONE: u64 = 100_000_000;
-/// The default period of a gas budget. It is short, so that a burst is delayed only briefly.
-pub const BUDGET_PERIOD: Duration = Duration::from_secs(60);
-/// The maximum period of a gas budget.
-pub const BUDGET_PERIOD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// The delays between retries of a failed thing lookup, in case the node is busy or restarting. After the last retry,
 /// the thing is skipped.
 pub const LOOKUP_RETRY_DELAYS: [Duration; 4] =
@@ -188,14 +168,6 @@ pub const REPEAT_LOG_INTERVAL: Duration = Duration::from_secs(60 * 60);
 pub const FAILURES_SHOWN_MAX: usize = 32;
 /// The maximum length of a failure reason in characters.
 pub const REASON_CHARS_MAX: usize = 300;
-/// The default interval between the commitments of a private stream that has messages.
-pub const PRIVATE_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
-/// The default time without a commitment after which a private stream gets a heartbeat.
-pub const PRIVATE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum of both intervals.
-pub const PRIVATE_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// The interval at which the task of a private stream checks for changes. It is also the minimum commit interval.
-pub const PRIVATE_TICK: Duration = Duration::from_millis(100);
 /// The maximum size of the encoded messages of a private batch, which keeps it below the node's request limit.
 pub const PRIVATE_BATCH_BYTES_MAX: usize = 2 << 20;
 /// The maximum number of pending commitments of one private stream.

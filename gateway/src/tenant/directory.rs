@@ -2,7 +2,7 @@
 use super::{Principal, Tenant};
 use crate::{
     Failure, GatewayConfig, GatewayError,
-    service::limits::{
+    config::limits::{
         ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, BUDGET_PERIOD, BUDGET_PERIOD_MAX, SUBSCRIPTIONS_MAX,
         TENANTS_MAX,
     },

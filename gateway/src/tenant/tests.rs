@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     GatewayConfig,
-    service::limits::{ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, SUBSCRIPTIONS_MAX, TENANTS_MAX},
+    config::limits::{ATTEMPTS_RUNNING_MAX, BUDGET_GAS, BUDGET_GAS_ANYONE, SUBSCRIPTIONS_MAX, TENANTS_MAX},
 };
 
 const A: Address = Address::repeat_byte(0xa);

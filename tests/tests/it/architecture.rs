@@ -13,6 +13,8 @@
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
     process::Command,
 };
 
@@ -178,6 +180,39 @@ fn every_layer_exists() {
     let dependencies = dependencies();
     for name in LAYERS {
         assert!(dependencies.contains_key(name), "{name} is not in the workspace");
+    }
+}
+
+/// Returns the names in the `crate::` paths of a file, or of all files below a directory. Comments and tests are exempt.
+fn names_used_in(path: &Path) -> BTreeSet<String> {
+    if path.file_stem().is_some_and(|name| name == "tests") {
+        return BTreeSet::new();
+    }
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().flat_map(|entry| names_used_in(&entry.unwrap().path())).collect();
+    }
+    let text = fs::read_to_string(path).unwrap();
+    let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines();
+    let code = lines.filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join(" ");
+    let paths = code.split("crate::").skip(1).map(|rest| match rest.starts_with('{') {
+        true => rest.split(';').next().unwrap(),
+        false => rest.split("::").next().unwrap().split([';', ' ', '(']).next().unwrap(),
+    });
+    paths.flat_map(|path| path.split(|c: char| !c.is_alphanumeric() && c != '_')).map(str::to_owned).collect()
+}
+
+#[test]
+fn only_the_gateways_service_uses_its_journal_and_nothing_uses_the_service() {
+    for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../gateway/src")).unwrap() {
+        let path = entry.unwrap().path();
+        let (module, names) = (path.file_stem().unwrap(), names_used_in(&path));
+        let uses_journal = names.contains("journal") || names.contains("Journal");
+        if module == "service" {
+            assert!(uses_journal && names.contains("service"), "the check must detect both in the service");
+        } else {
+            assert!(!names.contains("service"), "{module:?} must not use the service");
+            assert!(!uses_journal || module == "journal", "{module:?} must not use the journal");
+        }
     }
 }
 

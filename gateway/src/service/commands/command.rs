@@ -1,6 +1,6 @@
 //! The state of one open command, and the rules that concern it alone.
 use crate::{
-    command::CommandOutcome,
+    CommandOutcome,
     service::limits::{COMMAND_LEASE, COMMAND_RETRY_DELAY, COMMAND_RETRY_DELAY_MAX, COMMAND_TRANSIT_MAX},
     tenant::Tenant,
 };

@@ -6,7 +6,8 @@ use super::{
     store,
 };
 use crate::{
-    command::{CommandOutcome, Gate, Stage},
+    CommandOutcome,
+    bindings::{Gate, Stage},
     error::Failure,
     journal::{Journal, JournalError},
     service::{

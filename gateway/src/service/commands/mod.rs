@@ -35,8 +35,8 @@ use super::{
     usage::{AttemptPermit, Usage},
 };
 use crate::{
-    command::{CommandOutcome, Handover, Stage},
-    dispatch::Bindings,
+    Bindings, CommandOutcome,
+    bindings::{Handover, Stage},
     journal::{Journal, JournalError},
     tenant::Tenant,
 };

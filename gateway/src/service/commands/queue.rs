@@ -5,7 +5,7 @@ use super::command::{
     Attempt, Command, CommandId, CommandRecord, CommandVerdict, Custody, Ending, Moment, OpenCommand,
 };
 use crate::{
-    command::CommandOutcome,
+    CommandOutcome,
     service::limits::{
         COMMAND_CUSTODY_DELAY, COMMAND_TAKEOVER, COMMAND_TRANSIT_MAX, COMMAND_YIELD_AFTER, REPORT_RETRY_INTERVAL,
         TAKEOVER,

@@ -1,7 +1,7 @@
 //! Translates between the chain's requests and reports, and the queue's commands and verdicts.
 use super::command::{Command, CommandId, CommandVerdict};
 use crate::{
-    command::CommandOutcome,
+    CommandOutcome, Input,
     service::{
         aggregation::{Report, proof},
         chain::{RequestOperation, RequestStatus, ThingRequest},
@@ -10,7 +10,6 @@ use crate::{
         rotation::{self, AttemptWindow},
     },
     tenant::Tenant,
-    thing::Input,
 };
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_signer_local::PrivateKeySigner;

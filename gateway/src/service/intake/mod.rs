@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, StreamPosition,
-    identity::fingerprint,
+    bindings::fingerprint,
     journal::{
         Append, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue, Transaction,
     },

@@ -3,7 +3,7 @@
 //! A message is only dropped if its identity proves that. A broker also marks a message as redelivered if the first
 //! attempt never arrived, and devices repeat their payloads, so neither the mark nor equal bytes suffice.
 use crate::{
-    identity::{ConnectionId, Identity, MessageId, QueuePosition},
+    ConnectionId, Identity, MessageId, QueuePosition,
     journal::{FeedState, Receipt, Repetition},
     limits::UNSETTLED_MAX,
 };

@@ -52,8 +52,8 @@ mod tests {
     use super::*;
     use crate::{
         Journal,
+        bindings::AckWindow,
         service::{intake::Destinations, status::StatusBoard, subscriptions::Feed},
-        subscription::AckWindow,
     };
     use alloy_primitives::{Address, B256};
     use pervade_semantics::{Format, Mapping, SemanticModel};

@@ -6,7 +6,7 @@
 use super::{Destinations, Intake, decoding::Decoded, unwrap_envelope};
 use crate::{
     InboundMessage, Thing,
-    identity::fingerprint,
+    bindings::{AckWindow, fingerprint},
     journal::{Append, JournaledMessage},
     service::{
         chain::Chain,
@@ -15,7 +15,6 @@ use crate::{
         status::count_messages,
         subscriptions::Feed,
     },
-    subscription::AckWindow,
 };
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;

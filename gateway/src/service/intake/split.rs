@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn splits_cbor_and_sparkplug() {
-        use crate::sparkplug::payload::{Metric, MetricValue, Payload};
+        use crate::bindings::{Metric, MetricValue, Payload};
         let mut pack: Vec<_> = (0..600).map(|index| json!({"6": index, "2": index})).collect();
         (pack[0]["-2"], pack[0]["-3"]) = ("level".into(), START.into());
         let pack = pervade_semantics::cbor::write(&json::parse(json!(pack).to_string().as_bytes(), 4).unwrap());

@@ -2,12 +2,11 @@
 use super::link_error;
 use crate::{
     GatewayError,
+    bindings::{Transport, percent_decoded},
     service::{
         limits::{NODE_CONNECT_TIMEOUT, NODE_MESSAGE_BYTES_MAX, REASON_CHARS_MAX},
         node::NodeConnector,
     },
-    target::percent_decoded,
-    transport::Transport,
 };
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -85,7 +84,7 @@ impl NodeDialer {
         let stream: Box<dyn Transport> = if node.scheme() == "https" {
             let name = ServerName::try_from(node.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned())?;
             let mut config = self.trust.client(None)?;
-            config.time_provider = crate::tls::known_time();
+            config.time_provider = crate::bindings::known_time();
             let connector = TlsConnector::from(Arc::new(config));
             Box::new(connector.connect(name, stream.into_inner()).await?)
         } else {

@@ -1,5 +1,5 @@
 //! The parts of a subscription that differ for a private stream.
-use crate::{config::Split, identity::fingerprint, service::envelope};
+use crate::{bindings::fingerprint, config::Split, service::envelope};
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use parking_lot::RwLock;
 use pervade_private_streams::{Message, PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};

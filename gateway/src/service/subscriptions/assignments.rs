@@ -5,10 +5,9 @@
 use super::{Feed, SubscriptionManager};
 use crate::{
     Operation, Thing,
-    identity::fingerprint,
+    bindings::{fingerprint, locate},
     journal::{Journal, JournalError, Row, Table, Transaction},
     limits::ATTEMPT_TIMEOUT,
-    registry::locate,
     service::{
         chain::{Chain, RegisteredThing},
         diagnosis::fetch_definition,

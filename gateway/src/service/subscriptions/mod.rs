@@ -65,7 +65,7 @@ pub(crate) struct Feed {
     /// Whether a message that repeats a recent one, including its timestamps, is dropped.
     pub(crate) drops_repeats: bool,
     /// The steps that precede decoding, once a form has been chosen.
-    pub(crate) unpacker: parking_lot::Mutex<Option<Arc<crate::unpacker::Unpacker>>>,
+    pub(crate) unpacker: parking_lot::Mutex<Option<Arc<crate::bindings::Unpacker>>>,
     /// The version of the source's description, if the subscription's last message can serve read requests.
     pub(crate) cache_version: Option<u64>,
     /// Whether the source's trust level currently allows gateway attestations.

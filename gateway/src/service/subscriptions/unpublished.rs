@@ -2,7 +2,7 @@
 use super::{Feed, SubscriptionManager};
 use crate::{
     Journal,
-    identity::fingerprint,
+    bindings::fingerprint,
     journal::{EntryKind, JournaledMessage},
     service::{
         dead_letters::Letter,

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     CommandOutcome,
-    command::Gate,
+    bindings::Gate,
     service::{
         chain::{Aggregation, RequestOperation},
         limits::{COMMAND_LEASE, COMMAND_LISTENERS_MAX, COMMAND_TAKEOVER, COMMAND_TRANSIT_MAX, COMMAND_YIELD_AFTER},

@@ -2,6 +2,7 @@
 use super::{Destinations, payloads, publish, start_broker};
 use crate::{
     Bindings, ConnectionId, GatewayConfig, Identity, InboundMessage, Journal, SystemResolver, Tenant,
+    bindings::AckWindow,
     service::{
         chain::{RegisteredThing, TrustLevel},
         intake::{Intake, RETURNED, UNRECORDED},
@@ -9,7 +10,6 @@ use crate::{
         status::StatusBoard,
         subscriptions::{Feed, SubscriptionManager},
     },
-    subscription::AckWindow,
 };
 use alloy_primitives::{Address, B256};
 use std::{sync::Arc, time::Duration};

@@ -1,6 +1,6 @@
 //! Checks that every acknowledged message yields its readings once: at once, or after a replay.
 use super::*;
-use crate::{config::Split, unpacker::Unpacker};
+use crate::{bindings::Unpacker, config::Split};
 use pervade_semantics::{Format, Mapping, SemanticModel};
 use serde_json::{Value, json};
 

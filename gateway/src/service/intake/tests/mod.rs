@@ -7,7 +7,7 @@ mod private;
 use super::*;
 use crate::{
     Bindings, ConnectionId, DescriptionOrigin, GatewayConfig, Identity, MessageId, Operation, Subscription,
-    SystemResolver, Tenant, Thing, subscription::AckWindow,
+    SystemResolver, Tenant, Thing, bindings::AckWindow,
 };
 use alloy_primitives::Address;
 use pervade_contracts::Rules;

@@ -1,0 +1,418 @@
+//! The entry point to the protocol bindings. Selects a form, then executes a request or starts a subscription.
+mod probe;
+
+pub use probe::ProbeReport;
+
+use crate::{
+    DescriptionOrigin, Input, Operation, Thing,
+    bindings::{
+        binding::{Call, locate},
+        call,
+        command::{Convention, Handover, Stage, insert_ids},
+        compression,
+        device_field::DeviceField,
+        exchange::{BindingContext, BindingResponse, Exchange, SharedStates},
+        identity::{StreamPosition, fingerprint},
+        ipfs::{self, IpfsContent},
+        policy::{Admitted, Policy, Resolve},
+        profile::{MessageDelivery, Profile},
+        protocols::WILL_TOPIC_TERM,
+        subscription::{Subscription, SubscriptionSink},
+        target::Target,
+        telegram::Decryptor,
+        tls::Tls,
+    },
+    config::GatewayConfig,
+    error::{Failure, FailureCode, GatewayError},
+    tenant::{Principal, Scope, Tenants},
+};
+use alloy_primitives::{hex, keccak256};
+use futures_util::future::{BoxFuture, join_all};
+use std::{collections::BTreeSet, sync::Arc};
+use tokio::time::{Instant, timeout_at};
+
+/// The gateway's protocol bindings, restricted by the operator's policy.
+#[derive(Clone)]
+pub struct Bindings {
+    config: Arc<GatewayConfig>,
+    resolver: Arc<dyn Resolve>,
+    tls: Arc<Tls>,
+    tenants: Arc<Tenants>,
+    states: SharedStates,
+}
+
+impl Bindings {
+    /// Creates the bindings for `config`, using `resolver` for DNS lookups.
+    ///
+    /// # Errors
+    /// Returns [`GatewayError::Field`] if a configured certificate or a `[[tenant]]` section is invalid.
+    pub fn new(config: GatewayConfig, resolver: impl Resolve + 'static) -> Result<Self, GatewayError> {
+        let (tls, tenants) = (Arc::new(Tls::new(&config)?), Arc::new(Tenants::new(&config)?));
+        Ok(Self {
+            config: Arc::new(config),
+            resolver: Arc::new(resolver),
+            tls,
+            tenants,
+            states: SharedStates::default(),
+        })
+    }
+
+    /// Returns the tenants that the configuration names.
+    pub fn tenants(&self) -> &Arc<Tenants> {
+        &self.tenants
+    }
+
+    /// Returns the prices that the configuration sets.
+    pub(crate) fn fees(&self) -> crate::config::FeeSettings {
+        self.config.fees
+    }
+
+    /// Returns the time between two public batches that are not full.
+    pub(crate) fn batch_delay_ms(&self) -> u64 {
+        self.config.batch.delay_ms.unwrap_or(crate::config::limits::BATCH_DELAY_MS)
+    }
+
+    /// Returns whether the operator has ruled out a rollback of the host's disk.
+    pub(crate) fn never_rolled_back(&self) -> bool {
+        self.config.never_rolled_back
+    }
+
+    /// Returns the settings for private streams.
+    pub(crate) fn private_settings(&self) -> crate::config::PrivateSettings {
+        self.config.private
+    }
+
+    /// Returns the context for one operation. It exposes only the rules and credentials that serve `origin`.
+    fn context(&self, origin: Option<DescriptionOrigin>, operation: Operation) -> BindingContext {
+        let policy = Policy::new(self.config.clone(), self.resolver.clone(), Scope::new(origin, operation));
+        BindingContext { policy, tls: self.tls.clone(), states: self.states.clone(), assignment: None }
+    }
+
+    fn context_of(&self, thing: &Thing, operation: Operation) -> BindingContext {
+        BindingContext { assignment: thing.assignment, ..self.context(thing.origin, operation) }
+    }
+
+    /// Runs the servers of the bindings that accept connections, and calls `announce` with the URL of each. Returns at
+    /// once if none is configured.
+    pub async fn serve(&self, announce: impl Fn(String) + Sync) {
+        let context = self.context(None, Operation::SubscribeEvent);
+        join_all(Profile::all().map(|profile| profile.binding.serve(&context, &announce))).await;
+    }
+
+    /// Checks that some binding understands a form of an affordance, whatever the policy. This performs no I/O.
+    ///
+    /// # Errors
+    /// Returns the [`Failure`] of the first form that has a supported scheme, if no form is valid.
+    pub fn validate(thing: &Thing, operation: Operation, affordance: &str) -> Result<(), Failure> {
+        DeviceField::of(thing, operation, affordance)?;
+        let (variables, mut failures) = (thing.variables(operation, affordance, &Default::default()), Vec::new());
+        for mut form in thing.forms(operation, affordance)? {
+            Convention::of(&form.schema)?;
+            match locate(thing, operation, &mut form, &variables) {
+                Ok(_) => return Ok(()),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        let best = failures.into_iter().min_by_key(|failure| failure.code == FailureCode::UnsupportedForm);
+        Err(best.unwrap_or_else(|| Failure::unsupported("no usable form")))
+    }
+
+    /// Returns the limits of the guarantees for commands that follow from the description alone.
+    pub fn command_warnings(thing: &Thing) -> Vec<String> {
+        let (mut warnings, mut routes, mut has_broker) = (BTreeSet::new(), BTreeSet::new(), false);
+        for (operation, name) in thing.commandable() {
+            let Some(mut form) = thing.forms(operation, &name).into_iter().flatten().next() else { continue };
+            warnings.extend(Convention::of(&form.schema).ok().and_then(|convention| convention.warning));
+            let Ok(target) = locate(thing, operation, &mut form, &Default::default()) else { continue };
+            has_broker |= target.scheme.profile().messages == MessageDelivery::Queued;
+            routes.insert(if target.scheme.name().starts_with("amqp") {
+                target.to_string()
+            } else {
+                target.authority()
+            });
+        }
+        if has_broker && routes.len() > 1 {
+            warnings
+                .insert("commands use several servers or queues, so an unconfirmed one can be overtaken".to_owned());
+        }
+        warnings.into_iter().collect()
+    }
+
+    /// Checks that the thing has a form for an operation that the allow list and the credentials cover. DNS records
+    /// can change, so the resolved address is only checked when a connection is made.
+    ///
+    /// # Errors
+    /// Returns the most informative [`Failure`] if no form is usable.
+    pub(crate) async fn check(&self, thing: &Thing, operation: Operation, affordance: &str) -> Result<(), Failure> {
+        let (context, input) = (self.context(thing.origin, operation), Input::default());
+        let check = |policy: Policy, target| std::future::ready(policy.check_allow_list(&target));
+        context.choose_by(thing, operation, affordance, &input, [0; 32], check).await.map(drop)
+    }
+
+    /// Makes one attempt at an operation, using the first form that the gateway supports and the operator allows.
+    ///
+    /// The attempt times out after [`crate::limits::ATTEMPT_TIMEOUT`] or the configured shorter limit. `key` is the
+    /// request's idempotency key, which lets the device ignore a repeated command.
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] with the code to report on chain.
+    pub fn perform<'a>(
+        &'a self,
+        thing: &'a Thing,
+        operation: Operation,
+        affordance: &'a str,
+        input: &'a Input,
+        key: [u8; 32],
+    ) -> BoxFuture<'a, Result<BindingResponse, Failure>> {
+        Box::pin(self.perform_with(thing, operation, affordance, input, key, Handover::default()))
+    }
+
+    /// Works like [`Self::perform`]. A command passes the gate of `handover`, and records its progress there.
+    pub(crate) async fn perform_with(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        input: &Input,
+        key: [u8; 32],
+        handover: Handover,
+    ) -> Result<BindingResponse, Failure> {
+        let context = &self.context_of(thing, operation);
+        let decryptor =
+            Decryptor::for_affordance(&context.policy.config().keys, thing, operation, affordance, input, locate)?;
+        let deadline = Instant::now() + self.config.attempt_timeout;
+        // The future contains the resolver's state. Box it to keep the callers' futures small.
+        let chosen = Box::pin(timeout_at(deadline, context.choose(thing, operation, affordance, input, key))).await;
+        let (admitted, mut exchange) = chosen.unwrap_or_else(|_| Err(Failure::timeout()))?;
+        if operation.is_command() {
+            exchange.prepare_command(handover)?;
+        }
+        let (scheme, context) = (admitted.target().scheme, &context.for_form(admitted.target(), &exchange.form));
+        let is_shared = scheme.profile().messages == MessageDelivery::Queued && DeviceField::is_named(&exchange.form);
+        if is_shared && operation == Operation::ReadProperty {
+            return Err(Failure::unsupported("a topic or queue that several devices share cannot be read"));
+        }
+        let mut response = call::run(Call { context, admitted: &admitted, exchange: &exchange }, deadline).await?;
+        if compression::is_enabled(thing, operation, affordance)
+            && let Some(plain) = compression::decompress(&response.body, crate::limits::RESPONSE_BYTES_MAX)?
+        {
+            response.body = plain.into();
+        }
+        if let Some(decryptor) = decryptor {
+            response = BindingResponse { body: decryptor.decrypt(&response.body)?, content_type: None, ..response };
+        }
+        if exchange.handover.stage() == Stage::Sent { exchange.conclude_with_reply(response) } else { Ok(response) }
+    }
+
+    /// Fetches a byte range of a file from the configured IPFS gateways, together with the blocks that prove it.
+    ///
+    /// `id` is a content identifier (CID) in binary or text form. A `length` of 0 reads to the end of the file. Every
+    /// block is verified against its hash, so the result does not depend on trust in any gateway.
+    ///
+    /// # Errors
+    /// Returns [`FailureCode::Malformed`] if the data does not match the CID, and [`FailureCode::TooLarge`] if the
+    /// proof exceeds [`crate::limits::CONTENT_BYTES_MAX`].
+    pub fn content<'a>(
+        &'a self,
+        principal: Principal,
+        id: &'a [u8],
+        offset: u64,
+        length: u64,
+    ) -> BoxFuture<'a, Result<IpfsContent, Failure>> {
+        Box::pin(async move {
+            let range = ipfs::ContentRequest::parse(id, offset, length)?;
+            let context = self.context(Some(DescriptionOrigin::Owner(principal)), Operation::ReadProperty);
+            let attempt = Box::pin(tokio::time::timeout(self.config.attempt_timeout, ipfs::fetch(&context, &range)));
+            attempt.await.unwrap_or_else(|_| Err(Failure::timeout()))
+        })
+    }
+
+    /// Subscribes to a property ([`Operation::ObserveProperty`]) or an event ([`Operation::SubscribeEvent`]).
+    ///
+    /// The first supported and allowed form is used. [`Thing::subscribable`] lists the affordances that can be subscribed to.
+    ///
+    /// `gateway` must identify this gateway uniquely and stay the same across restarts; its account address is
+    /// suitable. The broker queues messages under this name while the gateway is offline. Two gateways with the same
+    /// name would consume each other's messages.
+    ///
+    /// A message is not acknowledged until [`crate::AckHandle::accept`] is called. Dropping the handle causes a
+    /// redelivery, so every message that a broker queues is delivered at least once, even across restarts. A connection
+    /// failure appears as an error in the stream. The subscription then reconnects, resolving the host and checking the
+    /// policy again.
+    ///
+    /// ```ignore
+    /// let mut messages = bindings.subscribe(&thing, Operation::SubscribeEvent, "delivered", "0x51…e2").await?;
+    /// while let Some(message) = messages.next().await {
+    ///     match message {
+    ///         Ok(message) => {
+    ///             publish(&message.body).await?;      // stored durably, or permanently rejected
+    ///             message.ack_handle.accept();
+    ///         }
+    ///         Err(failure) => warn!(%failure),        // the stream continues unless the failure is permanent
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] if no form is usable. An unreachable broker is reported through the stream instead.
+    pub async fn subscribe(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        gateway: &str,
+    ) -> Result<Subscription, Failure> {
+        self.resume(thing, operation, affordance, gateway, None).await
+    }
+
+    /// Subscribes like [`Self::subscribe`]. A RabbitMQ stream keeps no position for its consumers, so it continues
+    /// at `position`, or with new messages if there is none.
+    ///
+    /// # Errors
+    /// Returns a [`Failure`] if no form is usable.
+    pub fn resume<'a>(
+        &'a self,
+        thing: &'a Thing,
+        operation: Operation,
+        affordance: &'a str,
+        gateway: &'a str,
+        position: Option<StreamPosition>,
+    ) -> BoxFuture<'a, Result<Subscription, Failure>> {
+        Box::pin(async move {
+            if !operation.is_subscription() {
+                return Err(Failure::malformed(format!("{} is not a subscription", operation.name())));
+            }
+            self.check(thing, operation, affordance).await?;
+            let decryptor =
+                Decryptor::for_affordance(&self.config.keys, thing, operation, affordance, &Input::default(), locate)?;
+            let context = Arc::new(self.context_of(thing, operation));
+            let device_field = DeviceField::of(thing, operation, affordance)?;
+            let decompresses = compression::is_enabled(thing, operation, affordance);
+            let (thing, affordance) = (thing.clone(), affordance.to_owned());
+            let session = session_name(gateway, &thing, operation, &affordance);
+            Ok(Subscription::start(position, move |mut sink| {
+                let (context, thing, affordance, session) =
+                    (context.clone(), thing.clone(), affordance.clone(), session.clone());
+                async move {
+                    let failure = context.run_subscription(&thing, operation, &affordance, &session, &mut sink).await;
+                    (sink, failure)
+                }
+            })
+            .with_decompression(decompresses)
+            .with_decryptor(decryptor)
+            .with_device_field(device_field))
+        })
+    }
+}
+
+impl BindingContext {
+    /// Runs one connection of a subscription and returns the failure that ended it.
+    async fn run_subscription(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        session: &str,
+        sink: &mut SubscriptionSink,
+    ) -> Failure {
+        let input = Input::default();
+        let chosen = self.choose(thing, operation, affordance, &input, [0; 32]);
+        let chosen = tokio::time::timeout(self.policy.config().attempt_timeout, chosen).await;
+        let (admitted, exchange) = match chosen.unwrap_or_else(|_| Err(Failure::timeout())) {
+            Ok(chosen) => chosen,
+            Err(failure) => return failure,
+        };
+        let context = &self.for_form(admitted.target(), &exchange.form);
+        let will_topic = exchange.form.term(WILL_TOPIC_TERM).unwrap_or_default();
+        let url = admitted.target().to_string();
+        sink.connection.endpoint = fingerprint([url.as_str(), will_topic, session].map(str::as_bytes));
+        sink.connection.is_resumed = false;
+        sink.connection.is_exclusive = admitted.target().scheme.profile().messages == MessageDelivery::Pushed;
+        let call = Call { context, admitted: &admitted, exchange: &exchange };
+        match admitted.target().scheme.profile().binding.subscribe(call, session, sink).await {
+            // An oversized message must not end the subscription.
+            Err(failure) if failure.code == FailureCode::TooLarge => Failure { transient: true, ..failure },
+            Err(failure) => failure,
+            Ok(never) => match never {},
+        }
+    }
+
+    /// Selects the first usable form. If there is none, returns the most informative failure, preferring a policy
+    /// rejection.
+    async fn choose(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        input: &Input,
+        key: [u8; 32],
+    ) -> Result<(Admitted, Exchange), Failure> {
+        let admit = |policy: Policy, target| async move { policy.admit(target).await };
+        self.choose_by(thing, operation, affordance, input, key, admit).await
+    }
+
+    /// Selects a form like [`Self::choose`], but checks each target with `admit`.
+    async fn choose_by<T, F>(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        input: &Input,
+        key: [u8; 32],
+        admit: impl Fn(Policy, Target) -> F,
+    ) -> Result<(T, Exchange), Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let mut best_failure: Option<Failure> = None;
+        for mut form in thing.forms(operation, affordance)? {
+            insert_ids(&mut form, key);
+            let chosen = async {
+                let target =
+                    locate(thing, operation, &mut form, &thing.variables(operation, affordance, &input.variables))?;
+                let body = if operation.is_command() { input.body(&form.content_type)? } else { None };
+                let data = input.data.clone().filter(|_| operation.is_command());
+                let exchange = Exchange { operation, form, body, data, key, handover: Handover::default() };
+                let policy = self.policy.for_form(&target, &exchange.form);
+                let admitted = admit(policy.clone(), target.clone()).await?;
+                target.scheme.profile().binding.check_security(&policy, &target, &exchange.form.security)?;
+                Ok::<_, Failure>((admitted, exchange))
+            };
+            match chosen.await {
+                Ok(chosen) => return Ok(chosen),
+                Err(failure) => {
+                    let is_more_informative = |best_failure: &Failure| {
+                        best_failure.code == FailureCode::UnsupportedForm || failure.code == FailureCode::NotAllowed
+                    };
+                    if best_failure.as_ref().is_none_or(is_more_informative) {
+                        best_failure = Some(failure);
+                    }
+                }
+            }
+        }
+        Err(best_failure.unwrap_or_else(|| Failure::unsupported("no usable form")))
+    }
+}
+
+/// Derives a broker session name. It has 22 alphanumeric characters, which every broker must accept (MQTT 3.1.1,
+/// section 3.1.3.1).
+fn session_name(gateway: &str, thing: &Thing, operation: Operation, affordance: &str) -> String {
+    let parts = [gateway, thing.id(), operation.name(), affordance];
+    let digest = keccak256(serde_json::json!(parts).to_string());
+    format!("pv{}", hex::encode(digest.get(..10).unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn session_name_is_stable_and_unique() {
+        let thing = Thing::parse(br#"{"id": "urn:door"}"#).unwrap();
+        let name = session_name("0x01", &thing, Operation::SubscribeEvent, "opened");
+        assert_eq!(name, session_name("0x01", &thing, Operation::SubscribeEvent, "opened"));
+        assert_eq!(name.len(), 22);
+        assert_ne!(name, session_name("0x02", &thing, Operation::SubscribeEvent, "opened"));
+        assert_ne!(name, session_name("0x01", &thing, Operation::ObserveProperty, "opened"));
+    }
+}

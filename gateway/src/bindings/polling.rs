@@ -1,0 +1,45 @@
+//! Subscriptions that fetch a resource at a fixed interval, and report it when it changes and at each heartbeat.
+use crate::{
+    bindings::{
+        binding::Call,
+        exchange::BindingResponse,
+        identity::Identity,
+        sampling::{INTERVAL_TERM, Schedule, until_next},
+        subscription::{AckWindow, InboundMessage, SubscriptionSink},
+    },
+    error::Failure,
+    limits::UPLINK_BYTES_MAX,
+};
+use std::convert::Infallible;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Polls until a request fails.
+pub(crate) async fn run_subscription<F: Future<Output = Result<BindingResponse, Failure>>>(
+    call: Call<'_>,
+    sink: &SubscriptionSink,
+    fetch: impl Fn() -> F,
+) -> Result<Infallible, Failure> {
+    let Call { context, exchange, .. } = call;
+    let schedule = Schedule::of(&exchange.form, INTERVAL_TERM)?;
+    let (mut window, mut last, mut heartbeat) = (AckWindow::new(), None, Instant::now());
+    loop {
+        while window.is_full() {
+            window.settled().await;
+        }
+        let response = timeout(context.policy.config().attempt_timeout, fetch()).await;
+        // A device that is starting may respond with any status.
+        let response =
+            response.map_err(|_| Failure::timeout())?.map_err(|failure| Failure { transient: true, ..failure })?;
+        if response.body.len() > UPLINK_BYTES_MAX {
+            return Err(Failure::too_large_for(UPLINK_BYTES_MAX));
+        }
+        sink.set_established(true);
+        if !response.body.is_empty() && (Instant::now() >= heartbeat || last.as_ref() != Some(&response.body)) {
+            (last, heartbeat) = (Some(response.body.clone()), Instant::now() + until_next(schedule.heartbeat));
+            let identity = Identity { connection: sink.connection, ..Identity::default() };
+            let message = InboundMessage { identity, ..window.put(response.body, response.content_type) };
+            sink.sender().reserve().await?.send(Ok(message));
+        }
+        sleep(until_next(schedule.interval)).await;
+    }
+}

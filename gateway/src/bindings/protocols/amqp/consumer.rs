@@ -1,0 +1,200 @@
+//! Consumes a queue or a stream for a subscription.
+use super::{
+    AmqpConnection, AmqpDestination, PRECONDITION_FAILED,
+    acks::{Acks, Blocked, Counter, Disposition},
+    body, content_type, declare, failure,
+    meter::MemoryMeter,
+    next, rebind, reply_code, short_string,
+};
+use crate::{
+    bindings::{
+        exchange::{BindingContext, Exchange},
+        identity::{Identity, MessageId, QueuePosition, StreamPosition, fingerprint},
+        policy::Admitted,
+        subscription::{
+            AckWindow,
+            Delivery::{First, Redelivered},
+            InboundMessage, SubscriptionSink,
+        },
+    },
+    error::Failure,
+    limits,
+};
+use lapin::{
+    Channel, Consumer, Queue,
+    message::Delivery,
+    options::{BasicConsumeOptions, BasicQosOptions, QueueBindOptions, QueueDeclareOptions},
+    types::{AMQPValue, FieldTable, ShortString},
+};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// The header with a message's offset in a RabbitMQ stream, and the consumer argument with the first offset.
+const STREAM_OFFSET: &str = "x-stream-offset";
+/// The interval and the number of the checks for whether the broker has closed the gateway's previous connection.
+const VACANCY_POLL: Duration = Duration::from_millis(50);
+const VACANCY_POLLS_MAX: usize = 20;
+
+/// Consumes a queue until the connection fails. If the form names an exchange, a durable queue called `session` is
+/// bound to it.
+///
+/// # Errors
+/// Returns the [`Failure`] that ended the connection.
+pub(super) async fn run_subscription(
+    context: &BindingContext,
+    admitted: &Admitted,
+    exchange: &Exchange,
+    session: &str,
+    sink: &mut SubscriptionSink,
+) -> Result<Infallible, Failure> {
+    let meter = MemoryMeter::new(limits::KEPT_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
+    let endpoint = sink.connection.endpoint;
+    sink.position
+        .take_if(|position| matches!(position, StreamPosition::After { endpoint: other, .. } if *other != endpoint));
+    let (position, started_ms) = (sink.position, UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
+    let opening = async {
+        let destination = AmqpDestination::from_target(admitted)?;
+        let connect = || AmqpConnection::open(context, admitted, exchange, &destination, meter.clone());
+        let mut client = connect().await?;
+        let name = destination.queue.as_deref().unwrap_or(session);
+        let (channel, existed) = declare(&client, client.channel().await?, name).await?;
+        let (name, mut counter) = (short_string(name)?, None);
+        if destination.queue.is_none() {
+            let (exchange, key) = destination.exchange_and_key()?;
+            let (options, arguments) = (QueueBindOptions::default(), FieldTable::default());
+            channel.queue_bind(name.clone(), exchange, key, options, arguments).await.map_err(failure)?;
+            let queue = await_vacancy(&channel, &name).await?;
+            let prepared = async {
+                rebind::forget_previous(&client, &name, &destination).await?;
+                Counter::open(&client, &queue).await
+            };
+            match Box::pin(prepared).await {
+                Ok(opened) => counter = opened,
+                Err(Blocked) => client = connect().await?,
+            }
+        }
+        let (channel, consumer) = consume(&client, &name, position, counter.as_ref()).await?;
+        let acks = Acks::new(&client, channel, counter);
+        Ok::<_, Failure>((client, acks, consumer, existed, destination.queue.is_some()))
+    };
+    let limit = context.policy.config().attempt_timeout;
+    let opened = tokio::time::timeout(limit, opening).await.map_err(|_| Failure::timeout())?;
+    // Dropping the connection would close it.
+    let (_client, mut acks, mut consumer, existed, is_named) = opened?;
+    (sink.connection.is_resumed, sink.connection.is_exclusive) = (existed, is_named);
+    if !std::mem::replace(&mut sink.had_session, true) {
+        sink.position.get_or_insert(StreamPosition::Since(started_ms));
+    }
+    sink.set_established(true);
+    let sender = sink.sender();
+    let mut window = AckWindow::new();
+    let mut delivered = BTreeMap::new();
+    let mut next_number = 0_u64;
+    let mut waiting: Option<(Delivery, MessageId, Option<Box<Failure>>)> = None;
+    loop {
+        tokio::select! {
+            delivery = next(&mut consumer), if waiting.is_none() && !window.is_full() => {
+                let mut delivery = delivery?;
+                let id = message_id(&delivery, acks.add(delivery.delivery_tag, delivery.redelivered));
+                let received_bytes = delivery.data.len();
+                let fault = body::unwrap(&mut delivery, limits::KEPT_BYTES_MAX).err().map(Box::new);
+                meter.shrink(received_bytes.saturating_sub(delivery.data.len()));
+                waiting = Some((delivery, id, fault));
+            }
+            permit = sender.reserve(), if waiting.is_some() => {
+                let permit = permit?;
+                if let Some((delivery, id, fault)) = waiting.take() {
+                    let content_type = content_type(&delivery);
+                    let kind = if delivery.redelivered { Redelivered } else { First };
+                    let identity = Identity { connection: sink.connection, id, is_redelivered: delivery.redelivered };
+                    delivered.insert(next_number, (delivery.delivery_tag, id));
+                    next_number = next_number.saturating_add(1);
+                    let topic = delivery.routing_key.as_str().to_owned();
+                    let message = window.put(delivery.data.into(), content_type);
+                    permit.send(Ok(InboundMessage { delivery: kind, identity, topic, fault, ..message }));
+                }
+            }
+            settlement = window.settled() => {
+                meter.release(settlement.bytes);
+                let Some((tag, id)) = delivered.remove(&settlement.number) else { continue };
+                if !settlement.accepted {
+                    acks.flush().await;
+                    // Closing the connection returns the message to its queue.
+                    return Err(Failure::unreachable("message was released without acknowledgment; reconnecting"));
+                }
+                sink.position = match (id, sink.position) {
+                    // A dead letter is settled after later messages.
+                    (MessageId::Offset(late), Some(StreamPosition::After { offset, .. })) if late < offset => sink.position,
+                    (MessageId::Offset(offset), _) => Some(StreamPosition::After { endpoint, offset }),
+                    _ => None,
+                };
+                // A stream closes the connection of a consumer that rejects a message.
+                let is_dead = settlement.is_refused && !matches!(id, MessageId::Offset(_));
+                acks.settle(tag, if is_dead { Disposition::DeadLettered } else { Disposition::Acknowledged });
+            }
+            sent = acks.send(), if acks.is_due() => sent?,
+        }
+    }
+}
+
+/// Waits until the gateway's own queue has no consumer. The broker keeps a connection whose loss it has not noticed,
+/// together with its unacknowledged messages, and would deliver newer ones before them.
+async fn await_vacancy(channel: &Channel, name: &ShortString) -> Result<Queue, Failure> {
+    for _ in 0..VACANCY_POLLS_MAX {
+        let passive = QueueDeclareOptions::durable().passive();
+        let queue = channel.queue_declare(name.clone(), passive, FieldTable::default()).await.map_err(failure)?;
+        if queue.consumer_count() == 0 {
+            return Ok(queue);
+        }
+        tokio::time::sleep(VACANCY_POLL).await;
+    }
+    Err(Failure::unreachable(format!("queue {name} still has another consumer; waiting for the broker to drop it")))
+}
+
+/// Starts a consumer on a new channel. A stream continues at `position`.
+async fn consume(
+    client: &AmqpConnection,
+    queue: &ShortString,
+    mut position: Option<StreamPosition>,
+    counter: Option<&Counter>,
+) -> Result<(Channel, Consumer), Failure> {
+    loop {
+        let channel = client.channel().await?;
+        if counter.is_some() {
+            channel.tx_select().await.map_err(failure)?;
+        }
+        let prefetch = u16::try_from(limits::UNSETTLED_MAX).unwrap_or(u16::MAX);
+        channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(failure)?;
+        let mut arguments = FieldTable::default();
+        if let Some(position) = position {
+            let start = match position {
+                StreamPosition::After { offset, .. } => {
+                    AMQPValue::LongLongInt(i64::try_from(offset.saturating_add(1)).unwrap_or(i64::MAX))
+                }
+                StreamPosition::Since(unix_ms) => AMQPValue::Timestamp(unix_ms / 1_000),
+            };
+            arguments.insert(short_string(STREAM_OFFSET)?, start);
+        }
+        match channel.basic_consume(queue.clone(), short_string("")?, BasicConsumeOptions::default(), arguments).await {
+            Ok(consumer) => return Ok((channel, consumer)),
+            // The queue is not a stream.
+            Err(error) if reply_code(&error) == Some(PRECONDITION_FAILED) && position.take().is_some() => {}
+            Err(error) => return Err(failure(error)),
+        }
+    }
+}
+
+fn message_id(delivery: &Delivery, position: Option<QueuePosition>) -> MessageId {
+    let header = delivery.properties.headers().as_ref().and_then(|headers| headers.inner().get(STREAM_OFFSET));
+    match header.and_then(AMQPValue::as_long_long_int).and_then(|offset| u64::try_from(offset).ok()) {
+        Some(offset) => MessageId::Offset(offset),
+        None => {
+            let id = delivery.properties.message_id().as_ref().map(ShortString::as_str);
+            let id = id.filter(|id| !id.is_empty()).map(|id| fingerprint([id.as_bytes()]));
+            MessageId::Queued { id, position }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The steps between the body of a message and the payload that a mapping reads.
+use crate::{
+    Failure, InboundMessage,
+    bindings::{compression::decompress, device_field::DeviceField, telegram::Decryptor},
+    limits,
+};
+use std::fmt;
+
+/// The steps that a form asks for. The default has none.
+#[derive(Default)]
+pub(crate) struct Unpacker {
+    pub(crate) decompresses: bool,
+    pub(crate) decryptor: Option<Decryptor>,
+    pub(crate) device_field: Option<DeviceField>,
+}
+
+impl Unpacker {
+    /// Decompresses and decrypts a message, and finds its device if the body names it. A failure leaves the body as it is.
+    pub(crate) fn unpack(&self, message: &mut InboundMessage) -> Result<(), Failure> {
+        if message.presence.is_some() {
+            return Ok(());
+        }
+        if let Some(fault) = &message.fault {
+            return Err(Failure::clone(fault));
+        }
+        if message.body.len() > limits::BACKLOG_BYTES_MAX {
+            return Err(Failure::too_large_for(limits::BACKLOG_BYTES_MAX));
+        }
+        let mut body = message.body.clone();
+        if self.decompresses
+            && let Some(plain) = decompress(&body, limits::BACKLOG_BYTES_MAX)?
+        {
+            body = plain.into();
+        }
+        if let Some(decryptor) = &self.decryptor {
+            (body, message.content_type) = (decryptor.decrypt(&body)?, None);
+        }
+        if let Some(field) = &self.device_field {
+            // A dead letter can have the variable already.
+            let variable = Some(field.read(&body)?).filter(|found| !message.variables.contains(found));
+            message.variables.extend(variable);
+        }
+        message.body = body;
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Unpacker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Unpacker").finish_non_exhaustive()
+    }
+}
