@@ -11,6 +11,9 @@ const WRITE_BUFFERS_BYTES_MIN: usize = 4 << 20;
 const WRITE_BUFFER_HOT_BYTES: usize = 16 << 20;
 /// The memtable size of the other columns.
 const WRITE_BUFFER_COLD_BYTES: usize = 4 << 20;
+/// The unit in which a memtable allocates memory. With RocksDB's default of up to 1 MiB, the first units of all columns
+/// alone exceed small write buffers, and then nearly every write flushes a tiny file.
+const MEMTABLE_ALLOCATION_BYTES: usize = 64 << 10;
 /// The number of flushed files at which a write-heavy column is compacted. The files are small and their keys are
 /// scattered, so each compaction rewrites the whole next level. RocksDB's default of 4 would do that twice as often.
 const HOT_LEVEL_0_FILES: i32 = 8;
@@ -19,6 +22,9 @@ const WAL_BYTES_MAX: u64 = 96 << 20;
 /// The manifest preallocation. RocksDB's default of 4 MiB slows down opening on file systems that preallocate by
 /// writing zeros.
 const MANIFEST_PREALLOCATION_BYTES: usize = 64 << 10;
+/// The size from which the manifest is rewritten once it mostly describes deleted files. It grows with every flush and
+/// compaction, and RocksDB's default lets it reach 1 GiB.
+const MANIFEST_REWRITE_BYTES_MIN: usize = 64 << 10;
 /// The maximum number of concurrent flushes and compactions.
 const BACKGROUND_JOBS: i32 = 2;
 /// The number of threads that open files at startup. RocksDB spawns this many per column, even for empty ones.
@@ -253,6 +259,7 @@ impl Column {
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(self.compression());
         options.set_write_buffer_size(if self.is_hot() { WRITE_BUFFER_HOT_BYTES } else { WRITE_BUFFER_COLD_BYTES });
+        options.set_arena_block_size(MEMTABLE_ALLOCATION_BYTES);
         if self.is_hot() {
             options.set_level_zero_file_num_compaction_trigger(HOT_LEVEL_0_FILES);
         }
@@ -283,6 +290,7 @@ pub(crate) fn database_options(options: &StorageOptions) -> Options {
     database.set_wal_compression_type(DBCompressionType::Zstd);
     database.set_max_background_jobs(BACKGROUND_JOBS);
     database.set_manifest_preallocation_size(MANIFEST_PREALLOCATION_BYTES);
+    database.set_max_manifest_file_size(MANIFEST_REWRITE_BYTES_MIN);
     database.set_bytes_per_sync(BYTES_PER_SYNC);
     database.set_paranoid_checks(true);
     // A torn final record is expected after a power loss. Any further loss is detected by comparing the head with the

@@ -101,6 +101,9 @@ pub(crate) fn delete_header(
     if let Some(header) = database.get(Column::Headers, &key)? {
         batch.delete(Column::BlockNumbers, decode_header_prefix(&header)?.0.as_slice())?;
     }
-    batch.delete(Column::Certificates, &key)?;
+    // A development chain has no certificates. RocksDB never compacts a file of tombstones that overlaps no other file.
+    if database.get(Column::Certificates, &key)?.is_some() {
+        batch.delete(Column::Certificates, &key)?;
+    }
     batch.delete(Column::Headers, &key)
 }

@@ -15,7 +15,8 @@
 //! observation_names       0, name 32         and     1, number               the other one
 //!                         2, field           and     3, number               the other one
 //!                         4, instance 32                                     fleet 32
-//!                         5, source 32 (zero for any), be8 block             be8 timestamp
+//!                         5, source 32, be8 block                            be8 timestamp
+//!                         5, zero 32, be8 block                              be8 timestamp, the block's sources
 //! bindings                contract 20, key 32, be8 block, be4 log index      mapping ID 32 (zero removes the binding)
 //!
 //! row of a block   source, zigzag(time - time of the previous row), 2 * body length + is_listed, body

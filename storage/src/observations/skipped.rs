@@ -6,10 +6,15 @@ use crate::{
     columns::Column,
 };
 use alloy_primitives::B256;
-use std::{collections::BTreeSet, ops::RangeInclusive};
+use std::{
+    collections::BTreeSet,
+    ops::{Range, RangeInclusive},
+};
 
 /// The length of a key without its block number.
 const PREFIX_BYTES: usize = 33;
+/// The length of the timestamp at the start of a record. In the record for any source, the block's sources follow.
+const TIMESTAMP_BYTES: usize = 8;
 
 /// Returns the key of a source in a block. `None` stands for any source.
 fn skipped_key(source: Option<B256>, block: u64) -> Vec<u8> {
@@ -22,10 +27,12 @@ impl Storage {
     /// # Errors
     /// Returns [`StorageError::ReadOnly`], or a fatal error if the write fails.
     pub fn put_skipped(&self, block: u64, timestamp: u64, sources: BTreeSet<B256>) -> Result<(), StorageError> {
-        let mut batch = self.store().database.batch();
-        for source in sources.into_iter().map(Some).chain([None]) {
-            batch.put(Column::ObservationNames, &skipped_key(source, block), &timestamp.to_be_bytes())?;
+        let (mut batch, mut record) = (self.store().database.batch(), timestamp.to_be_bytes().to_vec());
+        for source in sources {
+            batch.put(Column::ObservationNames, &skipped_key(Some(source), block), &timestamp.to_be_bytes())?;
+            record.extend_from_slice(source.as_slice());
         }
+        batch.put(Column::ObservationNames, &skipped_key(None, block), &record)?;
         self.store().database.write(batch, false)
     }
 
@@ -41,7 +48,7 @@ impl Storage {
         let [from, to] = [*blocks.start(), *blocks.end()].map(|block| skipped_key(source, block));
         let time_of = |item: Option<(&[u8], &[u8])>| {
             let within = item.filter(|(key, _)| (from.as_slice()..=to.as_slice()).contains(key));
-            within.map(|(_, record)| meta::decode_u64(record)).transpose()
+            within.map(|(_, record)| meta::decode_u64(record.get(..TIMESTAMP_BYTES).unwrap_or(record))).transpose()
         };
         let database = &self.store().database;
         let mut records = database.records(Column::ObservationNames, &from[..PREFIX_BYTES], ReadPattern::Lookup)?;
@@ -54,12 +61,23 @@ impl Storage {
     }
 }
 
-/// Adds to `batch` the deletion of the records from block `next` on.
-pub(super) fn unwind(database: &Database, batch: &mut DatabaseBatch<'_>, next: u64) -> Result<(), StorageError> {
-    database.for_each(Column::ObservationNames, &[SKIPPED], |key, _| {
-        if key.first() == Some(&SKIPPED) && meta::decode_u64(key.get(PREFIX_BYTES..).unwrap_or_default())? >= next {
-            batch.delete(Column::ObservationNames, key)?;
+/// Adds to `batch` the deletion of the records of a range of blocks.
+pub(super) fn delete(
+    database: &Database,
+    batch: &mut DatabaseBatch<'_>,
+    blocks: Range<u64>,
+) -> Result<(), StorageError> {
+    let [from, end] = [blocks.start, blocks.end].map(|block| skipped_key(None, block));
+    let mut records = database.records(Column::ObservationNames, &from[..PREFIX_BYTES], ReadPattern::Scan)?;
+    records.seek(&from);
+    while let Some((key, record)) = records.item().filter(|(key, _)| *key < end.as_slice()) {
+        let block = meta::decode_u64(key.get(PREFIX_BYTES..).unwrap_or_default())?;
+        let (sources, _) = record.get(TIMESTAMP_BYTES..).unwrap_or_default().as_chunks();
+        for source in sources {
+            batch.delete(Column::ObservationNames, &skipped_key(Some(B256::new(*source)), block))?;
         }
-        Ok(true)
-    })
+        batch.delete(Column::ObservationNames, key)?;
+        records.next();
+    }
+    records.status().map_err(StorageError::database("read observations"))
 }

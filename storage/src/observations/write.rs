@@ -277,6 +277,7 @@ fn prune(
         let start = writer.prune_from;
         writer.prune_from = delete_blocks(&store.database, batch, start..end, blocks_max)?;
         rollups::delete(&store.database, batch, start..writer.prune_from)?;
+        skipped::delete(&store.database, batch, start..writer.prune_from)?;
     }
     Ok(writer.prune_from >= end)
 }
@@ -331,7 +332,7 @@ pub(crate) fn unwind(store: &Store, number: u64) -> Result<(), StorageError> {
         }
         Ok(true)
     })?;
-    skipped::unwind(database, &mut batch, next)?;
+    skipped::delete(database, &mut batch, next..u64::MAX)?;
     if state.next.get() > next {
         writer.entries = EntryWriter::default();
         delete_blocks(database, &mut batch, next..u64::MAX, usize::MAX)?;

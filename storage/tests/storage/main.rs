@@ -5,6 +5,7 @@ mod chain;
 mod content;
 mod corruption;
 mod cost;
+mod disk_use;
 mod logs;
 mod maintenance;
 mod memory;
