@@ -1,5 +1,5 @@
 //! The account with which commands send transactions through a node.
-use crate::remote::{Remote, describe_error};
+use crate::remote::{Remote, RemoteArgs, describe_error};
 use alloy_primitives::{Address, Bytes, TxKind, U64, U256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
@@ -24,21 +24,14 @@ const PRICING: PricingPolicy = PricingPolicy { gas_margin_divisor: 5, ..PricingP
 /// The node to connect to and the account to send from.
 #[derive(Debug, Clone, Args)]
 pub struct AccountArgs {
-    /// JSON-RPC URL of the node, which must serve the eth and pervade namespaces. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
-    /// Keystore (version 3) of the sending account. On a development chain, defaults to the first funded account, or to
-    /// the validator's account for votes with --dev
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+    /// Keystore of the sending account. A development chain defaults to its first funded account, or to its validator
+    /// for votes
     #[arg(long, env = "PERVADE_KEY", value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// File whose first line is the keystore password. Without it, the password is prompted for, unless it is
-    /// empty on a development chain
+    /// File whose first line is the keystore password. If unset, prompt for it
     #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
     pub password: Option<PathBuf>,
 }
@@ -72,7 +65,7 @@ impl Account {
     /// Returns an error if the request fails, if the keystore cannot be opened, or if `--key` is missing outside a
     /// development chain.
     pub async fn open(args: &AccountArgs) -> Result<Self, NodeError> {
-        let node = Remote::new(&args.rpc);
+        let node = Remote::new(&args.remote.rpc);
         let chain_id: u64 = node.call::<U64>("eth_chainId", json!([])).await?.to();
         let key = match &args.key {
             Some(key) => open_keystore(key, args.password.as_deref(), chain_id)?,

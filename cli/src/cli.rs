@@ -26,9 +26,8 @@ use crate::commands::{
     register_abi::RegisterAbiArgs,
     signer::SignerArgs,
     sink::SinkCommand,
-    snapshot::SnapshotCommand,
     status::StatusArgs,
-    tables::TablesCommand,
+    tables::GenerateArgs,
     testnet::TestnetCommand,
     thing::{ThingCommand, fleet::FleetCommand},
     verify::VerifyArgs,
@@ -48,7 +47,6 @@ use pervade_node::{
 /// over the environment, and the environment over the file.
 #[derive(Debug, Parser)]
 #[command(name = "pervade", version = env!("PERVADE_VERSION"), propagate_version = true, max_term_width = help::WIDTH_MAX)]
-#[command(help_template = help::template(&Command::augment_subcommands(clap::Command::new("pervade"))))]
 pub struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
@@ -71,9 +69,9 @@ pub enum Command {
     Node(Box<NodeArgs>),
     /// Run a local network with several validators
     Devnet(DevnetArgs),
-    /// Run a gateway, which executes on-chain requests against devices and forwards their messages to the chain
+    /// Run a gateway, which connects devices to the chain
     Gateway(GatewayArgs),
-    /// Deliver readings, trigger firings, request results and contract events to PostgreSQL, Kafka or a webhook
+    /// Deliver readings and events to PostgreSQL, Kafka or a webhook
     #[command(subcommand)]
     Sink(SinkCommand),
     /// Export readings as CSV or JSON Lines, or write a proof bundle for them
@@ -86,13 +84,13 @@ pub enum Command {
     Testnet(TestnetCommand),
     /// Show the status of a running node
     Status(StatusArgs),
-    /// Verify a proof bundle offline, or a node's head block, starting from genesis or a trusted block
+    /// Verify a proof bundle offline, or a node's head block
     Verify(VerifyArgs),
     /// Print a block of a node that you trust, for --checkpoint
     Checkpoint(CheckpointArgs),
-    /// Import blocks from an RLP file
+    /// Import blocks or a snapshot from a file
     Import(ImportArgs),
-    /// Export blocks to an RLP file
+    /// Export blocks or a snapshot to a file, also while the node runs
     Export(ExportArgs),
     /// Copy a node's keys, settings and private readings to a new directory, also while it runs
     Backup(BackupArgs),
@@ -101,19 +99,16 @@ pub enum Command {
     /// Restart a chain that has lost a third or more of its validators' keys
     #[command(subcommand)]
     Recovery(RecoveryCommand),
-    /// Export or import a verifiable snapshot of the chain's state
-    #[command(subcommand)]
-    Snapshot(SnapshotCommand),
     /// Create and check genesis files
     #[command(subcommand)]
     Genesis(GenesisCommand),
     /// Manage a running node: peers, log level and settings
     #[command(subcommand)]
     Admin(AdminCommand),
-    /// Propose and vote on changes to validators, gateways, parameters and permissions
+    /// Propose and vote on changes to members, validators, parameters and the protocol
     #[command(subcommand)]
     Governance(GovernanceCommand),
-    /// Found or join a network as a member, admit and expel members, and manage a member's accounts and nodes
+    /// Found or join a network as a member, and manage the member's accounts and nodes
     #[command(subcommand)]
     Member(MemberCommand),
     /// Create, import and inspect keys
@@ -121,27 +116,24 @@ pub enum Command {
     Keys(KeysCommand),
     /// Send funds to accounts, so that they can pay for gas
     Fund(FundArgs),
-    /// Act as a device: manage its key, register it, publish messages and verify chain state
+    /// Act as a device with its own key: register, publish messages and verify the chain
     #[command(subcommand)]
     Device(DeviceCommand),
     /// Inspect, check, prune and reindex a data directory
     #[command(subcommand)]
     Datadir(DatadirCommand),
-    /// Generate Solidity code for Contract Database tables
-    #[command(subcommand)]
-    Tables(TablesCommand),
-    /// Manage things as their owner: add them to the registry, grant access and watch their data
+    /// Add and manage things, watch their data and send them commands
     #[command(subcommand)]
     Thing(ThingCommand),
-    /// Find out why nothing is happening: follow a thing, trigger, request or agreement to what fails
+    /// Find out why nothing is happening to a thing, trigger, request or agreement
     Explain(ExplainArgs),
-    /// Manage fleets: groups of similar devices that share one subscription
+    /// Add a fleet of similar devices and enroll them. `pervade thing` does the rest
     #[command(subcommand)]
     Fleet(FleetCommand),
     /// Manage private streams: their readers, triggers and erasures
     #[command(subcommand)]
     Private(PrivateCommand),
-    /// Pay according to readings: try terms, offer and accept them, and get bills and invoices
+    /// Pay according to readings: try, offer and accept terms, and get bills and invoices
     #[command(subcommand)]
     Agreement(AgreementCommand),
     /// Create, test and publish mappings, which decode device payloads
@@ -151,8 +143,18 @@ pub enum Command {
     Completions(CompletionsArgs),
     /// Generate a manual page for each command
     Man(ManArgs),
+    /// Start a Solidity project, generate code for a table, or publish an ABI
+    #[command(subcommand)]
+    Contract(ContractCommand),
+}
+
+/// The subcommands of `pervade contract`.
+#[derive(Debug, Subcommand)]
+pub enum ContractCommand {
     /// Create a project with a contract and its tests, from a template
-    NewContract(NewContractArgs),
+    New(NewContractArgs),
+    /// Print a Solidity library for a Contract Database table with the given columns
+    Table(GenerateArgs),
     /// Publish a contract's ABI, so that the explorer of every node decodes its calls and events
     RegisterAbi(RegisterAbiArgs),
 }
@@ -164,6 +166,11 @@ pub enum GenesisCommand {
     New(NewArgs),
     /// Validate a genesis file and print its hash, rules, members, keys and balances
     Check(CheckArgs),
+}
+
+/// Returns the definition of the command line, with the layout and the examples of its help.
+pub fn command() -> clap::Command {
+    help::arrange(Cli::command())
 }
 
 impl Cli {
@@ -205,7 +212,6 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Backup(args) => commands::backup::run(&args),
         Command::Restore(args) => commands::backup::restore(&args),
         Command::Recovery(command) => commands::recovery::run(&command),
-        Command::Snapshot(command) => commands::snapshot::run(&command),
         Command::Genesis(GenesisCommand::New(args)) => commands::genesis::new(args),
         Command::Genesis(GenesisCommand::Check(args)) => commands::genesis::check(args),
         Command::Admin(command) => commands::admin::run(command),
@@ -213,18 +219,18 @@ pub fn run(cli: Cli) -> Result<(), NodeError> {
         Command::Fund(args) => commands::fund::run(&args),
         Command::Keys(command) => commands::keys::run(command),
         Command::Datadir(command) => commands::datadir::run(&command),
-        Command::Tables(command) => commands::tables::run(&command),
         Command::Device(command) => commands::device::run(command),
         Command::Mapping(command) => commands::mapping::run(command),
-        Command::Completions(args) => commands::reference::completions(&args, Cli::command()),
-        Command::Man(args) => commands::reference::man(&args, Cli::command()),
+        Command::Completions(args) => commands::reference::completions(&args, command()),
+        Command::Man(args) => commands::reference::man(&args, command()),
         Command::Thing(command) => commands::thing::run(command),
         Command::Explain(args) => commands::explain::run(&args),
         Command::Fleet(command) => commands::thing::fleet::run(command),
         Command::Agreement(command) => commands::agreement::run(&command),
         Command::Private(command) => commands::private::run(&command),
-        Command::RegisterAbi(args) => commands::register_abi::run(&args),
-        Command::NewContract(args) => commands::new_contract::run(&args),
+        Command::Contract(ContractCommand::Table(args)) => commands::tables::run(&args),
+        Command::Contract(ContractCommand::RegisterAbi(args)) => commands::register_abi::run(&args),
+        Command::Contract(ContractCommand::New(args)) => commands::new_contract::run(&args),
     }
 }
 
@@ -234,20 +240,7 @@ mod tests {
 
     #[test]
     fn command_definition_is_valid() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn help_lists_every_command_once_under_a_heading() {
-        let text = Cli::command().render_help().to_string();
-        let groups = text.split_once("\nGet started:\n").unwrap().1.split_once("\nOptions:\n").unwrap().0;
-        let entries = groups.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-        let mut listed: Vec<_> = entries.filter(|name| !name.is_empty()).collect();
-        let command = Cli::command();
-        let mut defined: Vec<_> = command.get_subcommands().map(clap::Command::get_name).collect();
-        listed.sort_unstable();
-        defined.sort_unstable();
-        assert_eq!(listed, defined, "each command must be in one of the groups in help.rs");
+        command().debug_assert();
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! The `pervade` binary.
-use clap::Parser;
+use clap::FromArgMatches;
 use pervade_allocator as _;
 use pervade_cli::{
     cli::{self, Cli},
@@ -40,7 +40,7 @@ fn main() {
 
 /// Runs the command and returns the exit code.
 fn run() -> u8 {
-    let cli = match Cli::try_parse() {
+    let cli = match cli::command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => {
             // This also prints `--help` and `--version`. Like clap, ignore a closed pipe.

@@ -88,7 +88,7 @@ publishes() {
   "$pervade" device register "$device" --description "$state/td.json" --account "$keystore"
   hash=$("$pervade" device publish "$device" open --cose --account "$keystore" | awk '$1 == "published" { print $3 }')
   contains "$(cast tx "$hash" input)" d28443a10127
-  contains "$("$pervade" device verify receipt "$device" "$hash")" "log        $things"
+  contains "$("$pervade" device verify "$device" --receipt "$hash")" "log        $things"
 }
 step 'device register, publish with COSE_Sign1, verify' publishes
 

@@ -50,8 +50,8 @@ export async function testOperations(binary) {
     await claim(watchdog, { name: 'Forged', nonce }, 'not registered');
     await claim(own.target, { name: 'Forged', nonce: nonce + 1 }, 'not registered');
     await claim(own.target, { name: 'Own', nonce }, 'Own contract');
-    assert.throws(() => net.command(0, 'register-abi', watchdog, net.artifact), /may not register the ABI/);
-    assert.match(net.command(1, 'register-abi', watchdog, net.artifact), /registered +Watchdog at/);
+    assert.throws(() => net.command(0, 'contract', 'register-abi', watchdog, net.artifact), /may not register the ABI/);
+    assert.match(net.command(1, 'contract', 'register-abi', watchdog, net.artifact), /registered +Watchdog at/);
   }, LONG_STEP_MS_MAX);
 
   for (const [size, screen] of Object.entries(SIZES)) {

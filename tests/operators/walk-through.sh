@@ -99,7 +99,7 @@ check_members() {
 }
 
 run_block() {
-  local hosts=${1%%$'\n'*} host sends='pervade (governance|member admit|member activate)'
+  local hosts=${1%%$'\n'*} host sends='pervade (governance|member activate)'
   [[ $hosts = '# on '* ]] || fail "a code block has no '# on HOST' line: $1"
   # An admission takes effect two blocks after its vote.
   [[ $1 != *'member activate'* ]] || head=$((head + 2))

@@ -26,6 +26,10 @@ pub struct ExportArgs {
     /// Last block [default: the head]
     #[arg(value_name = "LAST")]
     pub last: Option<u64>,
+    /// Write a verifiable state and the blocks after it, from which a new node can start. --history.blocks sets how
+    /// many recent blocks the snapshot covers
+    #[arg(long, conflicts_with = "first")]
+    pub snapshot: bool,
 }
 
 /// Runs `pervade export`.
@@ -33,6 +37,9 @@ pub struct ExportArgs {
 /// # Errors
 /// Returns an error if the directory cannot be opened, a block is missing, or the file cannot be written.
 pub fn run(args: &ExportArgs) -> Result<(), NodeError> {
+    if args.snapshot {
+        return super::snapshot::export(&args.data, &args.file);
+    }
     // Keep all database files open, because a running node may delete files that have not been read yet.
     let _ = files::raise_limit(0);
     let options = StorageOptions { read_only: true, open_files_max: -1, ..args.data.storage_options()? };

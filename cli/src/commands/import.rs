@@ -48,13 +48,16 @@ pub struct ImportArgs {
     /// The data directory.
     #[command(flatten)]
     pub data: DataDirArgs,
-    /// File of concatenated RLP blocks; - for standard input
-    #[arg(value_name = "CHAIN.rlp")]
+    /// File of concatenated RLP blocks, or - to read them from standard input. With --snapshot, a snapshot file
+    #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Accept blocks without commit certificates. Their finality is then not verified, and the node cannot prove it to
     /// others
     #[arg(long)]
     pub trust_file: bool,
+    /// Initialize an empty data directory from a snapshot, which is verified against the genesis file
+    #[arg(long, conflicts_with = "trust_file")]
+    pub snapshot: bool,
 }
 
 /// The counts of an import.
@@ -72,6 +75,9 @@ pub struct Imported {
 /// Returns an error if the directory cannot be opened, the file is malformed, or a block is invalid. The blocks before
 /// the error are kept.
 pub fn run(args: &ImportArgs) -> Result<(), NodeError> {
+    if args.snapshot {
+        return super::snapshot::import(&args.data, &args.file);
+    }
     let datadir = args.data.datadir_to_write()?;
     let name = args.file.display().to_string();
     let (input, bytes): (Box<dyn BufRead + Send>, Option<u64>) = if args.file == Path::new("-") {

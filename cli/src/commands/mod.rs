@@ -27,7 +27,7 @@ pub mod reference;
 pub mod register_abi;
 pub mod signer;
 pub mod sink;
-pub mod snapshot;
+mod snapshot;
 pub mod status;
 pub mod tables;
 pub mod testnet;

@@ -1,4 +1,4 @@
-//! `pervade new-contract`: creates a working contract project from a template.
+//! `pervade contract new`: creates a working contract project from a template.
 use clap::{Args, ValueEnum};
 use pervade_node::NodeError;
 use std::{
@@ -50,11 +50,13 @@ const CONTRACT_LIBRARY: Files = library![
     "openzeppelin/proxy/Proxy.sol",
     "test/MockDatabase.sol",
     "test/MockGeodesy.sol",
+    "test/MockMeetings.sol",
     "test/MockPrivateStreams.sol",
     "test/MockSemantics.sol",
     "test/MockStorage.sol",
     "test/MockThings.sol",
     "test/MockTimeline.sol",
+    "test/MockTrack.sol",
     "test/MockTriggerQueues.sol",
     "test/MockTriggerRules.sol",
     "test/MockTriggers.sol",
@@ -112,7 +114,7 @@ pub enum Template {
     Terms,
 }
 
-/// Arguments of `pervade new-contract`.
+/// Arguments of `pervade contract new`.
 #[derive(Debug, Args)]
 pub struct NewContractArgs {
     /// Name of the Solidity contract and of the new project directory [default: Sensor or Terms]
@@ -126,7 +128,7 @@ pub struct NewContractArgs {
     pub dir: PathBuf,
 }
 
-/// Runs `pervade new-contract`.
+/// Runs `pervade contract new`.
 ///
 /// # Errors
 /// Returns an error if the project directory already exists or a file cannot be written.

@@ -1,4 +1,4 @@
-//! `pervade register-abi`: publishes a contract's ABI, with which every node's explorer decodes its calls and events.
+//! `pervade contract register-abi`: publishes a contract's ABI, with which every node's explorer decodes its calls and events.
 //!
 //! Each account keeps the ABIs that it registers in a database of its own. Readers decide whether that account is authorized
 //! for the contract, so no consensus rule is involved. `docs/build/explorer.md` describes the format.
@@ -19,7 +19,7 @@ const REGISTRY: &str = "pervade.abi";
 /// The maximum number of an account's latest nonces among which the contract's creation is sought.
 const NONCES_MAX: u64 = 1 << 24;
 
-/// Arguments of `pervade register-abi`.
+/// Arguments of `pervade contract register-abi`.
 #[derive(Debug, Args)]
 pub struct RegisterAbiArgs {
     /// Address of the contract
@@ -36,14 +36,14 @@ pub struct RegisterAbiArgs {
     pub account: AccountArgs,
 }
 
-/// Runs `pervade register-abi`.
+/// Runs `pervade contract register-abi`.
 ///
 /// # Errors
 /// Returns an error if the file has no valid ABI, the account may not register it, or a transaction fails.
 pub fn run(args: &RegisterAbiArgs) -> Result<(), NodeError> {
     let text = fs::read_to_string(&args.file).map_err(NodeError::file("read", &args.file))?;
-    let abi = parse(&text).map_err(|error| NodeError::Setting {
-        setting: "FILE",
+    let abi = parse(&text).map_err(|error| NodeError::Argument {
+        name: "FILE",
         reason: format!("{} is neither a JSON ABI nor an artifact with an `abi`: {error}", args.file.display()),
     })?;
     let file_name = args.file.file_name().unwrap_or_default().to_string_lossy();
@@ -80,7 +80,7 @@ fn remove_internal_types(value: &mut Value) {
 /// Returns an error if the account neither created the contract nor shares its member, or a transaction fails.
 pub(crate) async fn register(account: &Account, contract: Address, name: &str, abi: &Value) -> Result<(), NodeError> {
     let owner = account.address();
-    let invalid = |reason| NodeError::Setting { setting: "ADDRESS", reason };
+    let invalid = |reason| NodeError::Argument { name: "ADDRESS", reason };
     if account.node.call::<Bytes>("eth_getCode", json!([contract, "latest"])).await?.is_empty() {
         return Err(invalid(format!("{contract} is not a contract; deploy it first")));
     }

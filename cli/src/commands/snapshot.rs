@@ -1,6 +1,5 @@
-//! `pervade snapshot`: exports and imports snapshot files, for backups, new nodes and air-gapped sites.
+//! `pervade export --snapshot` and `pervade import --snapshot`: snapshot files for new nodes and air-gapped sites.
 use super::{DataDirArgs, write_new};
-use clap::{Args, Subcommand};
 use pervade_node::{
     NodeError, files,
     shutdown::Shutdown,
@@ -10,7 +9,7 @@ use pervade_storage::{StorageError, StorageOptions};
 use std::{
     fs::File,
     io::{BufReader, BufWriter},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// The maximum number of attempts to open a directory that a running node is changing.
@@ -18,43 +17,16 @@ const ATTEMPTS_MAX: usize = 4;
 /// The size of the file buffer in bytes.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// The subcommands of `pervade snapshot`.
-#[derive(Debug, Subcommand)]
-pub enum SnapshotCommand {
-    /// Export a verifiable state and all later blocks to a file; the node may keep running. `--history.blocks` sets how
-    /// many recent blocks the snapshot covers
-    Export(SnapshotArgs),
-    /// Initialize an empty data directory from a snapshot file, verified against the genesis file
-    Import(SnapshotArgs),
-}
-
-/// Arguments of `pervade snapshot export` and `pervade snapshot import`.
-#[derive(Debug, Args)]
-pub struct SnapshotArgs {
-    /// The data directory.
-    #[command(flatten)]
-    pub data: DataDirArgs,
-    /// Snapshot file. For an export, it must not exist yet
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-}
-
-/// Runs `pervade snapshot`.
-///
-/// # Errors
-/// Returns an error if the directory or the snapshot file is invalid or cannot be accessed.
-pub fn run(command: &SnapshotCommand) -> Result<(), NodeError> {
-    match command {
-        SnapshotCommand::Export(args) => export(args),
-        SnapshotCommand::Import(args) => import(args),
+/// Writes a verifiable state and all later blocks to a new file.
+pub(super) fn export(data: &DataDirArgs, path: &Path) -> Result<(), NodeError> {
+    if path == Path::new("-") {
+        let reason = "a snapshot cannot go to standard output; name a file".into();
+        return Err(NodeError::Argument { name: "FILE", reason });
     }
-}
-
-fn export(args: &SnapshotArgs) -> Result<(), NodeError> {
-    let summary = write_new(&args.file, |unfinished| {
+    let summary = write_new(path, |unfinished| {
         let mut attempt = 1;
         loop {
-            match export_to(args, unfinished) {
+            match export_to(data, unfinished) {
                 Err(error) if attempt < ATTEMPTS_MAX && may_be_torn(&error) => {
                     tracing::info!(%error, "data directory changed while opening it; retrying");
                     attempt += 1;
@@ -67,12 +39,12 @@ fn export(args: &SnapshotArgs) -> Result<(), NodeError> {
     Ok(())
 }
 
-fn export_to(args: &SnapshotArgs, path: &Path) -> Result<SnapshotSummary, NodeError> {
+fn export_to(data: &DataDirArgs, path: &Path) -> Result<SnapshotSummary, NodeError> {
     // Open all database files at once and keep them open, because a running node may delete them. RocksDB reports an
     // error if the open file limit is too low.
     let _ = files::raise_limit(0);
-    let options = StorageOptions { read_only: true, open_files_max: -1, ..args.data.storage_options()? };
-    let (spec, storage) = args.data.datadir()?.open_chain(args.data.chain.chain.as_deref(), options)?;
+    let options = StorageOptions { read_only: true, open_files_max: -1, ..data.storage_options()? };
+    let (spec, storage) = data.datadir()?.open_chain(data.chain.chain.as_deref(), options)?;
     let file = File::create(path).map_err(NodeError::file("write", path))?;
     let name = path.display().to_string();
     let (summary, output) = snapshot::export(&spec, &storage, BufWriter::with_capacity(BUFFER_BYTES, file), &name)?;
@@ -91,11 +63,12 @@ fn may_be_torn(error: &NodeError) -> bool {
     )
 }
 
-fn import(args: &SnapshotArgs) -> Result<(), NodeError> {
-    let (datadir, chain) = (args.data.datadir_to_write()?, args.data.chain.chain.as_deref());
+/// Initializes an empty data directory from a snapshot file.
+pub(super) fn import(data: &DataDirArgs, path: &Path) -> Result<(), NodeError> {
+    let (datadir, chain) = (data.datadir_to_write()?, data.chain.chain.as_deref());
     let spec = datadir.read_chain(chain)?;
-    let file = File::open(&args.file).map_err(NodeError::file("read", &args.file))?;
-    let name = args.file.display().to_string();
+    let file = File::open(path).map_err(NodeError::file("read", path))?;
+    let name = path.display().to_string();
     let reader = SnapshotReader::open(BufReader::with_capacity(BUFFER_BYTES, file), &name, &spec.genesis_hash())?;
 
     let shutdown = Shutdown::default();
@@ -104,7 +77,7 @@ fn import(args: &SnapshotArgs) -> Result<(), NodeError> {
     let _guard = signals.enter();
     shutdown.on_signals(crate::exit::force_exit)?;
 
-    let destination = Destination { datadir: &datadir, chain, options: &args.data.storage_options()? };
+    let destination = Destination { datadir: &datadir, chain, options: &data.storage_options()? };
     match snapshot::import(&spec, destination, reader, &shutdown)? {
         Some(summary) => println!("imported {summary}"),
         None => println!("interrupted: run the same import again to resume"),

@@ -1,6 +1,6 @@
 //! `pervade status`: shows the status of a running node, its validators, the members and the open proposals.
 use super::governance;
-use crate::remote::Remote;
+use crate::remote::{Remote, RemoteArgs};
 use alloy_primitives::U256;
 use clap::Args;
 use pervade_chainspec::NodeId;
@@ -20,15 +20,9 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// Arguments of `pervade status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
-    /// JSON-RPC URL of the node. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
     /// Print the status as JSON
     #[arg(long)]
     pub json: bool,
@@ -49,7 +43,7 @@ struct OpenProposal {
 /// # Errors
 /// Returns an error if the node does not respond or is not ready in time.
 pub fn run(args: &StatusArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.rpc);
+    let node = Remote::new(&args.remote.rpc);
     let (mut response, proposals, members) = super::block_on(async {
         if let Some(time) = args.wait {
             wait(&node, time.0).await?;

@@ -7,7 +7,7 @@
 //!
 //! The blocks between two validator set changes are not needed. A node can withhold new blocks, but it cannot forge any
 //! unless more than a third of a current or former validator set is malicious.
-use crate::remote::Remote;
+use crate::remote::{Remote, RemoteArgs};
 use alloy_consensus::Header;
 use alloy_primitives::{B256, U64, keccak256};
 use clap::Args;
@@ -32,15 +32,9 @@ pub struct VerifyArgs {
     /// Print each reading of the bundle
     #[arg(long, requires = "bundle")]
     pub list: bool,
-    /// JSON-RPC URL of the node. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
     /// Genesis file of the chain, used as the root of trust. A bundle that ends before --checkpoint does not need it
     #[arg(long, value_name = "FILE", required_unless_present_all = ["bundle", "checkpoint"])]
     pub from_genesis: Option<PathBuf>,
@@ -70,7 +64,7 @@ pub fn run(args: &VerifyArgs) -> Result<(), NodeError> {
         return super::verify_bundle::run(file, spec.as_ref(), args.checkpoint, args.list);
     }
     let spec = spec.ok_or(NodeError::Setting { setting: "from-genesis", reason: "is required".into() })?;
-    let head = super::block_on(verify(&Remote::new(&args.rpc), &spec, args.checkpoint))??;
+    let head = super::block_on(verify(&Remote::new(&args.remote.rpc), &spec, args.checkpoint))??;
     println!("verified   block {} ({})", head.header.number, head.hash);
     println!("state root {}", head.header.state_root);
     println!("time       {} (Unix seconds)", head.header.timestamp);

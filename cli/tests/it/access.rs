@@ -181,7 +181,7 @@ impl Consortium {
     }
 
     fn admit_follower(&self) {
-        self.as_founder(&format!("member admit acme 0x{} --node {}", "ac".repeat(20), self.follower));
+        self.as_founder(&format!("governance propose member acme 0x{} --node {}", "ac".repeat(20), self.follower));
     }
 }
 
@@ -228,7 +228,7 @@ fn closed_network_follows_admission_and_expulsion_across_a_full_stop() {
     follower.wait_for_block(validator.height().unwrap() + 2);
     assert!(follower.log().contains("downloading the headers that lead to the checkpoint"));
 
-    network.as_founder("member expel acme");
+    network.as_founder("governance propose member --expel acme");
     let expelled_by = validator.height().unwrap();
     follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
     validator.wait_for_block(expelled_by + 20);
@@ -267,7 +267,7 @@ fn idle_chain_lists_a_member_as_soon_as_the_vote_has_passed() {
     let (dir, [port]) = (tempfile::tempdir().unwrap(), free_ports());
     let node = RunningNode::start(dir.path(), port, "--dev");
     node.wait_for_block(0);
-    let ask = |command: &str| succeed(dir.path(), &format!("member {command} --rpc http://127.0.0.1:{port}"));
-    ask(&format!("admit acme 0x{}", "ac".repeat(20)));
-    assert!(ask("list").contains("acme, may send"));
+    let ask = |command: &str| succeed(dir.path(), &format!("{command} --rpc http://127.0.0.1:{port}"));
+    ask(&format!("governance propose member acme 0x{}", "ac".repeat(20)));
+    assert!(ask("member list").contains("acme, may send"));
 }

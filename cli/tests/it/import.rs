@@ -56,7 +56,7 @@ fn exports_from_open_directory_without_overwriting() {
     let file = dir.path().join("chain.rlp");
     let mut data = DataDirArgs::default();
     data.chain.datadir = Some(dir.path().to_owned());
-    let args = ExportArgs { data, file: file.clone(), first: None, last: None };
+    let args = ExportArgs { data, file: file.clone(), first: None, last: None, snapshot: false };
     export::run(&args).unwrap();
     assert_eq!(std::fs::read(&file).unwrap(), expected);
     assert!(!dir.path().join("chain.rlp.part").exists());

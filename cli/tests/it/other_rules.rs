@@ -64,8 +64,8 @@ fn assert_every_command_refuses(dir: &Path) {
         "node",
         "import blocks.rlp",
         "export blocks.rlp",
-        "snapshot import snapshot",
-        "snapshot export snapshot",
+        "import --snapshot snapshot",
+        "export --snapshot snapshot",
         "datadir stats",
         "datadir check",
         "datadir prune --keep 1",
@@ -130,6 +130,6 @@ fn snapshot_with_other_rules_creates_no_directory() {
     let old = [&b"PVSNAPSH"[..], &1_u32.to_be_bytes(), &[0; 40]].concat();
     for snapshot in [other, old] {
         fs::write(dir.path().join("snapshot"), snapshot).unwrap();
-        assert_refused(dir.path(), "snapshot import snapshot --chain new.json --datadir new");
+        assert_refused(dir.path(), "import --snapshot snapshot --chain new.json --datadir new");
     }
 }

@@ -88,7 +88,7 @@ impl StatusBoard {
     pub(crate) fn add_waiting(&self, thing: B256, mut device: WaitingDevice) {
         let waiting = &mut self.0.lock().waiting;
         if waiting.is_empty() {
-            tracing::warn!(id = device.id, "device is not enrolled; run `pervade fleet show` to list waiting devices");
+            tracing::warn!(id = device.id, "device is not enrolled; run `pervade thing show` to list waiting devices");
         }
         device.messages = device.messages.saturating_add(waiting.remove(&thing).map_or(0, |known| known.messages));
         if waiting.len() >= WAITING_SHOWN_MAX {

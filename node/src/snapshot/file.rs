@@ -157,7 +157,7 @@ impl<R: Read> SnapshotReader<R> {
         let (version, rest) = rest.split_at(4);
         let (genesis, number) = rest.split_at(B256::len_bytes());
         if magic != MAGIC {
-            return Err(reader.malformed("not a snapshot file: specify a file written by `pervade snapshot export`"));
+            return Err(reader.malformed("not a snapshot file: specify a file written by `pervade export --snapshot`"));
         }
         if version < VERSION.to_be_bytes().as_slice() {
             return Err(reader.refused(RulesMismatch::OldRelease));

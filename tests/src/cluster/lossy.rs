@@ -62,7 +62,7 @@ pub async fn lossy(dir: &Path, devices: usize) -> eyre::Result<LossyReport> {
     let device = device.to_string_lossy();
     let row = [database, B256::ZERO, B256::ZERO].map(|word| word.to_string());
     let arguments =
-        [&["device", "verify", "row", "--rpc", node.rpc.url(), &device], &row.each_ref().map(String::as_str)[..]];
+        [&["device", "verify", "--rpc", node.rpc.url(), &device, "--row"], &row.each_ref().map(String::as_str)[..]];
     let arguments = arguments.concat();
     let verify_all = || verify_all(&namespaces.name(DEVICES), &arguments, &value, devices);
 

@@ -123,16 +123,16 @@ async fn snapshot_import_survives_repeated_kills() {
 
     let (file, datadir) = (directory.path().join("chain.snapshot"), directory.path().join("follower"));
     let file = file.to_str().unwrap();
-    run_on(&cluster.datadir(0), genesis, &["snapshot", "export"], &["--history.blocks", "2", file]);
+    run_on(&cluster.datadir(0), genesis, &["export", "--snapshot"], &["--history.blocks", "2", file]);
     for milliseconds in [5, 20, 40, 80] {
         let mut import = Command::new(pervade_binary().unwrap());
-        import.args(["snapshot", "import", file, "--datadir"]).arg(&datadir).arg("--chain").arg(genesis);
+        import.args(["import", "--snapshot", file, "--datadir"]).arg(&datadir).arg("--chain").arg(genesis);
         let mut import = import.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         tokio::time::sleep(Duration::from_millis(milliseconds)).await;
         import.kill().unwrap();
         import.wait().unwrap();
     }
-    println!("{}", run_on(&datadir, genesis, &["snapshot", "import"], &[file]));
+    println!("{}", run_on(&datadir, genesis, &["import", "--snapshot"], &[file]));
 
     // The node follows the chain, forwards transactions, and serves a head that verifies against the genesis file.
     let follower = cluster.follower("follower").await.unwrap();

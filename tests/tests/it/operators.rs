@@ -105,7 +105,7 @@ async fn governance_commands_cast_and_explain_votes() {
 
     // Three validators remove the fourth.
     let gone = accounts[3].to_string();
-    govern(&cluster, 0, &["remove-validator", &gone]).await;
+    govern(&cluster, 0, &["propose", "validator", "--remove", &gone]).await;
     govern(&cluster, 1, &["vote", "2"]).await;
     govern(&cluster, 2, &["vote", "2"]).await;
     let enacted = until(cluster.node(0), "three validators", |status| status["validators"] == 3).await;
@@ -135,7 +135,7 @@ async fn rotates_validator_key_as_documented() {
     let (own, account) = (cluster.node_dir(0), cluster.signer(0).unwrap().address());
     let (next, old) = (own.join("next"), own.join("old"));
 
-    let proposed = govern(&cluster, 0, &["rotate-validator", "--dir", &next.display().to_string()]).await;
+    let proposed = govern(&cluster, 0, &["propose", "key-rotation", "--dir", &next.display().to_string()]).await;
     assert!(proposed.contains("funded") && proposed.contains(&format!("set validator {account}")), "{proposed}");
     let approved = govern(&cluster, 1, &["vote", "1"]).await;
     assert!(approved.contains("vote 1 --key next/validator.json --password next/password.txt"), "{approved}");

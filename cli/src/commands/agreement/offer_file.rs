@@ -20,7 +20,7 @@ use std::{
 /// Arguments of `pervade agreement new`.
 #[derive(Debug, Args)]
 pub struct NewArgs {
-    /// Template. For other terms, run `pervade new-contract --template terms`
+    /// Template. For other terms, run `pervade contract new --template terms`
     #[arg(value_parser = ["cold-chain", "metered", "availability", "index-insurance"])]
     pub template: String,
 }
@@ -31,7 +31,9 @@ pub struct TryArgs {
     /// Offer file (JSON)
     #[arg(value_name = "OFFER")]
     pub offer: PathBuf,
-    /// Readings, with a column for the time and one for each source [default: the devices' history on the node]
+    /// Readings. The first column is the time, in RFC 3339 or Unix seconds, and each further column is one source, in
+    /// the order of the offer file. An empty cell is no reading, and a position looks like `52.52 13.405`. Without a
+    /// start, the first period starts at the first row [default: the devices' history on the node]
     #[arg(value_name = "CSV")]
     pub csv: Option<PathBuf>,
     /// Start of the first period, such as 2026-10-01 or -24h [default: that of the offer file]

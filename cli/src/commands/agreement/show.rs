@@ -120,7 +120,7 @@ pub(super) async fn print_next_step(node: &Remote, agreement: u64) {
 }
 
 pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.account.rpc);
+    let node = Remote::new(&args.account.remote.rpc);
     let mut filter = AgreementFilter { waiting: args.waiting, ..Default::default() };
     if args.mine || args.waiting {
         filter.account = Some(Account::open(&args.account).await?.address());

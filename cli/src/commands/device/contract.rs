@@ -83,7 +83,7 @@ pub(super) fn transact(
     call.gas_limit = chain.estimate(payer.address(), &call).map_err(with_revert_reason)?;
     let (hash, started) = (chain.send(payer, &call, 0)?.hash, Instant::now());
     let unknown =
-        |cause: String| format!("{cause}; check with `pervade device verify receipt` before sending it again");
+        |cause: String| format!("{cause}; check with `pervade device verify --receipt` before sending it again");
     let reason = loop {
         match chain.receipt(hash) {
             Ok(Some(receipt)) if receipt.succeeded => return Ok((hash, receipt)),

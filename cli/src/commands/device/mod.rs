@@ -6,10 +6,11 @@ mod file;
 mod publish;
 mod readings;
 mod register;
-mod show;
 mod simulate;
+mod verify;
 mod watch;
 
+use crate::remote::RemoteArgs;
 use alloy_primitives::B256;
 use clap::{Args, Subcommand};
 use file::DeviceFile;
@@ -34,9 +35,8 @@ pub enum DeviceCommand {
     Watch(watch::WatchArgs),
     /// Simulate trucks that publish their position and cargo climate to an MQTT broker over unreliable links
     Simulate(Box<simulate::SimulateArgs>),
-    /// Query an untrusted node and verify its response with proofs
-    #[command(subcommand)]
-    Verify(show::VerifyCommand),
+    /// Verify the latest block of an untrusted node, or an account, a row or a receipt, with proofs
+    Verify(verify::VerifyArgs),
 }
 
 /// The device file and the node to connect to.
@@ -45,15 +45,9 @@ pub struct DeviceArgs {
     /// Device file, created by `pervade device new`
     #[arg(value_name = "DEVICE")]
     pub device: PathBuf,
-    /// JSON-RPC URL of any node of the chain. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 /// The account that pays for transactions.
@@ -71,7 +65,7 @@ impl DeviceArgs {
     /// Reads the device file, and verifies the chain from the trusted block to the node's head.
     fn open(&self) -> Result<(DeviceFile, ChainClient), NodeError> {
         let device = DeviceFile::read(&self.device)?;
-        let mut chain = ChainClient::connect(HttpRpcClient::new(&self.rpc)?, device.chain(), device.trusted)?;
+        let mut chain = ChainClient::connect(HttpRpcClient::new(&self.remote.rpc)?, device.chain(), device.trusted)?;
         chain.follow()?;
         Ok((device, chain))
     }
@@ -98,6 +92,6 @@ pub fn run(command: DeviceCommand) -> Result<(), NodeError> {
         DeviceCommand::Call(args) => contract::call(&args),
         DeviceCommand::Watch(args) => watch::run(&args),
         DeviceCommand::Simulate(args) => super::block_on(simulate::run(&args))?,
-        DeviceCommand::Verify(command) => show::run(&command),
+        DeviceCommand::Verify(args) => verify::run(&args),
     }
 }

@@ -180,7 +180,7 @@ async fn forward(path: &Path, broker: Option<&Broker>) -> Result<(), NodeError> 
 fn deliver(args: &PublishArgs, file: &DeviceFile, path: &Path, payer: &PayerArgs) -> Result<(), NodeError> {
     let payer = payer.open(file.chain().chain_id)?;
     let (_, mut chain) = args.device.open()?;
-    let failed = |reason: String| Err(NodeError::Remote { url: args.device.rpc.clone(), reason });
+    let failed = |reason: String| Err(NodeError::Remote { url: args.device.remote.rpc.clone(), reason });
     let (mut started, mut lost) = (Instant::now(), 0_usize);
     loop {
         // Open the outbox for one step at a time, so that other processes can queue messages.

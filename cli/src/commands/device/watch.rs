@@ -45,7 +45,7 @@ pub(super) fn run(args: &WatchArgs) -> Result<(), NodeError> {
     loop {
         let logs = match chain.logs(&mut watch) {
             Err(error @ ClientError::Transport { .. }) => {
-                eprintln!("{}: {error}; retrying", args.device.rpc);
+                eprintln!("{}: {error}; retrying", args.device.remote.rpc);
                 sleep(RETRY);
                 continue;
             }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  each host: member init ──► NAME.member.json ──► anyone: genesis new ──► genesis.json ──► each host: member join
-//!                                    └── later ──► validators: member admit, member trust, propose-validator
+//!                                    └── later ──► validators: propose member, member trust, propose validator
 //! ```
 mod keys;
 mod member_file;

@@ -1,13 +1,17 @@
 //! Arguments of `pervade governance`.
 use super::{
     change::GovernanceChange,
-    now_s,
+    node_id, now_s,
     units::{PARAMETERS, Unit},
 };
-use crate::{account::AccountArgs, commands::genesis::validator};
-use alloy_primitives::{Address, U256, utils::parse_ether};
+use crate::{
+    account::AccountArgs,
+    commands::{founding::MemberFile, genesis::validator},
+    remote::RemoteArgs,
+};
+use alloy_primitives::{Address, Bytes, U256, utils::parse_ether};
 use clap::{Args, Subcommand, ValueEnum};
-use pervade_chainspec::ValidatorConfig;
+use pervade_chainspec::{NodeId, ValidatorConfig};
 use pervade_contracts::{IGovernance::Readiness, Rules};
 use pervade_node::NodeError;
 use std::path::PathBuf;
@@ -19,13 +23,7 @@ const CLOCK_MARGIN_S: u64 = 60;
 /// The subcommands of `pervade governance`.
 #[derive(Debug, Subcommand)]
 pub enum GovernanceCommand {
-    /// Propose a new validator, or a new voting power or key for an existing one
-    ProposeValidator(ProposeValidatorArgs),
-    /// Propose removing a validator
-    RemoveValidator(RemoveValidatorArgs),
-    /// Generate a new consensus key for this validator and propose it
-    RotateValidator(RotateArgs),
-    /// Propose a change to a parameter, gateway or permission, a protocol upgrade, or the activation of a precompile
+    /// Propose a change, which counts as your vote for it
     #[command(subcommand)]
     Propose(ProposeCommand),
     /// Vote for or against a proposal
@@ -39,6 +37,21 @@ pub enum GovernanceCommand {
 /// The subcommands of `pervade governance propose`.
 #[derive(Debug, Subcommand)]
 pub enum ProposeCommand {
+    /// A change that the arguments describe completely.
+    #[command(flatten)]
+    Change(ChangeCommand),
+    /// Generate a new consensus key for your validator, and propose it
+    KeyRotation(RotateArgs),
+}
+
+/// The proposals that need no new key.
+#[derive(Debug, Subcommand)]
+pub enum ChangeCommand {
+    /// Admit or expel a member. Admitting an existing name replaces the admin and permissions, adds to the nodes, and
+    /// reinstates an expelled member
+    Member(MemberArgs),
+    /// Add or remove a validator, or change its voting power or key
+    Validator(ValidatorArgs),
     /// Change a parameter, such as gasLimit 60M, emptyBlockPeriodMs 5s or fetchFee 0.01ether
     Parameter(ParameterArgs),
     /// Add or remove a chain gateway, which serves all things that have no gateways of their own
@@ -47,10 +60,8 @@ pub enum ProposeCommand {
     Permission(PermissionArgs),
     /// Schedule the activation of a precompile that the genesis does not enable
     Fork(ForkArgs),
-    /// Schedule the next protocol version, including the Ethereum fork that comes with it
+    /// Schedule the next protocol version with the Ethereum fork that comes with it, or cancel that
     Upgrade(UpgradeArgs),
-    /// Cancel the scheduled protocol upgrade
-    CancelUpgrade(ProposalArgs),
 }
 
 /// The arguments shared by all proposals.
@@ -67,12 +78,38 @@ pub struct ProposalArgs {
     pub account: AccountArgs,
 }
 
-/// Arguments of `pervade governance propose-validator`.
+/// Arguments of `pervade governance propose member`.
 #[derive(Debug, Args)]
-pub struct ProposeValidatorArgs {
+pub struct MemberArgs {
+    /// The member's file from `pervade member init`, or its name: up to 31 lowercase letters, digits, hyphens and dots
+    #[arg(value_name = "FILE|NAME")]
+    pub name: String,
+    /// With a name: the account that manages the member's accounts and nodes
+    #[arg(value_name = "ADMIN")]
+    pub admin: Option<Address>,
+    /// Peer ID or address of one of the member's nodes, as printed by `pervade keys node`; repeat for each node
+    #[arg(long = "node", value_name = "PEER", value_parser = node_id)]
+    pub nodes: Vec<NodeId>,
+    /// Comma-separated permissions of the member's accounts on a permissioned chain
+    #[arg(long, value_name = "PERMISSIONS", value_delimiter = ',', default_value = "send,create,register,run")]
+    pub permissions: Vec<Permission>,
+    /// Expel the member with this name instead, which stops its accounts, nodes, triggers and callbacks
+    #[arg(long, conflicts_with_all = ["admin", "nodes", "permissions"])]
+    pub expel: bool,
+    /// The shared proposal arguments.
+    #[command(flatten)]
+    pub proposal: ProposalArgs,
+}
+
+/// Arguments of `pervade governance propose validator`.
+#[derive(Debug, Args)]
+pub struct ValidatorArgs {
     /// Member file, or the account and public key that `pervade keys new` prints and a voting power (default 1)
-    #[arg(value_name = "FILE|ACCOUNT:PUBKEY[:POWER]", value_parser = validator)]
-    pub validator: ValidatorConfig,
+    #[arg(value_name = "FILE|ACCOUNT:PUBKEY[:POWER]", value_parser = validator, required_unless_present = "remove")]
+    pub validator: Option<ValidatorConfig>,
+    /// Remove the validator with this account instead
+    #[arg(long, value_name = "ACCOUNT", conflicts_with_all = ["validator", "fund"])]
+    pub remove: Option<Address>,
     /// Ether to send to the new key's account if it cannot pay for its own vote; 0 sends none
     #[arg(long, value_name = "ETHER", default_value = "1", value_parser = ether)]
     pub fund: U256,
@@ -81,18 +118,7 @@ pub struct ProposeValidatorArgs {
     pub proposal: ProposalArgs,
 }
 
-/// Arguments of `pervade governance remove-validator`.
-#[derive(Debug, Args)]
-pub struct RemoveValidatorArgs {
-    /// Account of the validator
-    #[arg(value_name = "ACCOUNT")]
-    pub account: Address,
-    /// The shared proposal arguments.
-    #[command(flatten)]
-    pub proposal: ProposalArgs,
-}
-
-/// Arguments of `pervade governance rotate-validator`.
+/// Arguments of `pervade governance propose key-rotation`.
 #[derive(Debug, Args)]
 pub struct RotateArgs {
     /// Directory for the new keystore (validator.json) and its password (password.txt). Existing files are reused
@@ -181,15 +207,18 @@ pub struct ForkArgs {
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
     /// Number of the protocol version that follows the active one; see the release notes
-    #[arg(id = "protocol-version", value_name = "VERSION")]
-    pub version: u16,
+    #[arg(id = "protocol-version", value_name = "VERSION", required_unless_present = "cancel", requires = "in_s")]
+    pub version: Option<u16>,
     /// Time from now until the earliest activation. The vote must pass at least one hour before then
     #[arg(long = "in", value_name = "TIME", value_parser = time_s)]
-    pub in_s: u64,
+    pub in_s: Option<u64>,
     /// Activate once more than two thirds of the voting power is ready, instead of waiting for all validators. The
     /// others stop until they are upgraded
     #[arg(long)]
     pub two_thirds: bool,
+    /// Cancel the scheduled upgrade instead
+    #[arg(long, conflicts_with_all = ["protocol-version", "in_s", "two_thirds"])]
+    pub cancel: bool,
     /// The shared proposal arguments.
     #[command(flatten)]
     pub proposal: ProposalArgs,
@@ -218,15 +247,9 @@ pub struct ListArgs {
     /// List all closed proposals, not only the most recent ones
     #[arg(long)]
     pub all: bool,
-    /// JSON-RPC URL of the node. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 /// Arguments of `pervade governance show`.
@@ -235,20 +258,14 @@ pub struct ShowArgs {
     /// Number of the proposal
     #[arg(value_name = "NUMBER")]
     pub proposal: Option<U256>,
-    /// JSON-RPC URL of the node. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 impl Permission {
     /// Returns the on-chain mask of these permissions.
-    pub(super) fn mask(permissions: &[Self]) -> u8 {
+    fn mask(permissions: &[Self]) -> u8 {
         permissions.iter().fold(0, |bits, permission| bits | permission.bit())
     }
 
@@ -264,10 +281,43 @@ impl Permission {
     }
 }
 
-impl ProposeCommand {
+impl ChangeCommand {
+    /// Returns the amount for the account of a proposed key.
+    pub(super) fn fund(&self) -> U256 {
+        match self {
+            Self::Validator(args) if args.remove.is_none() => args.fund,
+            _ => U256::ZERO,
+        }
+    }
+
     /// Converts the arguments into the proposed change.
     pub(super) fn into_change(self) -> Result<(GovernanceChange, ProposalArgs), NodeError> {
         Ok(match self {
+            Self::Member(MemberArgs { name, expel: true, proposal, .. }) => {
+                (GovernanceChange::Expulsion { name }, proposal)
+            }
+            Self::Member(MemberArgs { name, admin, nodes, permissions, proposal, .. }) => {
+                let (name, admin, nodes) = match admin {
+                    Some(admin) => (name, admin, nodes),
+                    None => {
+                        let MemberFile { member, .. } = MemberFile::read(&name).map_err(|reason| {
+                            let reason = format!("{name}: {reason}; pass a member file, or a name and an admin");
+                            NodeError::Argument { name: "FILE", reason }
+                        })?;
+                        (member.name, member.admin, [member.nodes, nodes].concat())
+                    }
+                };
+                let permissions = Permission::mask(&permissions);
+                (GovernanceChange::Admission { name, admin, permissions, nodes }, proposal)
+            }
+            Self::Validator(args) => {
+                // A validator without a key and without power is removed.
+                let removal =
+                    args.remove.map(|account| ValidatorConfig { account, public_key: Bytes::new(), power: 0 });
+                let missing = || NodeError::Setting { setting: "remove", reason: "or a validator is required".into() };
+                let ValidatorConfig { account, public_key, power } = args.validator.or(removal).ok_or_else(missing)?;
+                (GovernanceChange::Validator { account, public_key, power }, args.proposal)
+            }
             Self::Parameter(args) => {
                 let names = PARAMETERS.map(|(name, _)| name).join(", ");
                 let unknown = || format!("unknown parameter `{}`; expected one of {names}", args.name);
@@ -285,12 +335,12 @@ impl ProposeCommand {
             Self::Fork(args) => {
                 (GovernanceChange::Fork { name: args.name, time_s: now_s().saturating_add(args.in_s) }, args.proposal)
             }
-            Self::Upgrade(args) => {
-                let readiness = if args.two_thirds { Readiness::TwoThirds } else { Readiness::AllValidators };
-                let time_s = now_s().saturating_add(args.in_s);
-                (GovernanceChange::Upgrade { version: args.version, time_s, readiness }, args.proposal)
+            Self::Upgrade(UpgradeArgs { version: Some(version), in_s: Some(in_s), two_thirds, proposal, .. }) => {
+                let readiness = if two_thirds { Readiness::TwoThirds } else { Readiness::AllValidators };
+                (GovernanceChange::Upgrade { version, time_s: now_s().saturating_add(in_s), readiness }, proposal)
             }
-            Self::CancelUpgrade(proposal) => (GovernanceChange::UpgradeCancellation, proposal),
+            // Only --cancel comes without a version and a time.
+            Self::Upgrade(args) => (GovernanceChange::UpgradeCancellation, args.proposal),
         })
     }
 }

@@ -1,12 +1,8 @@
-//! `pervade member`: lists, admits and expels members, and manages a member's accounts and nodes.
-use super::{
-    args::{Permission, ProposalArgs},
-    change::{GovernanceChange, describe_permissions},
-    print_field, propose, voter,
-};
+//! `pervade member`: founds, joins and lists members, and manages a member's accounts and nodes.
+use super::{change::describe_permissions, print_field};
 use crate::{
     account::{Account, AccountArgs},
-    commands::founding::{self, InitArgs, JoinArgs, KeyDirs, MemberFile, SecondNodeArgs, TrustArgs},
+    commands::founding::{self, InitArgs, JoinArgs, KeyDirs, SecondNodeArgs, TrustArgs},
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, Bytes, U64, U256};
@@ -39,11 +35,6 @@ pub enum MemberCommand {
     SecondNode(SecondNodeArgs),
     /// List the members with their accounts and nodes
     List(RemoteArgs),
-    /// Propose admitting a member. For an existing name, it replaces the admin and permissions, adds to the nodes, and
-    /// reinstates an expelled member
-    Admit(AdmitArgs),
-    /// Propose expelling a member, which stops its accounts, nodes, triggers and callbacks
-    Expel(ExpelArgs),
     /// As a member's admin, let one of its nodes connect to the closed network
     AddNode(NodeArgs),
     /// As a member's admin, disconnect one of its nodes
@@ -69,37 +60,6 @@ pub struct ActivateArgs {
     pub remote: RemoteArgs,
 }
 
-/// Arguments of `pervade member admit`.
-#[derive(Debug, Args)]
-pub struct AdmitArgs {
-    /// The member's file from `pervade member init`, or its name: up to 31 lowercase letters, digits, hyphens and dots
-    #[arg(value_name = "FILE|NAME")]
-    pub name: String,
-    /// With a name: the account that manages the member's accounts and nodes
-    #[arg(value_name = "ADMIN")]
-    pub admin: Option<Address>,
-    /// Peer ID or address of one of the member's nodes, as printed by `pervade keys node`; repeat for each node
-    #[arg(long = "node", value_name = "PEER", value_parser = node_id)]
-    pub nodes: Vec<NodeId>,
-    /// Comma-separated permissions of the member's accounts on a permissioned chain
-    #[arg(long, value_name = "PERMISSIONS", value_delimiter = ',', default_value = "send,create,register,run")]
-    pub permissions: Vec<Permission>,
-    /// The shared proposal arguments.
-    #[command(flatten)]
-    pub proposal: ProposalArgs,
-}
-
-/// Arguments of `pervade member expel`.
-#[derive(Debug, Args)]
-pub struct ExpelArgs {
-    /// Name of the member
-    #[arg(value_name = "NAME")]
-    pub name: String,
-    /// The shared proposal arguments.
-    #[command(flatten)]
-    pub proposal: ProposalArgs,
-}
-
 /// Arguments of `pervade member add-node` and `pervade member remove-node`.
 #[derive(Debug, Args)]
 pub struct NodeArgs {
@@ -120,7 +80,7 @@ pub struct ConsentArgs {
     /// Keystore (version 3) of the account that joins
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
-    /// File whose first line is the keystore password. Without it, the password is prompted for
+    /// File whose first line is the keystore password. If unset, prompt for it
     #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
     pub password: Option<PathBuf>,
     /// A node of the network.
@@ -171,25 +131,6 @@ pub fn run(command: MemberCommand) -> Result<(), NodeError> {
             MemberCommand::Trust(args) => founding::trust(&args),
             MemberCommand::SecondNode(args) => Box::pin(founding::second_node(args)).await,
             MemberCommand::List(args) => list(&Remote::new(&args.rpc)).await,
-            MemberCommand::Admit(AdmitArgs { name, admin, nodes, permissions, proposal }) => {
-                let (name, admin, nodes) = match admin {
-                    Some(admin) => (name, admin, nodes),
-                    None => {
-                        let MemberFile { member, .. } = MemberFile::read(&name).map_err(|reason| {
-                            let reason = format!("{name}: {reason}; pass a member file, or a name and an admin");
-                            NodeError::Argument { name: "FILE", reason }
-                        })?;
-                        (member.name, member.admin, [member.nodes, nodes].concat())
-                    }
-                };
-                let change =
-                    GovernanceChange::Admission { name, admin, permissions: Permission::mask(&permissions), nodes };
-                propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
-            }
-            MemberCommand::Expel(ExpelArgs { name, proposal }) => {
-                let change = GovernanceChange::Expulsion { name };
-                propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
-            }
             MemberCommand::AddNode(args) => manage(&args.admin, &IGovernance::addNodeCall { node: args.node.0 }).await,
             MemberCommand::RemoveNode(args) => {
                 manage(&args.admin, &IGovernance::removeNodeCall { node: args.node.0 }).await
@@ -232,7 +173,7 @@ async fn view_in<C: SolCall>(node: &Remote, number: U64, call: &C) -> Result<C::
 async fn list(node: &Remote) -> Result<(), NodeError> {
     let members = all(node).await?;
     if members.is_empty() {
-        println!("No members yet. See `pervade member admit --help`.");
+        println!("No members yet. See `pervade governance propose member --help`.");
     }
     for (index, member) in members.iter().enumerate() {
         if index > 0 {

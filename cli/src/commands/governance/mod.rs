@@ -27,7 +27,7 @@ use alloy_sol_types::SolCall;
 use args::{ListArgs, ProposalArgs, ShowArgs, VoteArgs};
 use ballot::Ballot;
 use change::GovernanceChange;
-use pervade_chainspec::{ValidatorConfig, params::GOVERNANCE_ADDRESS};
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance::{self, ProposalStatus};
 use pervade_node::{NodeError, dev};
 use serde_json::{Value, json};
@@ -47,19 +47,11 @@ const HEAD_POLL_PERIOD: Duration = Duration::from_millis(200);
 pub fn run(command: GovernanceCommand) -> Result<(), NodeError> {
     super::block_on(async {
         match command {
-            GovernanceCommand::ProposeValidator(args) => {
-                let ValidatorConfig { account, public_key, power } = args.validator;
-                let change = GovernanceChange::Validator { account, public_key, power };
-                propose(&voter(&args.proposal.account).await?, &change, args.fund, &args.proposal).await
-            }
-            GovernanceCommand::RemoveValidator(args) => {
-                let change = GovernanceChange::Validator { account: args.account, public_key: Bytes::new(), power: 0 };
-                propose(&voter(&args.proposal.account).await?, &change, U256::ZERO, &args.proposal).await
-            }
-            GovernanceCommand::RotateValidator(args) => rotate::run(&args).await,
-            GovernanceCommand::Propose(command) => {
+            GovernanceCommand::Propose(ProposeCommand::KeyRotation(args)) => rotate::run(&args).await,
+            GovernanceCommand::Propose(ProposeCommand::Change(command)) => {
+                let fund = command.fund();
                 let (change, proposal) = command.into_change()?;
-                propose(&voter(&proposal.account).await?, &change, U256::ZERO, &proposal).await
+                propose(&voter(&proposal.account).await?, &change, fund, &proposal).await
             }
             GovernanceCommand::Vote(args) => vote(&args).await,
             GovernanceCommand::List(args) => list(&args).await,
@@ -72,7 +64,7 @@ pub fn run(command: GovernanceCommand) -> Result<(), NodeError> {
 /// development key.
 async fn voter(args: &AccountArgs) -> Result<Account, NodeError> {
     if args.key.is_none() {
-        let (node, public) = (Remote::new(&args.rpc), dev::validator()?);
+        let (node, public) = (Remote::new(&args.remote.rpc), dev::validator()?);
         if matches!(ballot::current_validators(&node).await?.as_slice(), [only] if only.account == public.address()) {
             return Account::with_key(node, public).await;
         }
@@ -140,7 +132,7 @@ async fn wait_for_block_after(node: &Remote, receipt: &Value) -> Result<(), Node
 }
 
 async fn list(args: &ListArgs) -> Result<(), NodeError> {
-    let (node, now_s) = (Remote::new(&args.rpc), now_s());
+    let (node, now_s) = (Remote::new(&args.remote.rpc), now_s());
     let seats = ballot::current_validators(&node).await?;
     let mut closed = 0;
     let mut shown = Vec::new();
@@ -161,7 +153,7 @@ async fn list(args: &ListArgs) -> Result<(), NodeError> {
 }
 
 async fn show(args: &ShowArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.rpc);
+    let node = Remote::new(&args.remote.rpc);
     match args.proposal {
         Some(id) => print_ballot(&ballot::load_details(&node, id, now_s()).await?),
         None => rules::show(&node).await?,

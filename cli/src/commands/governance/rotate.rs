@@ -1,4 +1,4 @@
-//! `pervade governance rotate-validator`: replaces a validator's consensus key with a single proposal.
+//! `pervade governance propose key-rotation`: replaces a validator's consensus key with a single proposal.
 use super::{args::RotateArgs, change::GovernanceChange, print_field, propose, voter};
 use crate::testnet::{KEYSTORE_FILE, PASSWORD_FILE, write_new};
 use alloy_primitives::hex;

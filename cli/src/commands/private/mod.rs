@@ -22,15 +22,13 @@ use std::{
 /// The subcommands of `pervade private`. `pervade thing add --private` and `pervade fleet add --private` create streams.
 #[derive(Debug, Subcommand)]
 pub enum PrivateCommand {
-    /// Show the streams that the node's member owns or reads, and whether the node has all of their batches
-    Status(RemoteArgs),
+    /// Show the streams that the node's member owns or reads, with their readers, triggers and missing batches
+    Status(status::StatusArgs),
     /// Print the tag by which contracts and the chain know a device
     Tag(TagArgs),
-    /// Add, remove and list the members that may read a stream
+    /// Add and remove the members that may read a stream
     #[command(subcommand)]
     Reader(readers::ReaderCommand),
-    /// List the triggers that are open, with their conditions and reporters
-    Triggers(triggers::TriggersArgs),
     /// As a stream's owner, erase the readings of a device or of the whole stream from the nodes of all readers
     Erase(erasure::EraseArgs),
     /// As a stream's owner, have readings erased automatically after a number of days
@@ -57,10 +55,9 @@ pub struct TagArgs {
 /// Returns an error if the node does not grant the role `private`, or if the chain rejects a transaction.
 pub fn run(command: &PrivateCommand) -> Result<(), NodeError> {
     match command {
-        PrivateCommand::Status(args) => super::block_on(status::run(&Remote::new(&args.rpc)))?,
+        PrivateCommand::Status(args) => super::block_on(status::run(args))?,
         PrivateCommand::Tag(args) => super::block_on(tag(args))?,
         PrivateCommand::Reader(command) => super::block_on(readers::run(command))?,
-        PrivateCommand::Triggers(args) => super::block_on(triggers::list(args))?,
         PrivateCommand::Erase(args) => super::block_on(erasure::erase(args))?,
         PrivateCommand::Retention(args) => super::block_on(erasure::set_retention(args))?,
     }

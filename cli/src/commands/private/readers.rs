@@ -6,7 +6,7 @@ use super::{
 use crate::{
     account::{Account, AccountArgs},
     commands::time::{parse_expiry, parse_time},
-    remote::{Remote, RemoteArgs},
+    remote::Remote,
 };
 use alloy_primitives::B256;
 use clap::{Args, Subcommand};
@@ -23,8 +23,6 @@ pub enum ReaderCommand {
     Add(AddReaderArgs),
     /// End a member's access. Its nodes keep the readings that they already have
     Remove(RemoveReaderArgs),
-    /// List the readers of a stream
-    List(ListReadersArgs),
 }
 
 /// A member's access to a stream or device.
@@ -72,17 +70,6 @@ pub struct RemoveReaderArgs {
     pub after: Option<u64>,
 }
 
-/// Arguments of `pervade private reader list`.
-#[derive(Debug, Args)]
-pub struct ListReadersArgs {
-    /// ID of the private thing or fleet, or its 0x-prefixed on-chain identifier
-    #[arg(value_name = "STREAM")]
-    pub stream: String,
-    /// A node of the owner or of a reader.
-    #[command(flatten)]
-    pub remote: RemoteArgs,
-}
-
 fn parse_start(text: &str) -> Result<u64, String> {
     if text == "start" { Ok(0) } else { parse_time(text).map(|time_ms| time_ms / 1_000) }
 }
@@ -91,12 +78,6 @@ pub(super) async fn run(command: &ReaderCommand) -> Result<(), NodeError> {
     match command {
         ReaderCommand::Add(args) => change(&args.reader, |span| widened(span, args.from, args.until, now())).await,
         ReaderCommand::Remove(args) => change(&args.reader, |span| shortened(span, args.after)).await,
-        ReaderCommand::List(args) => {
-            let node = Remote::new(&args.remote.rpc);
-            let (stream, members) = (StreamAccess::find(&node, &args.stream).await?, Members::read(&node).await?);
-            print_field("owner", &format!("{} may read everything", members.name(stream.on_chain.member)));
-            print_readers(&node, &stream.status, &members).await
-        }
     }
 }
 
@@ -111,7 +92,7 @@ fn widened(span: Range<u64>, from: Option<u64>, until: Option<u64>, now: u64) ->
 /// Returns the span that `reader remove` leaves of the current one.
 fn shortened(span: Range<u64>, after: Option<u64>) -> Result<Range<u64>, NodeError> {
     if span.is_empty() {
-        let reason = "has no such access; `pervade private reader list` shows whether it needs --device".into();
+        let reason = "has no such access; `pervade private status` shows whether it needs --device".into();
         return Err(NodeError::Argument { name: "MEMBER", reason });
     }
     Ok(Some(span.start..span.end.min(after.unwrap_or(0))).filter(|rest| !rest.is_empty()).unwrap_or(0..0))

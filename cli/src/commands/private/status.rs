@@ -1,14 +1,28 @@
 //! `pervade private status`.
 use super::{
-    access::{Members, describe_device, node_status, stream_on_chain},
+    access::{Members, StreamAccess, describe_device, node_status, stream_on_chain},
     erasure::describe_days,
-    format_time, print_field, readers,
+    format_time, print_field, readers, triggers,
 };
-use crate::remote::Remote;
+use crate::remote::{Remote, RemoteArgs};
+use clap::Args;
 use pervade_node::NodeError;
 use pervade_rpc_types::PrivateStreamStatus;
 
-pub(super) async fn run(node: &Remote) -> Result<(), NodeError> {
+/// Arguments of `pervade private status`.
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    /// ID or 0x-prefixed on-chain identifier of one stream, to show with the conditions and reporters of its triggers
+    /// [default: all that the node has]
+    #[arg(value_name = "STREAM")]
+    pub stream: Option<String>,
+    /// A node of the owner or of a reader.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+pub(super) async fn run(args: &StatusArgs) -> Result<(), NodeError> {
+    let node = &Remote::new(&args.remote.rpc);
     let (status, members) = (node_status(node).await?, Members::read(node).await?);
     match status.member {
         Some(member) => print_field("member", &members.name(member)),
@@ -26,6 +40,16 @@ pub(super) async fn run(node: &Remote) -> Result<(), NodeError> {
     }
     if !status.is_synced {
         // An old block says nothing about what the store lacks.
+        return Ok(());
+    }
+    if let Some(name) = &args.stream {
+        let stream = StreamAccess::find(node, name).await?.status;
+        println!();
+        print_stream(node, &stream, &members).await?;
+        for id in stream.open_triggers {
+            println!();
+            triggers::print(node, &members, id).await?;
+        }
         return Ok(());
     }
     if status.streams.is_empty() {
@@ -57,7 +81,7 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     readers::print_readers(node, status, members).await?;
     if !status.open_triggers.is_empty() {
         let ids: Vec<_> = status.open_triggers.iter().map(ToString::to_string).collect();
-        print_field("triggers", &format!("{} open; see `pervade private triggers`", ids.join(", ")));
+        print_field("triggers", &format!("{} open; `pervade private status STREAM` describes them", ids.join(", ")));
     }
     if stream.retentionDays != 0 {
         print_field("retention", &format!("{} days", stream.retentionDays));

@@ -1,49 +1,16 @@
-//! `pervade private triggers`.
+//! Describes the open triggers of a stream, for `pervade private status`.
 use super::{
-    access::{Members, StreamAccess, describe_device, node_status},
+    access::{Members, describe_device},
     print_field,
     terms::{self, Quantity},
 };
-use crate::remote::{Remote, RemoteArgs};
+use crate::remote::Remote;
 use alloy_primitives::U256;
-use clap::Args;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IPrivateStreams, ISemantics, IThings};
 use pervade_node::NodeError;
 
-/// Arguments of `pervade private triggers`.
-#[derive(Debug, Args)]
-pub struct TriggersArgs {
-    /// ID of the private thing or fleet, or its 0x-prefixed on-chain identifier [default: all that the node has]
-    #[arg(value_name = "STREAM")]
-    pub stream: Option<String>,
-    /// A node of the owner or of a reader.
-    #[command(flatten)]
-    pub remote: RemoteArgs,
-}
-
-pub(super) async fn list(args: &TriggersArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.remote.rpc);
-    let streams = match &args.stream {
-        Some(name) => vec![StreamAccess::find(&node, name).await?.status],
-        None => node_status(&node).await?.streams,
-    };
-    let mut ids: Vec<_> = streams.into_iter().flat_map(|stream| stream.open_triggers).collect();
-    ids.sort_unstable();
-    if ids.is_empty() {
-        println!("No triggers are open.");
-    }
-    let members = Members::read(&node).await?;
-    for (index, id) in ids.into_iter().enumerate() {
-        if index > 0 {
-            println!();
-        }
-        print(&node, &members, id).await?;
-    }
-    Ok(())
-}
-
-async fn print(node: &Remote, members: &Members, id: U256) -> Result<(), NodeError> {
+pub(super) async fn print(node: &Remote, members: &Members, id: U256) -> Result<(), NodeError> {
     let public = node.view_unless_reverted(THINGS_ADDRESS, &IThings::triggerOfCall { triggerId: id }).await?;
     let private = IPrivateStreams::privateTriggerOfCall { triggerId: id };
     let Some((public, private)) = public.zip(node.view_unless_reverted(THINGS_ADDRESS, &private).await?) else {

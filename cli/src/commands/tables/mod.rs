@@ -1,18 +1,11 @@
-//! `pervade tables`: generates Solidity code for Contract Database tables.
+//! `pervade contract table`: generates Solidity code for Contract Database tables.
 mod generate;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use pervade_contracts::Column;
 use pervade_node::NodeError;
 
-/// The subcommands of `pervade tables`.
-#[derive(Debug, Subcommand)]
-pub enum TablesCommand {
-    /// Print a Solidity library for a table with the given columns
-    Generate(GenerateArgs),
-}
-
-/// Arguments of `pervade tables generate`.
+/// Arguments of `pervade contract table`.
 #[derive(Debug, Args)]
 pub struct GenerateArgs {
     /// Name of the table and of its Solidity row struct
@@ -30,12 +23,11 @@ pub struct GenerateArgs {
     pub interface: String,
 }
 
-/// Runs `pervade tables`.
+/// Runs `pervade contract table`.
 ///
 /// # Errors
 /// Returns an error if the columns are invalid, or if a column name is reserved by Solidity or the library.
-pub fn run(command: &TablesCommand) -> Result<(), NodeError> {
-    let TablesCommand::Generate(args) = command;
+pub fn run(args: &GenerateArgs) -> Result<(), NodeError> {
     print!("{}", library(args)?);
     Ok(())
 }

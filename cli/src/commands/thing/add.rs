@@ -32,20 +32,23 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("decoded").args(["mapping", "modbus", "opcua"]).multiple(true))]
 pub struct AddArgs {
-    /// ID of the thing, as a URI such as urn:example:cellar
+    /// URI, such as urn:example:cellar. For `fleet add`, it has placeholders such as {{NAME}}
     #[arg(value_name = "ID")]
     pub id: String,
-    /// MQTT topic that the device publishes to, such as mqtt://broker/plant/cellar. It may have wildcards. The other
-    /// schemes are mqtts, and mqtt+ws and mqtt+wss for WebSocket
+    /// MQTT topic of the device, such as mqtt://broker/plant/cellar
+    ///
+    /// The topic may have wildcards. The other schemes are mqtts, and mqtt+ws and mqtt+wss for WebSocket.
     #[arg(long, value_name = "URL", conflicts_with_all = ["amqp", "description"])]
     pub mqtt: Option<String>,
-    /// AMQP queue that the device publishes to, such as amqp://broker/vhost/queue
+    /// AMQP queue of the device, such as amqp://broker/vhost/queue
     #[arg(long, value_name = "URL", conflicts_with = "description")]
     pub amqp: Option<String>,
-    /// URL at which the device serves its state, such as http://10.0.0.7/status. It is polled at --interval
+    /// URL to poll at --interval, such as http://10.0.0.7/status
     #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description"])]
     pub http: Option<String>,
-    /// Resource that the gateway observes, or polls at --interval, such as coap://10.0.0.7/climate. Use coaps for DTLS
+    /// CoAP resource, such as coap://10.0.0.7/climate
+    ///
+    /// The gateway observes the resource, or polls it at --interval. Use coaps for DTLS.
     #[arg(long, value_name = "URL", conflicts_with_all = ["mqtt", "amqp", "webhook", "description", "login"])]
     pub coap: Option<String>,
     /// The webhook that receives the messages.
@@ -54,18 +57,18 @@ pub struct AddArgs {
     /// The Modbus or OPC UA server that has the values.
     #[command(flatten)]
     pub plant: PlantArgs,
-    /// For a fleet: the member of the JSON payload that identifies the device, such as $.device.imei [default: the
+    /// Member of the JSON payload that identifies the device, such as $.device.imei [default: the
     /// topic or path identifies it]
     #[arg(long, value_name = "PATH", conflicts_with = "description")]
     pub device_field: Option<String>,
-    /// Thing Description (JSON) of the thing, or the Thing Model of a fleet
+    /// Thing Description (JSON), or the Thing Model of a fleet
     #[arg(long, value_name = "FILE", required_unless_present_any = ["mqtt", "amqp", "http", "coap", "webhook", "modbus", "opcua"])]
     pub description: Option<PathBuf>,
     /// Mapping (JSON) that decodes the messages. Without one, payloads stay raw bytes
     #[arg(long, value_name = "FILE")]
     pub mapping: Option<PathBuf>,
-    /// Model (JSON) of the mapping [default: model.json next to the mapping, or the bundled model that it names]. With --modbus or --opcua and no
-    /// mapping, the model to generate mappings for [default: a bundled one]
+    /// Model (JSON) of the mapping. With --modbus or --opcua and no mapping, the model to generate mappings for
+    /// [default: model.json next to the mapping, or else a bundled model]
     #[arg(long, value_name = "FILE", requires = "decoded")]
     pub model: Option<PathBuf>,
     /// Public key of a meter that signs its own records, as with OCMF: DER or a point, in hexadecimal, base64 or PEM. For a
@@ -85,7 +88,7 @@ pub struct AddArgs {
     /// Format of encrypted telegrams, which gateways decrypt with the keys in their configuration
     #[arg(long, value_name = "CIPHER", value_parser = ["wmbus", "dlms"], conflicts_with = "description")]
     pub cipher: Option<String>,
-    /// For a fleet: the number of topic levels that a device's name may span, as in zigbee2mqtt/floor1/office
+    /// Number of topic levels that a device's name may span, as in zigbee2mqtt/floor1/office
     /// [default: 1]
     #[arg(long, value_name = "COUNT", requires = "mqtt", value_parser = clap::value_parser!(u8).range(1..=NAME_LEVELS_MAX as i64))]
     pub name_levels: Option<u8>,

@@ -1,12 +1,12 @@
 //! `pervade fleet`: manages groups of similar devices that are registered once and share one subscription.
 use super::{
-    NameArgs,
     add::{self, AddArgs},
     enrollment::{self, PrivateFleet},
-    names, print_field, show,
+    names, print_field,
 };
 use crate::{
     account::{Account, AccountArgs},
+    commands::private::node_status,
     remote::Remote,
 };
 use alloy_primitives::B256;
@@ -19,18 +19,13 @@ use pervade_rpc_types::{GatewayStatus, RegisteredThing};
 use serde_json::json;
 use std::{collections::BTreeMap, path::PathBuf};
 
-/// The subcommands of `pervade fleet`. `pervade thing watch`, `grant` and `remove` also accept fleets.
+/// The subcommands of `pervade fleet`. `pervade thing show`, `watch`, `grant` and `remove` also accept fleets.
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
-    /// Register a fleet, or update it by repeating all flags. The ID and the topic contain placeholders:
-    /// 'urn:example:{{EUI}}' --mqtt 'mqtt://broker/up/{{EUI}}'
+    /// Register a fleet, or update it by repeating all flags. The ID and the topic contain placeholders
     Add(Box<FleetArgs>),
-    /// Set the enrollment quota: the number of new devices that gateways may enroll on their first message
-    Admit(AdmitArgs),
-    /// Enroll devices in a fleet, or update their placeholder values
+    /// Enroll devices or update their placeholder values, or set how many devices gateways may enroll
     Enroll(EnrollArgs),
-    /// Show a fleet, its devices, and the devices that are waiting to be enrolled
-    Show(NameArgs),
 }
 
 /// Arguments of `pervade fleet add`.
@@ -52,23 +47,6 @@ pub struct FleetArgs {
     pub no_latest: bool,
 }
 
-/// Arguments of `pervade fleet admit`.
-#[derive(Debug, Args)]
-pub struct AdmitArgs {
-    /// URI of the fleet, or its 0x-prefixed on-chain ID
-    #[arg(value_name = "FLEET")]
-    pub fleet: String,
-    /// Number of new devices to allow. With 0, all of them wait for `pervade fleet enroll`
-    #[arg(value_name = "COUNT")]
-    pub count: u32,
-    /// Only enroll devices whose IDs start with this prefix
-    #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
-    pub prefix: String,
-    /// The fleet's owner.
-    #[command(flatten)]
-    pub account: AccountArgs,
-}
-
 /// Arguments of `pervade fleet enroll`.
 #[derive(Debug, Args)]
 pub struct EnrollArgs {
@@ -76,9 +54,9 @@ pub struct EnrollArgs {
     #[arg(value_name = "FLEET")]
     pub fleet: String,
     /// Placeholder values of each device, as NAME=VALUE,NAME=VALUE, or just the value if the fleet has one placeholder
-    #[arg(value_name = "DEVICE", required_unless_present_any = ["waiting", "csv"])]
+    #[arg(value_name = "DEVICE", required_unless_present_any = ["waiting", "csv", "admit"])]
     pub devices: Vec<String>,
-    /// Enroll all waiting devices that the node's gateway has seen, as listed by `pervade fleet show`
+    /// Enroll all waiting devices that the node's gateway has seen, as listed by `pervade thing show`
     #[arg(long)]
     pub waiting: bool,
     /// CSV file with a column for each placeholder, and the column `key` for devices that sign. Bad rows are reported
@@ -88,6 +66,12 @@ pub struct EnrollArgs {
     /// Read the keys as with `--meter-key`, for meters whose own signed records this mapping decodes
     #[arg(long, value_name = "FILE", requires = "csv")]
     pub meter_mapping: Option<PathBuf>,
+    /// Instead, set the number of new devices that gateways may enroll on their first message. With 0, all of them wait
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["devices", "waiting", "csv", "meter_mapping"])]
+    pub admit: Option<u32>,
+    /// Let gateways enroll only devices whose IDs start with this prefix
+    #[arg(long, value_name = "PREFIX", requires = "admit", conflicts_with_all = ["devices", "waiting", "csv"])]
+    pub admit_prefix: Option<String>,
     /// The fleet's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -106,25 +90,7 @@ pub fn run(command: FleetCommand) -> Result<(), NodeError> {
                 args.thing.options.no_latest = args.no_latest;
                 add(&args).await
             }
-            FleetCommand::Admit(args) => {
-                let account = Account::open(&args.account).await?;
-                let known = find(&account, &args.fleet).await?;
-                if known.private {
-                    let mut fleet = PrivateFleet::load(&account.node, known.thing).await?;
-                    check_prefix(&fleet.definition.id, &args.prefix)?;
-                    let rule = enrollment::admitting(fleet.rule.take(), &fleet.status, args.count, args.prefix);
-                    fleet.set_rule(&account, rule).await?;
-                    fleet.show();
-                    return Ok(());
-                }
-                check_prefix(&known.id, &args.prefix)?;
-                let call =
-                    IThings::setEnrollmentQuotaCall { fleet: known.thing, quota: args.count, prefix: args.prefix };
-                account.send(THINGS_ADDRESS, &call).await?;
-                show_quota(&account.node, known.thing).await
-            }
             FleetCommand::Enroll(args) => enroll(&args).await,
-            FleetCommand::Show(args) => show(&args).await,
         }
     })?
 }
@@ -144,7 +110,7 @@ async fn add(args: &FleetArgs) -> Result<(), NodeError> {
     if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() && args.thing.device_field.is_none() {
         print_field("names", "one topic level each; to receive names with slashes, add --name-levels");
     }
-    println!("\nList its devices: pervade fleet show '{}'", args.thing.id);
+    println!("\nList its devices: pervade thing show '{}'", args.thing.id);
     Ok(())
 }
 
@@ -164,7 +130,7 @@ fn check_prefix(id: &str, prefix: &str) -> Result<(), NodeError> {
         return Ok(());
     }
     Err(NodeError::Setting {
-        setting: "prefix",
+        setting: "admit-prefix",
         reason: format!("must be the start of a full ID, such as {}{prefix}", stem(id)),
     })
 }
@@ -190,9 +156,27 @@ fn check_placeholders(args: &AddArgs) -> Result<(), NodeError> {
     }
 }
 
+/// Sets the number of new devices that gateways may enroll.
+async fn admit(account: &Account, known: &RegisteredThing, quota: u32, prefix: String) -> Result<(), NodeError> {
+    if known.private {
+        let mut fleet = PrivateFleet::load(&account.node, known.thing).await?;
+        check_prefix(&fleet.definition.id, &prefix)?;
+        let rule = enrollment::admitting(fleet.rule.take(), &fleet.status, quota, prefix);
+        fleet.set_rule(account, rule).await?;
+        fleet.show();
+        return Ok(());
+    }
+    check_prefix(&known.id, &prefix)?;
+    account.send(THINGS_ADDRESS, &IThings::setEnrollmentQuotaCall { fleet: known.thing, quota, prefix }).await?;
+    show_quota(&account.node, known.thing).await
+}
+
 async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let mut known = find(&account, &args.fleet).await?;
+    if let Some(quota) = args.admit {
+        return admit(&account, &known, quota, args.admit_prefix.clone().unwrap_or_default()).await;
+    }
     let name = known.thing;
     let private = if known.private { Some(PrivateFleet::load(&account.node, name).await?) } else { None };
     if let Some(fleet) = &private {
@@ -216,7 +200,7 @@ async fn enroll(args: &EnrollArgs) -> Result<(), NodeError> {
         checked.push((id, device.into_values().collect::<Vec<_>>()));
     }
     if let Some(mut fleet) = private {
-        let reason = "accepts all devices; set a quota with `pervade fleet admit` first".into();
+        let reason = "accepts all devices; set a quota with --admit first".into();
         let mut rule = fleet.rule.take().ok_or(NodeError::Argument { name: "FLEET", reason })?;
         let waiting = fleet.status.waiting.iter().filter(|_| args.waiting).cloned();
         let ids: Vec<_> = checked.into_iter().map(|(id, _)| id).chain(waiting).collect();
@@ -248,23 +232,26 @@ fn parse(device: &str, variables: &[&str]) -> BTreeMap<String, String> {
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-async fn show(args: &NameArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.rpc);
-    let name = show::show(args).await?;
-    if names::get(&node, name).await?.is_some_and(|fleet| fleet.private) {
-        for device in names::private_devices(&node, name).await? {
+/// Prints the quota of a fleet, its devices, and the devices that are waiting to be enrolled.
+pub(super) async fn show_devices(node: &Remote, fleet: &RegisteredThing) -> Result<(), NodeError> {
+    let name = fleet.thing;
+    if fleet.private {
+        // The request fails for a client that may not read the fleet, which gets only the public facts.
+        let streams = node_status(node).await.unwrap_or_default().streams;
+        let Some(status) = streams.iter().find(|status| status.stream == name) else { return Ok(()) };
+        for device in names::private_devices(node, name).await? {
             print_field("device", &format!("{}  {}", device.thing, device.id));
         }
-        if node.is_confidential() && enrollment::status(&node, name).await?.has_definition {
-            PrivateFleet::load(&node, name).await?.show();
+        if node.is_confidential() && status.has_definition {
+            PrivateFleet::load(node, name).await?.show();
         }
         return Ok(());
     }
-    show_quota(&node, name).await?;
-    for device in names::registered(&node).await?.iter().filter(|thing| thing.fleet == Some(name)) {
+    show_quota(node, name).await?;
+    for device in names::registered(node).await?.iter().filter(|thing| thing.fleet == Some(name)) {
         print_field("device", &format!("{}  {}", device.thing, device.id));
     }
-    for device in waiting(&node, name).await? {
+    for device in waiting(node, name).await? {
         let values: Vec<_> = device.values.iter().map(|(name, value)| format!("{name}={value}")).collect();
         print_field(
             "waiting",

@@ -115,7 +115,7 @@ async fn device(node: &Remote, name: &NameArgs) -> Result<B256, NodeError> {
 pub(super) async fn credential(args: &CredentialArgs) -> Result<(), NodeError> {
     let (node, mut scopes) = (node(&args.name), Vec::new());
     for thing in [&args.name.thing].into_iter().chain(&args.more) {
-        let name = NameArgs { thing: thing.clone(), owner: args.name.owner, rpc: args.name.rpc.clone() };
+        let name = NameArgs { thing: thing.clone(), owner: args.name.owner, remote: args.name.remote.clone() };
         scopes.push(format!("device:{}", device(&node, &name).await?));
     }
     let (from, until) = (args.from.unwrap_or_default() / 1_000, args.until.map(|ms| ms / 1_000));

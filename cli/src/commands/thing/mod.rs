@@ -32,7 +32,7 @@ pub use show::ListArgs;
 use super::{mapping::definitions, names, print_field, time::parse_expiry};
 use crate::{
     account::{Account, AccountArgs},
-    remote::Remote,
+    remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::Address;
 use clap::{Args, Subcommand, ValueEnum};
@@ -43,11 +43,11 @@ use pervade_node::NodeError;
 /// The subcommands of `pervade thing`.
 #[derive(Debug, Subcommand)]
 pub enum ThingCommand {
-    /// Register or update a thing, including its description, mapping, gateways and grants, and check its connection
+    /// Register or update a thing, and check its connection
     Add(Box<AddArgs>),
-    /// List the registered things
+    /// List the registered things and fleets
     List(ListArgs),
-    /// Show a thing with its gateways, grants and minimum trust level
+    /// Show a thing or fleet with its gateways, grants and problems, and a fleet's enrolled and waiting devices
     Show(NameArgs),
     /// Stream the observations of a thing or fleet, and the reasons for rejected messages
     Watch(NameArgs),
@@ -59,7 +59,7 @@ pub enum ThingCommand {
     Consumption(meters::ConsumptionArgs),
     /// Print a line for the node's --rpc.keys file, with a new key that can read only these devices
     Credential(meters::CredentialArgs),
-    /// Publish the messages that gateways have kept because they could not be decoded, after you have fixed the mapping
+    /// Publish the messages that could not be decoded, after you have fixed the mapping
     Replay(replay::ReplayArgs),
     /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
     Alarm(alarm::AlarmArgs),
@@ -88,15 +88,9 @@ pub struct NameArgs {
     /// Owner of the thing, which is needed if several accounts use the URI
     #[arg(long, value_name = "ADDRESS")]
     pub owner: Option<Address>,
-    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 /// Arguments of `pervade thing grant`.
@@ -177,7 +171,7 @@ pub fn run(command: ThingCommand) -> Result<(), NodeError> {
         match command {
             ThingCommand::Add(args) => add::run(&args).await,
             ThingCommand::List(args) => show::list(&args).await,
-            ThingCommand::Show(args) => show::show(&args).await.map(drop),
+            ThingCommand::Show(args) => show::show(&args).await,
             ThingCommand::Watch(args) => watch::run(&args).await,
             ThingCommand::Replay(args) => Box::pin(replay::run(&args)).await,
             ThingCommand::Latest(args) => history::latest(&args).await,
@@ -249,5 +243,5 @@ async fn grant(
 
 /// Returns a client for the node in `args`.
 fn node(args: &NameArgs) -> Remote {
-    Remote::new(&args.rpc)
+    Remote::new(&args.remote.rpc)
 }

@@ -30,8 +30,9 @@ pub(super) const GENERATED_MODEL: &str = "urn:pervade:controller";
 /// The arguments that make a thing or fleet private.
 #[derive(Debug, Args)]
 pub struct PrivateArgs {
-    /// Keep the ID, the description and all messages off chain, on the nodes of your member and of the readers. The
-    /// mapping and its model stay public. Needs an API key with the role `private`
+    /// Keep the ID, the description and all messages off chain, on the nodes of your member and of the readers
+    ///
+    /// The mapping and its model stay public. This needs an API key with the role `private`.
     #[arg(long)]
     pub private: bool,
     /// Member that may read the private stream from now on; can be repeated. See also `pervade private reader`
@@ -302,7 +303,10 @@ async fn check_definitions(
     match (known.is_some_and(Known::is_outdated), args.private.redefine) {
         // Without the definition, the node cannot count the devices that the quota has admitted.
         (true, true) if args.private.quota.is_some() => {
-            return Err(invalid("admit", "cannot be used with --redefine; run `pervade fleet admit` afterward"));
+            return Err(invalid(
+                "admit",
+                "cannot be used with --redefine; run `pervade fleet enroll --admit` afterward",
+            ));
         }
         (true, true) => {
             print_field(

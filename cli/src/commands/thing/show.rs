@@ -1,6 +1,9 @@
 //! `pervade thing list` and `pervade thing show`.
-use super::{NameArgs, Operation, names, node, options, print_field, watch};
-use crate::{commands::private::node_status, remote::Remote};
+use super::{NameArgs, Operation, fleet, names, node, options, print_field, watch};
+use crate::{
+    commands::private::node_status,
+    remote::{Remote, RemoteArgs},
+};
 use alloy_primitives::{Address, B256, U64};
 use clap::Args;
 use pervade_gateway::Thing as Description;
@@ -17,19 +20,13 @@ pub struct ListArgs {
     /// Only list the things of this owner
     #[arg(long, value_name = "ADDRESS")]
     pub owner: Option<Address>,
-    /// JSON-RPC URL of the node. It must serve the eth and pervade namespaces. Append /KEY to pass an API key
-    #[arg(
-        long,
-        env = "PERVADE_RPC",
-        hide_env_values = true,
-        value_name = "URL",
-        default_value = "http://127.0.0.1:8545"
-    )]
-    pub rpc: String,
+    /// The node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
-    let node = Remote::new(&args.rpc);
+    let node = Remote::new(&args.remote.rpc);
     let is_selected = |owner| args.owner.is_none_or(|selected| owner == selected);
     for thing in names::registered(&node).await?.iter().filter(|thing| is_selected(thing.owner)) {
         println!("{}  {}  {}", thing.thing, thing.owner, thing.id);
@@ -45,7 +42,7 @@ pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
     Ok(())
 }
 
-pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
+pub(super) async fn show(args: &NameArgs) -> Result<(), NodeError> {
     let node = node(args);
     let name = names::find(&node, &args.thing, args.owner).await?;
     let Some(thing) = names::get(&node, name).await? else {
@@ -104,7 +101,10 @@ pub(super) async fn show(args: &NameArgs) -> Result<B256, NodeError> {
     for StageProblem { reason, fix } in of_triggers.filter_map(|stage| stage.problem) {
         print_field("problem", &format!("{reason}; {fix}").replace(char::is_control, " "));
     }
-    Ok(name)
+    if names::has_devices(&thing) {
+        fleet::show_devices(&node, &thing).await?;
+    }
+    Ok(())
 }
 
 /// Describes the thing's recent observations whose time was replaced, if there are any and the node has an index.

@@ -14,8 +14,9 @@ use std::path::Path;
 /// The arguments that describe a webhook.
 #[derive(Debug, Args)]
 pub struct WebhookArgs {
-    /// Receive the messages by HTTP POST at the gateway, optionally in the format of a LoRaWAN network server. Prints
-    /// the URL and the secret
+    /// Receive the messages by HTTP POST, and print the URL and the secret
+    ///
+    /// SENDER selects the format of a LoRaWAN network server.
     #[arg(
         long,
         value_name = "SENDER",

@@ -60,7 +60,7 @@ export function AccountView({ address }: { address: Hex }) {
                 items={[
                   ["Address", <span class="code">{address}</span>],
                   ["Member", member && `${member.name}${isActive ? "" : ", but revoked or expelled"}`],
-                  ["ABI", bytes > 0 && !precompile && (contract ? <>registered by <Account address={contract.registrant} /></> : <>not registered. Its creator can run <code>pervade register-abi</code>.</>)],
+                  ["ABI", bytes > 0 && !precompile && (contract ? <>registered by <Account address={contract.registrant} /></> : <>not registered. Its creator can run <code>pervade contract register-abi</code>.</>)],
                   ["Balance", ether(balance, 18)],
                   ["Callback funds", free + reserved > 0n && `${ether(free)} available, ${ether(reserved)} reserved by open requests`],
                   [bytes > 0 ? "Contracts created" : "Transactions sent", count(nonce)],

@@ -131,7 +131,7 @@ function Members() {
     <Panel title="Members">
       <QueryView query={query}>
         {(found) =>
-          found.length === 0 ? <Empty>No members yet. Validators admit them with <code>pervade member admit</code>.</Empty> : (
+          found.length === 0 ? <Empty>No members yet. Validators admit them with <code>pervade governance propose member</code>.</Empty> : (
             <ul class="rows">
               {found.map(({ id, name, admin, permissions, expelled, accounts, nodes }) => (
                 <li key={id}>

@@ -78,7 +78,7 @@ async fn zigbee_devices_wait_for_enrollment_and_are_rejected_after_removal() -> 
     let message = |degrees: f64| json!({ "linkquality": 120, "temperature": degrees, "voltage": 3025 }).to_string();
     wait_until("a device that awaits enrollment", async || {
         testbed.publish(topic, message(4.0)).await?;
-        Ok(testbed.run(&format!("fleet show {id}"))?.contains("waiting    NAME=Cold room"))
+        Ok(testbed.run(&format!("thing show {id}"))?.contains("waiting    NAME=Cold room"))
     })
     .await?;
     let thing = printed_id(&testbed.run(&format!("fleet enroll {id} --waiting"))?, "thing")?;

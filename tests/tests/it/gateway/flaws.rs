@@ -34,7 +34,7 @@ async fn readable_values_count_and_each_rejection_names_its_cause_topic_and_devi
         let is_explained = |line: &str| line.contains(cause) && line.ends_with(&origin);
         wait_until(cause, async || Ok(testbed.run(&format!("thing show {id}"))?.lines().any(is_explained))).await?;
     }
-    let shown = testbed.run("fleet show urn:example:{{NAME}}")?;
+    let shown = testbed.run("thing show urn:example:{{NAME}}")?;
     assert!(shown.contains("must not contain") && shown.contains("; topic home/{x}"), "{shown}");
     assert!(!shown.contains("attic%2Fset"), "{shown}");
     assert!(!testbed.run("thing show urn:example:attic%2Fwest")?.contains("gzip"));

@@ -221,7 +221,7 @@ async fn device_beyond_the_quota_waits_for_its_enrollment_on_both_paths() -> eyr
         testbed.run(&format!("fleet add {fleet} --mqtt BROKER/{path}/{{{{N}}}} --mapping {mapping} {flags}"))?;
         for (device, label) in [("first", "\ndevice "), ("a", "\nwaiting ")] {
             testbed.publish(&format!("{path}/{device}"), r#"{"temperature":1}"#).await?;
-            wait_until(label, async || Ok(testbed.run(&format!("fleet show {fleet}"))?.contains(label))).await?;
+            wait_until(label, async || Ok(testbed.run(&format!("thing show {fleet}"))?.contains(label))).await?;
         }
         assert!(export(&testbed, path, "--from 1h")?.0.is_empty());
         testbed.run(&format!("fleet enroll {fleet} --waiting"))?;

@@ -173,7 +173,7 @@ async fn add_blocks(haystack: &mut Haystack, member: &Member) -> eyre::Result<()
 /// Checks a snapshot from a reader's node, which has private data to leak.
 pub async fn snapshot(scene: &Scene) -> eyre::Result<()> {
     let retailer = &scene.retailer;
-    retailer.read(&format!("snapshot export --datadir node{}/data state.snapshot", retailer.index)).await?;
+    retailer.read(&format!("export --snapshot --datadir node{}/data state.snapshot", retailer.index)).await?;
     let snapshot = files(&[&scene.root.join("state.snapshot")])?;
     snapshot.has_all(&scene.public_source.address_markers())?;
     snapshot.has_none(&all_secrets(scene))

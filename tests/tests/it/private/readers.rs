@@ -35,8 +35,8 @@ pub async fn commands(scene: &Scene) -> eyre::Result<()> {
         (format!("readings export - --thing {id}"), first),
         (format!("thing show {id}"), id),
         ("thing list".to_owned(), id),
-        (format!("fleet show {stream}"), id),
-        (format!("private reader list {stream}"), &"retailer may read the whole stream".to_owned()),
+        (format!("thing show {stream}"), id),
+        (format!("private status {stream}"), &"retailer may read the whole stream".to_owned()),
     ] {
         let output = retailer.read(&line).await?;
         ensure!(output.contains(text), "pervade {line} does not show {text}: {output}");

@@ -45,6 +45,7 @@ fn trigger(scene: &Scene, kind: TriggerKind, property: Option<&str>) -> Trigger 
 /// Has the retailer's contract create a trigger that the retailer reports, and checks how the owner sees it.
 async fn open(scene: &Scene, device: &Device, trigger: Trigger, words: &str) -> eyre::Result<U256> {
     let (owner, retailer) = (&scene.north, &scene.retailer);
+    let status = format!("private status {}", trigger.thing);
     let grant = IThings::grantCall { thing: trigger.thing, consumer: scene.watcher, operations: 8, expiry: u64::MAX };
     owner.send(THINGS_ADDRESS, &grant, U256::ZERO).await?;
     let block = parse_quantity(&owner.rpc.call("eth_blockNumber", json!([])).await?)?;
@@ -57,9 +58,7 @@ async fn open(scene: &Scene, device: &Device, trigger: Trigger, words: &str) -> 
     let mut logs = receipt["logs"].as_array().into_iter().flatten();
     let created = logs.find(|log| log["topics"][0] == json!(IThings::TriggerCreated::SIGNATURE_HASH));
     let id = parse_quantity(&created.wrap_err("no trigger")?["topics"][1])?;
-    owner
-        .wait_for_output("private triggers", |text| text.contains(&format!(" {id}  open")) && text.contains(words))
-        .await?;
+    owner.wait_for_output(&status, |text| text.contains(&format!(" {id}  open")) && text.contains(words)).await?;
     Ok(id)
 }
 

@@ -193,8 +193,8 @@ async fn check_new_nodes(cluster: &LocalCluster, dir: &Path, last_old: u64) -> e
     ensure!(snap.stop().await?.success());
     let path = |name| dir.join(name).display().to_string();
     let (file, genesis) = (path("new.snapshot"), path("genesis.json"));
-    pervade(&["snapshot", "export", "--datadir", &path("snap"), "--history.blocks", "2", &file])?;
-    pervade(&["snapshot", "import", "--datadir", &path("imported"), "--chain", &genesis, &file])?;
+    pervade(&["export", "--snapshot", "--datadir", &path("snap"), "--history.blocks", "2", &file])?;
+    pervade(&["import", "--snapshot", "--datadir", &path("imported"), "--chain", &genesis, &file])?;
     let refused =
         RunningNode::start(&as_old(&options("imported", "full"))).await.err().wrap_err("the old build started")?;
     ensure!(refused.to_string().contains("upgrade required"), "{refused}");

@@ -30,10 +30,10 @@ const MAPPING_BYTES: usize = MAPPING_TERM.len() + r#","":"0x""#.len() + 64;
     .conflicts_with_all(["mqtt", "amqp", "http", "webhook", "description", "cipher", "device_field"]))]
 #[command(group = clap::ArgGroup::new("polled").args(["modbus", "opcua", "http", "coap"]))]
 pub struct PlantArgs {
-    /// Modbus device to poll, as HOST[:PORT][/UNIT]. The port defaults to 502 and the unit to 1
+    /// Modbus device to poll, as HOST[:PORT][/UNIT]
     ///
-    /// For RTU over TCP, write modbus+rtu+tcp://HOST:PORT/UNIT. For a serial line in the gateway's configuration, write
-    /// modbus+rtu://LINE/UNIT.
+    /// The port defaults to 502 and the unit to 1. For RTU over TCP, write modbus+rtu+tcp://HOST:PORT/UNIT. For a serial
+    /// line in the gateway's configuration, write modbus+rtu://LINE/UNIT.
     #[arg(long, value_name = "ADDRESS", requires = "registers", conflicts_with_all = ["login", "properties"])]
     pub modbus: Option<String>,
     /// Value of the Modbus device, such as temperature=input:0,int16,scale=0.1,unit=Cel; can be repeated
@@ -57,7 +57,9 @@ pub struct PlantArgs {
     /// Number of adjacent Modbus registers to read in one request [default: as many as the device accepts]
     #[arg(long, value_name = "COUNT", requires = "modbus")]
     pub max_registers: Option<u64>,
-    /// OPC UA server to browse and subscribe to, such as opc.tcp://plc.example:4840. --property selects variables
+    /// OPC UA server, such as opc.tcp://plc.example:4840
+    ///
+    /// The command browses the server, and the gateway subscribes to its variables. --property selects some of them.
     #[arg(long, value_name = "URL")]
     pub opcua: Option<String>,
     /// Object at which to start browsing, such as 'nsu=urn:plant;s=Oven' [default: the Objects folder]
