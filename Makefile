@@ -282,8 +282,8 @@ tidy:
 audit: ## Check the licenses, sources and advisories of dependencies
 	scripts/audit.sh
 
-reference: deps ## Regenerate openrpc.json, and the tables in the reference and the specification
-	REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test guards --test server --test bindings reference::
+reference: deps ## Regenerate openrpc.json, cli.md, settings.md, and the tables in the reference and the specification
+	REWRITE=1 $(TEST_CARGO) test $(TEST_FLAGS) --test guards --test server --test bindings --test it reference::
 
 # Each step reads what the previous one wrote.
 record-rules: deps ## Record the replay chains, mapping digests, constants and fingerprint after a deliberate change of the rules
@@ -301,7 +301,7 @@ contracts: ## Recompile the contracts in tests/contracts (needs Node.js)
 explorer: ## Rebuild rpc/explorer/bundle (needs Node.js)
 	cd rpc/explorer && npm ci --silent && npm run --silent check && npm run --silent build
 
-packages: ## Regenerate the SDKs' ABIs (needs Node.js)
+packages: ## Regenerate the SDKs' ABIs and the Solidity reference (needs Node.js)
 	tests/clients/run.sh --install
 	node sdk/interfaces.mjs
 

@@ -99,8 +99,8 @@ section! {
         /// Additional URL prefixes that the gateway may connect to, such as mqtt://localhost/plant. Enables the gateway
         /// without a configuration file [default: none]
         allow: List ["gateway.allow", "PERVADE_GATEWAY_ALLOW", "URLS"] = List::default();
-        /// Accounts whose things may use --gateway.allow and --gateway.webhooks, or * for anyone [default: none; * with
-        /// --dev]
+        /// Accounts whose things may use --gateway.allow and --gateway.webhooks, or * for anyone. Required with those
+        /// flags, except with --dev [default: none; * with --dev]
         tenants: List ["gateway.tenants", "PERVADE_GATEWAY_TENANTS", "ACCOUNTS"] = List::default();
         /// Megabytes of device messages that the gateway keeps in the data directory until they are on chain [default:
         /// 4096]
@@ -129,7 +129,8 @@ section! {
         /// Accounts outside the node's member whose public agreements it settles if they name it as their agent
         /// [default: none]
         clients: List ["private.clients", "PERVADE_PRIVATE_CLIENTS", "ACCOUNTS"] = List::default();
-        /// Megabytes of each other member's streams after which the node fetches only evidence [default: 102400]
+        /// Megabytes of each other member's streams after which the node logs an error and fetches only what bills
+        /// lack, up to twice that size [default: 102400]
         owner_quota: u64 ["private.owner-quota", "PERVADE_PRIVATE_OWNER_QUOTA", "MB"] = 102_400;
         /// Number of the member's other nodes, if it lists that many, that store a batch before a gateway commits it
         /// [default: 1]
@@ -276,13 +277,14 @@ section! {
         /// Log the calls that can reach private data, admin calls and refusals, at any log level [default: false]
         access_log ["rpc.access-log", "PERVADE_RPC_ACCESS_LOG"] = false;
         /// Accept transactions without a chain ID (EIP-155), which are valid on every chain. Multicall3 and CreateX are
-        /// deployed with such transactions [default: false; true with --dev]
+        /// deployed with such transactions. Every validator that should include them needs this setting [default: false;
+        /// true with --dev]
         allow_unprotected_txs ["rpc.allow-unprotected-txs", "PERVADE_RPC_ALLOW_UNPROTECTED_TXS"] = dev;
     }
     values {
-        /// Gas limit for eth_call and eth_estimateGas [default: 50000000]
+        /// Gas limit for eth_call and eth_estimateGas. It must not be 0 [default: 50000000]
         gascap: u64 ["rpc.gascap", "PERVADE_RPC_GASCAP", "GAS"] = 50_000_000;
-        /// Timeout for eth_call [default: 5s]
+        /// Timeout for eth_call. It must not be 0 [default: 5s]
         evmtimeout: Period ["rpc.evmtimeout", "PERVADE_RPC_EVMTIMEOUT", "TIME"] = Period::seconds(5);
         /// Maximum fee in ether of a transaction submitted to this node; 0 for no limit [default: 1]
         txfeecap: f64 ["rpc.txfeecap", "PERVADE_RPC_TXFEECAP", "ETHER"] = 1.0;
@@ -303,7 +305,8 @@ section! {
         jwt_audience: String ["rpc.jwt-audience", "PERVADE_RPC_JWT_AUDIENCE", "NAME"];
         /// PEM certificate file. Enables TLS on the HTTP and WebSocket servers
         tls_cert: PathBuf ["rpc.tls-cert", "PERVADE_RPC_TLS_CERT", "FILE"];
-        /// PEM file with the certificate's private key [default: the certificate file]
+        /// PEM file with the certificate's private key, which other users must not be able to read [default: the
+        /// certificate file]
         tls_key: PathBuf ["rpc.tls-key", "PERVADE_RPC_TLS_KEY", "FILE"];
     }
 }
@@ -352,7 +355,8 @@ section! {
     }
     optional {
         /// Index of a test member's development account. The node signs with it and serves private data to any
-        /// client. `pervade devnet` sets this
+        /// client. `pervade devnet` sets this. Only a test network whose members have such accounts allows it. Without
+        /// --rpc.auth, the node must serve only this host and its pages
         unlock: u8 ["dev.unlock", "PERVADE_DEV_UNLOCK", "INDEX"];
     }
 }
