@@ -69,11 +69,14 @@ impl StoredMessage {
 }
 
 /// A function that applies a message's mapping, given the tag of its device and its time.
-pub(crate) type Decode = dyn Fn(&Message, B256, EventTime) -> Option<DecodedPayload> + Send + Sync;
+pub(crate) type Decode = dyn FnMut(&Message, B256, EventTime) -> Option<DecodedPayload>;
+
+/// A function that returns a [`Decode`] for one batch.
+pub(crate) type NewDecode = dyn Fn() -> Box<Decode> + Send + Sync;
 
 impl Contents {
     /// Marks the messages that have valid signatures on the chain `domain`.
-    pub fn verify_signatures(&mut self, domain: SigningDomain, decode: &Decode) {
+    pub fn verify_signatures(&mut self, domain: SigningDomain, decode: &mut Decode) {
         for entry in &mut self.entries {
             let Some(key) = &entry.device.key else { continue };
             let (signer, meter) = (Signer { tag: entry.device.tag, key, domain }, &mut CountingMeter::default());

@@ -285,7 +285,7 @@ impl Agenda {
     /// Returns a task for which a thread is free.
     pub(super) fn next_task(&mut self, now: Instant) -> Option<Task> {
         loop {
-            let turn = self.turns.start(now)?;
+            let turn = self.turns.start(self.context.private.member(), now)?;
             if let Some(entry) = self.entries.get_mut(&turn.id)
                 && entry.work() == turn.work
                 && (entry.is_due || entry.has_new_readings)
@@ -314,7 +314,9 @@ impl Agenda {
             entry.has_new_readings = true;
         }
         self.calling.remove(&id);
-        if !plan.is_over {
+        if plan.is_over {
+            self.context.private.release_evidence(id);
+        } else {
             self.calling.extend((!plan.calls.is_empty()).then_some(id));
             plan.exposure.announce(id, &entry.plan.exposure);
             // The old plan has judged the readings that arrived while the task ran.
@@ -326,9 +328,9 @@ impl Agenda {
 
     /// Returns the calls to send. The pairs take turns.
     pub(super) fn calls(&self) -> Vec<&Planned> {
-        let (mut counts, mut calls) = (BTreeMap::<Pair, usize>::new(), Vec::new());
+        let (mut counts, mut calls) = (BTreeMap::new(), Vec::new());
         for entry in self.calling.iter().filter_map(|id| self.entries.get(id)) {
-            let count = counts.entry(entry.pair).or_default();
+            let count = counts.entry(entry.pair.parties()).or_insert(0_usize);
             // A statement can make the deadline unnecessary, so it goes first.
             for call in entry.plan.calls.iter().rev() {
                 if entry.spoken.get(&call.action.subject).is_none_or(|block| *block <= entry.plan.block) {

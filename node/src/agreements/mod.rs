@@ -29,5 +29,6 @@ pub(crate) use risks::describe_metrics;
 pub(crate) use run::AgentSetup;
 pub use store::needed_block;
 pub use transport::RecordRequest;
+pub(crate) use turns::Parties;
 
 type Result<T, E = pervade_rpc::AgreementError> = std::result::Result<T, E>;

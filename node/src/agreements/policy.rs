@@ -12,15 +12,6 @@ pub(super) fn has_waited_for_batches(idle: Duration, total: Duration, response: 
     idle >= response || total >= response * FETCH_RESPONSE_TIMES_MAX
 }
 
-/// The least time that an arbiter's operator gets to raise a full quota, whatever the offer's response time.
-const QUOTA_TIME_MIN: Duration = Duration::from_secs(4 * 86_400);
-
-/// Returns whether an arbiter has waited long enough for a larger quota. An owner can fill any quota, so waiting
-/// without an end would let it prevent the ruling.
-pub(super) fn has_waited_for_quota(waited: Duration, response: Duration) -> bool {
-    waited >= QUOTA_TIME_MIN.max(response * FETCH_RESPONSE_TIMES_MAX)
-}
-
 /// The time before an offer for which the node keeps blocks although it has not consented, in seconds.
 const UNASKED_HISTORY_SECONDS: u64 = 30 * 86_400;
 
@@ -94,14 +85,6 @@ mod tests {
         others: B256::ZERO,
         remaining: 3,
     };
-
-    #[test]
-    fn a_full_quota_postpones_a_ruling_by_four_days_or_96_response_times() {
-        let seconds = Duration::from_secs;
-        let gives_up = |(waited, response)| has_waited_for_quota(seconds(waited), seconds(response));
-        let cases = [(345_599, 1), (345_600, 1), (691_199, 7_200), (691_200, 7_200)];
-        assert_eq!(cases.map(gives_up), [false, true, false, true]);
-    }
 
     #[test]
     fn a_trickle_of_batches_postpones_a_ruling_by_at_most_four_days() {

@@ -5,7 +5,6 @@ use super::{
     case::{Plan, Task},
     risks::{Risk, RiskGauges},
     store::RecordStore,
-    turns::Work,
 };
 use crate::{
     NodeError,
@@ -243,7 +242,7 @@ impl AgreementAgent {
 
 /// Runs a task. A panic affects only its own agreement.
 fn work(context: Arc<Context>, mut task: Task) -> (Task, Plan, Duration) {
-    if matches!(task.turn.work, Work::Slow(2..)) {
+    if task.turn.work.is_long() {
         // Each task has a thread of its own, whose priority the threads of its terms inherit.
         pervade_rpc::lower_priority_for_heavy_work();
     }

@@ -1,7 +1,12 @@
-//! Shares the worker threads among pairs of parties.
+//! Shares the worker threads among members.
 //!
-//! Each pair has a lane for each kind of work, and a lane runs one task at a time. The kinds have separate threads, so
-//! neither slow terms nor a peer that stalls the items of an offer can delay a quick bill, even within the pair.
+//! The parties of an agreement have a lane for each kind of work, and a lane runs one task at a time. The kinds have
+//! separate threads, so neither slow terms nor a peer that stalls the items of an offer can delay a quick bill, even of
+//! the same parties.
+//!
+//! A dispute can take far more work than its deposit pays for. A member therefore gets at most half of the threads of a
+//! kind, with whichever partners, and all accounts without a member together get one more. The last thread is always
+//! left for others.
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     time::{Duration, Instant},
@@ -9,6 +14,8 @@ use std::{
 
 /// The most tasks of one kind that run at once.
 const TASKS_MAX: usize = 4;
+/// The most of them in which one member is a party, unless it is the node's own. All long tasks count together.
+const MEMBER_TASKS_MAX: usize = TASKS_MAX / 2;
 /// The time that a lane must rest for each second of work that only new readings have caused.
 const REST_FACTOR: u32 = 20;
 /// The rest that a lane can owe before it takes it.
@@ -27,17 +34,35 @@ pub(super) enum Work {
 }
 
 impl Work {
-    /// Returns the most tasks that run at once. A long one uses all cores, so a second would only take memory.
-    const fn tasks_max(self) -> usize {
-        if matches!(self, Self::Slow(2..)) { 1 } else { TASKS_MAX }
+    /// Returns whether the task can take minutes or more.
+    pub(super) const fn is_long(self) -> bool {
+        matches!(self, Self::Slow(2..))
     }
 }
 
 /// The members of a supplier and its customer. Accounts without a member count as member zero.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Pair {
     pub(super) supplier: u32,
     pub(super) customer: u32,
+}
+
+impl Pair {
+    pub(super) fn parties(self) -> Parties {
+        Parties::new(self.supplier, self.customer)
+    }
+}
+
+/// The members that have consented to an agreement. A member cannot become other parties by swapping the roles, or by
+/// taking an account without a member as its partner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Parties([u32; 2]);
+
+impl Parties {
+    pub(crate) fn new(one: u32, other: u32) -> Self {
+        let (low, high) = (one.min(other), one.max(other));
+        Self([if low == 0 { high } else { low }, high])
+    }
 }
 
 /// The reason for a task.
@@ -61,7 +86,7 @@ pub(super) struct Turn {
 /// A first-in, first-out queue without duplicates.
 #[derive(Default)]
 struct Queue {
-    order: VecDeque<u64>,
+    order: VecDeque<Turn>,
     ids: BTreeSet<u64>,
 }
 
@@ -69,7 +94,6 @@ struct Queue {
 struct Lane {
     /// The queues by [`Cause`].
     queues: [Queue; 2],
-    is_busy: bool,
     served: Option<Instant>,
     rested: Option<Instant>,
 }
@@ -78,44 +102,52 @@ impl Lane {
     fn next_cause(&self, now: Instant) -> Option<Cause> {
         let has_rested = self.rested.is_none_or(|time| time <= now + REST_DEBT_MAX);
         let mut causes = [Cause::Step].into_iter().chain(has_rested.then_some(Cause::Readings));
-        causes.find(|cause| !self.is_busy && !self.queues[*cause as usize].ids.is_empty())
+        causes.find(|cause| !self.queues[*cause as usize].ids.is_empty())
     }
 }
 
 /// The agreements that wait for a thread.
 #[derive(Default)]
 pub(super) struct Turns {
-    lanes: BTreeMap<(Work, Pair), Lane>,
-    /// The number of running tasks by [`Work`].
-    running: BTreeMap<Work, usize>,
+    lanes: BTreeMap<(Work, Parties), Lane>,
+    running: Vec<Turn>,
+}
+
+/// Returns whether some parties may start a task beside the running ones, on a node of the member `own`.
+fn may_start(running: &[Turn], work: Work, parties: Parties, own: Option<u32>) -> bool {
+    let alike = || {
+        let turns = running.iter().filter(|turn| turn.work == work || (turn.work.is_long() && work.is_long()));
+        turns.map(|turn| turn.pair.parties())
+    };
+    let has_room =
+        |member| Some(member) == own || alike().filter(|it| it.0.contains(&member)).count() < MEMBER_TASKS_MAX;
+    running.iter().filter(|turn| turn.work == work).count() < TASKS_MAX
+        && alike().all(|it| it != parties)
+        && parties.0.into_iter().all(has_room)
 }
 
 impl Turns {
     pub(super) fn push(&mut self, turn: Turn) {
-        let queue = &mut self.lanes.entry((turn.work, turn.pair)).or_default().queues[turn.cause as usize];
-        queue.order.extend(queue.ids.insert(turn.id).then_some(turn.id));
+        let queue = &mut self.lanes.entry((turn.work, turn.pair.parties())).or_default().queues[turn.cause as usize];
+        queue.order.extend(queue.ids.insert(turn.id).then_some(turn));
     }
 
-    /// Starts a turn of the lane that has waited longest.
-    pub(super) fn start(&mut self, now: Instant) -> Option<Turn> {
-        let free = self
-            .lanes
-            .iter_mut()
-            .filter(|((work, _), _)| self.running.get(work).is_none_or(|count| *count < work.tasks_max()));
-        let ready = free.filter_map(|(key, lane)| Some((*key, lane.next_cause(now)?, lane)));
-        let ((work, pair), cause, lane) = ready.min_by_key(|(_, _, lane)| lane.served)?;
+    /// Starts a turn of the lane that has waited longest, on a node of the member `own`.
+    pub(super) fn start(&mut self, own: Option<u32>, now: Instant) -> Option<Turn> {
+        let waiting = self.lanes.iter_mut().filter_map(|(key, lane)| Some((*key, lane.next_cause(now)?, lane)));
+        let ready = waiting.filter(|((work, parties), ..)| may_start(&self.running, *work, *parties, own));
+        let (_, cause, lane) = ready.min_by_key(|(_, _, lane)| lane.served)?;
         let queue = &mut lane.queues[cause as usize];
-        let id = queue.order.pop_front()?;
-        queue.ids.remove(&id);
-        lane.is_busy = true;
-        *self.running.entry(work).or_default() += 1;
-        Some(Turn { id, pair, work, cause })
+        let turn = queue.order.pop_front()?;
+        queue.ids.remove(&turn.id);
+        self.running.push(turn);
+        Some(turn)
     }
 
     pub(super) fn finish(&mut self, turn: Turn, took: Duration, now: Instant) {
-        self.running.entry(turn.work).and_modify(|count| *count -= 1);
-        let lane = self.lanes.entry((turn.work, turn.pair)).or_default();
-        (lane.is_busy, lane.served) = (false, Some(now));
+        self.running.retain(|running| *running != turn);
+        let lane = self.lanes.entry((turn.work, turn.pair.parties())).or_default();
+        lane.served = Some(now);
         if turn.cause == Cause::Readings {
             lane.rested = Some(lane.rested.map_or(now, |time| time.max(now)) + took * REST_FACTOR);
         }
@@ -134,12 +166,16 @@ mod tests {
     fn long_work_of_any_number_of_pairs_leaves_room_for_a_quick_bill() {
         let (mut turns, now) = (Turns::default(), Instant::now());
         (0..100).for_each(|id| turns.push(turn(id, id as u32 % 5, Work::Slow(1))));
-        let running = Vec::from_iter(std::iter::from_fn(|| turns.start(now)));
+        let running = Vec::from_iter(std::iter::from_fn(|| turns.start(None, now)));
         assert_eq!(Vec::from_iter(running.iter().map(|turn| turn.id)), [0, 1, 2, 3]);
         turns.push(turn(100, 0, Work::Quick));
-        assert_eq!(turns.start(now), Some(turn(100, 0, Work::Quick)));
+        assert_eq!(turns.start(None, now), Some(turn(100, 0, Work::Quick)));
         turns.finish(running[0], Duration::ZERO, now);
-        assert_eq!(turns.start(now), Some(turn(4, 4, Work::Slow(1))), "the fifth pair comes before a second turn");
+        assert_eq!(
+            turns.start(None, now),
+            Some(turn(4, 4, Work::Slow(1))),
+            "the fifth pair comes before a second turn"
+        );
     }
 
     #[test]
@@ -148,20 +184,45 @@ mod tests {
         let (step, readings) = (turn(1, 0, Work::Quick), Turn { cause: Cause::Readings, ..turn(2, 0, Work::Quick) });
         for (turn, took) in [(readings, 3 * second), (readings, second), (step, second)] {
             [readings, turn].into_iter().for_each(|turn| turns.push(turn));
-            assert_eq!(turns.start(now), Some(turn));
+            assert_eq!(turns.start(None, now), Some(turn));
             turns.finish(turn, took, now);
         }
-        assert_eq!([19, 20].map(|seconds| turns.start(now + seconds * second)), [None, Some(readings)]);
+        assert_eq!([19, 20].map(|seconds| turns.start(None, now + seconds * second)), [None, Some(readings)]);
+    }
+
+    fn start_all(turns: &mut Turns, own: Option<u32>) -> Vec<Turn> {
+        std::iter::from_fn(|| turns.start(own, Instant::now())).collect()
     }
 
     #[test]
-    fn endless_disputes_take_one_thread_and_do_not_delay_a_shorter_bill() {
-        let (mut turns, now) = (Turns::default(), Instant::now());
-        (0..100).for_each(|id| turns.push(turn(id, id as u32, Work::Slow(6))));
-        assert_eq!(std::iter::from_fn(|| turns.start(now)).count(), 1);
-        for timeouts in 1..6 {
-            turns.push(turn(100, 0, Work::Slow(timeouts)));
-            assert_eq!(turns.start(now), Some(turn(100, 0, Work::Slow(timeouts))));
+    fn disputes_of_one_member_take_a_fixed_share_and_delay_no_other_bill() {
+        const HOSTILE: u32 = 1;
+        let kinds = || [Work::Quick].into_iter().chain((1..6).map(Work::Slow));
+        // Members 2 to 4 have consented to its agreements, and so have accounts without a member.
+        let pairs = (0..5).flat_map(|other| [[HOSTILE, other], [other, HOSTILE]]).chain([[0, 0]]);
+        let pairs = Vec::from_iter(pairs.map(|[supplier, customer]| Pair { supplier, customer }));
+        for (work, supplier) in kinds().flat_map(|work| [(work, 2), (work, 5)]) {
+            let (mut turns, mut ids) = (Turns::default(), 0..);
+            for (work, pair) in kinds().flat_map(|work| pairs.iter().map(move |it| (work, *it))) {
+                turns.push(Turn { id: ids.next().unwrap(), pair, work, cause: Cause::Step });
+            }
+            let running = start_all(&mut turns, None);
+            let long = running.iter().filter(|turn| turn.work.is_long()).count();
+            assert_eq!((running.len(), long), (9, 3));
+            let bill = Turn { pair: Pair { supplier, customer: 6 }, ..turn(1_000, 0, work) };
+            turns.push(bill);
+            assert_eq!(start_all(&mut turns, None), [bill]);
+        }
+    }
+
+    #[test]
+    fn only_the_member_of_the_node_can_take_all_threads() {
+        for (own, expected) in [(Some(1), TASKS_MAX), (Some(2), MEMBER_TASKS_MAX), (None, MEMBER_TASKS_MAX)] {
+            let mut turns = Turns::default();
+            for customer in 2..10 {
+                turns.push(Turn { pair: Pair { supplier: 1, customer }, ..turn(customer.into(), 0, Work::Slow(2)) });
+            }
+            assert_eq!(start_all(&mut turns, own).len(), expected);
         }
     }
 }

@@ -11,7 +11,7 @@ use std::{
 /// The pause after a batch's first failure. It doubles with each further one, up to the interval between sweeps.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// The number of quick retries of a batch.
-const QUICK_RETRIES: u32 = 5;
+pub(super) const QUICK_RETRIES: u32 = 5;
 /// The maximum number of batches that wait for a quick retry.
 const RETRIES_MAX: usize = 1_024;
 

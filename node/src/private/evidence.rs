@@ -1,11 +1,16 @@
 //! What the agent of agreements needs from private streams: their batches, and the connections to other members.
-use super::{Result, fetch::Transport, ranges::Ranges, start::Threads};
+use super::{
+    Result,
+    fetch::Transport,
+    reserve::{BilledStream, Evidence, Reserve},
+    start::Threads,
+};
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_chainspec::NodeId;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// What agreements have asked of the follower since the node started.
@@ -16,22 +21,9 @@ pub(super) struct Needs {
     /// Those of them that the follower has not seen yet.
     pub(super) new_streams: Vec<B256>,
     pub(super) nodes: BTreeSet<NodeId>,
-    /// What bills lack of the streams whose owners have reached their quota, by stream and agreement.
-    pub(super) evidence: BTreeMap<B256, BTreeMap<u64, Evidence>>,
-}
-
-/// The part of a stream that a bill lacks. The node fetches it even if other data has filled the owner's quota.
-pub(super) struct Evidence {
-    pub(super) batches: Ranges,
-    pub(super) devices: BTreeSet<B256>,
-}
-
-impl Needs {
-    pub(super) fn add_evidence(&mut self, stream: B256, agreement: u64, batches: &[u64], devices: &BTreeSet<B256>) {
-        let mut evidence = Evidence { batches: Ranges::default(), devices: devices.clone() };
-        batches.iter().for_each(|batch| evidence.batches.insert(*batch));
-        self.evidence.entry(stream).or_default().insert(agreement, evidence);
-    }
+    /// The reserves by owner. One stays if its owner falls below the quota, or erasures could keep restarting the time
+    /// for which an arbiter has tried.
+    pub(super) reserves: BTreeMap<u32, Reserve>,
 }
 
 impl Threads {
@@ -55,11 +47,24 @@ impl Threads {
         needs.new_streams.extend(streams.into_iter().filter(|stream| needs.streams.insert(*stream)));
     }
 
-    /// Asks for one attempt to fetch some devices' parts of batches, if the quota has stopped their stream.
-    pub(crate) fn require_evidence(&self, stream: B256, agreement: u64, batches: &[u64], devices: &BTreeSet<B256>) {
-        if self.is_over_quota(stream) {
-            self.service.needs.lock().add_evidence(stream, agreement, batches, devices);
-        }
+    /// Asks for one attempt to fetch what `describe` returns, if the stream's owner has reached its quota. Returns whether
+    /// it has.
+    pub(crate) fn require_evidence(&self, stream: B256, agreement: u64, describe: impl FnOnce() -> Evidence) -> bool {
+        let (report, mut needs) = (self.service.report(), self.service.needs.lock());
+        let reserve = report.streams.get(&stream).and_then(|it| needs.reserves.get_mut(&it.owner));
+        let Some(reserve) = reserve else { return false };
+        reserve.request(BilledStream { stream, agreement }, describe(), Instant::now());
+        true
+    }
+
+    /// Stops fetching the evidence of an agreement.
+    pub(crate) fn release_evidence(&self, agreement: u64) {
+        self.service
+            .needs
+            .lock()
+            .reserves
+            .values_mut()
+            .for_each(|it| it.retain(|billed| billed.agreement != agreement));
     }
 
     pub(crate) fn stay_connected(&self, nodes: &[NodeId]) {
@@ -71,21 +76,19 @@ impl Threads {
         (Some(node) != self.service.identity.node).then(|| self.request(node, request).ok()).flatten()
     }
 
-    /// Returns whether the node fetches at most the evidence of a stream because its owner has reached the quota.
-    pub(crate) fn is_over_quota(&self, id: B256) -> bool {
-        self.service.report().over_quota.contains(&id)
-    }
-
     /// Returns whether the node has been able to fetch a stream for `time`, and has asked in vain for `batches` and for
-    /// all others up to a block that it lacks. A full quota or disk is the node's own fault, and does not count.
-    pub(crate) fn has_tried(&self, id: B256, batches: &[u64], block: u64, time: Duration) -> bool {
+    /// all others up to a block that it lacks. Beyond the owner's quota, only the evidence of `agreement` matters. A full
+    /// disk is the node's own fault, and does not count.
+    pub(crate) fn has_tried(&self, id: B256, agreement: u64, batches: &[u64], block: u64, time: Duration) -> bool {
         let check = || -> Result<bool> {
             let (report, mut head) = (self.service.report(), self.service.head()?);
             let Some(stream) = report.streams.get(&id) else { return Ok(head.state.stream(id)?.is_none()) };
             let untried = batches.iter().copied().chain(stream.missing.iter()).find(|it| !stream.failed.contains(*it));
             let untried = untried.map(|batch| head.batch(id, batch)).transpose()?;
-            let is_able = report.problem.is_none() && stream.since.elapsed() >= time;
-            Ok(is_able && untried.is_none_or(|batch| batch.blockNumber > block))
+            let has_asked = stream.since.elapsed() >= time && untried.is_none_or(|batch| batch.blockNumber > block);
+            let (needs, billed) = (self.service.needs.lock(), BilledStream { stream: id, agreement });
+            let has_searched = |reserve: &Reserve| reserve.has_tried(billed, time, Instant::now());
+            Ok(report.problem.is_none() && (has_asked || needs.reserves.get(&stream.owner).is_some_and(has_searched)))
         };
         check().unwrap_or(false)
     }

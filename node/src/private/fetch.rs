@@ -57,6 +57,8 @@ pub(super) struct Job {
     pub(super) reader_nodes: Vec<NodeId>,
     /// The fallback of an owner for the batches that no source has entirely.
     pub(super) parts: Vec<Part>,
+    /// Whether the owner's [reserve](super::reserve) has asked for it.
+    pub(super) is_evidence: bool,
 }
 
 /// The devices and event times that a reader may have of some batches.

@@ -4,6 +4,7 @@ use super::{
     chain::{Head, Members},
     erasures::Erasures,
     fetch::{Fetched, Job},
+    reserve::Reserve,
     service::{PrivateService, Report},
     stream::{Context, FollowedStream},
 };
@@ -44,8 +45,6 @@ pub(super) struct Follower {
     declined: BTreeSet<u32>,
     /// The owners that have reached their quota, and of which the node therefore stores only evidence.
     full: BTreeSet<u32>,
-    /// Those of them that have also used up the reserve for evidence, which is as large as the quota.
-    exhausted: BTreeSet<u32>,
     /// The owner of the stream of each job in flight.
     jobs: Vec<u32>,
     erasures: Erasures,
@@ -71,7 +70,6 @@ impl Follower {
             others: Vec::new(),
             declined: BTreeSet::new(),
             full: BTreeSet::new(),
-            exhausted: BTreeSet::new(),
             jobs: Vec::new(),
             erasures: Erasures::default(),
             last_turn: B256::ZERO,
@@ -124,6 +122,7 @@ impl Follower {
         }
         if is_current && !self.is_current {
             self.streams.values_mut().for_each(|stream| stream.on_resumed(now));
+            self.service.needs.lock().reserves.values_mut().for_each(|reserve| reserve.on_resumed(now));
         }
         (self.is_current, self.has_caught_up) = (is_current, self.has_caught_up || is_current);
         let (service, members) = (self.service.clone(), self.members.clone());
@@ -214,16 +213,19 @@ impl Follower {
         for (id, stream) in self.streams.iter().filter(|(_, stream)| Some(stream.owner()) != self.member) {
             *used.entry(stream.owner()).or_default() += self.service.store.statistics(*id).bytes;
         }
-        let settings = &self.service.settings;
-        used.retain(|_, bytes| *bytes >> 20 >= settings.owner_quota);
-        for owner in used.keys().filter(|owner| !self.full.contains(owner)) {
+        let (quota_bytes, mut needs) =
+            (self.service.settings.owner_quota.saturating_mul(1 << 20), self.service.needs.lock());
+        let full =
+            BTreeSet::from_iter(used.iter().filter(|(_, bytes)| **bytes >= quota_bytes).map(|(owner, _)| *owner));
+        for owner in full.difference(&self.full) {
             tracing::error!(owner, "an owner's private streams have reached the quota; raise --private.owner-quota");
+            needs.reserves.entry(*owner).or_default();
         }
-        self.full = used.keys().copied().collect();
-        used.retain(|_, bytes| (*bytes >> 20) / 2 >= settings.owner_quota);
-        self.exhausted = used.into_keys().collect();
-        let is_full = |id: &B256| self.streams.get(id).is_some_and(|stream| self.full.contains(&stream.owner()));
-        self.service.needs.lock().evidence.retain(|id, _| is_full(id));
+        self.full = full;
+        for (owner, reserve) in &mut needs.reserves {
+            reserve.set_usage(used.get(owner).copied().unwrap_or_default(), quota_bytes);
+            reserve.retain(|billed| self.streams.contains_key(&billed.stream));
+        }
         // The quota is this node's own outage, so it must not lead to a challenge.
         for stream in self.streams.values_mut().filter(|stream| self.full.contains(&stream.owner())) {
             stream.on_resumed(now);
@@ -232,20 +234,26 @@ impl Follower {
 
     /// Adds jobs while there is capacity. Returns the error of a stream, if there is one.
     fn plan(&mut self, context: &mut Context<'_, '_>, jobs: &mut Vec<Job>) -> Option<PrivateError> {
+        let searched = self.searched_streams();
         let later = self.streams.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
-        let waiting = later.chain(self.streams.range(..=self.last_turn)).filter(|(_, stream)| stream.is_waiting());
+        let waiting = later
+            .chain(self.streams.range(..=self.last_turn))
+            .filter(|(id, it)| it.is_waiting() || searched.contains(*id));
         let turns: Vec<B256> = waiting.map(|(id, _)| *id).collect();
         let mut problem = None;
         for id in turns.iter().cycle().take(turns.len() * JOBS_PER_OWNER_MAX) {
             let Some(stream) = self.streams.get_mut(id) else { continue };
             let of_owner = self.jobs.iter().filter(|owner| **owner == stream.owner()).count();
-            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX || self.exhausted.contains(&stream.owner())
-            {
+            if self.jobs.len() >= JOBS_MAX || of_owner >= JOBS_PER_OWNER_MAX {
                 continue;
             }
-            let job = match self.full.contains(&stream.owner()) {
-                true => stream.next_evidence_job(context, self.service.needs.lock().evidence.entry(*id).or_default()),
-                false => stream.next_job(context),
+            let evidence = match self.service.needs.lock().reserves.get_mut(&stream.owner()) {
+                Some(reserve) => reserve.next_job(context, *id, stream),
+                None => Ok(None),
+            };
+            let job = match evidence {
+                Ok(None) if !self.full.contains(&stream.owner()) => stream.next_job(context),
+                evidence => evidence,
             };
             match job {
                 Ok(Some(job)) => {
@@ -260,12 +268,20 @@ impl Follower {
         problem
     }
 
+    /// Returns the streams in which a search for evidence can continue.
+    fn searched_streams(&self) -> BTreeSet<B256> {
+        self.service.needs.lock().reserves.values().filter_map(Reserve::next_in_turn).map(|it| it.stream).collect()
+    }
+
     /// Records a finished job. The next step publishes its effect.
     pub(super) fn on_fetched(&mut self, fetched: &Fetched, now: Instant) {
         if let Some(index) = self.jobs.iter().position(|owner| *owner == fetched.job.owner) {
             self.jobs.swap_remove(index);
         }
-        if let Some(stream) = self.streams.get_mut(&fetched.job.stream) {
+        if fetched.job.is_evidence {
+            let reserves = &mut self.service.needs.lock().reserves;
+            reserves.entry(fetched.job.owner).or_default().on_fetched(fetched, &self.service.store);
+        } else if let Some(stream) = self.streams.get_mut(&fetched.job.stream) {
             stream.on_fetched(fetched, now);
         }
         match &fetched.stored {
@@ -303,9 +319,7 @@ impl Follower {
         gauge!("pervade_private_missing_batches").set(missing as f64);
         gauge!("pervade_private_missing_seconds").set(missing_seconds as f64);
         gauge!("pervade_private_store_bytes").set(bytes as f64);
-        let over_quota =
-            self.streams.iter().filter(|(_, it)| self.full.contains(&it.owner())).map(|(id, _)| *id).collect();
-        self.service.publish(progress, Report { streams, over_quota, has_caught_up: self.has_caught_up, problem });
+        self.service.publish(progress, Report { streams, has_caught_up: self.has_caught_up, problem });
         Ok(())
     }
 
@@ -325,9 +339,11 @@ impl Follower {
 
     /// Returns the time until the next step, unless a block or a finished job comes first.
     pub(super) fn pause(&self) -> Duration {
+        // While jobs are in flight, a search may have to wait for one of them.
+        let can_search = self.is_current && self.jobs.is_empty() && !self.searched_streams().is_empty();
         if self.problem.is_some() {
             self.service.settings.retry_interval.0.min(PAUSE_IDLE)
-        } else if self.streams.values().any(FollowedStream::has_work_left) {
+        } else if self.streams.values().any(FollowedStream::has_work_left) || can_search {
             Duration::ZERO
         } else if !self.is_current || self.is_erasing() || self.streams.values().any(FollowedStream::is_waiting) {
             PAUSE_WAITING

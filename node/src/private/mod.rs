@@ -27,6 +27,7 @@ mod fetch;
 mod follower;
 mod ranges;
 mod replicas;
+mod reserve;
 mod server;
 mod service;
 mod settle;
@@ -37,6 +38,7 @@ mod tests;
 mod wire;
 
 pub(crate) use absences::describe_absences;
+pub(crate) use reserve::Evidence;
 pub(crate) use start::{PrivateSetup, RunningPrivate, Threads};
 pub(crate) use wire::append_item;
 pub use wire::{Request, decode_response};

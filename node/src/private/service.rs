@@ -19,13 +19,10 @@ use pervade_client::rpc_types::{
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_evm_ext::private::PrivateState;
-use pervade_private_streams::{Definition, Error, STAGED_BATCHES_MAX, Store, decode_messages};
+use pervade_private_streams::{Definition, Error, Message, STAGED_BATCHES_MAX, Store, decode_messages};
 use pervade_rpc::{Mappings, MessageDates, PrivateProgress, PrivateStreams, ReaderCache};
 use pervade_storage::Storage;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 
 /// The number of devices that are read from the store at once.
@@ -35,8 +32,6 @@ const DEVICES_PER_PAGE: usize = 1_024;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Report {
     pub(super) streams: BTreeMap<B256, StreamReport>,
-    /// The streams whose owners have reached their quota.
-    pub(super) over_quota: BTreeSet<B256>,
     /// Whether the node has caught up with the chain since it started. A stream may still have tombstones to apply.
     pub(super) has_caught_up: bool,
     /// The reason why the store cannot be updated.
@@ -67,13 +62,15 @@ impl PrivateService {
         identity: Identity,
         settings: PrivateSettings,
     ) -> Self {
-        let (chain, blocks, mappings) = (spec.clone(), storage.clone(), Mutex::new(Mappings::default()));
-        store.verify_on_arrival(spec.signing_domain(), move |message, tag, time| {
-            let (view, head) = (blocks.latest_view(), blocks.head());
-            let mut state = PrivateState::new(&chain, view, head.number(), head.header().timestamp);
-            // After a failure, each query checks the signature.
-            let decoder = mappings.lock().load(&mut state, message.mapping).ok()??.clone();
-            decoder.decode(tag, time, &message.payload).ok()
+        let (chain, blocks) = (spec.clone(), storage.clone());
+        store.verify_on_arrival(spec.signing_domain(), move || {
+            let (chain, blocks, mut mappings) = (chain.clone(), blocks.clone(), Mappings::default());
+            move |message: &Message, tag, time| {
+                let (view, head) = (blocks.latest_view(), blocks.head());
+                let mut state = PrivateState::new(&chain, view, head.number(), head.header().timestamp);
+                // After a failure, each query checks the signature.
+                mappings.load(&mut state, message.mapping).ok()??.decode(tag, time, &message.payload).ok()
+            }
         });
         let progress = watch::Sender::new(Arc::default());
         Self {

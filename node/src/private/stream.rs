@@ -4,9 +4,9 @@ use super::{
     backlog::Backlog,
     chain::{Head, Members, access, all_end_before, registered_definition, scope},
     erasures::{Erasure, Erasures},
-    evidence::Evidence,
     fetch::{Fetched, Job, Part, Wanted},
     ranges::Ranges,
+    reserve::Evidence,
     settle::{Eraser, settle_staged},
     wire::REQUEST_BATCHES_MAX,
 };
@@ -51,6 +51,8 @@ pub(super) struct StreamReport {
     pub(super) failed: Ranges,
     /// The time since which the node has been able to fetch.
     pub(super) since: Instant,
+    /// The member that owns the stream.
+    pub(super) owner: u32,
     /// The last block up to which every batch that the member may read is stored, erased or disputed.
     pub(super) complete_block: u64,
     /// The age of the oldest awaited batch, in seconds of chain time.
@@ -353,28 +355,45 @@ impl FollowedStream {
         Ok(Some(self.job(context, Wanted::Batches { scope, commitments }, &batches)))
     }
 
-    /// Takes the next fetch from what bills lack. The agent asks again for whatever does not arrive.
+    /// Returns a fetch of the evidence that the next few batches lack. It advances `next`, and clears it after the last.
     pub(super) fn next_evidence_job(
         &self,
         context: &mut Context<'_, '_>,
-        wanted: &mut BTreeMap<u64, Evidence>,
+        Evidence { devices, times, last_block, .. }: &Evidence,
+        next: &mut Option<u64>,
+        batches_max: u64,
     ) -> Result<Option<Job>> {
-        wanted.retain(|_, evidence| !evidence.batches.is_empty());
-        // The agreements take turns by block, so that one with withheld batches cannot block the others.
-        let turn = context.head.number as usize % wanted.len().max(1);
-        let Some(evidence) = wanted.values_mut().nth(turn) else { return Ok(None) };
-        let (all, access) = (Scope::Devices(evidence.devices.clone()), self.access.clone());
-        let (mut devices, mut batches) = (BTreeSet::new(), Vec::new());
-        for number in Vec::from_iter(evidence.batches.iter().take(REQUEST_BATCHES_MAX)) {
-            evidence.batches.remove(number);
-            if let Some(Scope::Devices(lacking)) = context.store.missing(self.id, number, &all, &access)? {
-                devices.extend(lacking);
-                batches.push(context.head.batch(self.id, number)?);
+        let first = context.head.first_batch_from(self.id, &self.info, times.start)?.max(next.unwrap_or(1));
+        let (mut wanted, mut batches, mut messages) = (None::<Scope>, Vec::new(), 0);
+        for number in (first..).take(REQUEST_BATCHES_MAX) {
+            let Some(batch) = context.head.state.batch(self.id, number)?.filter(|it| it.blockNumber <= *last_block)
+            else {
+                *next = wanted.is_some().then_some(number);
+                break;
+            };
+            let member = self.member.filter(|_| batch.overlaps(times.start, times.end));
+            let readable = match member.and_then(|member| scope(&self.info, &self.readers, member, &batch)) {
+                Some(Scope::Whole) => devices.clone(),
+                Some(Scope::Devices(granted)) => &granted & devices,
+                None => BTreeSet::new(),
+            };
+            if !readable.is_empty()
+                && let Some(Scope::Devices(lacking)) =
+                    context.store.missing(self.id, number, &Scope::Devices(readable), &self.access)?
+            {
+                let scope = Scope::Devices(lacking.into_iter().take(SCOPE_DEVICES_MAX).collect());
+                let is_full = messages >= BATCH_MESSAGES_MAX as u64 || batches.len() as u64 >= batches_max;
+                if is_full || wanted.as_ref().is_some_and(|it| *it != scope) {
+                    break;
+                }
+                (wanted, messages) = (Some(scope), messages + u64::from(batch.count));
+                batches.push(batch);
             }
+            *next = Some(number + 1);
         }
-        let scope = Scope::Devices(devices.into_iter().take(SCOPE_DEVICES_MAX).collect());
         let commitments = batches.iter().map(Commitment::from).collect();
-        Ok((!batches.is_empty()).then(|| self.job(context, Wanted::Batches { scope, commitments }, &batches)))
+        let job = wanted.map(|scope| self.job(context, Wanted::Batches { scope, commitments }, &batches));
+        Ok(job.map(|job| Job { is_evidence: true, ..job }))
     }
 
     /// Creates a job, whose sources include the readers of `batches`.
@@ -402,8 +421,8 @@ impl FollowedStream {
                 nodes: nodes_of(reader).collect(),
             }));
         }
-        let owner_nodes = nodes_of(owner).collect();
-        Job { stream: self.id, owner, wanted, access: self.access.clone(), owner_nodes, reader_nodes, parts }
+        let (owner_nodes, access) = (nodes_of(owner).collect(), self.access.clone());
+        Job { stream: self.id, owner, wanted, access, owner_nodes, reader_nodes, parts, is_evidence: false }
     }
 
     /// Records the result of a job.
@@ -471,6 +490,7 @@ impl FollowedStream {
             awaited: self.awaited.clone(),
             failed: self.backlog.failed().clone(),
             since: self.since,
+            owner: self.info.member,
             complete_block,
             missing_seconds,
         })

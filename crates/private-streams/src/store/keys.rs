@@ -17,7 +17,7 @@ use crate::{
     codec::{Put, Reader},
     definition::check_id,
     error::At,
-    readings::Decode,
+    readings::{Decode, NewDecode},
 };
 use alloy_primitives::{B128, B256, keccak256};
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ struct KeyIndex {
 pub struct Keys {
     directory: PathBuf,
     indexes: Mutex<BTreeMap<B256, KeyIndex>>,
-    verifier: OnceLock<(SigningDomain, Box<Decode>)>,
+    verifier: OnceLock<(SigningDomain, Box<NewDecode>)>,
 }
 
 /// The result of [`Store::enroll_keys`].
@@ -129,18 +129,20 @@ impl Keys {
 
 impl Store {
     /// Verifies the signatures of all messages that arrive from now on, for the chain `domain`, so that queries need not.
-    /// `decode` applies a mapping, given a device's tag. Only that finds the signature in a meter's own record.
-    pub fn verify_on_arrival(
+    ///
+    /// `new_decode` returns a function that applies a mapping, given a device's tag. Only that finds the signature in a
+    /// meter's own record. Each batch gets its own, so that one owner's mappings cannot hold up another's batches.
+    pub fn verify_on_arrival<D: FnMut(&Message, B256, EventTime) -> Option<DecodedPayload> + 'static>(
         &self,
         domain: SigningDomain,
-        decode: impl Fn(&Message, B256, EventTime) -> Option<DecodedPayload> + Send + Sync + 'static,
+        new_decode: impl Fn() -> D + Send + Sync + 'static,
     ) {
-        self.0.keys.verifier.get_or_init(|| (domain, Box::new(decode)));
+        self.0.keys.verifier.get_or_init(|| (domain, Box::new(move || -> Box<Decode> { Box::new(new_decode()) })));
     }
 
     pub(super) fn with_verdicts(&self, mut contents: Contents) -> Contents {
-        if let Some((domain, decode)) = self.0.keys.verifier.get() {
-            contents.verify_signatures(*domain, decode.as_ref());
+        if let Some((domain, new_decode)) = self.0.keys.verifier.get() {
+            contents.verify_signatures(*domain, new_decode().as_mut());
         }
         contents
     }

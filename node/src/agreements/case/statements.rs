@@ -4,17 +4,18 @@ use crate::{
     agreements::{
         Result,
         context::Speaker,
-        policy::{OpenPeriod, Summary, has_waited_for_batches, has_waited_for_quota},
+        policy::{OpenPeriod, Summary, has_waited_for_batches},
         risks::Risk,
     },
+    private::Evidence,
     sender::{Priority, Subject},
 };
-use alloy_primitives::Bytes;
+use alloy_primitives::{B256, Bytes};
 use metrics::counter;
 use pervade_billing::{Delivery, templates};
 use pervade_contracts::agreements::{
     IAgreements::{ruleCall, stateCall, statementOfCall},
-    Offer, Stage, Statement,
+    Offer, Source, Stage, Statement,
 };
 use pervade_rpc::{Agreement, AgreementError, Evaluation, EvaluationOptions, PeriodRecord};
 use std::time::{Duration, Instant};
@@ -64,9 +65,13 @@ pub(super) struct Billing {
     lacking: Option<(usize, Instant)>,
     /// The time at which it first lacked any.
     first_lacked: Option<Instant>,
-    /// The time at which a full quota first kept the node from fetching them.
-    first_blocked: Option<Instant>,
+    /// Whether the operator has been told that they need the reserve beyond a quota.
+    has_warned: bool,
     pub(super) timeouts: u32,
+}
+
+fn device_of(source: &Source) -> B256 {
+    if source.device.is_zero() { source.thing } else { source.device }
 }
 
 impl Case<'_> {
@@ -115,7 +120,7 @@ impl Case<'_> {
                 && !computed.statement.isComplete
                 && own.is_none()
             {
-                let device = if source.device.is_zero() { source.thing } else { source.device };
+                let device = device_of(source);
                 self.plan.delivery = Delivery::of(offer.termsHash, &item.parameters).map(|it| (device, it));
             }
             if index == 0 && own.is_some() && computed.statement.isHeld {
@@ -195,19 +200,9 @@ impl Case<'_> {
         if is_preview && result.as_ref().is_ok_and(|preview| should_state(&preview.into())) {
             result = self.evaluate(&snapshot, EvaluationOptions::default());
         }
-        if let Err(AgreementError::NoBatches { stream, batches, devices, .. }) = &result {
-            self.context.private.require_evidence(*stream, agreement.id, batches, devices);
-            let is_blocked = self.streams().into_iter().any(|id| self.context.private.is_over_quota(id));
+        if let Err(AgreementError::NoBatches { stream, batches, .. }) = &result {
+            self.require_evidence(&snapshot, closed_block)?;
             let billing = &mut self.task.memory.billing;
-            if is_blocked && billing.first_blocked.is_none() {
-                billing.first_blocked = Some(Instant::now());
-                tracing::error!(
-                    agreement = agreement.id,
-                    "an agreement's readings need the reserve beyond --private.owner-quota; raise it, or a party may \
-                     make no statement, and an arbiter may rule without them after four days"
-                );
-            }
-            let blocked = billing.first_blocked.map(|time| time.elapsed()).unwrap_or_default();
             let unchanged = billing.lacking.filter(|(count, _)| *count == batches.len());
             let (_, since) = *billing.lacking.insert(unchanged.unwrap_or_else(|| (batches.len(), Instant::now())));
             let total = billing.first_lacked.get_or_insert(since).elapsed();
@@ -215,10 +210,8 @@ impl Case<'_> {
             // The deadline can have passed during an outage of this node, so the node must also have tried itself.
             let (private, time) =
                 (&self.context.private, Duration::from_secs(agreement.offer.timing.responseSeconds.into()));
-            let has_tried = |id| {
-                private.has_tried(id, if id == *stream { batches } else { &[] }, closed_block, time)
-                    || (has_waited_for_quota(blocked, time) && private.is_over_quota(id))
-            };
+            let has_tried =
+                |id| private.has_tried(id, agreement.id, if id == *stream { batches } else { &[] }, closed_block, time);
             if may_give_up
                 && has_waited_for_batches(since.elapsed(), total, time)
                 && self.streams().into_iter().all(has_tried)
@@ -228,6 +221,7 @@ impl Case<'_> {
             }
         }
         let mut evaluation = result?;
+        self.context.private.release_evidence(agreement.id);
         let mut computed = Computed::from(&evaluation);
         if should_state(&computed) {
             if self.lease()? {
@@ -237,6 +231,33 @@ impl Case<'_> {
             computed.is_stored = true;
         }
         Ok(self.task.memory.billing.computed.insert(computed).clone())
+    }
+
+    /// Asks for all that the period's bills can read of the owners that have reached their quota. An evaluation reports
+    /// only the first batches that it lacks, and withholding those must not hide the others.
+    fn require_evidence(&mut self, agreement: &Agreement, closed_block: u64) -> Result<()> {
+        let (annex, parties) = (self.context.agreements.annex(agreement)?, self.task.turn.pair.parties());
+        let last_time = agreement.period(agreement.state.decided).end + u64::from(agreement.offer.timing.marginSeconds);
+        let last_block = if closed_block > 0 { closed_block } else { agreement.block };
+        for stream in self.streams() {
+            let describe = || {
+                let sources = annex.items.iter().flat_map(|item| &item.sources);
+                let sources = sources.chain(agreement.successors.iter().map(|it| &it.event.next));
+                let devices = sources.filter(|source| source.thing == stream).map(device_of).collect();
+                Evidence { parties, devices, times: agreement.first_time()..last_time + 1, last_block }
+            };
+            if self.context.private.require_evidence(stream, agreement.id, describe)
+                && !std::mem::replace(&mut self.task.memory.billing.has_warned, true)
+            {
+                tracing::error!(
+                    agreement = agreement.id,
+                    %stream,
+                    "an agreement's readings need the reserve beyond --private.owner-quota; raise it, because those \
+                     that do not fit count as withheld"
+                );
+            }
+        }
+        Ok(())
     }
 
     fn evaluate(&mut self, agreement: &Agreement, options: EvaluationOptions) -> Result<Evaluation> {

@@ -89,7 +89,7 @@ mod tests {
         let (mut failed, since) = (Ranges::default(), Instant::now());
         (1..=5).for_each(|batch| failed.insert(batch));
         let (missing, awaited) = (failed.clone(), failed.clone());
-        StreamReport { missing, awaited, failed, since, complete_block: 0, missing_seconds: 0 }
+        StreamReport { missing, awaited, failed, since, owner: 1, complete_block: 0, missing_seconds: 0 }
     }
 
     /// Returns a situation in which batches from the time 100 have just become overdue.

@@ -5,6 +5,7 @@ mod agent;
 mod enrollment;
 mod network;
 mod pairs;
+mod quota;
 mod readers;
 mod replicas;
 mod replication;

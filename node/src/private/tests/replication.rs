@@ -384,32 +384,6 @@ fn reader_gets_the_part_of_a_late_backlog_that_lies_in_its_span() {
 }
 
 #[test]
-fn reader_stops_fetching_at_the_quota_of_an_owner() {
-    let (network, with_quota) = (Network::new(), |owner_quota| PrivateSettings { owner_quota, ..settings() });
-    let (owner, reader) = (network.owner(), network.node_with(READER, 0, with_quota(1)));
-    network.grant(READER, None, 0, ALWAYS);
-    // Each batch takes more than half a megabyte.
-    for batch in 0..3 {
-        let ids: Vec<_> = (0..2_200).map(|number| format!("{batch}{number:0200}")).collect();
-        network.commit(&owner, &ids.iter().map(|id| (id.as_str(), 0)).collect::<Vec<_>>());
-        network.sync(&reader, &[&owner]);
-    }
-    assert_eq!((reader.status().held, reader.status().missing), (2, 1));
-    assert_eq!(reader.service.report().over_quota.len(), 1);
-    // A bill still gets its own device from the last batch, and no other.
-    let [billed, other] = [0, 1].map(|number| network.tag(&format!("2{number:0200}")));
-    reader.service.needs.lock().add_evidence(network.stream, 1, &[3], &[billed].into());
-    network.sync(&reader, &[&owner]);
-    assert_eq!((reader.values(billed), reader.values(other)), (vec![0], vec![]));
-    drop(reader);
-    for node in [network.node_with(READER, 0, with_quota(2)), network.node_with(OWNER, 1, with_quota(0))] {
-        network.sync(&node, &[&owner]);
-        assert_eq!(node.status().held, 3);
-    }
-    assert!(owner.service.report().over_quota.is_empty());
-}
-
-#[test]
 fn only_a_device_without_messages_can_get_a_key() {
     let (network, key) =
         (Network::new(), "secp256k1:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");

@@ -76,7 +76,7 @@ fn enrollment_skips_known_keys_names_bad_ones_and_never_changes_a_tag_with_messa
 fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
     let (own, other, stream) = (directory(), directory(), fleet().stream());
     let store = Store::open(own.path()).unwrap();
-    store.verify_on_arrival(DOMAIN, |_, _, _| None);
+    store.verify_on_arrival(DOMAIN, || |_: &Message, _, _| None);
     let definition = store.enroll_keys(fleet(), &rows(0..3, 1)).unwrap().definition;
     let commitment = commit_to(&store, &definition, 1, vec![signed(0, 1), signed(1, 1), signed(1, 2), signed(2, 2)]);
     drop(store);
@@ -90,7 +90,7 @@ fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
     assert_eq!(verdicts(&store, DOMAIN), [(true, true), (false, true), (false, false), (false, false)]);
 
     let (reader, elsewhere) = (Store::open(other.path()).unwrap(), SigningDomain { chain_id: 8, ..DOMAIN });
-    reader.verify_on_arrival(elsewhere, |_, _, _| None);
+    reader.verify_on_arrival(elsewhere, || |_: &Message, _, _| None);
     let bytes = store.export_held(stream, 1, &Scope::Whole).unwrap().unwrap();
     reader.import_any(stream, &commitment, &Scope::Whole, &bytes).unwrap();
     assert_eq!(verdicts(&reader, elsewhere), [(false, false); 4]);
@@ -108,7 +108,7 @@ fn a_meters_own_records_are_verified_on_arrival() {
     }
     let directory = directory();
     let store = Store::open(directory.path()).unwrap();
-    store.verify_on_arrival(DOMAIN, |message, _, _| decode(message));
+    store.verify_on_arrival(DOMAIN, || |message: &Message, _, _| decode(message));
     let definition =
         store.enroll_keys(fleet(), &[format!("{}=p256:{POINT}{MAPPING:x}", device_id(0))]).unwrap().definition;
     for (batch, payload, expected) in [(1, "genuine", Some(7)), (2, "forged", None)] {
@@ -135,7 +135,7 @@ fn enrolls_and_restores(count: usize) {
     drop(store);
     Store::backup(&own, &copy).unwrap();
     let (store, started) = (Store::open(&copy).unwrap(), Instant::now());
-    store.verify_on_arrival(DOMAIN, |_, _, _| None);
+    store.verify_on_arrival(DOMAIN, || |_: &Message, _, _| None);
     commit_to(&store, &definition, 1, vec![signed(0, 1), signed(count / 2, 1), signed(count - 1, 1)]);
     println!("loaded them in {:?}", started.elapsed());
     assert_eq!(store.batch(definition.stream(), 1).unwrap().unwrap().iter().filter(|it| it.is_verified).count(), 3);

@@ -1,0 +1,162 @@
+//! [`Reserve`]: fetches what bills lack from an owner that has reached `--private.owner-quota`.
+//!
+//! The reserve is as large as the quota. The parties of an agreement may take more of it only while they have taken less
+//! than remains free, so an owner that floods one agreement leaves room for those with other members. What exceeds
+//! their share counts as withheld. Flooding therefore gets an owner nothing that withholding would not.
+use super::{
+    Result,
+    backlog::QUICK_RETRIES,
+    fetch::{Fetched, Job, Wanted},
+    stream::{Context, FollowedStream},
+};
+use crate::agreements::Parties;
+use alloy_primitives::B256;
+use pervade_private_streams::{ENCODED_BYTES_MAX, SCOPE_DEVICES_MAX, Scope, Store};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    time::{Duration, Instant},
+};
+
+/// The part of a stream that the bills of one period can read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Evidence {
+    pub(crate) parties: Parties,
+    pub(crate) devices: BTreeSet<B256>,
+    /// The event times, in Unix seconds.
+    pub(crate) times: Range<u64>,
+    /// The last block whose batches count.
+    pub(crate) last_block: u64,
+}
+
+/// A stream, and the agreement that bills it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BilledStream {
+    pub(super) stream: B256,
+    pub(super) agreement: u64,
+}
+
+/// The attempts to fetch some evidence. Each is a *sweep*, which asks once for every batch that the store lacks.
+struct Search {
+    evidence: Evidence,
+    /// The next batch of the current sweep.
+    next: Option<u64>,
+    /// The number of finished sweeps.
+    sweeps: u32,
+    /// The time since which the node has been able to fetch.
+    since: Instant,
+    last_turn: u64,
+}
+
+/// What some parties have taken since the node started.
+#[derive(Default, Clone, Copy)]
+struct Share {
+    bytes: u64,
+    last_turn: u64,
+}
+
+/// A job in flight. There is only one, so that the growth of its stream shows what it has stored.
+struct Running {
+    billed: BilledStream,
+    parties: Parties,
+    stream_bytes: u64,
+}
+
+/// The reserve of one owner.
+#[derive(Default)]
+pub(super) struct Reserve {
+    free_bytes: u64,
+    shares: BTreeMap<Parties, Share>,
+    searches: BTreeMap<BilledStream, Search>,
+    running: Option<Running>,
+    turns: u64,
+}
+
+impl Reserve {
+    /// Starts a sweep, unless one is under way.
+    pub(super) fn request(&mut self, billed: BilledStream, evidence: Evidence, now: Instant) {
+        let known = self.searches.remove(&billed).filter(|search| search.evidence == evidence);
+        let mut search = known.unwrap_or(Search { evidence, next: None, sweeps: 0, since: now, last_turn: 0 });
+        search.next.get_or_insert(1);
+        self.searches.insert(billed, search);
+    }
+
+    /// Ends the searches that do not pass a test.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&BilledStream) -> bool) {
+        self.searches.retain(|billed, _| is_kept(billed));
+    }
+
+    /// Notes the size of the owner's streams. What an erasure frees returns to the shares.
+    pub(super) fn set_usage(&mut self, bytes: u64, quota_bytes: u64) {
+        let used = bytes.saturating_sub(quota_bytes);
+        self.free_bytes = quota_bytes.saturating_sub(used);
+        self.shares.values_mut().for_each(|share| share.bytes = share.bytes.min(used));
+    }
+
+    /// Restarts the time for which the node has tried, because its own outage is no fault of the owner.
+    pub(super) fn on_resumed(&mut self, now: Instant) {
+        self.searches.values_mut().for_each(|search| search.since = now);
+    }
+
+    fn share(&self, search: &Search) -> Share {
+        self.shares.get(&search.evidence.parties).copied().unwrap_or_default()
+    }
+
+    fn has_room(&self, search: &Search) -> bool {
+        self.share(search).bytes < self.free_bytes
+    }
+
+    /// Returns whether the node has tried for `time`, and has asked for each batch as often as it would below the quota,
+    /// or has no room for more.
+    pub(super) fn has_tried(&self, billed: BilledStream, time: Duration, now: Instant) -> bool {
+        self.searches.get(&billed).is_some_and(|search| {
+            now.saturating_duration_since(search.since) >= time
+                && (search.sweeps > QUICK_RETRIES || !self.has_room(search))
+        })
+    }
+
+    /// Returns the search that can continue now. Parties take turns, and so do the agreements of the same parties.
+    pub(super) fn next_in_turn(&self) -> Option<BilledStream> {
+        let ready = self.searches.iter().filter(|(_, search)| search.next.is_some() && self.has_room(search));
+        let next = ready.min_by_key(|(_, search)| (self.share(search).last_turn, search.last_turn));
+        next.map(|(billed, _)| *billed).filter(|_| self.running.is_none())
+    }
+
+    /// Continues a search in the stream `id`, if it has the turn.
+    pub(super) fn next_job(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        id: B256,
+        stream: &FollowedStream,
+    ) -> Result<Option<Job>> {
+        let Some(billed) = self.next_in_turn().filter(|billed| billed.stream == id) else { return Ok(None) };
+        let Some(search) = self.searches.get_mut(&billed) else { return Ok(None) };
+        let parties = search.evidence.parties;
+        self.turns += 1;
+        let share = self.shares.entry(parties).or_default();
+        (search.last_turn, share.last_turn) = (self.turns, self.turns);
+        // A job exceeds the share by at most one batch.
+        let batches_max = (self.free_bytes - share.bytes) / 2 / ENCODED_BYTES_MAX as u64;
+        let job = stream.next_evidence_job(context, &search.evidence, &mut search.next, batches_max.max(1));
+        let job = job.inspect_err(|_| search.next = None)?;
+        search.sweeps = search.sweeps.saturating_add(search.next.is_none().into());
+        self.running =
+            job.is_some().then(|| Running { billed, parties, stream_bytes: context.store.statistics(id).bytes });
+        Ok(job)
+    }
+
+    /// Charges the parties for what their job has stored.
+    pub(super) fn on_fetched(&mut self, fetched: &Fetched, store: &Store) {
+        let Some(Running { billed, parties, stream_bytes }) = self.running.take() else { return };
+        let growth = store.statistics(billed.stream).bytes.saturating_sub(stream_bytes);
+        self.shares.entry(parties).or_default().bytes += growth;
+        // A batch can lack more devices than one request may name.
+        if let Wanted::Batches { scope: Scope::Devices(devices), .. } = &fetched.job.wanted
+            && devices.len() == SCOPE_DEVICES_MAX
+            && let Some(first) = fetched.stored.iter().flatten().min()
+            && let Some(search) = self.searches.get_mut(&billed)
+        {
+            search.next = search.next.min(Some(*first));
+        }
+    }
+}
