@@ -5,6 +5,7 @@
 mod challenges;
 mod partner;
 mod reporter;
+mod slice;
 
 use super::{
     PrivateError, Result,
@@ -21,10 +22,11 @@ use pervade_contracts::{IPrivateStreams as abi, private::PrivateStream};
 use pervade_private_streams::Scope;
 use pervade_rpc::PrivateProgress;
 use reporter::Reporter;
+use slice::Slice;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 /// The number of seconds by which the next block's time may be behind this host's clock without making a call revert.
@@ -32,6 +34,8 @@ const CLOCK_MARGIN_SECONDS: u64 = 1;
 /// The most states and unreported firings of all triggers, at 100 to 300 bytes each. Beyond it, the largest trigger
 /// starts over.
 const STATES_MAX: usize = 1 << 22;
+/// The time in each round for all triggers on the streams of one owner.
+const SLICE_LENGTH: Duration = Duration::from_millis(200);
 
 /// The agent's caches. It only decides, and the sender sends.
 pub(super) struct Agent {
@@ -39,7 +43,9 @@ pub(super) struct Agent {
     streams: BTreeMap<B256, StreamDuties>,
     member: Option<u32>,
     is_catching_up: bool,
+    rounds: u64,
     pub(super) states_max: usize,
+    pub(super) slice_length: Duration,
 }
 
 /// The open triggers of a stream that the member reports.
@@ -53,6 +59,7 @@ struct StreamDuties {
 
 /// The inputs and the result of a round.
 struct Round<'a> {
+    number: u64,
     service: &'a PrivateService,
     head: Head<'a>,
     member: u32,
@@ -67,7 +74,15 @@ struct Round<'a> {
 
 impl Agent {
     pub(super) const fn new(service: Arc<PrivateService>) -> Self {
-        Self { service, streams: BTreeMap::new(), member: None, is_catching_up: false, states_max: STATES_MAX }
+        Self {
+            service,
+            streams: BTreeMap::new(),
+            member: None,
+            is_catching_up: false,
+            rounds: 0,
+            states_max: STATES_MAX,
+            slice_length: SLICE_LENGTH,
+        }
     }
 
     /// Returns whether the last round left batches unexamined, so that the next one should follow at once.
@@ -83,7 +98,7 @@ impl Agent {
         if progress.member != self.member {
             (self.member, self.streams) = (progress.member, BTreeMap::new());
         }
-        self.is_catching_up = false;
+        (self.is_catching_up, self.rounds) = (false, self.rounds + 1);
         let Some(member) = self.member.filter(|_| !report.streams.is_empty()) else { return (Vec::new(), None) };
         let head = match service.head().and_then(|head| check_account(head, &service, member)) {
             Ok(head) => head,
@@ -91,6 +106,7 @@ impl Agent {
         };
         let now = head.time.max(clock.saturating_sub(CLOCK_MARGIN_SECONDS));
         let mut round = Round {
+            number: self.rounds,
             service: &service,
             head,
             member,
@@ -100,10 +116,23 @@ impl Agent {
             party: member,
             actions: Vec::new(),
         };
-        let mut problem = None;
+        let (mut problem, mut triggers) = (None, Vec::new());
         for (id, stream) in &report.streams {
-            match round.stream(*id, self.streams.entry(*id).or_default(), stream, report.problem.is_none()) {
-                Ok(is_catching_up) => self.is_catching_up |= is_catching_up,
+            let duties = self.streams.entry(*id).or_default();
+            problem = round.stream(*id, duties, stream, report.problem.is_none()).err().or(problem);
+            // A trigger that has paused within a batch goes first, so that each owner has only one batch in memory.
+            let turn = |it: &Reporter| (!it.is_within_batch(), it.last_round);
+            let turn = |trigger: &U256| duties.reporters.get(trigger).map_or((true, 0), turn);
+            triggers.extend(duties.ids.iter().map(|trigger| (stream.owner, turn(trigger), *id, *trigger)));
+        }
+        triggers.sort_unstable();
+        let mut slices = BTreeMap::new();
+        for (owner, _, stream, trigger) in triggers {
+            let slice = slices.entry(owner).or_insert_with(|| Slice::new(self.slice_length));
+            round.party = owner;
+            // One failure must not keep another trigger from being reported.
+            match round.trigger(trigger, &mut self.streams.entry(stream).or_default().reporters, slice) {
+                Ok(is_behind) => self.is_catching_up |= is_behind,
                 Err(error) => problem = Some(error),
             }
         }
@@ -138,9 +167,9 @@ impl Round<'_> {
         self.actions.push(Action::new(subject, self.party, priority, call));
     }
 
-    /// Adds the actions for one stream. Returns whether there are batches left to examine.
-    fn stream(&mut self, id: B256, duties: &mut StreamDuties, report: &StreamReport, is_healthy: bool) -> Result<bool> {
-        let Some(stream) = self.head.state.stream(id)? else { return Ok(false) };
+    /// Lists the triggers of a stream, and adds its other actions.
+    fn stream(&mut self, id: B256, duties: &mut StreamDuties, report: &StreamReport, is_healthy: bool) -> Result<()> {
+        let Some(stream) = self.head.state.stream(id)? else { return Ok(()) };
         if duties.revision != Some(stream.revision) {
             let open = self.head.state.open_triggers(id)?.into_iter();
             duties.ids = open.filter(|it| it.reporting.reporter == self.member).map(|it| it.id).collect();
@@ -148,22 +177,11 @@ impl Round<'_> {
             duties.revision = Some(stream.revision);
         }
         self.party = stream.member;
-        // One failure must not keep another trigger from being reported.
-        let mut result = Ok(false);
-        for trigger in &duties.ids {
-            let advanced = self.trigger(*trigger, &mut duties.reporters);
-            result = result.and_then(|is_behind| Ok(advanced? || is_behind));
-        }
-        if stream.member == self.member {
-            self.erasures(id)?;
-        } else {
-            self.challenges(id, &stream, report, is_healthy)?;
-        }
-        result
+        if stream.member == self.member { self.erasures(id) } else { self.challenges(id, &stream, report, is_healthy) }
     }
 
     /// Evaluates a trigger, and returns whether there are batches left to examine.
-    fn trigger(&mut self, id: U256, reporters: &mut BTreeMap<U256, Reporter>) -> Result<bool> {
+    fn trigger(&mut self, id: U256, reporters: &mut BTreeMap<U256, Reporter>, slice: &mut Slice) -> Result<bool> {
         let (known, subject) = (reporters.remove(&id), Subject::Report { trigger: id });
         let Some(trigger) = self.head.state.trigger(id)?.filter(|it| it.is_active) else { return Ok(false) };
         if !trigger.is_authorized {
@@ -177,7 +195,11 @@ impl Round<'_> {
             None => Reporter::new(&mut self.head, &self.service.store, trigger.clone())?,
         };
         reporter.trigger = trigger;
-        let is_behind = reporter.advance(&mut self.head, &self.service.store, self.progress)?;
+        let steps = slice.steps;
+        let is_behind = reporter.advance(&mut self.head, &self.service.store, self.progress, slice)?;
+        if slice.steps > steps {
+            reporter.last_round = self.number;
+        }
         if let Some(call) = reporter.report(&self.head, self.now) {
             self.act(subject, Priority::Outcome, &call);
         }

@@ -6,7 +6,7 @@
 //! A pair's state depends on both histories, so a pair is evaluated again from its start. The node keeps nothing on
 //! disk, where an erasure would have to reach it. If it cannot rule out that a firing repeats an earlier one, an
 //! `Undecided` notice with the same position precedes the firing.
-use super::partner::PublicPartner;
+use super::{partner::PublicPartner, slice::Slice};
 use crate::private::{
     PrivateError, Result,
     chain::{Head, access, scope},
@@ -19,7 +19,7 @@ use pervade_contracts::{
     private::{BatchHeader, DAY_SECONDS},
 };
 use pervade_evm_ext::private::{Decoder, Evaluator, PrivateMessage, PrivateTrigger};
-use pervade_private_streams::{DeviceQuery, Order, Scope, Store, StoredMessage};
+use pervade_private_streams::{DeviceQuery, Order, Position, Scope, Store, StoredMessage};
 use pervade_readings::Readings;
 use pervade_rpc::{Mappings, PrivateProgress};
 use std::{
@@ -42,8 +42,6 @@ const RECALLED_FLEET_MESSAGES_MIN: usize = 8;
 const TAGS_PER_STATE: usize = 4;
 /// The seconds after which the cursor advances without a firing, which bounds the work of a restart.
 const CHECKPOINT_SECONDS: u64 = DAY_SECONDS;
-/// The batches and messages after which a round pauses, so that a backlog delays no other work.
-const ROUND_STEPS_MAX: usize = 16_384;
 /// The number of unreported firings at which the evaluation waits.
 const UNREPORTED_MAX: usize = 1_024;
 
@@ -74,13 +72,40 @@ impl Decoded {
     }
 }
 
+/// The rest of a batch that is being evaluated.
+struct OpenBatch {
+    stream: B256,
+    messages: VecDeque<StoredMessage>,
+    /// The recall that must end before the first of them is evaluated.
+    recall: Option<Recall>,
+}
+
+/// The earlier messages of one device, which are read from the newest back.
+struct Recall {
+    query: DeviceQuery,
+    /// The messages that have been read but not decoded.
+    page: VecDeque<StoredMessage>,
+    has_more: bool,
+    /// The number of messages that have been read.
+    count: usize,
+    /// The valid ones, by batch, time and position.
+    messages: BTreeMap<(u64, u64, Position), Decoded>,
+    /// Whether they reset the state, by subject.
+    are_reset: BTreeMap<B256, bool>,
+}
+
 pub(super) struct Reporter {
     pub(super) trigger: PrivateTrigger,
+    /// The last round in which it has evaluated anything.
+    pub(super) last_round: u64,
+    open: Option<OpenBatch>,
     evaluator: Evaluator,
     feeds: BTreeMap<B256, Feed>,
     partner: Option<PublicPartner>,
-    /// The devices whose earlier messages have been evaluated, each with whether still older ones were left out.
-    recalled: BTreeMap<B256, bool>,
+    /// The devices whose earlier messages have been evaluated, each with the Unix millisecond before which some were left out.
+    recalled: BTreeMap<B256, u64>,
+    /// The device whose message was evaluated last, if it had a reading before that time.
+    doubted: Option<B256>,
     /// Whether messages may have been erased between their first evaluation and the restart.
     has_erasures: bool,
     /// The devices and subjects whose state is known although a part of their history is missing.
@@ -142,15 +167,23 @@ impl Reporter {
         Ok(Self {
             has_erasures: trigger.cursor > 0 && feeds.keys().any(|stream| store.recorded_tombstones(*stream) > 0),
             trigger,
+            last_round: 0,
+            open: None,
             evaluator,
             feeds,
             partner,
             recalled: BTreeMap::new(),
+            doubted: None,
             known: BTreeSet::new(),
             position: 0,
             horizon: since,
             unreported: VecDeque::new(),
         })
+    }
+
+    /// Returns whether it has paused within a batch, which it keeps in memory.
+    pub(super) const fn is_within_batch(&self) -> bool {
+        self.open.is_some()
     }
 
     /// Returns the number of states and firings in memory.
@@ -164,6 +197,7 @@ impl Reporter {
         self.recalled.clear();
         self.known.clear();
         self.feeds.values_mut().for_each(|feed| feed.earlier = None);
+        self.open.iter_mut().for_each(|open| open.recall = None);
         let lost = std::mem::take(&mut self.unreported).len();
         self.push(self.horizon, Evaluator::skipped(u32::try_from(lost).unwrap_or(u32::MAX).max(1)));
         Ok(())
@@ -171,23 +205,33 @@ impl Reporter {
 
     /// Evaluates the batches that are stored or given up. Returns whether it has paused with more of them left.
     /// After an error, the reporter must be replaced.
-    pub(super) fn advance(&mut self, head: &mut Head<'_>, store: &Store, progress: &PrivateProgress) -> Result<bool> {
+    pub(super) fn advance(
+        &mut self,
+        head: &mut Head<'_>,
+        store: &Store,
+        progress: &PrivateProgress,
+        slice: &mut Slice,
+    ) -> Result<bool> {
         self.unreported.retain(|(position, _)| *position > self.trigger.cursor);
         if let Some(partner) = &mut self.partner {
             partner.pruned_at.take_if(|time| *time < self.trigger.cursor >> NUMBER_BITS);
         }
-        let (mut steps, mut mappings) = (0, Mappings::default());
+        let mut mappings = Mappings::default();
+        if let Some(open) = self.open.take() {
+            // The owner's other triggers come before the next batch.
+            return self.evaluate_batch(head, store, &mut mappings, open, slice).map(|()| true);
+        }
         while self.unreported.len() < UNREPORTED_MAX {
             let next = self.next_batch(head)?;
             // Within a block, the public readings come first.
             if let Some(partner) = &mut self.partner
                 && let Some(time) = partner.seek(head, next.as_ref().map_or(head.number, |it| it.1.blockNumber))?
             {
-                if steps >= ROUND_STEPS_MAX {
+                if !slice.step() {
                     return Ok(true);
                 }
                 let logs = partner.take(head)?;
-                (steps, self.horizon) = (steps + 1 + logs.len(), time);
+                self.horizon = time;
                 if time >= self.trigger.active_since {
                     for firing in partner.evaluate(head, &mut mappings, &mut self.evaluator, &logs)? {
                         self.push(time, firing);
@@ -201,26 +245,58 @@ impl Reporter {
             }
             let complete = |stream| progress.streams.get(&stream).map_or(progress.block, |it| progress.block.min(*it));
             let Some((stream, batch)) = next.filter(|(stream, it)| it.blockNumber <= complete(*stream)) else { break };
-            if steps >= ROUND_STEPS_MAX {
+            if !slice.step() {
                 return Ok(true);
             }
-            steps += 1;
-            for stored in self.take(head, store, stream, &batch)? {
-                steps += 1;
-                let Some(decoded) = self.decode(head, store, &mut mappings, stream, &stored)? else { continue };
-                if !decoded.subjects.is_empty() {
-                    steps += self.recall(head, store, &mut mappings, stream, decoded.device)?;
+            let open = OpenBatch { stream, messages: self.take(head, store, stream, &batch)?.into(), recall: None };
+            self.evaluate_batch(head, store, &mut mappings, open, slice)?;
+            if self.is_within_batch() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Evaluates the messages of a batch until the slice ends, and keeps the rest.
+    fn evaluate_batch(
+        &mut self,
+        head: &mut Head<'_>,
+        store: &Store,
+        mappings: &mut Mappings,
+        mut open: OpenBatch,
+        slice: &mut Slice,
+    ) -> Result<()> {
+        while let Some(stored) = open.messages.front()
+            && slice.step()
+        {
+            if let Some(recall) = open.recall.take() {
+                open.recall = self.recall(head, store, mappings, open.stream, recall)?;
+                continue;
+            }
+            if let Some(decoded) = self.decode(head, store, mappings, open.stream, stored)? {
+                open.recall = self.start_recall(open.stream, &decoded);
+                if open.recall.is_some() {
+                    continue;
+                }
+                // Consecutive messages of a backlog from before the recalled ones share a notice.
+                let known_from_ms = self.recalled.get(&decoded.device).filter(|time_ms| **time_ms > 0);
+                let notice = known_from_ms.and_then(|time_ms| self.evaluator.doubt(decoded.message(), *time_ms));
+                let doubted = std::mem::replace(&mut self.doubted, notice.as_ref().map(|_| decoded.device));
+                if let Some(notice) = notice.filter(|_| doubted != self.doubted) {
+                    self.push(self.horizon, notice);
                 }
                 let is_in_doubt = self.lacks_history(decoded.device)
                     && decoded.subjects.keys().any(|subject| !self.known.contains(&[decoded.device, *subject]));
                 for firing in self.evaluate(head, &decoded)? {
                     let may_repeat = is_in_doubt && firing.kind == FiringKind::Triggered;
                     let notice = may_repeat.then(|| Firing { kind: FiringKind::Undecided, ..firing.clone() });
-                    self.push_all(batch.blockTime, notice.into_iter().chain([firing]));
+                    self.push_all(self.horizon, notice.into_iter().chain([firing]));
                 }
             }
+            open.messages.pop_front();
         }
-        Ok(false)
+        self.open = (!open.messages.is_empty()).then_some(open);
+        Ok(())
     }
 
     /// Decodes a message, unless it is a forgery or a replay.
@@ -251,7 +327,7 @@ impl Reporter {
     }
 
     fn lacks_history(&self, device: B256) -> bool {
-        self.has_erasures || self.recalled.get(&device) == Some(&true)
+        self.has_erasures || self.recalled.get(&device).is_some_and(|time_ms| *time_ms > 0)
     }
 
     fn evaluate(&mut self, head: &mut Head<'_>, decoded: &Decoded) -> Result<Vec<Firing>> {
@@ -264,42 +340,53 @@ impl Reporter {
         Ok(firings)
     }
 
-    /// Restores the state of a device, unless that has been done. Returns the number of messages that it took. Their
-    /// firings were reported before the restart.
+    /// Returns a recall if the state of a message's device has yet to be restored.
+    fn start_recall(&self, stream: B256, Decoded { device, subjects, .. }: &Decoded) -> Option<Recall> {
+        let is_needed = !subjects.is_empty() && !self.recalled.contains_key(device);
+        let batches = self.feeds.get(&stream)?.earlier.clone().filter(|_| is_needed)?;
+        let query = DeviceQuery { batches, order: Order::NewestFirst, ..DeviceQuery::new(*device) };
+        let (page, messages, are_reset) = Default::default();
+        Some(Recall { query, page, has_more: true, count: 0, messages, are_reset })
+    }
+
+    /// Takes one step of a recall, and returns it unless it has restored the device's state. The firings of its messages
+    /// were reported before the restart.
     fn recall(
         &mut self,
         head: &mut Head<'_>,
         store: &Store,
         mappings: &mut Mappings,
         stream: B256,
-        device: B256,
-    ) -> Result<usize> {
-        let earlier = self.feeds.get(&stream).and_then(|feed| feed.earlier.clone());
-        let Some(batches) = earlier.filter(|_| !self.recalled.contains_key(&device)) else { return Ok(0) };
-        let mut query = DeviceQuery { batches, order: Order::NewestFirst, ..DeviceQuery::new(device) };
-        let fewest =
-            if self.trigger.reporting.device.is_zero() { RECALLED_FLEET_MESSAGES_MIN } else { RECALLED_MESSAGES_MIN };
-        let (mut messages, mut count, mut are_reset) = (BTreeMap::new(), 0_usize, BTreeMap::<_, bool>::new());
-        let has_more = loop {
-            query.limit = count.max(fewest).min(RECALLED_MESSAGES_MAX - count);
-            let page = store.device_messages(stream, &query)?;
-            (query.after, count) = (page.messages.last().map(StoredMessage::cursor), count + page.messages.len());
-            for stored in &page.messages {
-                let Some(decoded) = self.decode(head, store, mappings, stream, stored)? else { continue };
+        mut recall: Recall,
+    ) -> Result<Option<Recall>> {
+        let Recall { query, page, has_more, count, messages, are_reset } = &mut recall;
+        if let Some(stored) = page.pop_front() {
+            if let Some(decoded) = self.decode(head, store, mappings, stream, &stored)? {
                 decoded.subjects.iter().for_each(|(subject, resets)| *are_reset.entry(*subject).or_default() |= resets);
                 messages.insert((stored.position.batch, stored.message.time_ms, stored.position), decoded);
             }
-            let is_enough = !are_reset.is_empty() && are_reset.values().all(|is_reset| *is_reset);
-            if is_enough || !page.has_more || query.after.is_none() || count >= RECALLED_MESSAGES_MAX {
-                break page.has_more;
+            return Ok(Some(recall));
+        }
+        let is_enough = !are_reset.is_empty() && are_reset.values().all(|is_reset| *is_reset);
+        if !is_enough && *has_more && *count < RECALLED_MESSAGES_MAX {
+            let is_fleet = self.trigger.reporting.device.is_zero();
+            let fewest = if is_fleet { RECALLED_FLEET_MESSAGES_MIN } else { RECALLED_MESSAGES_MIN };
+            query.limit = fewest.max(*count).min(RECALLED_MESSAGES_MAX - *count);
+            let next = store.device_messages(stream, query)?;
+            (query.after, *has_more) = (next.messages.last().map(StoredMessage::cursor), next.has_more);
+            *count += next.messages.len();
+            *page = next.messages.into();
+            if !page.is_empty() {
+                return Ok(Some(recall));
             }
-        };
-        self.recalled.insert(device, has_more);
+        }
+        let oldest = messages.values().next().map_or(self.horizon, |decoded| decoded.block_time);
+        self.recalled.insert(query.device, if *has_more { oldest * 1_000 } else { 0 });
         for decoded in messages.values() {
             self.evaluate(head, decoded)?;
         }
         head.state.expire_timers(&mut self.evaluator, self.horizon)?;
-        Ok(count)
+        Ok(None)
     }
 
     fn next_batch(&self, head: &mut Head<'_>) -> Result<Option<(B256, BatchHeader)>> {

@@ -15,8 +15,9 @@ use pervade_contracts::{
     OFFLINE_MAPPING, digest,
     private::{MessageRef, Reporting, day_of},
 };
-use pervade_private_streams::{DeviceKey, Message, Scope, Span, decode_messages, encode_messages};
+use pervade_private_streams::{Definition, DeviceKey, Message, Scope, Span, decode_messages, encode_messages};
 use pervade_rpc::PrivateStreams;
+use std::time::Duration;
 
 const NOTHING: [&str; 0] = [];
 const REPORT: [&str; 1] = ["reportFirings"];
@@ -32,16 +33,19 @@ pub(super) struct Party {
     pub(super) agent: Agent,
     /// The kind of each reported firing, and its time in seconds since the start.
     pub(super) reported: Vec<(FiringKind, u64)>,
+    /// Whether each owner gets one step per round. Otherwise a round has no limit, so no test depends on the clock.
+    is_stepping: bool,
 }
 
 impl Party {
     pub(super) fn new(node: TestNode) -> Self {
-        Self { agent: Agent::new(node.service.clone()), node, reported: Vec::new() }
+        Self { agent: Agent::new(node.service.clone()), node, reported: Vec::new(), is_stepping: false }
     }
 
     /// Runs a round, executes its actions, and returns the names of their functions.
     pub(super) fn act(&mut self, network: &Network, online: &[&TestNode]) -> Vec<&'static str> {
         network.sync(&self.node, online);
+        self.agent.slice_length = if self.is_stepping { Duration::ZERO } else { Duration::MAX };
         let (actions, problem) = self.agent.decide(network.time.get(), network.instant());
         assert!(problem.is_none(), "{problem:?}");
         for action in &actions {
@@ -50,6 +54,15 @@ impl Party {
             network.transact(self.node.member, THINGS_ADDRESS, U256::ZERO, action.input.to_vec());
         }
         actions.iter().map(|action| action.function).collect()
+    }
+
+    /// Runs rounds until the agent has caught up, and returns the numbers of those that had actions.
+    fn catch_up(&mut self, network: &Network, online: &[&TestNode]) -> Vec<usize> {
+        let mut counts = vec![self.act(network, online).len()];
+        while self.agent.is_catching_up() {
+            counts.push(self.act(network, online).len());
+        }
+        (1..).zip(counts).filter(|(_, count)| *count > 0).map(|(round, _)| round).collect()
     }
 }
 
@@ -60,7 +73,14 @@ fn open(network: &Network, kind: TriggerKind) -> (Address, Party, Party) {
 
 /// Like [`open`], but for any device or the whole fleet.
 fn open_on(network: &Network, kind: TriggerKind, device: Option<&str>) -> (Address, Party, Party) {
-    let base = Trigger { thing: network.stream, ..Trigger::new(kind, [1, 2, 3, 4], 100_000, FEE) };
+    network.grant(READER, device, 0, u64::MAX);
+    let consumer = create(network, kind, OWNER, network.stream, device.map_or(B256::ZERO, |it| network.tag(it)));
+    (consumer, Party::new(network.owner()), Party::new(network.node(READER, 0)))
+}
+
+/// Creates a trigger on a stream of `owner` that [`READER`] reports, and returns its contract.
+fn create(network: &Network, kind: TriggerKind, owner: u32, thing: B256, device: B256) -> Address {
+    let base = Trigger { thing, ..Trigger::new(kind, [1, 2, 3, 4], 100_000, FEE) };
     let on_temperature = Trigger {
         model: network.model,
         mappingId: network.mapping,
@@ -74,10 +94,8 @@ fn open_on(network: &Network, kind: TriggerKind, device: Option<&str>) -> (Addre
         TriggerKind::Silence => Trigger { duration: 500, ..base },
         _ => on_temperature,
     };
-    network.grant(READER, device, 0, u64::MAX);
     let consumer = network.deploy_forwarder(READER);
-    network.send(OWNER, &IThings::grantCall { thing: network.stream, consumer, operations: 8, expiry: u64::MAX });
-    let device = device.map_or(B256::ZERO, |it| network.tag(it));
+    network.send(owner, &IThings::grantCall { thing, consumer, operations: 8, expiry: u64::MAX });
     let reporting = Reporting { device, otherDevice: B256::ZERO, reporter: READER };
     network.transact(
         READER,
@@ -85,7 +103,32 @@ fn open_on(network: &Network, kind: TriggerKind, device: Option<&str>) -> (Addre
         U256::ONE << 70,
         abi::createPrivateTriggerCall { trigger, reporting }.abi_encode(),
     );
-    (consumer, Party::new(network.owner()), Party::new(network.node(READER, 0)))
+    consumer
+}
+
+#[test]
+fn each_owner_gets_one_slice_of_a_round_however_many_messages_and_triggers_it_has() {
+    let network = Network::new();
+    let (_, owner, mut reader) = open(&network, TriggerKind::Threshold);
+    create(&network, TriggerKind::Threshold, OWNER, network.stream, network.tag("a"));
+    let gateway = key(READER).address();
+    let own = Definition::generate(gateway, "urn:own:{{ID}}".into(), "{}".into(), true);
+    let (stream, blinded, hash) = (own.stream(), own.blinded_id(), own.hash());
+    let gateways = vec![gateway];
+    network
+        .send(READER, &abi::registerPrivateCall { blindedId: blinded, isFleet: true, definitionHash: hash, gateways });
+    create(&network, TriggerKind::Threshold, READER, stream, B256::ZERO);
+
+    network.commit(&owner.node, &[&[("a", 1); 19][..], &[("a", 9)]].concat());
+    network.commit(&owner.node, &[("a", 1), ("a", 9)]);
+    let messages = decode_messages(&network.submission(&owner.node, &[("a", 9)]).messages).unwrap();
+    let header = reader.node.service.store.stage(&own, gateway, 1, messages, |it| Span::at(it.time_ms)).unwrap();
+    let (root, first, last) = (header.root, header.first_ms, header.last_ms);
+    network.send(READER, &abi::commitCall { stream, sequence: 1, root, count: 1, firstMs: first, lastMs: last });
+
+    reader.is_stepping = true;
+    // Opening a batch takes a step. The other owner's two triggers take turns by batch.
+    assert_eq!(reader.catch_up(&network, &[&owner.node]), [2, 21, 42, 45, 48]);
 }
 
 #[test]
@@ -143,11 +186,32 @@ fn restarted_reporter_remembers_a_device_that_reports_weekly() {
 }
 
 #[test]
-fn restarted_reporter_recalls_past_the_hysteresis_and_warns_if_it_cannot() {
-    use FiringKind::{Triggered, Undecided};
-    for (is_erased, expected) in [(false, &[Triggered; 2][..]), (true, &[Triggered, Undecided, Triggered, Triggered])] {
+fn restarted_reporter_warns_of_a_backlog_that_is_older_than_what_it_recalls() {
+    for (age_days, expected) in [(5, &[][..]), (9, &[FiringKind::Undecided])] {
         let network = Network::new();
         let (_, owner, mut reader) = open_on(&network, TriggerKind::Threshold, None);
+        for _ in 0..2 {
+            network.commit(&owner.node, &[("a", 1); 8]);
+            network.wait(4 * 86_400);
+            reader.act(&network, &[&owner.node]);
+            network.wait(2 * 86_400);
+        }
+        reader.agent = Agent::new(reader.node.service.clone());
+        network.ages.set(vec![age_days * 86_400; 2]);
+        network.commit(&owner.node, &[("a", 2), ("a", 3)]);
+        reader.act(&network, &[&owner.node]);
+        assert_eq!(Vec::from_iter(reader.reported.iter().map(|it| it.0)), expected, "{age_days} days");
+    }
+}
+
+#[test]
+fn restarted_reporter_recalls_past_the_hysteresis_and_warns_if_it_cannot() {
+    use FiringKind::{Triggered, Undecided};
+    let cases = [(false, &[Triggered; 2][..]), (true, &[Triggered, Undecided, Triggered, Triggered])];
+    for ((is_erased, expected), is_stepping) in cases.into_iter().flat_map(|case| [(case, false), (case, true)]) {
+        let network = Network::new();
+        let (_, owner, mut reader) = open_on(&network, TriggerKind::Threshold, None);
+        reader.is_stepping = is_stepping;
         for readings in [&[("a", 9)][..], &[("a", 8); 40], &[("b", 1)], &[("a", 9)], &[("a", 1), ("a", 9)]] {
             if is_erased && readings[0].0 == "b" {
                 erase(&network, "a");
@@ -156,7 +220,7 @@ fn restarted_reporter_recalls_past_the_hysteresis_and_warns_if_it_cannot() {
             for seconds in [0, 3 * 86_400] {
                 network.wait(seconds);
                 reader.agent = Agent::new(reader.node.service.clone());
-                reader.act(&network, &[&owner.node]);
+                reader.catch_up(&network, &[&owner.node]);
             }
         }
         assert_eq!(Vec::from_iter(reader.reported.iter().map(|it| it.0)), expected);
