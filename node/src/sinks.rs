@@ -34,7 +34,7 @@ use std::{
 };
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The maximum number of sinks that a node keeps track of.
+/// The maximum number of sinks that a node keeps track of, in addition to the archive.
 const SINKS_MAX: usize = 64;
 const FILE_VERSION: u32 = 1;
 
@@ -79,7 +79,7 @@ impl SinkPositions {
         let positions = Self { storage, directory, history, archive, sinks, stored };
         if lacks_archive {
             // An archiver that never starts then shows as a sink that is behind.
-            tracing::warn!("--history.days prunes nothing until pervade-archiver runs");
+            tracing::warn!("--history.days prunes nothing until pervade-archiver runs with the role archive");
             let next_block = Some(U64::from(positions.storage.first_block()));
             let report = SinkReport { name: ARCHIVE_SINK.into(), next_block, ..SinkReport::default() };
             positions.submit(&report).map_err(|reason| NodeError::Setting { setting: "history.days", reason })?;
@@ -118,7 +118,9 @@ impl SinkPositions {
             return Ok(());
         }
         let before = sinks.get(name).map(|sink| sink.next_block);
-        if before.is_none() && sinks.len() >= SINKS_MAX {
+        // Other sinks must not be able to keep the archive from holding its blocks.
+        let others = sinks.keys().filter(|name| *name != ARCHIVE_SINK).count();
+        if before.is_none() && name != ARCHIVE_SINK && others >= SINKS_MAX {
             return Err(format!("the node already has {SINKS_MAX} sinks; remove one with `pervade sink forget`"));
         }
         let next_block = report.next_block.map(|next| next.to::<u64>().max(1)).or(before.flatten());

@@ -34,7 +34,7 @@ const OPERATOR: &str = "operator";
 const REFUSED: &str = "refused";
 
 /// The frequent `pervade` methods that never read the private store. A new method is logged until it is listed here.
-const PUBLIC_METHODS: [&str; 14] = [
+const PUBLIC_METHODS: [&str; 15] = [
     "gatewayStatus",
     "getArchiveBlocks",
     "getCommitCertificate",
@@ -48,6 +48,7 @@ const PUBLIC_METHODS: [&str; 14] = [
     "getValidators",
     "nodeStatus",
     "signingDomain",
+    "submitArchiveStatus",
     "submitSinkStatus",
 ];
 

@@ -10,14 +10,16 @@ pub enum Role {
     Read,
     /// Submits transactions, connects as a gateway, and signs with the accounts of a development node.
     Send,
-    /// For operators: re-executes blocks, dumps raw data and reports the positions of sinks, which affect pruning.
+    /// For operators: re-executes blocks, dumps raw data and reports the positions of sinks, which delay pruning.
     Debug,
+    /// For the archiver: copies blocks and bills, and reports which blocks the node may prune. It is never implied.
+    Archive,
     /// Reads the private streams that the node holds, and submits their definitions and batches. It is never implied.
     Private,
 }
 
 impl Role {
-    const ALL: [Self; 4] = [Self::Read, Self::Send, Self::Debug, Self::Private];
+    const ALL: [Self; 5] = [Self::Read, Self::Send, Self::Debug, Self::Archive, Self::Private];
 
     /// Returns the role that a method requires.
     pub(crate) fn of_method(method: &str) -> Self {
@@ -25,8 +27,9 @@ impl Role {
             Some(
                 ("debug" | "trace" | "ots" | "erigon" | "testing" | "evm", _)
                 | ("hardhat", "mine")
-                | ("pervade", "submitSinkStatus" | "getArchiveBlocks" | "getArchiveBills"),
+                | ("pervade", "submitSinkStatus"),
             ) => Self::Debug,
+            Some(("pervade", "submitArchiveStatus" | "getArchiveBlocks" | "getArchiveBills")) => Self::Archive,
             Some(("pervade", name)) if name.starts_with("private") || name.contains("Private") => Self::Private,
             Some(("pervade", "signingDomain")) => Self::Read,
             Some((_, name)) if ["send", "sign", "submit"].iter().any(|verb| name.starts_with(verb)) => Self::Send,
@@ -40,6 +43,7 @@ impl Role {
             Self::Read => "read",
             Self::Send => "send",
             Self::Debug => "debug",
+            Self::Archive => "archive",
             Self::Private => "private",
         }
     }
@@ -67,7 +71,7 @@ impl Roles {
     /// The roles of a client of an open server.
     pub const IMPLIED: Self = Self::new(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
     /// The set of all roles.
-    pub const ALL: Self = Self::new(Self::IMPLIED.bits | Role::Private.bit());
+    pub const ALL: Self = Self::new(Self::IMPLIED.bits | Role::Archive.bit() | Role::Private.bit());
 
     const fn new(bits: u8) -> Self {
         Self { bits, devices: [None; DEVICES_MAX], period: None }
@@ -130,7 +134,9 @@ impl FromStr for Roles {
             }
             let role = Role::ALL.into_iter().find(|role| role.name() == name);
             roles.bits |= role
-                .ok_or("list one or more of the roles read, send, debug and private after the key: KEY read,send")?
+                .ok_or(
+                    "list one or more of the roles read, send, debug, archive and private after the key: KEY read,send",
+                )?
                 .bit();
         }
         if roles.period.is_some() && !roles.is_customer() {
@@ -215,10 +221,10 @@ mod tests {
     }
 
     #[test]
-    fn private_role_is_never_implied() {
-        assert!(!Roles::IMPLIED.contains(Role::Private));
+    fn private_and_archive_roles_are_never_implied() {
+        assert!(!Roles::IMPLIED.contains(Role::Private) && !Roles::IMPLIED.contains(Role::Archive));
         assert_eq!("read,send,debug".parse(), Ok(Roles::IMPLIED));
-        assert_eq!("private,read,send,debug".parse(), Ok(Roles::ALL));
+        assert_eq!("private,archive,read,send,debug".parse(), Ok(Roles::ALL));
         for method in ["pervade_submitPrivateBatch", "pervade_getPrivateDefinition", "pervade_privateStatus"] {
             assert_eq!(Role::of_method(method), Role::Private);
         }

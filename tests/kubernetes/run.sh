@@ -129,12 +129,14 @@ eventually has_block "$PERVADE_RPC" 3
 echo '== A private reading passes the gateway, the validator, the second node and the sink'
 pervade member second-node second --host acme-second-p2p --port 30304 --dir acme "${admin[@]}"
 sink_key=$(openssl rand -hex 24)
-echo "$sink_key read,debug,private" >> second/api-keys.txt
+archiver_key=$(openssl rand -hex 24)
+printf '%s\n' "$sink_key read,debug,private" "$archiver_key read,archive,private" >> second/api-keys.txt
 kubectl create secret generic acme-second --from-file=second
 kubectl create secret generic acme-gateway --from-file=acme/{gateway.json,gateway-password.txt,gateway.toml} \
   --from-literal=rpc-url="http://acme-validator:8545/$key,http://acme-second:8546/$key"
 kubectl create secret generic acme-erp --from-literal=rpc-url="http://acme-second:8546/$sink_key" \
   --from-literal=sink-url=http://127.0.0.1:8080 --from-literal=signing-secret="whsec_$(openssl rand -base64 32)"
+kubectl create secret generic acme-archiver --from-literal=rpc-url="http://acme-second:8546/$archiver_key"
 cat >> values.yaml << END
 second: {secret: acme-second, ports: {p2p: 30304, rpc: 8546, metrics: 9546}}
 gateway:
@@ -145,7 +147,7 @@ gateway:
 sinks:
   erp: {secret: acme-erp, args: [--private, --secret, signing-secret, --cursor, /var/lib/pervade/cursor]}
 archivers:
-  second: {secret: acme-erp, size: 1Gi, args: [--private, --interval, 1]}
+  second: {secret: acme-archiver, size: 1Gi, args: [--private, --interval, 1]}
 END
 upgrade
 mosquitto &> mosquitto.log &

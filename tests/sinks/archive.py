@@ -13,6 +13,7 @@ import os
 import pathlib
 import random
 import shutil
+import statistics
 import subprocess
 import sys
 import threading
@@ -27,6 +28,7 @@ from chain import AIR, FLEET, HTTP, Node
 from testkit import ROOT, Process, Scope, binary, free_port, until
 
 ARCHIVER = pathlib.Path(binary()).with_name("pervade-archiver")
+ARCHIVER_KEY = "key-of-the-archiver"
 RATIO_MIN = 10
 POSTGRES_READINGS = 1_000_000
 RETENTION_SECONDS = 3
@@ -95,6 +97,16 @@ def disk_bytes(directory):
     return total
 
 
+def describe_disk(directory):
+    """Returns the megabytes of the database's tables, write-ahead log and manifest, and of the other directories."""
+    parts = collections.Counter()
+    for path in directory.rglob("*"):
+        top = path.relative_to(directory).parts[0]
+        with contextlib.suppress(FileNotFoundError):
+            parts[(path.suffix or path.name.split("-")[0]) if top == "db" else top] += path.stat().st_size * (path.name != "reserve")
+    return ", ".join(f"{name} {size / 1e6:.1f}" for name, size in sorted(parts.items()) if size >= 50_000)
+
+
 def settle_trip(node):
     """Settles a trip with five warm minutes, which cost 50 of 2,000 EUR."""
     node.add("thing", "urn:example:truck-7", "truck", ROOT / "contracts/models/cold-chain/json-tracker.mapping.json")
@@ -140,7 +152,8 @@ class Load:
         self.messages = max(self.messages, total)
 
     def wait(self, messages):
-        until("the gateway", lambda: self.node.metric("pervade_observations_total") - self.before >= messages * len(self.iris))
+        expected = self.before + messages * len(self.iris)
+        until("the gateway", lambda: self.node.metric("pervade_observations_total") >= expected or time.sleep(0.2))
 
     def ask_node(self):
         """Adds the node's sums of the new blocks, and then lets it prune them."""
@@ -197,6 +210,7 @@ def run_load(node, load, options):
         sizes.append(disk_bytes(node.scope.path / "node"))
         if step % 10 == 0:
             print(f"{readings:>10,} readings, blocks {first_block(node)} to {heads[-1]}, up to {max(sizes[-10:]) / 1e6:.0f} MB on the node")
+            print(f"{'':>10} now: {describe_disk(node.scope.path / 'node')}")
     node.run("sink", "forget", "checker")
     table = "pervade.reading_values"
     [row] = postgres.query(f"SELECT count(*), pg_table_size('{table}') AS heap, pg_total_relation_size('{table}') AS total FROM {table}")
@@ -283,6 +297,8 @@ def check_bucket(scope, options):
     print(f"PostgreSQL takes {postgres_bytes / parquet:.1f} times as much; archived blocks add {blocks:.1f} bytes, and receipts {receipts:.1f}")
     growth = max(sizes[2 * STEPS // 3 :]) / max(sizes[: 2 * STEPS // 3])
     print(f"the node's peak disk use in the last third is {growth:.2f} times the earlier one")
+    medians = (statistics.median(sizes[third * STEPS // 3 :][: STEPS // 3]) for third in range(3))
+    print("its median in each third:", ", ".join(f"{median / 1e6:.0f} MB" for median in medians))
     check_damage(node, copy)
     assert store.put("?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
     assert "without versioning" in archiver(node, "run", "--once", "--private", succeeds=False)
@@ -296,8 +312,13 @@ def check_directory(scope):
     scope.callback(network.doClassCleanups)
     network.setUpClass()
     node = network.node
+    assert "the archive role" in archiver(node, "run", "--once", succeeds=False)
+    node.kill()
+    with (node.cwd / "api-keys.txt").open("a") as keys:
+        print(ARCHIVER_KEY, "read,archive", file=keys)
+    node.start()
     for _ in range(2):
-        archiver(node, "run", "--once")
+        archiver(node, "run", "--once", "--rpc", f"{node.url}/{ARCHIVER_KEY}")
     for index, checkpoint in enumerate([[], *(["--checkpoint", block] for block in [network.early, network.middle, network.late])]):
         archiver(node, "prove", f"{index}.bundle", "--subject", test_bundles.ASSET, *checkpoint)
         assert "verified   4 readings" in node.run("verify", f"{index}.bundle", *network.genesis, *checkpoint)

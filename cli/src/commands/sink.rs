@@ -2,7 +2,7 @@
 use crate::remote::{Remote, RemoteArgs};
 use clap::{Args, Subcommand};
 use pervade_node::{NodeError, shutdown::Shutdown};
-use pervade_rpc_types::{SinkReport, SinkStatus};
+use pervade_rpc_types::{ARCHIVE_SINK, SinkReport, SinkStatus};
 use pervade_sinks::{Sink, SinkConfig, SinkError};
 use serde_json::json;
 use std::{sync::Arc, time::Duration};
@@ -53,9 +53,10 @@ pub fn run(command: SinkCommand) -> Result<(), NodeError> {
     match command {
         SinkCommand::Run(args) => super::block_on(deliver(*args))?,
         SinkCommand::Forget(ForgetArgs { name, remote }) => {
+            let method = if name == ARCHIVE_SINK { "pervade_submitArchiveStatus" } else { "pervade_submitSinkStatus" };
             let report = SinkReport { name, forget: true, ..SinkReport::default() };
             let node = Remote::new(remote.rpc);
-            super::block_on(node.call::<bool>("pervade_submitSinkStatus", json!([report])))?.map(drop)
+            super::block_on(node.call::<bool>(method, json!([report])))?.map(drop)
         }
     }
 }

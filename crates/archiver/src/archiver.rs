@@ -6,9 +6,7 @@ use crate::{
     table::{self, Row},
 };
 use alloy_primitives::U64;
-use pervade_rpc_types::{
-    ARCHIVE_SINK, EventFilter, EventId, EventKind, EventPage, SinkProblem, SinkReport, ValidatorsResponse,
-};
+use pervade_rpc_types::{EventFilter, EventId, EventKind, EventPage, SinkProblem, ValidatorsResponse};
 use pervade_sinks::{Body, Event, Feed, NodeClient, RecordKind, SinkError, call};
 use serde_json::json;
 use std::{
@@ -134,13 +132,8 @@ impl Archiver {
     }
 
     async fn report(&self, next_block: Option<u64>) -> Result<bool> {
-        let report = SinkReport {
-            name: ARCHIVE_SINK.into(),
-            next_block: next_block.map(U64::from),
-            problem: self.problem,
-            forget: false,
-        };
-        Ok(call(&*self.node, "pervade_submitSinkStatus", json!([report])).await?)
+        let report = json!({"nextBlock": next_block.map(U64::from), "problem": self.problem});
+        Ok(call(&*self.node, "pervade_submitArchiveStatus", json!([report])).await?)
     }
 
     /// Adds a segment that ends at `head` or earlier, and returns whether there was anything to add.

@@ -83,7 +83,7 @@ enum Command {
 
 #[derive(Args)]
 struct RunArgs {
-    /// JSON-RPC URL of the node. Append /KEY to pass an API key with the roles read and debug
+    /// JSON-RPC URL of the node. Append /KEY to pass an API key with the roles read and archive
     #[arg(
         long,
         env = "PERVADE_RPC",

@@ -4,7 +4,7 @@ use alloc::{string::String, vec::Vec};
 use alloy_primitives::{B256, Bytes};
 use serde::{Deserialize, Serialize};
 
-/// The name under which an archiver reports its position. A node never prunes the blocks that this sink lacks.
+/// The name under which a node shows its archiver among the sinks. A node never prunes the blocks that this sink lacks.
 pub const ARCHIVE_SINK: &str = "archive";
 
 /// The response of `pervade_getArchiveBlocks`, which has one or more consecutive blocks.

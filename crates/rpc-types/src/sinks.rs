@@ -56,7 +56,7 @@ impl SinkProblem {
     }
 }
 
-/// The argument of `pervade_submitSinkStatus`.
+/// The argument of `pervade_submitSinkStatus`, and of `pervade_submitArchiveStatus`, which ignores the name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct SinkReport {

@@ -60,8 +60,9 @@ gateway:
 #     args: [--secret, signing-secret, --cursor, /var/lib/pervade/cursor]
 sinks: {}
 
-# Archivers by name, one for each node with --history.days. The Secret has rpc-url, and for S3 also access-key-id and
-# secret-access-key. Without `s3`, the archive is on the pod's volume, which then needs a `size`. For example:
+# Archivers by name, one for each node with --history.days. The Secret has rpc-url, whose API key needs the roles read
+# and archive, and for S3 also access-key-id and secret-access-key.
+# Without `s3`, the archive is on the pod's volume, which then needs a `size`. For example:
 #   validator:
 #     secret: acme-archiver
 #     s3: s3://acme/pervade

@@ -18,7 +18,8 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings::ThingRegistered;
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
-    BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, LoggedEvent, SinkReport,
+    ARCHIVE_SINK, BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, LoggedEvent,
+    SinkReport,
 };
 use pervade_storage::{LogFilter, NumberedObservation, ObservationFilter, Storage, StorageError};
 use private::{PrivateEvents, PrivateReading};
@@ -46,10 +47,21 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getThingIds", 2, thing_ids)?;
     heavy(module, "pervade_submitSinkStatus", 1, |api, arguments| {
         let report: SinkReport = arguments.required(0)?;
-        let sinks = api.context.sinks.as_ref().ok_or(RpcError::NotIndexed)?;
-        sinks.submit(&report).map_err(|reason| RpcError::argument(0, reason))?;
-        json(&true)
+        if report.name == ARCHIVE_SINK {
+            return Err(RpcError::argument(0, "the name archive is reserved; call pervade_submitArchiveStatus"));
+        }
+        submit(api, &report)
+    })?;
+    // The archive's position lets the node delete blocks, so it has a method and a role of its own.
+    heavy(module, "pervade_submitArchiveStatus", 1, |api, arguments| {
+        submit(api, &SinkReport { name: ARCHIVE_SINK.into(), ..arguments.required(0)? })
     })
+}
+
+fn submit(api: &Api, report: &SinkReport) -> Result<Json, RpcError> {
+    let sinks = api.context.sinks.as_ref().ok_or(RpcError::NotIndexed)?;
+    sinks.submit(report).map_err(|reason| RpcError::argument(0, reason))?;
+    json(&true)
 }
 
 /// Returns the latest block in the observation index, after waiting briefly for the index to reach the head.

@@ -14,7 +14,7 @@ struct Registered(Arc<dyn NodeClient>, String);
 #[async_trait::async_trait]
 impl NodeClient for Registered {
     async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
-        if method != "pervade_submitSinkStatus" {
+        if method != "pervade_submitArchiveStatus" {
             return self.0.request(method, params).await;
         }
         let names = fs::read_dir(format!("{}/receipts", self.1)).into_iter().flatten();
