@@ -10,7 +10,13 @@ use pervade_gateway::{
     service::{Gateway, Link, NodeDialer, StatusBoard},
 };
 use pervade_host::{SecretError, read_keystore, read_password};
-use std::{fs, io, net::SocketAddr, path::PathBuf, sync::Arc};
+use std::{
+    fs, io,
+    net::{SocketAddr, UdpSocket},
+    path::PathBuf,
+    sync::Arc,
+    thread,
+};
 
 /// The settings of a gateway.
 #[derive(Debug, Args)]
@@ -108,10 +114,27 @@ async fn run_until(args: &RunArgs, stop: LocalBoxFuture<'_, ()>) -> Result<(), S
     let journal = tokio::task::block_in_place(|| Journal::open(&directory, args.journal_size, key.address()));
     let gateway = Gateway::new(Arc::new(link), bindings, key, journal.map_err(GatewayError::from)?, status);
     tracing::info!(account = %gateway.account(), "gateway started");
+    if args.rpc.len() > 1 && args.proxy.is_none() {
+        // Resolving the names must delay neither the start nor the exit.
+        let nodes = args.rpc.clone();
+        thread::spawn(move || warn_of_shared_machine(&nodes));
+    }
     tokio::select! {
         () = stop => {}
         () = gateway.run() => {}
     }
     tracing::info!("gateway stopped");
     Ok(())
+}
+
+/// Warns if one of the nodes runs on this machine, because its failure would then take the journal with it.
+fn warn_of_shared_machine(nodes: &[String]) {
+    let mut hosts = nodes.iter().filter_map(|url| Some(url.parse::<hyper::Uri>().ok()?.host()?.to_owned()));
+    // A socket can only be bound to an address of this machine.
+    if let Some(host) = hosts.find(|host| UdpSocket::bind(format!("{host}:0")).is_ok()) {
+        tracing::warn!(
+            host,
+            "the gateway shares a node's machine, whose loss would also lose the journal; move the gateway to another one"
+        );
+    }
 }

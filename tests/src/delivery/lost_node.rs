@@ -125,6 +125,8 @@ pub(super) async fn run(dir: &Path, rounds: usize, seed: u64) -> eyre::Result<De
         "{rounds} nodes destroyed, {pending} with a pending commitment; failover {slowest:.1?}; paid {paid} of {due}"
     );
     gateway.check()?;
+    let log = fs::read_to_string(dir.join("gateway/output.log"))?;
+    ensure!(log.contains("shares a node's machine"), "the gateway has not warned that it runs next to its nodes");
     ensure!(paid == due, "the payment is wrong");
     ensure!(slowest <= FAILOVER_MAX, "a failover has taken too long");
     let verdict = checker::check(&[sent], &[stored_readings(&machines[0].node.rpc, probe).await?], &[]);
@@ -149,7 +151,7 @@ async fn admit_owner(site: &Consortium, customer: &MemberNode, port: u16) -> eyr
     let (address, url) = (site.init("owner").await?, customer.rpc.url());
     site.init("arbiter").await?;
     for name in ["owner", "arbiter"] {
-        site.send(customer, "customer-keys/voter", &format!("member admit {name}.member.json")).await?;
+        site.send(customer, "customer-keys/voter", &format!("governance propose member {name}.member.json")).await?;
     }
     site.send(customer, "customer-keys/treasury", "fund 100ether owner.member.json arbiter-keys/admin.json").await?;
     site.run(&format!("member activate --dir owner --rpc {url}")).await?;
