@@ -1,5 +1,6 @@
 """Tests of sinks and exports on a development node."""
 import base64
+import contextlib
 import csv
 import json
 import os
@@ -373,6 +374,33 @@ class Sinks(unittest.TestCase):
 
 
 class Pruning(unittest.TestCase):
+    def test_full_disk_is_recovered_with_the_documented_command(self):
+        scope = self.enterContext(Scope())
+        disk = scope.path / "node"
+        disk.mkdir()
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200m", "none", disk], capture_output=True).returncode != 0:
+            self.skipTest("mounting requires root")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", disk])
+        free_bytes = lambda: os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize
+        node = Node(scope, "--cache", 12)
+        transaction = lambda: {"to": node.rpc("eth_accounts")[1], "data": "0x" + os.urandom(100_000).hex()}
+        for _ in range(100):
+            node.transact(transaction())
+        node.rpc("hardhat_mine", hex(300), "0x0")
+        head = node.head()
+        until("the reserve", lambda: (disk / "db/reserve").stat().st_blocks)
+        with (disk / "filler").open("wb", buffering=0) as filler, contextlib.suppress(OSError):
+            while True:
+                filler.write(bytes(1 << 20))
+        until("the node to exit", lambda: node.process.child.poll() or node.response("hardhat_mine", hex(10), "0x0") is None)
+        self.assertEqual(node.process.child.returncode, 4, node.process.log()[-2_000:])
+
+        before = free_bytes() + (disk / "db/reserve").stat().st_blocks * 512
+        node.run("datadir", "prune", "--datadir", disk, "--keep-blocks", 1, "--keep", 1)
+        self.assertGreater(free_bytes(), before + 5_000_000)
+        node.start()
+        self.assertGreater(int(node.transact(transaction())["blockNumber"], 16), head)
+
     def test_node_holds_blocks_for_a_stopped_sink_up_to_the_limit(self):
         scope = self.enterContext(Scope())
         postgres = servers.Postgres(scope)
