@@ -42,7 +42,7 @@ interface IThings is IPrecompile {
     /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
-    /// transferred the thing. Undecided: the trigger lacks the history to decide about the reading that the notice carries.
+    /// transferred the thing. Undecided: because of the reading that the notice carries, the firings may differ from those in time order.
     enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Undecided }
 
     /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.
@@ -181,6 +181,7 @@ interface IThings is IPrecompile {
         uint64 duration;        // Sustained, Exposure, Silence: in seconds.
         uint64 interval;        // In seconds. Every: the period. Exposure: the length of a slot. Sustained, Colocated, Encountered:
                                 // the maximum time between two readings, or zero for no limit. Silence on a fleet: the resolution.
+                                // Threshold: a longer pause is remembered as an outage, so that its backlog needs no notice.
         uint32 radiusMeters;    // Colocated, and a circular Geofence.
         int256[] area;          // Geofence: the center, or 3 to 16 vertices, packed as ISemantics positions.
         uint32 maxFirings;      // Zero means no limit.

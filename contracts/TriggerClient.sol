@@ -86,14 +86,14 @@ abstract contract TriggerClient {
         return _defaults(IThings.TriggerKind.Published, thing);
     }
 
-    /// @dev Fires when the condition starts to hold. Set `hysteresis` to ignore noise around the threshold.
+    /// @dev Fires when the condition starts to hold. Set `hysteresis` to ignore noise around the threshold. If the device
+    /// sends its backlog after a live reading, set `interval` to a little more than its reporting interval.
     function _thresholdTrigger(bytes32 thing, Condition memory condition) internal view returns (IThings.Trigger memory) {
         return _withCondition(IThings.TriggerKind.Threshold, thing, condition);
     }
 
     /// @dev Fires when the condition has held for `minReadings` readings in a row, or for `duration` seconds. One of the
-    /// two may be zero. Set `interval` to limit the time between two readings of a run. Live and late readings form separate
-    /// runs, so an outage can hide an excursion. Use `_exposureTrigger` for a device that sends its backlog after newer readings.
+    /// two may be zero. Set `interval` to limit the time between two readings of a run.
     function _sustainedTrigger(bytes32 thing, Condition memory condition, uint32 minReadings, uint64 duration)
         internal
         view

@@ -5,7 +5,9 @@ import {IPrecompile} from "../IPrecompile.sol";
 import {ISemantics} from "../ISemantics.sol";
 import {IThings} from "../IThings.sol";
 import {MockGeodesy} from "./MockGeodesy.sol";
+import {MockMeetings} from "./MockMeetings.sol";
 import {MockTimeline} from "./MockTimeline.sol";
+import {MockTrack} from "./MockTrack.sol";
 import {MockTriggerQueues} from "./MockTriggerQueues.sol";
 
 /// @notice A decoded value.
@@ -34,26 +36,13 @@ struct MockMessage {
 abstract contract MockTriggerRules is MockTriggerQueues {
     bytes32 private constant DEATH_CERTIFICATE = bytes32(uint256(1));
 
-    /// @dev The live or the late state of a Threshold or Geofence trigger.
-    struct Latch {
-        bool fired;
-        uint64 previousMs;
-        uint64 fromMs;                      // The times between readings that counted as one excursion.
-        uint64 toMs;
-        uint64 floorMs;                     // Earlier times count as such if `hasOldBridge` is set.
-        bool hasOldBridge;
-        bool ascended;
-        bool descended;
-        bool notified;
-    }
+    /// @dev The number of firings that one position can cause in a Colocated trigger.
+    uint256 private constant MEETINGS_MAX = 5;
 
     /// @dev The state of a trigger for one thing and subject.
     struct Track {
-        Latch live;
-        Latch late;
+        MockTrack.Track points;             // Threshold, Geofence.
         MockTimeline.Timeline timeline;     // Sustained.
-        uint64 watermarkMs;
-        uint64 backlogMarkMs;               // The watermark at the last reset of the late state.
         mapping(uint256 slot => bool) covered;
         mapping(uint256 slot => bool) exposed;
         uint64 exposedSeconds;
@@ -62,17 +51,16 @@ abstract contract MockTriggerRules is MockTriggerQueues {
 
     struct Timer { bytes32 thing; bytes32 subject; uint64 due; bool running; bool silent; }
 
-    /// @dev The latest report of one of the two things of a Colocated or Encountered trigger.
-    struct Side { bool seen; uint64 timeMs; uint64 usedMs; int256 position; }
+    /// @dev The latest report of one of the two things of an Encountered trigger.
+    struct Report { uint64 timeMs; bool unused; uint64 decidesFromMs; bool notified; }
 
     struct State {
         mapping(bytes32 thing => mapping(bytes32 subject => Track)) tracks;
         Timer[] timers;
         bool awaitsFirstReading;            // Silence: the first timer stands for any subject.
-        mapping(bytes32 thing => mapping(bytes32 subject => Side)) sides; // Colocated: the subject is zero.
-        mapping(bytes32 thing => bool) together;
-        IThings.Firing[] trail;             // Colocated: the positions of `otherThing`.
-        mapping(bytes32 instance => uint256) followed; // The number of those that an instance has caught up with.
+        mapping(bytes32 thing => mapping(bytes32 subject => Report)) reports;
+        mapping(bytes32 thing => MockMeetings.Pair) pairs;
+        MockMeetings.Move[] trail;          // Colocated: the positions of `otherThing`, as they have arrived.
         uint64 nextTime;                    // AtTime, Every.
     }
 
@@ -158,18 +146,18 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (message.trustLevel < t.minTrustLevel || (t.mappingId != 0 && t.mappingId != message.mappingId)) return;
         if (t.kind == IThings.TriggerKind.Silence && message.mappingId == DEATH_CERTIFICATE) return;
         if (t.property == 0 && (t.kind == IThings.TriggerKind.Published || t.kind == IThings.TriggerKind.Silence)) {
-            return _evaluateReading(record, message, MockReading(message.thing, 0, ISemantics.ValueKind.Number, 0, 0, 0));
+            return _evaluateReading(record, message, MockReading(message.thing, 0, ISemantics.ValueKind.Number, 0, 0, 0), 0);
         }
         for (uint256 i = 0; i < message.readings.length; i++) {
             MockReading memory reading = message.readings[i];
             if (t.property != 0 && (t.property != reading.property || t.model != message.model)) continue;
             if (_isNumeric(t.kind) && reading.kind != ISemantics.ValueKind.Number && reading.kind != ISemantics.ValueKind.Bool) continue;
             if (_isSpatial(t.kind) && reading.kind != ISemantics.ValueKind.Position) continue;
-            _evaluateReading(record, message, reading);
+            _evaluateReading(record, message, reading, t.kind == IThings.TriggerKind.Threshold ? _latestBefore(message, i) : 0);
         }
     }
 
-    function _evaluateReading(Record storage record, MockMessage memory message, MockReading memory reading) private {
+    function _evaluateReading(Record storage record, MockMessage memory message, MockReading memory reading, uint64 latestMs) private {
         IThings.Trigger storage t = record.config;
         IThings.Firing memory firing;
         (firing.thing, firing.subject, firing.value, firing.exponent) = (message.thing, reading.subject, reading.value, reading.exponent);
@@ -182,81 +170,72 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (t.kind == IThings.TriggerKind.Published) fires = true;
         else if (t.kind == IThings.TriggerKind.Exposure) fires = _exposure(t, track, firing);
         else if (t.kind == IThings.TriggerKind.Silence) fires = _silence(_states[record.id], t, track, firing);
-        else if (t.kind == IThings.TriggerKind.Colocated) fires = _colocated(record, firing);
-        else if (t.kind == IThings.TriggerKind.Encountered) fires = _encountered(_states[record.id], t, firing);
-        else if (t.kind == IThings.TriggerKind.Geofence) fires = _geofence(record, track, firing);
+        else if (t.kind == IThings.TriggerKind.Colocated) _colocated(record, firing);
+        else if (t.kind == IThings.TriggerKind.Encountered) fires = _encountered(record, firing);
+        else if (t.kind == IThings.TriggerKind.Geofence) _geofence(record, track, firing);
         else if (t.kind == IThings.TriggerKind.Sustained) fires = _sustained(t, track, firing, reading.timeMs != 0);
-        else fires = _threshold(record, track, firing, _latestMs[_latestKey(message, reading)]);
+        else _threshold(record, track, firing, latestMs);
         if (fires) _fire(record, firing);
     }
 
     function _storeLatestTimes(MockMessage memory message) internal {
         for (uint256 i = 0; i < message.readings.length; i++) {
             bytes32 key = _latestKey(message, message.readings[i]);
-            uint64 timeMs = message.readings[i].timeMs == 0 ? message.timeMs : message.readings[i].timeMs;
-            if (timeMs > _latestMs[key] && timeMs <= (block.timestamp + 30) * 1000) _latestMs[key] = timeMs;
+            _latestMs[key] = _latest(_latestMs[key], message, i);
         }
+    }
+
+    /// @dev Returns the time of a property's latest value before the reading at `index`.
+    function _latestBefore(MockMessage memory message, uint256 index) private view returns (uint64 latestMs) {
+        bytes32 key = _latestKey(message, message.readings[index]);
+        latestMs = _latestMs[key];
+        for (uint256 i = 0; i < index; i++) {
+            if (_latestKey(message, message.readings[i]) == key) latestMs = _latest(latestMs, message, i);
+        }
+    }
+
+    function _latest(uint64 latestMs, MockMessage memory message, uint256 index) private view returns (uint64) {
+        uint64 timeMs = message.readings[index].timeMs == 0 ? message.timeMs : message.readings[index].timeMs;
+        return timeMs > latestMs && !_isInFuture(timeMs) ? timeMs : latestMs;
+    }
+
+    function _isInFuture(uint64 timeMs) private view returns (bool) {
+        return timeMs > (block.timestamp + 30) * 1000;
     }
 
     function _latestKey(MockMessage memory message, MockReading memory reading) private pure returns (bytes32) {
         return keccak256(abi.encode(message.thing, reading.subject, message.model, reading.property));
     }
 
-    /// @dev Evaluates a reading in the live or the late state, and returns whether that state has fired or is armed again.
-    function _cross(Record storage record, Track storage track, IThings.Firing memory firing, bool beyond, bool back) private returns (bool) {
-        uint64 timeMs = firing.timeMs;
-        firing.late = timeMs < track.watermarkMs;
-        Latch storage latch = firing.late ? track.late : track.live;
-        if (!firing.late) {
-            track.watermarkMs = timeMs;
-            if (!latch.fired && beyond && latch.toMs != 0) track.live = _restarted(latch, latch.toMs);
-        } else if (_isUndecided(track, timeMs, back) && !latch.notified) {
-            IThings.Firing memory notice = abi.decode(abi.encode(firing), (IThings.Firing));
-            (notice.kind, latch.notified) = (IThings.FiringKind.Undecided, true);
-            _fire(record, notice);
-        }
-        if (latch.fired && !back) {
-            _bridge(latch, latch.previousMs);
-            _bridge(latch, timeMs);
-        }
-        latch.previousMs = timeMs;
-        if (latch.fired ? !back : !beyond) return false;
-        if (latch.fired) firing.kind = IThings.FiringKind.Cleared;
-        latch.fired = !latch.fired;
-        return true;
+    /// @dev Queues a copy of a firing, which `_fire` would change.
+    function _call(Record storage record, IThings.Firing memory firing, IThings.FiringKind kind, bool late) private {
+        IThings.Firing memory copy = abi.decode(abi.encode(firing), (IThings.Firing));
+        (copy.kind, copy.late) = (kind, late);
+        _fire(record, copy);
     }
 
-    /// @dev Follows the order of a backlog, and returns whether two excursions may have counted as one.
-    function _isUndecided(Track storage track, uint64 timeMs, bool back) private returns (bool) {
-        Latch storage late = track.late;
-        if (timeMs > track.backlogMarkMs) {
-            track.late = _restarted(late, track.backlogMarkMs);
-            (track.backlogMarkMs, late.previousMs) = (track.watermarkMs, timeMs);
-        }
-        if (timeMs < late.floorMs || timeMs > late.previousMs) late.ascended = true;
-        if (timeMs < late.floorMs || timeMs < late.previousMs) late.descended = true;
-        return back ? _mayBridge(track.live, timeMs) || _mayBridge(late, timeMs) : late.fired && late.ascended && late.descended;
+    function _cross(Record storage record, Track storage track, IThings.Firing memory firing, uint8 side) private {
+        MockTrack.Calls memory calls = MockTrack.step(track.points, firing.timeMs, side, record.config.kind == IThings.TriggerKind.Geofence);
+        if (calls.undecided) _call(record, firing, IThings.FiringKind.Undecided, calls.late);
+        if (calls.clearsLate) _call(record, firing, IThings.FiringKind.Cleared, true);
+        if (calls.clears) _call(record, firing, IThings.FiringKind.Cleared, calls.late);
+        if (calls.fires) _call(record, firing, IThings.FiringKind.Triggered, calls.late);
     }
 
-    function _restarted(Latch storage latch, uint64 floorMs) private view returns (Latch memory next) {
-        (next.floorMs, next.hasOldBridge) = (floorMs, latch.hasOldBridge || latch.toMs != 0);
+    function _side(bool beyond, bool back) private pure returns (uint8) {
+        return beyond ? MockTrack.BEYOND : back ? MockTrack.BACK : 0;
     }
 
-    function _bridge(Latch storage latch, uint64 timeMs) private {
-        if (latch.toMs == 0 || timeMs < latch.fromMs) latch.fromMs = timeMs;
-        if (timeMs > latch.toMs) latch.toMs = timeMs;
-    }
-
-    function _mayBridge(Latch storage latch, uint64 timeMs) private view returns (bool) {
-        return (latch.fromMs <= timeMs && timeMs < latch.toMs) || (latch.hasOldBridge && timeMs < latch.floorMs);
-    }
-
-    function _threshold(Record storage record, Track storage track, IThings.Firing memory firing, uint64 latestMs) private returns (bool) {
+    function _threshold(Record storage record, Track storage track, IThings.Firing memory firing, uint64 latestMs) private {
         IThings.Trigger storage t = record.config;
-        bool unfiltered = t.mappingId == 0 && t.minTrustLevel <= IThings.TrustLevel.Gateway && t.endTime == 0;
-        if (unfiltered && latestMs > track.watermarkMs) track.watermarkMs = latestMs;
-        (bool beyond, bool back) = _compare(t, firing);
-        return _cross(record, track, firing, beyond, back) && beyond;
+        uint8 side;
+        {
+            (bool beyond, bool back) = _compare(t, firing);
+            side = _side(beyond, back);
+        }
+        bool mayOmit = !record.isPrivate && t.mappingId == 0 && t.minTrustLevel <= IThings.TrustLevel.Gateway && t.endTime == 0;
+        if (mayOmit && MockTrack.omits(track.points, t, firing.timeMs, side, !_isInFuture(firing.timeMs), latestMs)) return;
+        _cross(record, track, firing, side);
     }
 
     function _sustained(IThings.Trigger storage t, Track storage track, IThings.Firing memory firing, bool timestamped) private returns (bool) {
@@ -301,49 +280,46 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         if (thing != t.thing && resolution != 0) time += (resolution - (time + uint32(bytes4(thing))) % resolution) % resolution;
     }
 
-    function _geofence(Record storage record, Track storage track, IThings.Firing memory firing) private returns (bool) {
+    function _geofence(Record storage record, Track storage track, IThings.Firing memory firing) private {
         IThings.Trigger storage t = record.config;
         int256[] memory area = t.area;
         int256 outside;
         if (area.length == 1) outside = MockGeodesy.chord(area[0], firing.value) - _meters(t.radiusMeters);
         else if (!MockGeodesy.contains(area, firing.value)) outside = MockGeodesy.distanceToEdge(area, firing.value) + 1;
-        bool back = outside > _meters(t.hysteresis);
-        return _cross(record, track, firing, outside <= 0, back);
+        _cross(record, track, firing, _side(outside <= 0, outside > _meters(t.hysteresis)));
     }
 
-    function _colocated(Record storage record, IThings.Firing memory firing) private returns (bool) {
+    function _colocated(Record storage record, IThings.Firing memory firing) private {
         (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
-        bytes32 first;
-        (first, firing.subject) = firing.thing == t.otherThing ? (t.thing, t.thing) : (firing.thing, t.otherThing);
-        Side storage own = state.sides[firing.thing][0];
-        while (first != t.thing && state.followed[first] < state.trail.length) {
-            IThings.Firing memory passing = state.trail[state.followed[first]++];
-            passing.subject = first;
-            if (_meets(state, t, first, passing)) _fire(record, passing);
+        MockMeetings.Move memory move = MockMeetings.Move(firing.timeMs, firing.thing == t.otherThing, false, false, firing.value);
+        bytes32 first = move.ofOtherThing ? t.thing : firing.thing;
+        if (move.ofOtherThing) state.trail.push(move);
+        MockMeetings.Calls memory calls = MockMeetings.step(state.pairs[first], t, state.trail, move);
+        firing.subject = move.ofOtherThing ? first : t.otherThing;
+        if (calls.undecided || calls.count > MEETINGS_MAX) _call(record, firing, IThings.FiringKind.Undecided, calls.late);
+        for (uint256 i = 0; i < calls.count && i < MEETINGS_MAX; i++) {
+            move = calls.meetings[i];
+            (firing.thing, firing.subject) = move.ofOtherThing ? (t.otherThing, first) : (first, t.otherThing);
+            (firing.value, firing.timeMs) = (move.position, move.timeMs);
+            _call(record, firing, IThings.FiringKind.Triggered, calls.late);
         }
-        if (firing.timeMs < own.timeMs) return false;
-        (own.seen, own.timeMs, own.position) = (true, firing.timeMs, firing.value);
-        if (firing.thing == t.otherThing) state.trail.push(firing);
-        return _meets(state, t, first, firing);
     }
 
-    /// @dev Compares a position with the latest one of its subject. `first` is the one of the two that is not `otherThing`.
-    function _meets(State storage state, IThings.Trigger storage t, bytes32 first, IThings.Firing memory firing) private returns (bool fires) {
-        Side storage other = state.sides[firing.subject][0];
-        if (!other.seen || !_isWithinGap(t, firing.timeMs, other.timeMs)) return false;
-        int256 excess = MockGeodesy.chord(firing.value, other.position) - _meters(t.radiusMeters);
-        fires = !state.together[first] && excess <= 0;
-        state.together[first] = excess <= (state.together[first] ? _meters(t.hysteresis) : int256(0));
-    }
-
-    function _encountered(State storage state, IThings.Trigger storage t, IThings.Firing memory firing) private returns (bool) {
+    function _encountered(Record storage record, IThings.Firing memory firing) private returns (bool fires) {
+        (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
         if ((firing.thing == t.otherThing) == (firing.subject == t.otherThing)) return false;
-        (Side storage own, Side storage other) = (state.sides[firing.thing][firing.subject], state.sides[firing.subject][firing.thing]);
-        if (firing.timeMs > own.timeMs) own.timeMs = firing.timeMs;
-        if (own.timeMs == own.usedMs || other.timeMs == other.usedMs || !_isWithinGap(t, own.timeMs, other.timeMs)) return false;
-        (own.usedMs, other.usedMs) = (own.timeMs, other.timeMs);
-        firing.timeMs = own.timeMs > other.timeMs ? own.timeMs : other.timeMs;
-        return true;
+        (Report storage own, Report storage other) = (state.reports[firing.thing][firing.subject], state.reports[firing.subject][firing.thing]);
+        uint64 timeMs = firing.timeMs;
+        if (timeMs == own.timeMs) return false;
+        bool undecided = timeMs < own.timeMs || timeMs < other.decidesFromMs;
+        if (undecided && !own.notified) _call(record, firing, IThings.FiringKind.Undecided, false);
+        (own.notified, other.notified) = (undecided, undecided);
+        if (timeMs < own.timeMs) return false;
+        own.decidesFromMs = !own.unused ? own.timeMs : _isWithinGap(t, own.timeMs, timeMs) ? timeMs : own.timeMs + t.interval * 1000 + 1;
+        (own.timeMs, own.unused) = (timeMs, true);
+        if (other.timeMs == 0 || !_isWithinGap(t, timeMs, other.timeMs)) return false;
+        (fires, own.unused, other.unused) = (other.unused, !other.unused && timeMs >= other.timeMs, false);
+        if (other.timeMs > timeMs) firing.timeMs = other.timeMs;
     }
 
     /// @dev Compares at the finer of the two scales. Unlike the precompile, this reverts if a scaled number overflows.

@@ -193,8 +193,8 @@ parameters! {
         /// The maximum number of bytes of revert data in the log of a failed call. It is enough for a typical error
         /// message.
         reason_bytes_max: usize,
-        /// An upper bound on the gas of one step. The most expensive one sets a timer, queues four entries and ends a
-        /// trigger.
+        /// An upper bound on the gas of one step. The most expensive one replays both trails of a `Colocated` trigger
+        /// twice, and queues six entries.
         trigger_step_gas_max: u64,
         /// An upper bound on the gas for loading a trigger, including all that is reserved for it and its owner.
         trigger_load_gas_max: u64,

@@ -108,7 +108,7 @@ pub(crate) const RULES: Rules = Rules {
         proposal_gas_max: 268_435_456,
         scheduled_price_blocks_max: 128,
         reason_bytes_max: 256,
-        trigger_step_gas_max: 1_000_000,
+        trigger_step_gas_max: 2_000_000,
         trigger_load_gas_max: 42_000,
         private_lead_ms_max: 87_000_000,
         private_messages_max: 1_048_576,

@@ -42,6 +42,8 @@ pub(super) fn record(chain: &mut Recorder) {
         Trigger { area: vec![position(LATITUDE, LONGITUDE)], ..near(Geofence) },
         Trigger { area: polygon, radiusMeters: 0, hysteresis: uint(20), ..near(Geofence) },
         Trigger { otherThing: other, interval: 10, ..near(Colocated) },
+        Trigger { thing: fleet, otherThing: other, ..near(Colocated) },
+        Trigger { interval: 4, ..warm(Threshold) },
         Trigger { otherThing: other, interval: 5, ..on(Encountered, "urn:n1") },
         Trigger { thing: instances[0], mappingId: mapping, ..trigger(Published) },
         Trigger { subject: thing, maxFirings: 9, minTrustLevel: TrustLevel::Gateway, ..on(Published, "urn:t") },
@@ -66,6 +68,7 @@ pub(super) fn record(chain: &mut Recorder) {
         let pause = chain.random.pick(&[0, 1, 4, 5, 5, 10]);
         chain.wait(pause);
     }
+    record_outage(chain, mapping, [thing, instances[0]], other);
     // The edges of the circle and of its hysteresis are about 8,987 and 13,481 units north of the center.
     for (inside, edge) in [(20_000, 8_987), (0, 13_481)] {
         for north in (edge - 2..=edge + 2).flat_map(|north| [inside, north]) {
@@ -82,6 +85,25 @@ pub(super) fn record(chain: &mut Recorder) {
     for id in ids {
         chain.send(OTHER, triggerOfCall { triggerId: id });
         chain.send(consumer(0), deleteTriggerCall { triggerId: id });
+    }
+}
+
+/// Lets devices send a backlog after their live reading. It is longer than what the triggers remember.
+fn record_outage(chain: &mut Recorder, mapping: B256, devices: [B256; 2], other: B256) {
+    let start = chain.now;
+    chain.wait(80);
+    let at = |chain: &mut Recorder, source, second: u64, is_near: bool| {
+        let (degrees, latitude) = if is_near { (12, LATITUDE) } else { (4, LATITUDE + 40_000) };
+        let payload = format!(r#"{{"t":{degrees},"lat":{latitude}e-7,"lon":{LONGITUDE}e-7,"ts":{}}}"#, start + second);
+        message(chain, source, mapping, &payload)
+    };
+    let messages = (1..=70).map(|second| at(chain, other, second, true)).collect();
+    chain.send(GATEWAYS[0], publishBatchCall { messages });
+    for device in devices {
+        let seconds = [80].into_iter().chain((1..24).rev().map(|step| 3 * step)).chain([40]);
+        let messages = seconds.map(|second| at(chain, device, second, second % 30 < 10)).collect();
+        chain.send(GATEWAYS[0], publishBatchCall { messages });
+        chain.wait(1);
     }
 }
 

@@ -92,8 +92,8 @@ pub(super) fn matches_messages(config: &Trigger) -> bool {
     matches!(config.kind, TriggerKind::Published | TriggerKind::Silence) && config.property.is_zero()
 }
 
-/// Returns whether the time of a property's latest value can serve as the trigger's watermark. That requires that no
-/// filter hides a newer reading from the trigger.
+/// Returns whether the time of a property's latest value can stand for the quiet readings before it. That requires that
+/// no filter hides a newer reading from the trigger.
 pub(super) fn follows_latest_value(config: &Trigger) -> bool {
     config.kind == TriggerKind::Threshold
         && config.mappingId.is_zero()

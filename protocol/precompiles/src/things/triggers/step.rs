@@ -2,17 +2,17 @@
 //!
 //! ```text
 //! State of a subject:
-//!   Threshold, Geofence              +0 live Track, +1 late Track
+//!   Threshold, Geofence              +0 to +3 Track
 //!   Sustained                        +0 to +7 Timeline
 //!   Exposure                         +0 number of exposed slots, +1 onward Bitmap
 //!   Silence                          see timers.rs
-//!   Colocated                        see meetings.rs
+//!   Colocated                        see meetings/mod.rs
 //! Encountered: in the shared slot, or for an instance of a fleet, in its slot for the subject `otherThing`
 //! ```
 use super::{
     definition,
     inbox::AcceptedMessage,
-    kinds::{Area, Bitmap, Encounter, Monitor, Period, Reading, SPANS_MAX, Side, Timeline, Track},
+    kinds::{Area, Bitmap, Encounter, Monitor, Period, Reading, Side, TRACK_WORDS, Timeline, Track},
     meetings,
     record::Trigger,
     timers,
@@ -77,7 +77,7 @@ pub(super) fn next(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, readin
             expose(frame, trigger, thing, reading, side == Side::Beyond)?
         }
         TriggerKind::Colocated => return meetings::colocate(frame, trigger, thing, reading),
-        TriggerKind::Encountered => encounter(frame, trigger, thing, reading)?,
+        TriggerKind::Encountered => return encounter(frame, trigger, thing, reading),
         TriggerKind::Silence | TriggerKind::AtTime | TriggerKind::Every | TriggerKind::__Invalid => None,
     }))
 }
@@ -108,8 +108,8 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
     let (state, config) = (frame.load(THINGS_ADDRESS, slot)?, &trigger.config);
     Ok(match config.kind {
         _ if trigger.status == IThings::TriggerStatus::Ended => false,
-        TriggerKind::Sustained => Timeline::from_words(timeline_words(frame, slot)?).is_raised(config),
-        TriggerKind::Threshold | TriggerKind::Geofence => Track::from_word(state).has_fired(),
+        TriggerKind::Sustained => Timeline::from_words(load_words(frame, slot)?).is_raised(config),
+        TriggerKind::Threshold | TriggerKind::Geofence => Track::from_words(&[state]).is_raised(),
         TriggerKind::Exposure => {
             config.duration > 0 && Period(config).seconds(state.saturating_to()) >= config.duration
         }
@@ -119,41 +119,41 @@ pub(in crate::things) fn is_raised(frame: &mut Frame<'_>, id: U256, thing: B256,
 }
 
 fn track(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading, side: Side) -> Result<Vec<Firing>> {
-    let live_slot = state_slot(frame, trigger, thing, reading.subject)?;
-    let latest_ms = reading.latest_ms.filter(|_| definition::follows_latest_value(&trigger.config));
-    let mut live = Track::from_word(frame.load(THINGS_ADDRESS, live_slot)?).at_least(latest_ms.unwrap_or_default());
-    if live.is_late(reading.time_ms) {
-        let slot = offset(live_slot, 1);
-        let mut late = Track::from_word(frame.load(THINGS_ADDRESS, slot)?);
-        let kinds = late.step_late(&trigger.config, live, reading.time_ms, side);
-        frame.store(THINGS_ADDRESS, slot, late.word())?;
-        return Ok(kinds.into_iter().map(|kind| Firing { late: true, ..firing_of(kind, thing, reading) }).collect());
+    let slot = state_slot(frame, trigger, thing, reading.subject)?;
+    let may_omit = !trigger.is_private && definition::follows_latest_value(&trigger.config);
+    let step = |words: &[U256]| {
+        let mut track = Track::from_words(words);
+        (track.step(&trigger.config, reading, side, may_omit), track)
+    };
+    // Most readings need only the first word.
+    let mut stored = vec![frame.load(THINGS_ADDRESS, slot)?];
+    let (mut calls, mut track) = step(&stored);
+    if !track.fits_one_word() {
+        stored = load_words::<TRACK_WORDS>(frame, slot)?.to_vec();
+        (calls, track) = step(&stored);
     }
-    let had_fired = live.has_fired();
-    let kind = live.step_live(&trigger.config, reading.time_ms, side);
-    if latest_ms.is_none() || had_fired || live.has_fired() {
-        frame.store(THINGS_ADDRESS, live_slot, live.word())?;
-    }
-    Ok(Vec::from_iter(kind.map(|kind| firing_of(kind, thing, reading))))
+    store_changes(frame, slot, &stored, &track.words())?;
+    Ok(calls.into_iter().map(|it| Firing { late: it.is_late, ..firing_of(it.kind, thing, reading) }).collect())
 }
 
 fn sustain(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
     let side = side_of_value(frame, trigger, reading)?;
     let slot = state_slot(frame, trigger, thing, reading.subject)?;
-    let stored = timeline_words(frame, slot)?;
+    let stored = load_words(frame, slot)?;
     let mut timeline = Timeline::from_words(stored);
     let late = timeline.is_late(reading);
     let kind = timeline.step(&trigger.config, reading, side);
-    for ((index, word), stored) in (0..).zip(timeline.words(stored)).zip(stored) {
-        if word != stored {
-            frame.store(THINGS_ADDRESS, offset(slot, index), word)?;
-        }
-    }
+    store_changes(frame, slot, &stored, &timeline.words(stored))?;
     Ok(kind.map(|kind| Firing { late, ..firing_of(kind, thing, reading) }))
 }
 
-fn timeline_words(frame: &mut Frame<'_>, slot: U256) -> Result<[U256; SPANS_MAX]> {
-    let mut words = [U256::ZERO; SPANS_MAX];
+fn store_changes(frame: &mut Frame<'_>, slot: U256, stored: &[U256], words: &[U256]) -> Result<()> {
+    let mut changed = (0..).zip(words.iter().zip(stored)).filter(|(_, (word, stored))| word != stored);
+    changed.try_for_each(|(index, (word, _))| frame.store(THINGS_ADDRESS, offset(slot, index), *word))
+}
+
+fn load_words<const N: usize>(frame: &mut Frame<'_>, slot: U256) -> Result<[U256; N]> {
+    let mut words = [U256::ZERO; N];
     for (index, word) in (0..).zip(&mut words) {
         *word = frame.load(THINGS_ADDRESS, offset(slot, index))?;
     }
@@ -211,11 +211,11 @@ pub(super) fn exposure(
     })
 }
 
-fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Option<Firing>> {
+fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Reading) -> Result<Vec<Firing>> {
     let config = &trigger.config;
     let is_other = thing == config.otherThing;
     if is_other == (reading.subject == config.otherThing) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let device = if is_other { reading.subject } else { thing };
     let slot = if device == config.thing {
@@ -223,10 +223,12 @@ fn encounter(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, reading: &Re
     } else if !is_other || trigger.is_private || Thing::load_any(frame, config.thing)?.kind() == EntryKind::Fleet {
         state_slot(frame, trigger, device, config.otherThing)?
     } else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
     let mut state = Encounter::from_word(frame.load(THINGS_ADDRESS, slot)?);
-    let time_ms = state.step(config, is_other, reading.time_ms);
+    let sighting = state.step(config, is_other, reading.time_ms);
     frame.store(THINGS_ADDRESS, slot, state.word())?;
-    Ok(time_ms.map(|time_ms| Firing { timeMs: time_ms, ..firing_of(FiringKind::Triggered, thing, reading) }))
+    let notice = sighting.is_undecided.then(|| firing_of(FiringKind::Undecided, thing, reading));
+    let firing = |time_ms| Firing { timeMs: time_ms, ..firing_of(FiringKind::Triggered, thing, reading) };
+    Ok(notice.into_iter().chain(sighting.encounter_ms.map(firing)).collect())
 }

@@ -54,8 +54,6 @@ fn id_of(trigger: usize) -> U256 {
 /// A chain that starts each history from the same state.
 pub struct Chain {
     pub ids: Ids,
-    /// Whether histories use `createPrivateTrigger`. Only the mock accepts that for these things.
-    pub is_private: bool,
     harness: Harness,
     /// Holds the initial state.
     prepared: Harness,
@@ -95,7 +93,7 @@ impl Chain {
             harness
         });
         let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(1)).unwrap();
-        Self { ids, is_private: false, harness, prepared, is_mock: mock.is_some(), key, sequence: 0 }
+        Self { ids, harness, prepared, is_mock: mock.is_some(), key, sequence: 0 }
     }
 
     fn freeze(mut self) -> Self {
@@ -199,7 +197,7 @@ impl Chain {
         self.reset();
         for (index, trigger) in setup.triggers.iter().enumerate() {
             let mut trigger = trigger.clone();
-            let id = if self.is_private && !trigger.thing.is_zero() {
+            let id = if setup.is_private && !trigger.thing.is_zero() {
                 let mut reporting = Reporting::default();
                 if self.ids.instances.contains(&trigger.thing) {
                     (reporting.device, trigger.thing) = (trigger.thing, self.ids.fleet);
@@ -210,7 +208,7 @@ impl Chain {
             };
             assert_eq!(id.map_err(|failure| failure.reason()), Ok(id_of(index)));
         }
-        let (mut calls, mut block) = (vec![Vec::new(); TRIGGERS], 0);
+        let (mut calls, mut block) = (vec![Vec::new(); setup.triggers.len()], 0);
         for operation in operations {
             match operation {
                 Operation::Publish(messages) => self.publish(messages),

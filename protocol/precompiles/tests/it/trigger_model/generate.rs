@@ -78,8 +78,8 @@ impl Generator {
         let watched = self.pick(&[self.ids.things[0], self.ids.things[0], self.ids.fleet, self.ids.instances[0]]);
         let triggers: Vec<_> = (0..TRIGGERS).map(|_| self.trigger(watched)).collect();
         let (is_eventful, mut is_drained) = (self.chance(50), [false; TRIGGERS]);
-        // A `Sustained` trigger forgets gaps only in a longer history.
-        let more = if triggers[0].kind == Kind::Sustained { 30 } else { 0 };
+        // A trigger forgets gaps only in a longer history.
+        let more = if matches!(triggers[0].kind, Kind::Sustained | Kind::Threshold | Kind::Geofence) { 30 } else { 0 };
         for number in 0..more + self.rng.random_range(10..=26) {
             let index = if number < more { 0 } else { self.rng.random_range(0..TRIGGERS) };
             if self.chance(55) {
@@ -112,7 +112,7 @@ impl Generator {
             let (subject, to) = (self.pick(&[thing, thing, PALLET]), from + self.rng.random_range(0..40));
             queries.push(Query { trigger, thing, subject, from, to });
         }
-        Setup { triggers, queries }
+        Setup { triggers, queries, is_private: false }
     }
 
     /// Returns a valid trigger of a random kind.
@@ -150,6 +150,7 @@ impl Generator {
             (trigger.otherThing, trigger.interval) = (ids.things[1], self.pick(&[0, 2, 10]));
         }
         match kind {
+            Kind::Threshold => trigger.interval = self.pick(&[0, 0, 1, 3]),
             Kind::Sustained => {
                 (trigger.minReadings, trigger.duration) = self.pick(&[(1, 0), (2, 0), (3, 0), (0, 1), (0, 3), (3, 2)]);
                 trigger.interval = self.pick(&[0, 0, 1, 3]);
@@ -348,7 +349,7 @@ impl Split {
     }
 }
 
-fn blank(kind: Kind) -> Trigger {
+pub fn blank(kind: Kind) -> Trigger {
     Trigger {
         kind,
         thing: B256::ZERO,

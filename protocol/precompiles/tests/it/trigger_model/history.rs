@@ -166,6 +166,8 @@ pub struct Query {
 pub struct Setup {
     pub triggers: Vec<Trigger>,
     pub queries: Vec<Query>,
+    /// Whether the triggers are private. Only the mock accepts that for the things of [`Ids`].
+    pub is_private: bool,
 }
 
 /// A call of a trigger's action.

@@ -6,13 +6,18 @@
 //!                   └─► split B ─► model = precompile
 //! ```
 //!
+//! The model must give the same notices, so it knows which readings a trigger forgets. [`orders`] does not: it checks the
+//! firings against the readings in the order of their times.
+//!
 //! A failure prints its seed. `make test-triggers SEED=N` runs that history alone.
-mod bridges;
 mod chain;
 mod generate;
 mod geometry;
 mod history;
 mod model;
+mod orders;
+mod pairs;
+mod points;
 mod private;
 mod runs;
 
@@ -112,9 +117,11 @@ impl Coverage {
         count("fires", true, &|firing| firing.kind == Triggered);
         count("fires for a fleet", has_thing, &|firing| trigger.thing == ids.fleet && firing.number != 0);
         count("fires for another subject", has_thing, &|firing| firing.number != 0 && firing.subject != firing.thing);
-        let takes_backlogs = matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence);
+        let takes_backlogs = matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence | Kind::Colocated);
         count("fires late", takes_backlogs, &|firing| firing.late && firing.number != 0);
-        count("is undecided", takes_backlogs, &|firing| firing.kind == FiringKind::Undecided);
+        count("is undecided", takes_backlogs || kind == Kind::Encountered, &|firing| {
+            firing.kind == FiringKind::Undecided
+        });
         count("passes an instance", kind == Kind::Colocated, &|firing| {
             trigger.thing == ids.fleet && firing.number != 0 && firing.thing == trigger.otherThing
         });

@@ -1,8 +1,9 @@
 //! The reference model of `docs/specification/triggers.md`. It shares only the ABI types with the precompile.
 use crate::trigger_model::{
-    bridges::Bridges,
     geometry::{chord, distance_outside},
     history::{Call, Content, Ids, Intervention, Message, Operation, Outcome, Point, Query, Reading, Rule, Setup},
+    pairs::{Meetings, Reports},
+    points::{Points, Side},
     runs::{Sample, Timeline},
 };
 use alloy_primitives::{B256, I256};
@@ -21,7 +22,8 @@ const ROUNDING_METERS: f64 = 0.005;
 /// Returns the outcome of each trigger, or `None` if one depends on the rounding of a distance.
 pub fn run(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outcome>> {
     let outcome = |(index, config): (usize, &Trigger)| {
-        let mut model = Model { t: config.clone(), ids, status: Status::Active, s: State::default() };
+        let mut model =
+            Model { t: config.clone(), ids, is_private: setup.is_private, status: Status::Active, s: State::default() };
         model.create();
         for operation in operations {
             match operation {
@@ -43,11 +45,9 @@ pub fn run(ids: Ids, setup: &Setup, operations: &[Operation]) -> Option<Vec<Outc
 /// The state for one thing and subject.
 #[derive(Default)]
 struct Subject {
-    /// Whether the live and the late state have fired.
-    has_fired: [bool; 2],
+    /// The time of the newest reading that the trigger has evaluated.
     watermark: u64,
-    watermark_at_reset: u64,
-    bridges: Bridges,
+    points: Points,
     timeline: Timeline,
     /// Whether each covered slot is exposed.
     slots: BTreeMap<u64, bool>,
@@ -62,16 +62,13 @@ struct State {
     block: usize,
     subjects: BTreeMap<(B256, B256), Subject>,
     has_reading: bool,
-    /// The latest position of each thing, and whether it is with `otherThing`.
-    latest: BTreeMap<B256, Firing>,
-    are_together: BTreeMap<B256, bool>,
-    /// The meetings that `otherThing` has caused, which wait for the next position of a fleet's instance.
-    waiting: BTreeMap<B256, Vec<Firing>>,
-    /// The latest time at which a thing has reported a subject, and that time at their previous firing.
-    reported: BTreeMap<(B256, B256), u64>,
-    used: BTreeMap<(B256, B256), u64>,
-    /// The notice that precedes the firing of the current reading.
-    undecided: Option<Firing>,
+    /// The time of the latest value of each thing and subject, and that time before the current reading.
+    latest: BTreeMap<(B256, B256), u64>,
+    previous: u64,
+    meetings: Meetings,
+    reports: Reports,
+    /// The calls that precede the firing of the current reading.
+    preceding: Vec<Firing>,
     next_time: u64,
     queue: VecDeque<Firing>,
     firings: u64,
@@ -88,6 +85,7 @@ struct State {
 struct Model {
     t: Trigger,
     ids: Ids,
+    is_private: bool,
     status: Status,
     s: State,
 }
@@ -110,15 +108,16 @@ impl Model {
         self.t.endTime == 0 || time < self.t.endTime
     }
 
-    /// Advances the watermark of an unfiltered `Threshold`, even if the trigger has missed the message.
+    /// Follows the thing's latest values, even if the trigger has missed the message.
     fn follow_latest_values(&mut self, message: &Message) {
-        let t = &self.t;
-        let is_filtered = !t.mappingId.is_zero() || t.minTrustLevel as u8 > TrustLevel::Gateway as u8 || t.endTime != 0;
-        if t.kind == Kind::Threshold && !is_filtered && t.model == message.mapping().model {
-            for it in message.accepted_readings().iter().flatten().filter(|it| it.rule.property() == t.property) {
-                let subject = self.s.subjects.entry((message.thing, it.subject)).or_default();
-                subject.watermark = subject.watermark.max(it.timestamp_ms.unwrap_or(message.time_ms));
-            }
+        message.accepted_readings().into_iter().flatten().for_each(|it| self.follow_latest_value(message, it));
+    }
+
+    fn follow_latest_value(&mut self, message: &Message, reading: Reading) {
+        if self.t.model == message.mapping().model && self.t.property == reading.rule.property() {
+            let latest = self.s.latest.entry((message.thing, reading.subject)).or_default();
+            self.s.previous = *latest;
+            *latest = reading.timestamp_ms.unwrap_or(message.time_ms).max(*latest);
         }
     }
 
@@ -141,7 +140,8 @@ impl Model {
             readings =
                 vec![Reading { rule: Rule::Label, subject: message.thing, value: I256::ZERO, timestamp_ms: None }];
         }
-        for Reading { rule, subject, value, timestamp_ms } in readings {
+        for reading @ Reading { rule, subject, value, timestamp_ms } in readings {
+            self.follow_latest_value(message, reading);
             let time_ms = timestamp_ms.unwrap_or(message.time_ms);
             let has_right_type = match t.kind {
                 Kind::Threshold | Kind::Sustained | Kind::Exposure => {
@@ -159,9 +159,8 @@ impl Model {
             {
                 let (thing, exponent) = (message.thing, rule.exponent());
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
-                let waiting = self.s.waiting.remove(&thing).unwrap_or_default();
                 let own = self.evaluate(reading, timestamp_ms.is_some());
-                for firing in waiting.into_iter().chain(self.s.undecided.take()).chain(own) {
+                for firing in std::mem::take(&mut self.s.preceding).into_iter().chain(own) {
                     if self.status == Status::Active {
                         self.fire(firing);
                     }
@@ -172,9 +171,6 @@ impl Model {
 
     fn evaluate(&mut self, mut reading: Firing, has_timestamp: bool) -> Option<Firing> {
         let (t, s, time) = (&self.t, &mut self.s, reading.timeMs);
-        let is_other = reading.thing == t.otherThing;
-        let (first, other) = if is_other { (t.thing, t.thing) } else { (reading.thing, t.otherThing) };
-        let is_within_gap = |other_time: u64| t.interval == 0 || time.abs_diff(other_time) <= t.interval * 1_000;
         let mut exceeds = |distance: f64, limit: u64| {
             s.is_undecidable |= (distance - limit as f64).abs() < ROUNDING_METERS;
             distance > limit as f64
@@ -184,36 +180,15 @@ impl Model {
         match t.kind {
             Kind::Published => return Some(reading),
             Kind::Colocated => {
-                if s.latest.get(&reading.thing).is_some_and(|kept| time < kept.timeMs) {
-                    return None;
-                }
-                s.latest.insert(reading.thing, reading.clone());
-                let mut meet = |first: B256, other: B256| {
-                    let theirs = s.latest.get(&other).filter(|theirs| is_within_gap(theirs.timeMs))?;
-                    let distance = chord(Point::unpack(reading.value), Point::unpack(theirs.value));
-                    let were_together = s.are_together.get(&first) == Some(&true);
-                    let are_together = !exceeds(distance, if were_together { radius + margin } else { radius });
-                    s.are_together.insert(first, are_together);
-                    (are_together && !were_together).then(|| Firing { subject: other, ..reading.clone() })
-                };
-                for instance in self.ids.instances.into_iter().filter(|_| other == self.ids.fleet) {
-                    s.waiting.entry(instance).or_default().extend(meet(instance, instance));
-                }
-                return meet(first, other);
+                s.preceding = s.meetings.receive(t, reading, &mut |first, second, were_together| {
+                    let distance = chord(Point::unpack(first), Point::unpack(second));
+                    !exceeds(distance, if were_together { radius + margin } else { radius })
+                });
+                return None;
             }
             Kind::Encountered => {
-                if reading.subject == reading.thing || !(is_other || reading.subject == other) {
-                    return None;
-                }
-                let (kept, reverse) = (s.reported.entry(key).or_default(), (key.1, key.0));
-                *kept = time.max(*kept);
-                let (ours, theirs) = (*kept, *s.reported.get(&reverse)?);
-                let are_new = Some(&ours) > s.used.get(&key) && Some(&theirs) > s.used.get(&reverse);
-                if !are_new || (t.interval != 0 && ours.abs_diff(theirs) > t.interval * 1_000) {
-                    return None;
-                }
-                s.used.extend([(key, ours), (reverse, theirs)]);
-                return Some(Firing { timeMs: ours.max(theirs), ..reading });
+                s.preceding = s.reports.receive(t, &reading);
+                return None;
             }
             Kind::Silence => {
                 let placeholder = if s.has_reading { None } else { s.subjects.pop_first() };
@@ -241,10 +216,6 @@ impl Model {
         let subject = s.subjects.entry(key).or_default();
         reading.late = time < subject.watermark;
         subject.watermark = subject.watermark.max(time);
-        if reading.late && time > subject.watermark_at_reset {
-            subject.bridges.start_backlog(subject.watermark_at_reset);
-            (subject.has_fired[1], subject.watermark_at_reset) = (false, subject.watermark);
-        }
         let Verdict { is_beyond, is_back } = if t.kind == Kind::Geofence {
             let (area, position): (Vec<_>, _) =
                 (t.area.iter().copied().map(Point::unpack).collect(), Point::unpack(reading.value));
@@ -260,14 +231,12 @@ impl Model {
             let kind = subject.timeline.receive(t, Sample { time, is_beyond, is_back }, has_timestamp)?;
             return Some(Firing { kind, ..reading });
         }
-        let had_fired = subject.has_fired[usize::from(reading.late)];
-        let has_fired = is_beyond || (had_fired && !is_back);
-        subject.has_fired[usize::from(reading.late)] = has_fired;
-        if subject.bridges.receive(time, reading.late, is_back, [had_fired, has_fired]) {
-            s.undecided = Some(Firing { kind: FiringKind::Undecided, ..reading.clone() });
-        }
-        let kind = if had_fired { FiringKind::Cleared } else { FiringKind::Triggered };
-        (has_fired != had_fired && (has_fired || t.kind == Kind::Geofence)).then_some(Firing { kind, ..reading })
+        let side = [(is_beyond, Side::Beyond), (is_back, Side::Back)].into_iter().find(|it| it.0).map(|it| it.1);
+        let is_filtered = !t.mappingId.is_zero() || t.minTrustLevel as u8 > TrustLevel::Gateway as u8 || t.endTime != 0;
+        let latest = (t.kind == Kind::Threshold && !is_filtered && !self.is_private).then_some(s.previous);
+        let calls = subject.points.receive(t, time, side, latest);
+        s.preceding = calls.into_iter().map(|(kind, late)| Firing { kind, late, ..reading.clone() }).collect();
+        None
     }
 
     fn exposure(&self, query: &Query) -> [u64; 3] {

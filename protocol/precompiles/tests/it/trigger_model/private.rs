@@ -25,7 +25,7 @@ const CONSUMER: Address = Address::repeat_byte(0xc0);
 
 fn history(seed: u64, ids: Ids) -> (Setup, Vec<Operation>) {
     let mut generator = Generator::new(seed, ids);
-    (Setup { queries: Vec::new(), ..generator.history() }, generator.split())
+    (Setup { queries: Vec::new(), is_private: true, ..generator.history() }, generator.split())
 }
 
 /// Returns the model's outcomes without what a private firing hides.
@@ -70,7 +70,7 @@ fn readings(message: &Message) -> Option<Readings> {
 }
 
 /// Returns a chain with two private fleets that [`CONSUMER`] may watch.
-fn private_fleets() -> (Harness, [B256; 2]) {
+pub fn private_fleets() -> (Harness, [B256; 2]) {
     let mut config = PervadeConfig::new(Vec::new(), 200_000_000);
     config.members = vec![MemberConfig::new("owner", OWNER)].into();
     let mut chain = Harness::with_code(config, &[OWNER], &[(CONSUMER, &forwarder(THINGS_ADDRESS, 0xf1))]);
@@ -86,7 +86,7 @@ fn private_fleets() -> (Harness, [B256; 2]) {
 }
 
 /// Returns the firings that a reporter finds.
-fn evaluate(
+pub fn evaluate(
     (chain, streams): &mut (Harness, [B256; 2]),
     ids: Ids,
     twin: &Trigger,
@@ -148,7 +148,6 @@ fn reporter_matches_the_model_for_every_kind_on_devices_and_fleets() {
 fn private_triggers_of_the_mock_match_the_model() {
     let ids = Chain::precompile().ids;
     let mut mock = Chain::mock(ids);
-    mock.is_private = true;
     for seed in 0..200 {
         let (setup, operations) = history(seed, ids);
         let Some(expected) = expected(ids, &setup, &operations) else { continue };

@@ -46,7 +46,7 @@ impl Side {
     }
 
     /// Compares a distance in millimeters with the radius.
-    pub(super) fn of_distance(config: &Trigger, distance_mm: u64) -> Self {
+    pub(crate) fn of_distance(config: &Trigger, distance_mm: u64) -> Self {
         let radius_mm = u64::from(config.radiusMeters).saturating_mul(1_000);
         if distance_mm <= radius_mm {
             Self::Beyond

@@ -3,22 +3,22 @@
 //! Each state fits in a few storage words, and zero is the initial state. Times in milliseconds take 50 bits,
 //! which covers every block time that the timer wheel does.
 mod area;
+mod encounter;
 mod exposure;
 mod limit;
-mod pair;
 mod schedule;
 mod silence;
 mod sustained;
 mod track;
 
 pub(super) use area::Area;
+pub(super) use encounter::Encounter;
 pub(super) use exposure::{Bitmap, Period};
 pub(super) use limit::Side;
-pub(super) use pair::{Colocation, Encounter, Waypoint};
 pub(super) use schedule::Schedule;
 pub(super) use silence::{Monitor, TimerCheck};
-pub(super) use sustained::{SPANS_MAX, Timeline};
-pub(super) use track::Track;
+pub(super) use sustained::Timeline;
+pub(super) use track::{TRACK_WORDS, Track};
 
 use super::to_ms;
 use alloy_primitives::{B256, I256};
@@ -66,6 +66,6 @@ impl From<&Observation> for Reading {
 }
 
 /// Returns whether two times in milliseconds are at most `max_gap` seconds apart. Zero means no limit.
-fn is_within_gap(first_ms: u64, second_ms: u64, max_gap: u64) -> bool {
+pub(super) fn is_within_gap(first_ms: u64, second_ms: u64, max_gap: u64) -> bool {
     max_gap == 0 || first_ms.abs_diff(second_ms) <= to_ms(max_gap)
 }

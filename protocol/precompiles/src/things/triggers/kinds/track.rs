@@ -1,8 +1,13 @@
-//! The state of `Threshold` and `Geofence` triggers, which fire when a sequence of readings crosses a limit.
+//! The state of `Threshold` and `Geofence` triggers: some of a subject's readings, in the order of their times.
 //!
-//! A reading *continues* an excursion if the track has fired and the reading is not back. That is wrong if a late
-//! reading is back between it and the previous one, so a track remembers the times that it has *bridged* in this way.
-use super::Side;
+//! ```text
+//! back ~~~~ back      outage      back ~~~~ beyond  beyond      a gap that is marked ~ hides forgotten readings
+//! ```
+//!
+//! A reading adds an excursion if both of its neighbors in time lie on the other side of the limit. Readings in the
+//! margin change nothing. To bound the state, a track forgets points, and notes their sides in the gap that they leave.
+//! A reading is undecided if the hidden ones make a difference.
+use super::{Reading, Side, is_within_gap};
 use crate::{
     slots::Field,
     things::{
@@ -12,194 +17,218 @@ use crate::{
 };
 use alloy_primitives::U256;
 
-const MARK_MS: Field = Field::new(0, 50);
-const PREVIOUS_MS: Field = Field::new(50, 50);
-const FROM_MS: Field = Field::new(100, 50);
-const TO_MS: Field = Field::new(150, 50);
-const FLOOR_MS: Field = Field::new(200, 50);
-const HAS_FIRED: Field = Field::new(250, 1);
-const HAS_OLD_BRIDGE: Field = Field::new(251, 1);
-const HAS_ASCENDED: Field = Field::new(252, 1);
-const HAS_DESCENDED: Field = Field::new(253, 1);
-const HAS_NOTIFIED: Field = Field::new(254, 1);
+/// The number of storage words per subject. The first has the newest points.
+pub(crate) const TRACK_WORDS: usize = 4;
+const POINTS: [Field; 4] = [Field::new(0, 56), Field::new(56, 56), Field::new(112, 56), Field::new(168, 56)];
+const POINTS_MAX: usize = TRACK_WORDS * POINTS.len();
+/// For how many times its length an outage outranks the gaps between later readings.
+const OUTAGE_FACTOR: u64 = 4;
 
-/// The live or the late state of one subject.
+// The fields of a point.
+const TIME_MS: Field = Field::new(0, 50);
+const SIDE: Field = Field::new(50, 2);
+const HIDDEN: Field = Field::new(52, 2);
+const IS_ASSUMED: Field = Field::new(54, 1);
+const IS_BACKLOG: Field = Field::new(55, 1);
+// The flags in the first word.
+const IS_COMPLETE: Field = Field::new(224, 1);
+const HAS_NOTIFIED: Field = Field::new(225, 1);
+const OWES_CLEARED: Field = Field::new(226, 1);
+
+/// A set of the two sides that count.
+type Sides = u64;
+const BACK: Sides = 1;
+const BEYOND: Sides = 2;
+
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Track {
-    /// The watermark. In the late state, it is the watermark at the start of the backlog.
-    mark_ms: u64,
-    /// The time of the previous reading.
-    previous_ms: u64,
-    /// The start of the bridged times of the latest live excursion, or of the backlog.
-    from_ms: u64,
-    /// Their exclusive end, or zero.
-    to_ms: u64,
-    /// The end of the earlier live bridges, or of the earlier backlogs.
-    floor_ms: u64,
-    has_fired: bool,
-    /// Whether any time before `floor_ms` is bridged.
-    has_old_bridge: bool,
-    /// The directions in which the backlog's times have moved. With both, it is unordered.
-    has_ascended: bool,
-    has_descended: bool,
-    /// Whether the backlog has had its `Undecided` notice.
-    has_notified: bool,
+struct Point {
+    time_ms: u64,
+    side: Sides,
+    /// The sides of the readings that may lie between the previous point and this one.
+    hidden: Sides,
+    /// Whether only the time is known. The reading was back or in the margin, and counts as back.
+    is_assumed: bool,
+    /// Whether this is the late reading that was placed last. The rest of its backlog is expected next to it.
+    is_backlog: bool,
 }
 
-impl Track {
-    pub(crate) fn from_word(word: U256) -> Self {
-        Self {
-            mark_ms: MARK_MS.get_u64(word),
-            previous_ms: PREVIOUS_MS.get_u64(word),
-            from_ms: FROM_MS.get_u64(word),
-            to_ms: TO_MS.get_u64(word),
-            floor_ms: FLOOR_MS.get_u64(word),
-            has_fired: HAS_FIRED.is_set(word),
-            has_old_bridge: HAS_OLD_BRIDGE.is_set(word),
-            has_ascended: HAS_ASCENDED.is_set(word),
-            has_descended: HAS_DESCENDED.is_set(word),
-            has_notified: HAS_NOTIFIED.is_set(word),
-        }
+impl Point {
+    fn from_bits(bits: U256) -> Option<Self> {
+        SIDE.is_set(bits).then(|| Self {
+            time_ms: TIME_MS.get_u64(bits),
+            side: SIDE.get_u64(bits),
+            hidden: HIDDEN.get_u64(bits),
+            is_assumed: IS_ASSUMED.is_set(bits),
+            is_backlog: IS_BACKLOG.is_set(bits),
+        })
     }
 
-    pub(crate) fn word(self) -> U256 {
+    fn bits(self) -> U256 {
         pack([
-            (MARK_MS, self.mark_ms),
-            (PREVIOUS_MS, self.previous_ms),
-            (FROM_MS, self.from_ms),
-            (TO_MS, self.to_ms),
-            (FLOOR_MS, self.floor_ms),
-            (HAS_FIRED, self.has_fired.into()),
-            (HAS_OLD_BRIDGE, self.has_old_bridge.into()),
-            (HAS_ASCENDED, self.has_ascended.into()),
-            (HAS_DESCENDED, self.has_descended.into()),
-            (HAS_NOTIFIED, self.has_notified.into()),
+            (TIME_MS, self.time_ms),
+            (SIDE, self.side),
+            (HIDDEN, self.hidden),
+            (IS_ASSUMED, self.is_assumed.into()),
+            (IS_BACKLOG, self.is_backlog.into()),
         ])
     }
 
-    /// Returns whether the trigger has fired and is not armed again yet.
-    pub(crate) fn has_fired(self) -> bool {
-        self.has_fired
-    }
-
-    /// Returns the live state with a watermark of at least `mark_ms`.
-    pub(crate) fn at_least(self, mark_ms: u64) -> Self {
-        Self { mark_ms: self.mark_ms.max(mark_ms), ..self }
-    }
-
-    /// Returns whether a reading is older than the watermark of this live state.
-    pub(crate) fn is_late(self, time_ms: u64) -> bool {
-        time_ms < self.mark_ms
-    }
-
-    /// Evaluates a live reading that lies on `side` of the limit, and returns the kind of firing that it causes.
-    pub(crate) fn step_live(&mut self, config: &Trigger, time_ms: u64, side: Side) -> Option<FiringKind> {
-        if !self.has_fired && side == Side::Beyond && self.to_ms != 0 {
-            *self = self.restarted(self.to_ms);
-        }
-        self.mark_ms = time_ms;
-        self.step(config, time_ms, side)
-    }
-
-    /// Evaluates a late reading. A notice precedes its firing if two excursions may have counted as one.
-    pub(crate) fn step_late(&mut self, config: &Trigger, live: Self, time_ms: u64, side: Side) -> Vec<FiringKind> {
-        if time_ms > self.mark_ms {
-            *self = Self { mark_ms: live.mark_ms, previous_ms: time_ms, ..self.restarted(self.mark_ms) };
-        }
-        let is_of_old_backlog = time_ms < self.floor_ms;
-        self.has_ascended |= is_of_old_backlog || time_ms > self.previous_ms;
-        self.has_descended |= is_of_old_backlog || time_ms < self.previous_ms;
-        let is_undecided = match side {
-            Side::Back => live.may_bridge(time_ms) || self.may_bridge(time_ms),
-            Side::Margin | Side::Beyond => self.has_fired && self.has_ascended && self.has_descended,
-        };
-        let notice = (is_undecided && !self.has_notified).then_some(FiringKind::Undecided);
-        self.has_notified |= is_undecided;
-        notice.into_iter().chain(self.step(config, time_ms, side)).collect()
-    }
-
-    /// Returns an armed state that only knows whether a time before `floor_ms` is bridged.
-    fn restarted(self, floor_ms: u64) -> Self {
-        Self { floor_ms, has_old_bridge: self.has_old_bridge || self.to_ms != 0, ..Self::default() }
-    }
-
-    fn may_bridge(self, time_ms: u64) -> bool {
-        (self.from_ms..self.to_ms).contains(&time_ms) || (self.has_old_bridge && time_ms < self.floor_ms)
-    }
-
-    fn step(&mut self, config: &Trigger, time_ms: u64, side: Side) -> Option<FiringKind> {
-        let previous_ms = std::mem::replace(&mut self.previous_ms, time_ms);
-        if self.has_fired {
-            self.has_fired = side != Side::Back;
-            if self.has_fired {
-                let from_ms = previous_ms.min(time_ms);
-                self.from_ms = if self.to_ms == 0 { from_ms } else { self.from_ms.min(from_ms) };
-                self.to_ms = self.to_ms.max(previous_ms).max(time_ms);
-            }
-            return (!self.has_fired && config.kind == TriggerKind::Geofence).then_some(FiringKind::Cleared);
-        }
-        if side != Side::Beyond {
-            return None;
-        }
-        self.has_fired = true;
-        Some(FiringKind::Triggered)
+    /// Returns the time until which the gap from `earlier` to this point is worth remembering.
+    fn gap_expiry_ms(self, earlier: Self) -> u64 {
+        let length_ms = if self.hidden == 0 { self.time_ms.abs_diff(earlier.time_ms) } else { 0 };
+        self.time_ms.saturating_add(length_ms.saturating_mul(OUTAGE_FACTOR))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use FiringKind::{Triggered, Undecided};
-    use Side::{Back, Beyond, Margin};
-    use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
+/// A call that a reading causes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Crossing {
+    pub(crate) kind: FiringKind,
+    pub(crate) is_late: bool,
+}
 
-    fn calls(readings: &[(u64, Side)]) -> Vec<FiringKind> {
-        let config = Trigger::new(TriggerKind::Threshold, [1; 4], 1, 0);
-        let (mut words, mut kinds) = ([U256::ZERO; 2], Vec::<FiringKind>::new());
-        for &(time_ms, side) in readings {
-            let [mut live, mut late] = words.map(Track::from_word);
-            if live.is_late(time_ms) {
-                kinds.extend(late.step_late(&config, live, time_ms, side));
-            } else {
-                kinds.extend(live.step_live(&config, time_ms, side));
-            }
-            words = [live.word(), late.word()];
+/// The state of one subject, or the part of it in its first word.
+#[derive(Debug, Clone)]
+pub(crate) struct Track {
+    /// The points, oldest first.
+    points: Vec<Point>,
+    /// Whether the trigger could leave out quiet readings, but has left out none since the newest point.
+    is_complete: bool,
+    /// Whether the late reading that was placed last was undecided.
+    has_notified: bool,
+    /// Whether a late visit of a `Geofence` still lacks its `Cleared` firing, which waits for a position outside.
+    owes_cleared: bool,
+}
+
+impl Track {
+    pub(crate) fn from_words(words: &[U256]) -> Self {
+        let fields = words.iter().flat_map(|word| POINTS.map(|field| field.get(*word)));
+        let first = words.first().copied().unwrap_or_default();
+        Self {
+            points: fields.rev().filter_map(Point::from_bits).collect(),
+            is_complete: IS_COMPLETE.is_set(first),
+            has_notified: HAS_NOTIFIED.is_set(first),
+            owes_cleared: OWES_CLEARED.is_set(first),
         }
-        kinds
     }
 
-    #[test]
-    fn new_backlog_starts_after_the_watermark_of_the_last_one() {
-        let count = |time_ms: u64| calls(&[(10, Back), (5, Beyond), (20, Back), (time_ms, Beyond)]).len();
-        assert_eq!([count(10), count(11)], [1, 2]);
-    }
-
-    /// The checker sorts the readings, and knows nothing of bridges.
-    #[test]
-    fn excursions_that_late_readings_separate_all_fire_or_cause_a_notice() {
-        let (mut random, mut has_merged) = (StdRng::seed_from_u64(0), false);
-        for _ in 0..5_000 {
-            let (mut times, mut newest) = ([1_u64, 2, 3, 4, 5, 6, 7], 0_u64);
-            times.shuffle(&mut random);
-            let mut readings = times.map(|time_ms| {
-                newest = newest.max(time_ms);
-                let side = if random.random_ratio(1, 4) { Margin } else { Beyond };
-                (time_ms, if time_ms < newest && random.random_ratio(1, 2) { Back } else { side })
-            });
-            let kinds = calls(&readings);
-            readings.sort_unstable();
-            let excursions = readings.split(|it| it.1 == Back).filter(|part| part.iter().any(|it| it.1 == Beyond));
-            if excursions.count() > kinds.iter().filter(|kind| **kind == Triggered).count() {
-                assert!(kinds.contains(&Undecided), "{readings:?} in the order {times:?}");
-                has_merged = true;
+    pub(crate) fn words(&self) -> [U256; TRACK_WORDS] {
+        let mut words = [U256::ZERO; TRACK_WORDS];
+        words[0] = pack([
+            (IS_COMPLETE, self.is_complete.into()),
+            (HAS_NOTIFIED, self.has_notified.into()),
+            (OWES_CLEARED, self.owes_cleared.into()),
+        ]);
+        for (word, points) in words.iter_mut().zip(self.points.rchunks(POINTS.len())) {
+            for (field, point) in POINTS.into_iter().zip(points.iter().rev()) {
+                *word = field.set(*word, point.bits());
             }
         }
-        assert!(has_merged);
+        words
     }
 
-    #[test]
-    fn backlog_between_two_live_excursions_causes_no_notice() {
-        let readings = [(1, Beyond), (2, Beyond), (5, Back), (6, Beyond), (7, Beyond), (3, Back), (4, Back)];
-        assert_eq!(calls(&readings), [Triggered; 2]);
+    /// Returns whether the points fit in one word. If they do after a step, that step has not needed any older point.
+    pub(crate) fn fits_one_word(&self) -> bool {
+        self.points.len() <= POINTS.len()
     }
+
+    /// Returns whether the newest reading is part of an excursion.
+    pub(crate) fn is_raised(&self) -> bool {
+        self.points.last().is_some_and(|point| point.side == BEYOND)
+    }
+
+    /// Evaluates a reading that lies on `side` of the limit. With `may_omit`, a live reading outside an excursion changes
+    /// nothing, because the thing's latest value remembers its time.
+    pub(crate) fn step(&mut self, config: &Trigger, reading: &Reading, side: Side, may_omit: bool) -> Vec<Crossing> {
+        let (time_ms, newest_ms) = (reading.time_ms, self.points.last().map_or(0, |point| point.time_ms));
+        let is_quiet = self.points.last().is_none_or(|point| point.side == BACK && !point.is_assumed);
+        if may_omit && is_quiet && !self.is_complete {
+            let is_regular = |latest_ms: u64| {
+                time_ms >= latest_ms.max(newest_ms) && is_within_gap(latest_ms, time_ms, config.interval)
+            };
+            if reading.latest_ms.is_some_and(|it| side == Side::Margin || (side == Side::Back && is_regular(it))) {
+                return Vec::new();
+            }
+            // This point stands for the readings that were left out.
+            let time_ms = reading.latest_ms.unwrap_or(time_ms);
+            let assumed = Point { time_ms, side: BACK, hidden: BACK, is_assumed: true, is_backlog: false };
+            self.points.extend((time_ms > newest_ms).then_some(assumed));
+        }
+        let calls = match side {
+            Side::Back => self.insert(config, time_ms, BACK),
+            Side::Margin => Vec::new(),
+            Side::Beyond => self.insert(config, time_ms, BEYOND),
+        };
+        self.is_complete = may_omit && reading.latest_ms.is_none();
+        while self.points.len() > POINTS_MAX && self.forget(0) {}
+        calls
+    }
+
+    fn insert(&mut self, config: &Trigger, time_ms: u64, side: Sides) -> Vec<Crossing> {
+        use FiringKind::{Cleared, Triggered, Undecided};
+        let place = self.points.partition_point(|point| point.time_ms <= time_ms);
+        let (earlier, later) = self.points.split_at(place);
+        let (neighbors, opposite) = ([earlier.last(), later.first()], side ^ (BACK | BEYOND));
+        let (is_late, hidden) = (!later.is_empty(), later.first().map_or(0, |point| point.hidden));
+
+        // Before the first reading and after the last one, the subject counts as back.
+        let [previous, next] = neighbors.map(|point| point.map_or(BACK, |point| point.side));
+        let fires = (previous | hidden | next) == opposite;
+        let before = hidden | nearest(earlier.iter().rev(), |point| if point.is_assumed { point.hidden } else { 0 });
+        let after = nearest(later.iter(), |point| point.hidden);
+        let is_undecided = (before & after & opposite) != 0 && (before | after) != opposite;
+        let continues = is_late && neighbors.iter().flatten().any(|point| point.is_backlog && point.side == side);
+
+        let mut calls = Vec::new();
+        let mut call = |applies: bool, kind, is_late| calls.extend(applies.then_some(Crossing { kind, is_late }));
+        call(is_undecided && !(continues && self.has_notified), Undecided, is_late);
+        if config.kind == TriggerKind::Geofence && (fires || side == BACK) {
+            call(self.owes_cleared, Cleared, true);
+            call(side == BACK && (fires || (!is_late && previous == BEYOND)), Cleared, is_late);
+            self.owes_cleared = is_late && side == BEYOND;
+        }
+        call(fires, Triggered, is_late);
+
+        if is_late {
+            self.has_notified = is_undecided;
+            self.points.iter_mut().for_each(|point| point.is_backlog = false);
+        }
+        self.points.insert(place, Point { time_ms, side, hidden, is_assumed: false, is_backlog: is_late });
+        // A live reading that continues a run makes room within the first word.
+        if let Some(start) = self.points.len().checked_sub(POINTS.len().saturating_add(1)).filter(|_| !is_late)
+            && self.points.iter().skip(start).all(|point| point.side == side && !point.is_backlog)
+        {
+            self.forget(start);
+        }
+        calls
+    }
+
+    /// Forgets the point between index `start` and the newest one whose gaps expire first, and returns whether there
+    /// was one. The gaps next to the backlog stay, and so does the point that stands in for an assumed one.
+    fn forget(&mut self, start: usize) -> bool {
+        let triples = self.points.windows(3).zip(1_usize..).skip(start);
+        let candidates = triples.filter_map(|(triple, index)| {
+            let &[earlier, point, later] = triple else { return None };
+            let expiry_ms = point.gap_expiry_ms(earlier).max(later.gap_expiry_ms(point));
+            (!later.is_assumed && triple.iter().all(|point| !point.is_backlog)).then_some((expiry_ms, index))
+        });
+        let Some((_, index)) = candidates.min() else { return false };
+        let point = self.points.remove(index);
+        if let Some(later) = self.points.get_mut(index) {
+            later.hidden |= point.hidden | point.side;
+        }
+        true
+    }
+}
+
+/// Returns the sides that the nearest reading outside the margin can have, given the points in one direction.
+fn nearest<'a>(points: impl Iterator<Item = &'a Point>, passed_gap: impl Fn(&Point) -> Sides) -> Sides {
+    let mut sides = 0;
+    for point in points {
+        sides |= point.side | passed_gap(point);
+        if !point.is_assumed {
+            return sides;
+        }
+    }
+    sides | BACK
 }

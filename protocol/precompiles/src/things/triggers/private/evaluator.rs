@@ -117,6 +117,14 @@ impl Evaluator {
         Ok(subjects)
     }
 
+    /// Returns a notice if a message has a reading before `known_from_ms`, whose neighbors in time may be unknown.
+    pub fn doubt(&self, message: PrivateMessage<'_>, known_from_ms: u64) -> Option<Firing> {
+        use TriggerKind::{Geofence, Sustained, Threshold};
+        let reading = self.matching(message).into_iter().find(|reading| reading.time_ms < known_from_ms)?;
+        let notice = Firing { late: true, ..firing_of(FiringKind::Undecided, message.device, &reading) };
+        matches!(self.trigger.config.kind, Threshold | Sustained | Geofence).then(|| self.redacted(notice))
+    }
+
     /// Evaluates a log if it is from `public`, the public thing or fleet of a pair. `model` is that of its mapping.
     pub fn observed(
         &mut self,

@@ -87,10 +87,8 @@ fn expensive_triggers_cannot_take_the_budget_of_a_cheap_one() {
     let message = |second| world.temperatures(world.thing, world.thing, &[(second, if second == 99 { 12 } else { 4 })]);
     world.publish((0..100).map(message).collect());
     let gas = evaluation_gas(&world.harness.logs);
-    assert!(
-        (Rules::LATEST.limits.evaluation_gas_max - 1_500_000..=Rules::LATEST.limits.evaluation_gas_max).contains(&gas),
-        "{gas}"
-    );
+    let (budget, step) = (Rules::LATEST.limits.evaluation_gas_max, Rules::LATEST.limits.trigger_step_gas_max);
+    assert!((budget - step - 500_000..=budget).contains(&gas), "{gas}");
     let logged = events::<IThings::MessagesSkipped>(&world.harness.logs);
     let skipped = world.send(OTHER, &IThings::skippedOfCall { triggerId: U256::ONE });
     assert_eq!(logged.len(), 32);

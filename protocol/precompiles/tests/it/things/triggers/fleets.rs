@@ -138,7 +138,7 @@ fn drive_past(is_on_fleet: bool, route: &[f64]) -> Vec<Firing> {
 
 #[test]
 fn parked_instance_gets_the_meetings_of_a_single_thing_or_a_notice() {
-    for (visits, positions, is_decided) in [(4, 64, true), (5, 64, false), (1, 65, false)] {
+    for (visits, positions, is_decided) in [(4, 63, true), (5, 63, false), (1, 64, false)] {
         let mut route = [10.0, 11.0].repeat(visits);
         route.resize(positions, 11.0);
         let [single, fleet] = [false, true].map(|is_on_fleet| drive_past(is_on_fleet, &route));

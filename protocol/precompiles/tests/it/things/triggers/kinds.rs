@@ -73,29 +73,30 @@ fn backlog_fires_once_per_excursion_in_either_order() {
     newest_first.reverse();
     for (backlog, fired) in [(oldest_first, [12, 15]), (newest_first, [15, 13])] {
         let mut world = World::new();
-        world.create(world.on_temperature(TriggerKind::Threshold));
+        world.create(Trigger { interval: 2, ..world.on_temperature(TriggerKind::Threshold) });
         world.report(&[(10, 4)]);
         world.report(&backlog);
         let firings = world.deliver();
         assert!(degrees(&firings) == fired && firings.iter().all(|firing| firing.late), "{firings:?}");
-        // The late state ends one backlog beyond the limit, and is armed again for the next.
+        // A live normal reading separates two late excursions.
         world.report(&[(7, 20), (20, 4), (15, 21)]);
         assert_eq!(degrees(&world.deliver()), [20, 21]);
     }
 }
 
 #[test]
-fn backlog_that_splits_a_live_excursion_causes_one_notice() {
+fn backlog_that_splits_a_live_excursion_adds_a_firing() {
     let mut world = World::new();
     let (thing, area) = (world.thing, vec![position(63.4, 10.4)]);
     world.create(world.on_temperature(TriggerKind::Threshold));
     world.create(Trigger { area, radiusMeters: 50, ..world.on_thing(TriggerKind::Geofence) });
-    let steps = [(1, true, Some(Triggered)), (9, true, None), (4, false, Some(Undecided)), (5, false, None)];
-    for (second, is_beyond, call) in steps {
+    let steps: [(u64, bool, &[FiringKind]); 4] =
+        [(1, true, &[Triggered]), (9, true, &[]), (4, false, &[Cleared, Triggered]), (5, false, &[])];
+    for (second, is_beyond, calls) in steps {
         world.report(&[(second, if is_beyond { 12 } else { 4 })]);
-        assert_eq!(kinds(&world.deliver()), Vec::from_iter(call), "the value at {second}");
-        let calls = world.move_to(thing, second, if is_beyond { 63.4 } else { 64.0 }, 10.4);
-        assert_eq!(kinds(&calls), Vec::from_iter(call), "the position at {second}");
+        assert_eq!(kinds(&world.deliver()), Vec::from_iter(calls.last().copied()), "the value at {second}");
+        let found = world.move_to(thing, second, if is_beyond { 63.4 } else { 64.0 }, 10.4);
+        assert_eq!(kinds(&found), calls, "the position at {second}");
     }
 }
 
@@ -306,7 +307,8 @@ fn encounter_needs_a_new_report_from_each_thing() {
     assert_eq!(meet(b, a, 70), Some(ms(100)));
     assert_eq!(meet(b, a, 71), None, "the other report has been used");
     assert_eq!(meet(a, b, 100), None, "a repeated report is not a new one");
-    assert_eq!(meet(a, b, 101), Some(ms(101)), "each thing is compared with its own clock");
+    assert_eq!(meet(a, b, 101), None, "in the order of times, the report at 100 has used the one at 71");
+    assert_eq!(meet(b, a, 102), Some(ms(102)));
 }
 
 #[test]

@@ -1,4 +1,5 @@
 //! Tests of triggers, with real messages, fees and system transactions. `tests/it/trigger_model` adds random histories.
+mod backlogs;
 mod binding;
 mod cases;
 mod costs;

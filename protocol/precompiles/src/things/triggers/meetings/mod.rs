@@ -1,0 +1,248 @@
+//! Evaluates `Colocated` triggers.
+//!
+//! Each thing has a [`Trail`] of its newest positions. A [`Pair`] replays both trails around new positions, and fires for
+//! the meetings that they add. If a trail no longer reaches back far enough, it sends a notice, unless bounds on the
+//! dropped positions show that they do not matter.
+//!
+//! A position of `otherThing` cannot visit every instance of a fleet, so each instance catches up at its own next one.
+//!
+//! ```text
+//! `thing` or an instance, for the subject `otherThing`:   +0 the Pair, +1 onward its Trail
+//! `otherThing`, for itself as the subject:                +0 onward its Trail
+//! ```
+mod replay;
+mod trail;
+
+use super::{
+    kinds::{Reading, Side, is_within_gap},
+    pack,
+    record::Trigger,
+    step::{firing_of, state_slot},
+};
+use crate::{
+    Frame,
+    slots::{Field, offset},
+    things::{
+        IThings::{self, Firing, FiringKind},
+        Result,
+        geodesy::Position,
+    },
+};
+use alloy_primitives::{B256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
+use replay::{Move, News};
+use trail::{Ball, Fix, ODOMETER_MM, Trail};
+
+/// The number of firings that one position can cause. With the size of a trail, it bounds the gas of a step.
+const FIRINGS_MAX: usize = 5;
+
+const TURN: Field = Field::new(0, 40);
+const SEEN_MS: Field = Field::new(40, 50);
+const CHANGED_MS: Field = Field::new(90, 50);
+const ARE_TOGETHER: Field = Field::new(140, 1);
+const LACKED_HISTORY: Field = Field::new(141, 1);
+
+/// Evaluates a position of `thing`, and returns the calls that it causes.
+pub(super) fn colocate(
+    frame: &mut Frame<'_>,
+    trigger: &Trigger,
+    thing: B256,
+    reading: &Reading,
+) -> Result<Vec<Firing>> {
+    let Some(position) = Position::unpack(reading.value) else { return Ok(Vec::new()) };
+    let (config, is_other) = (&trigger.config, thing == trigger.config.otherThing);
+    // A fleet reports no positions itself, so its own pair has nothing to evaluate.
+    let things @ [first, second] = [if is_other { config.thing } else { thing }, config.otherThing];
+    let (slot, other_slot) = (state_slot(frame, trigger, first, second)?, state_slot(frame, trigger, second, second)?);
+    let (own, mut other) = (Trail::load(frame, offset(slot, 1))?, Trail::load(frame, other_slot)?);
+    let fix = Fix { position, time_ms: reading.time_ms, turn: other.last.turn.saturating_add(is_other.into()) };
+    if is_other {
+        other.insert(frame, fix)?;
+        if own.is_empty() {
+            return Ok(Vec::new());
+        }
+    }
+    let mut pair = Pair::new(config, frame.load(THINGS_ADDRESS, slot)?, own, other);
+    pair.catch_up(frame)?;
+    if !is_other {
+        pair.add_own(frame, fix)?;
+    }
+    frame.store(THINGS_ADDRESS, slot, pair.word())?;
+
+    let call = |kind, Move { fix, is_other_thing, .. }| {
+        let [thing, subject] = if is_other_thing { [second, first] } else { things };
+        let reading = Reading { subject, value: fix.position.pack(), time_ms: fix.time_ms, ..*reading };
+        Firing { late: pair.has_late_position, ..firing_of(kind, thing, &reading) }
+    };
+    let notice = (pair.owes_notice || pair.meetings.len() > FIRINGS_MAX)
+        .then(|| call(FiringKind::Undecided, Move { fix, is_other_thing: is_other, is_new: true }));
+    Ok(notice
+        .into_iter()
+        .chain(pair.meetings.iter().take(FIRINGS_MAX).map(|it| call(FiringKind::Triggered, *it)))
+        .collect())
+}
+
+/// The state of `thing` or of an instance in relation to `otherThing`, and the results of the current step.
+struct Pair<'a> {
+    config: &'a IThings::Trigger,
+    own: Trail,
+    other: Trail,
+    /// The turn, the newest time and the odometer of `otherThing` when the pair last caught up.
+    turn: u64,
+    seen_ms: u64,
+    odometer_mm: u64,
+    /// Whether the things are together after all evaluated positions.
+    are_together: bool,
+    /// A time after which they have neither met nor parted.
+    changed_ms: u64,
+    /// Whether the history was too short for the previous evaluation.
+    lacked_history: bool,
+    meetings: Vec<Move>,
+    owes_notice: bool,
+    has_late_position: bool,
+}
+
+impl<'a> Pair<'a> {
+    fn new(config: &'a IThings::Trigger, word: U256, own: Trail, other: Trail) -> Self {
+        Self {
+            config,
+            own,
+            other,
+            turn: TURN.get_u64(word),
+            seen_ms: SEEN_MS.get_u64(word),
+            odometer_mm: ODOMETER_MM.get_u64(word),
+            are_together: ARE_TOGETHER.is_set(word),
+            changed_ms: CHANGED_MS.get_u64(word),
+            lacked_history: LACKED_HISTORY.is_set(word),
+            meetings: Vec::new(),
+            owes_notice: false,
+            has_late_position: false,
+        }
+    }
+
+    fn word(&self) -> U256 {
+        pack([
+            (TURN, self.turn),
+            (SEEN_MS, self.seen_ms),
+            (ODOMETER_MM, self.odometer_mm),
+            (ARE_TOGETHER, self.are_together.into()),
+            (CHANGED_MS, self.changed_ms),
+            (LACKED_HISTORY, self.lacked_history.into()),
+        ])
+    }
+
+    /// Evaluates the positions that `otherThing` has reported since the pair last caught up.
+    fn catch_up(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        let (last, turn) = (self.other.last, self.turn);
+        let count = last.turn.saturating_sub(turn);
+        if count == 0 {
+            return Ok(());
+        }
+        let moved_mm = self.other.odometer_mm.wrapping_sub(self.odometer_mm);
+        let path = Ball { center: last.position, radius_mm: ODOMETER_MM.get_u64(pack([(ODOMETER_MM, moved_mm)])) };
+        let is_ordered = self.other.late_turn <= turn;
+        if self.own.is_empty() || (is_ordered && self.is_indifferent_to(frame, path)?) {
+            self.lacked_history = false;
+        } else {
+            let new = |trail: &Trail| trail.loaded.iter().filter(|fix| fix.turn > turn).count() as u64;
+            while new(&self.other) < count && self.other.load_older(frame)?.is_some() {}
+            let has_all = new(&self.other) == count;
+            let from_ms = match self.other.loaded.iter().find(|fix| fix.turn > turn) {
+                Some(oldest) if has_all => oldest.time_ms,
+                _ if count == 1 => last.time_ms,
+                _ if is_ordered => self.seen_ms,
+                _ => 0,
+            };
+            self.has_late_position = !is_ordered;
+            let bound = if count == 1 { last.position.into() } else { path };
+            self.lacked_history &= count == 1;
+            self.evaluate(frame, News::Other(turn), has_all, from_ms, bound)?;
+        }
+        self.other.load_before(frame, u64::MAX)?;
+        let newest_ms = self.other.loaded.back().map_or(0, |fix| fix.time_ms);
+        (self.turn, self.seen_ms, self.odometer_mm) = (last.turn, newest_ms, self.other.odometer_mm);
+        Ok(())
+    }
+
+    /// Returns whether no positions of `otherThing` within `path` and after those that the pair has seen can change its
+    /// meetings. That saves a parked instance from replaying them, or from a notice if there were too many.
+    fn is_indifferent_to(&mut self, frame: &mut Frame<'_>, path: Ball) -> Result<bool> {
+        if !self.own.load_before(frame, self.seen_ms)? {
+            return Ok(false);
+        }
+        // Either no comparison can change the state, or each one repeats the result that its own position has had.
+        // That result was for the newest position that the pair has seen, where the path must therefore start.
+        let (mut is_steady, mut repeats) = (self.changed_ms <= self.seen_ms, self.other.late_turn < self.turn);
+        for fix in self.own.loaded.iter().rev() {
+            let is_older = fix.time_ms < self.seen_ms;
+            let is_close = self.turn > 0 && is_within_gap(fix.time_ms, self.seen_ms, self.config.interval);
+            if is_close || !is_older {
+                let sides @ [nearest, farthest] = self.sides(frame, fix.position.into(), path)?;
+                is_steady &= self.keeps_state(sides);
+                repeats &= nearest == farthest && (is_close || self.keeps_state(sides));
+            }
+            if is_older || !(is_steady || repeats) {
+                break;
+            }
+        }
+        Ok(is_steady || repeats)
+    }
+
+    fn add_own(&mut self, frame: &mut Frame<'_>, fix: Fix) -> Result<()> {
+        let newer = self.own.insert(frame, fix)?;
+        self.has_late_position |= newer != Some(0);
+        self.evaluate(frame, News::Own(newer), newer.is_some(), fix.time_ms, fix.position.into())
+    }
+
+    /// Evaluates the new positions of one thing, none of which is before `from_ms` or outside `bound`. `has_all` says
+    /// whether its trail has kept all of them.
+    fn evaluate(&mut self, frame: &mut Frame<'_>, news: News, has_all: bool, from_ms: u64, bound: Ball) -> Result<()> {
+        let lacked_history = std::mem::take(&mut self.lacked_history);
+        let (trail, partner) = match news {
+            News::Own(_) => (&mut self.own, &mut self.other),
+            News::Other(_) => (&mut self.other, &mut self.own),
+        };
+        if partner.is_empty() {
+            return Ok(());
+        }
+        // A new position has arrived after all of the partner's, so it follows those with the same time.
+        let has_partner = partner.load_before(frame, from_ms.saturating_add(1))?;
+        let mut is_complete = trail.load_before(frame, from_ms)? && has_partner && has_all;
+        let (mut were_together, is_recent) = (self.are_together, self.changed_ms <= from_ms);
+        if is_recent && !is_complete {
+            let range = partner.range(frame)?;
+            if self.keeps_state(self.sides(frame, bound, range)?) {
+                return Ok(());
+            }
+        } else if !is_recent {
+            trail.load_before(frame, 0)?;
+            partner.load_before(frame, 0)?;
+        }
+        let moves = replay::merge(&self.own, &self.other, news);
+        if !is_recent {
+            let known = replay::were_together(frame, self.config, &moves, [self.own.is_full(), self.other.is_full()])?;
+            (were_together, is_complete) = (known.unwrap_or(false), is_complete && known.is_some());
+        }
+        let replay = replay::replay(frame, self.config, &moves, were_together)?;
+        if moves.iter().any(|it| it.is_new) {
+            self.are_together = replay.are_together.unwrap_or(self.are_together);
+        }
+        self.changed_ms = self.changed_ms.max(replay.changed_ms);
+        // A meeting that has only moved in time has fired already. One that has disappeared cannot be taken back.
+        self.owes_notice |= replay.removed > replay.added.len() || !(is_complete || lacked_history);
+        self.lacked_history = !is_complete;
+        let count = replay.added.len().saturating_sub(replay.removed);
+        self.meetings.extend(replay.added.into_iter().take(count));
+        Ok(())
+    }
+
+    /// Returns the sides of the least and of the greatest distance between positions in two balls.
+    fn sides(&self, frame: &mut Frame<'_>, first: Ball, second: Ball) -> Result<[Side; 2]> {
+        Ok(first.distances_mm(frame, second)?.map(|distance_mm| Side::of_distance(self.config, distance_mm)))
+    }
+
+    /// Returns whether distances between these two sides can neither start nor end a meeting.
+    fn keeps_state(&self, [nearest, farthest]: [Side; 2]) -> bool {
+        if self.are_together { farthest != Side::Back } else { nearest != Side::Beyond }
+    }
+}
