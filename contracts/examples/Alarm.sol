@@ -12,12 +12,16 @@ contract Alarm is TriggerClient {
     address public immutable owner = msg.sender;
     uint256 public trigger;
     uint256 public alarms;
-    /// @notice The last value above the limit, `number * 10**exponent`, and its time in Unix milliseconds.
+    /// @notice The number of times that the chain could not tell whether readings that arrived out of order were an alarm.
+    uint256 public possibleAlarms;
+    /// @notice The value that raised the last alarm, `number * 10**exponent`, and its time in Unix milliseconds. A late
+    /// value below the limit raises one if it splits an excursion in two.
     int256 public number;
     int8 public exponent;
     uint64 public timeMs;
 
     event TooHigh(bytes32 indexed thing, bytes32 indexed subject, int256 number, int8 exponent, uint64 timeMs);
+    event MaybeTooHigh(bytes32 indexed thing, bytes32 indexed subject, int256 number, int8 exponent, uint64 timeMs);
 
     error NotOwner(address caller);
     error AlreadyArmed();
@@ -52,11 +56,19 @@ contract Alarm is TriggerClient {
         if (trigger != 0) revert AlreadyArmed();
         settings = _thresholdTrigger(thing, Condition(model, keccak256(bytes(property)), IThings.Comparison.Greater, limit, 0));
         settings.hysteresis = 1;
+        // The trigger remembers longer pauses, so that it can place the backlog of an outage.
+        settings.interval = 1 minutes;
     }
 
     function _onFiring(uint256, IThings.Firing calldata firing) internal override {
         alarms++;
         (number, exponent, timeMs) = (firing.value, firing.exponent, firing.timeMs);
         emit TooHigh(firing.thing, firing.subject, firing.value, firing.exponent, firing.timeMs);
+    }
+
+    function _onNotice(uint256, IThings.Firing calldata notice) internal override {
+        if (notice.kind != IThings.FiringKind.Undecided) return;
+        possibleAlarms++;
+        emit MaybeTooHigh(notice.thing, notice.subject, notice.value, notice.exponent, notice.timeMs);
     }
 }

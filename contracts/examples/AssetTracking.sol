@@ -16,6 +16,8 @@ contract AssetTracking is TriggerClient {
     mapping(bytes32 container => uint256) public arrivals;
 
     event Arrived(bytes32 indexed container, uint64 timeMs);
+    /// @notice Positions have arrived too late to tell whether they add an arrival.
+    event MaybeArrived(bytes32 indexed container, uint64 timeMs);
 
     error NotOwner(address caller);
     error AlreadyArmed();
@@ -47,5 +49,9 @@ contract AssetTracking is TriggerClient {
         bytes32 container = firing.thing == retailer ? firing.subject : firing.thing;
         arrivals[container]++;
         emit Arrived(container, firing.timeMs);
+    }
+
+    function _onNotice(uint256, IThings.Firing calldata notice) internal override {
+        if (notice.kind == IThings.FiringKind.Undecided) emit MaybeArrived(notice.thing == retailer ? notice.subject : notice.thing, notice.timeMs);
     }
 }

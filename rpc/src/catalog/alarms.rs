@@ -1,5 +1,6 @@
 //! Alarms, which are the firings of the triggers that watch for a fault. An alarm is open while its trigger's state in
-//! the Things precompile shows that the condition still holds.
+//! the Things precompile shows that the condition still holds. An `Undecided` notice is a possible alarm. The alarms
+//! of private devices have only what their firings make public.
 use alloy_primitives::{Address, B256};
 use pervade_contracts::IThings::TriggerKind;
 use serde::Serialize;
@@ -35,19 +36,36 @@ pub(super) struct AlarmKey {
     pub(super) subject: B256,
 }
 
-/// One firing.
+/// The private stream that a trigger watches.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct AlarmStream {
+    pub(super) id: B256,
+    pub(super) owner: Address,
+}
+
+/// One firing or `Undecided` notice.
 #[derive(Debug, Clone)]
 pub(super) struct Alarm {
     pub(super) key: AlarmKey,
     pub(super) kind: AlarmKind,
     /// The contract that owns the trigger.
     pub(super) contract: Address,
-    pub(super) value: f64,
+    pub(super) stream: Option<AlarmStream>,
+    /// The value, unless it is private.
+    pub(super) value: Option<f64>,
     pub(super) time_ms: u64,
     /// The block that delivered the firing.
     pub(super) block: u64,
     pub(super) is_late: bool,
+    pub(super) is_undecided: bool,
     pub(super) is_open: bool,
+}
+
+impl Alarm {
+    /// Returns whether the chain cannot tell if the condition holds. Of private triggers, only `Silence` reports its end.
+    pub(super) fn is_unresolved(&self) -> bool {
+        self.is_undecided || (self.stream.is_some() && self.kind != AlarmKind::Silence)
+    }
 }
 
 /// The alarms, numbered in chain order.
@@ -93,13 +111,13 @@ impl Alarms {
         self.next += 1;
     }
 
-    /// Clears the open alarm with this key, and returns its kind.
-    pub(super) fn clear(&mut self, key: AlarmKey) -> Option<AlarmKind> {
+    /// Clears the open alarm with this key, and returns it.
+    pub(super) fn clear(&mut self, key: AlarmKey) -> Option<&Alarm> {
         let number = self.open.remove(&key)?;
         self.cleared.insert(number);
         let alarm = self.all.get_mut(&number)?;
         alarm.is_open = false;
-        Some(alarm.kind)
+        Some(alarm)
     }
 
     /// Forgets the oldest cleared alarms that exceed the capacity. If that is not enough, returns the oldest open one.

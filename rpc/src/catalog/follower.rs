@@ -3,7 +3,7 @@
 //! It always reads the latest state, which can be ahead of the blocks that it has followed. Any change since then has
 //! a log in a later block, so the catalog converges. Reads happen outside the catalog's lock.
 use super::{
-    alarms::{Alarm, AlarmKey, AlarmKind},
+    alarms::{Alarm, AlarmKey, AlarmKind, AlarmStream},
     table::{Catalog, Registration},
     values::{Column, LatestValue, to_float},
 };
@@ -13,7 +13,7 @@ use alloy_sol_types::SolEvent;
 use parking_lot::{RwLock, RwLockReadGuard};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
 use pervade_contracts::IThings::{self, FiringKind, TriggerStatus};
-use pervade_evm_ext::{mapping, things};
+use pervade_evm_ext::{mapping, private::PrivateState, things};
 use pervade_storage::{
     ContentCursor, Direction, IndexedObservation, LogFilter, ObservationFilter, ObservationOrder, ObservationQuery,
     Storage, StorageError,
@@ -117,14 +117,8 @@ type Result<T = ()> = std::result::Result<T, Interruption>;
 struct AlarmTrigger {
     kind: AlarmKind,
     contract: Address,
+    stream: Option<AlarmStream>,
     has_ended: bool,
-}
-
-impl AlarmTrigger {
-    fn of(record: &IThings::triggerOfReturn) -> Option<Self> {
-        let (contract, has_ended) = (record.owner, record.status == TriggerStatus::Ended);
-        AlarmKind::of(record.trigger.kind).map(|kind| Self { kind, contract, has_ended })
-    }
 }
 
 struct Follower {
@@ -348,6 +342,21 @@ impl Follower {
         Ok(things::trigger(&self.spec, &view, view.number(), U256::from(id))?)
     }
 
+    fn alarm_trigger(&self, id: u64) -> Result<Option<AlarmTrigger>> {
+        let Some(record) = self.trigger(id)? else { return Ok(None) };
+        let Some(kind) = AlarmKind::of(record.trigger.kind) else { return Ok(None) };
+        let (time, view) = (self.storage.head().header().timestamp, self.storage.latest_view());
+        let (number, id) = (view.number(), record.trigger.thing);
+        let stream = PrivateState::new(&self.spec, view, number, time).stream(id)?;
+        let stream = stream.map(|stream| AlarmStream { id, owner: stream.owner });
+        Ok(Some(AlarmTrigger {
+            kind,
+            contract: record.owner,
+            stream,
+            has_ended: record.status == TriggerStatus::Ended,
+        }))
+    }
+
     fn is_raised(&self, AlarmKey { thing, trigger, subject }: AlarmKey) -> Result<bool> {
         self.check_running()?;
         let view = self.storage.latest_view();
@@ -358,24 +367,40 @@ impl Follower {
         let mut triggers = BTreeMap::new();
         for id in logs.iter().filter_map(|log| subject_of(log, &TRIGGER_EVENTS)).collect::<BTreeSet<_>>() {
             let id: u64 = U256::from_be_bytes(id.0).saturating_to();
-            triggers.extend(self.trigger(id)?.as_ref().and_then(AlarmTrigger::of).map(|trigger| (id, trigger)));
+            triggers.extend(self.alarm_trigger(id)?.map(|trigger| (id, trigger)));
         }
         let firings = logs.iter().filter(|log| log.topics().first() == Some(&IThings::Triggered::SIGNATURE_HASH));
         for fired in firings.filter_map(|log| IThings::Triggered::decode_log_data(&log.data).ok()) {
             let (firing, id) = (fired.firing, fired.triggerId.saturating_to::<u64>());
-            let Some(&AlarmTrigger { kind, contract, .. }) = triggers.get(&id) else { continue };
+            let Some(&AlarmTrigger { kind, contract, stream, .. }) = triggers.get(&id) else { continue };
             let key = AlarmKey { thing: firing.thing, trigger: id, subject: firing.subject };
             if firing.kind == FiringKind::Cleared {
                 self.shared.catalog.write().clear(key);
-            } else if firing.kind == FiringKind::Triggered {
+            } else if matches!(firing.kind, FiringKind::Triggered | FiringKind::Undecided) {
                 // A late firing reports an excursion in a backlog, which says nothing about the present.
-                let (is_late, is_open) = (firing.late, !firing.late && self.is_raised(key)?);
-                let (value, time_ms) = (to_float(firing.value, firing.exponent), firing.timeMs);
+                let (is_late, is_undecided, time_ms) =
+                    (firing.late, firing.kind == FiringKind::Undecided, firing.timeMs);
+                let is_live = !is_late && !is_undecided;
+                let is_open =
+                    is_live && if stream.is_some() { kind == AlarmKind::Silence } else { self.is_raised(key)? };
+                let has_value = stream.is_none() || kind == AlarmKind::Exposure;
+                let value = has_value.then(|| to_float(firing.value, firing.exponent));
                 let mut catalog = self.shared.catalog.write();
-                if !is_late {
+                if is_live {
                     catalog.clear(key);
                 }
-                catalog.raise(Alarm { key, kind, contract, value, time_ms, block, is_late, is_open });
+                catalog.raise(Alarm {
+                    key,
+                    kind,
+                    contract,
+                    stream,
+                    value,
+                    time_ms,
+                    block,
+                    is_late,
+                    is_undecided,
+                    is_open,
+                });
             }
         }
         triggers.retain(|_, trigger| trigger.has_ended);

@@ -1,6 +1,6 @@
 //! The methods that query the catalog. Each scans it once, and returns a bounded result.
 use super::{
-    alarms::{Alarm, AlarmKind},
+    alarms::{Alarm, AlarmKind, AlarmStream},
     map::{self, Bounds, Cluster, Grid},
     private,
     rows::{self, Counts, Order, Selection, SortKey},
@@ -19,6 +19,7 @@ use parking_lot::RwLockReadGuard;
 use pervade_storage::ObservationFilter;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     ops::{Deref, Range},
     time::{Instant, SystemTime},
@@ -63,6 +64,7 @@ pub(super) struct Query {
     descending: bool,
     count_private: bool,
     open: Option<bool>,
+    unresolved: bool,
     view: Option<Bounds>,
     columns: Option<u32>,
     rows: Option<u32>,
@@ -150,7 +152,7 @@ fn respond(catalog: &Catalog, result: impl Serialize) -> Result<Json, RpcError> 
 #[derive(Serialize)]
 struct NameJson<'a> {
     thing: B256,
-    id: &'a str,
+    id: Cow<'a, str>,
     title: Option<&'a str>,
     owner: Address,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,7 +161,25 @@ struct NameJson<'a> {
 
 impl<'a> NameJson<'a> {
     fn of(CatalogEntry { thing, registration: known, .. }: &'a CatalogEntry) -> Self {
-        Self { thing: *thing, id: &known.id, title: known.title.as_deref(), owner: known.owner, fleet: known.fleet }
+        let (id, title) = (Cow::Borrowed(known.id.as_str()), known.title.as_deref());
+        Self { thing: *thing, id, title, owner: known.owner, fleet: known.fleet }
+    }
+
+    /// Returns the name of an alarm's thing if it is selected. A private device is known only by its tag.
+    fn of_alarm(catalog: &'a Catalog, alarm: &Alarm, selection: &Selection) -> Option<Self> {
+        let (thing, entry) = (alarm.key.thing, catalog.get(&alarm.key.thing));
+        let Some(AlarmStream { id: stream, owner }) = alarm.stream else {
+            return entry.filter(|entry| selection.covers(entry) && selection.accepts_state(entry)).map(Self::of);
+        };
+        let fleet = (thing != stream).then_some(stream);
+        // A reporter can claim any tag, which must not put an alarm on a public thing.
+        let is_selected = (entry.is_none() || fleet.is_none())
+            && selection.thing.is_none_or(|selected| selected == thing)
+            && (selection.fleet.is_none() || selection.fleet == fleet)
+            && selection.owner.is_none_or(|selected| selected == owner)
+            && (selection.bounds.is_none() && selection.status.is_none() && !selection.only_alarmed)
+            && (selection.text.is_empty() || thing.to_string().contains(&selection.text));
+        is_selected.then(|| Self { thing, id: thing.to_string().into(), title: None, owner, fleet })
     }
 }
 
@@ -268,10 +288,12 @@ struct AlarmJson<'a> {
     kind: AlarmKind,
     contract: Address,
     subject: B256,
-    value: f64,
+    value: Option<f64>,
     time_ms: U64,
     block_number: U64,
+    private: bool,
     late: bool,
+    undecided: bool,
     open: bool,
 }
 
@@ -282,21 +304,17 @@ struct AlarmsJson<'a> {
 }
 
 fn alarms(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let query = Query::parse(arguments, &["open", "offset", "limit"])?;
-    if query.private(api, arguments)?.is_some() {
-        return Err(RpcError::argument(0, "private streams have no alarms; read their firings with pervade_getEvents"));
-    }
+    let query = Query::parse(arguments, &["open", "unresolved", "offset", "limit"])?;
     let (catalog, selection, range) = (read(api)?, query.selection(), query.range());
     let mut page = AlarmsJson { total: 0, alarms: Vec::new() };
-    let is_wanted = |alarm: &&Alarm| query.open.is_none_or(|is_open| is_open == alarm.is_open);
+    let is_wanted = |alarm: &&Alarm| {
+        query.open.is_none_or(|is_open| is_open == alarm.is_open) && (!query.unresolved || alarm.is_unresolved())
+    };
     for alarm in catalog.alarms.newest_first().filter(is_wanted) {
-        let entry = catalog.get(&alarm.key.thing);
-        let Some(entry) = entry.filter(|entry| selection.covers(entry) && selection.accepts_state(entry)) else {
-            continue;
-        };
+        let Some(name) = NameJson::of_alarm(&catalog, alarm, &selection) else { continue };
         if range.contains(&page.total) {
             page.alarms.push(AlarmJson {
-                name: NameJson::of(entry),
+                name,
                 trigger_id: U64::from(alarm.key.trigger),
                 kind: alarm.kind,
                 contract: alarm.contract,
@@ -304,7 +322,9 @@ fn alarms(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
                 value: alarm.value,
                 time_ms: U64::from(alarm.time_ms),
                 block_number: U64::from(alarm.block),
+                private: alarm.stream.is_some(),
                 late: alarm.is_late,
+                undecided: alarm.is_undecided,
                 open: alarm.is_open,
             });
         }

@@ -145,14 +145,16 @@ impl Catalog {
         }
     }
 
-    /// Records an alarm of a listed thing. An open one replaces the previous alarm with its key.
+    /// Records an alarm of a listed thing or of a private device. An open one replaces the previous alarm with its key.
     pub(super) fn raise(&mut self, alarm: Alarm) {
         if alarm.is_open {
             self.clear(alarm.key);
         }
-        let Some(entry) = self.get_mut(&alarm.key.thing) else { return };
-        entry.open_alarms += u32::from(alarm.is_open);
-        entry.silences += u32::from(alarm.is_open && alarm.kind == AlarmKind::Silence);
+        if alarm.stream.is_none() {
+            let Some(entry) = self.get_mut(&alarm.key.thing) else { return };
+            entry.open_alarms += u32::from(alarm.is_open);
+            entry.silences += u32::from(alarm.is_open && alarm.kind == AlarmKind::Silence);
+        }
         self.alarms.push(alarm);
         if let Some(oldest) = self.alarms.forget_cleared() {
             self.is_truncated = true;
@@ -163,7 +165,7 @@ impl Catalog {
 
     /// Clears the open alarm with this key, if there is one.
     pub(super) fn clear(&mut self, key: AlarmKey) {
-        let Some(kind) = self.alarms.clear(key) else { return };
+        let Some(&Alarm { kind, stream: None, .. }) = self.alarms.clear(key) else { return };
         if let Some(entry) = self.get_mut(&key.thing) {
             entry.open_alarms = entry.open_alarms.saturating_sub(1);
             entry.silences = entry.silences.saturating_sub(u32::from(kind == AlarmKind::Silence));

@@ -63,7 +63,8 @@ fn trucks(mut catalog: Catalog, count: usize) -> Catalog {
 
 fn alarm(thing: usize, kind: AlarmKind, block: u64) -> Alarm {
     let key = AlarmKey { thing: name(thing), trigger: kind as u64, subject: name(thing) };
-    Alarm { key, kind, contract: Address::ZERO, value: 0.0, time_ms: 0, block, is_late: false, is_open: true }
+    let (contract, is_late, is_undecided) = (Address::ZERO, false, false);
+    Alarm { key, kind, contract, stream: None, value: None, time_ms: 0, block, is_late, is_undecided, is_open: true }
 }
 
 proptest! {

@@ -11,7 +11,7 @@ import { useProperty } from "./properties";
 import { Incomplete, Pages, Scroll, useRemembered } from "./table";
 
 interface AlarmTableProps {
-  selection: Selection & { open?: boolean };
+  selection: Selection & { open?: boolean; unresolved?: boolean };
   size: number;
   empty: string;
 }
@@ -38,7 +38,7 @@ export function AlarmTable({ selection, size, empty }: AlarmTableProps) {
                     <th class="wide">Contract</th>
                   </tr>
                 </thead>
-                <tbody>{result.alarms.map((alarm) => <Row key={[alarm.triggerId, alarm.thing, alarm.subject, alarm.timeMs].join()} alarm={alarm} showsThing={!selection.thing} />)}</tbody>
+                <tbody>{result.alarms.map((alarm) => <Row key={[alarm.triggerId, alarm.thing, alarm.subject, alarm.timeMs, alarm.undecided].join()} alarm={alarm} showsThing={!selection.thing} />)}</tbody>
               </table>
             </Scroll>
           )}
@@ -65,11 +65,11 @@ function Row({ alarm, showsThing }: { alarm: Alarm; showsThing: boolean }) {
   const { value: terms } = useQuery(`terms ${id}`, () => cached(`terms ${id}`, async () => (await readPrecompile<Trigger>(THINGS, "triggerOf", [id]))[1]));
   return (
     <tr>
-      {showsThing && <th scope="row"><a href={link("thing", alarm.thing)} title={alarm.id}>{alarm.title || alarm.id}</a></th>}
-      <td class="badge">{alarm.open ? <Badge tone="bad">Open</Badge> : <Badge tone="plain">{alarm.late ? "Reported late" : "Closed"}</Badge>}</td>
+      {showsThing && <th scope="row">{alarm.private ? <Thing id={alarm.thing} /> : <a href={link("thing", alarm.thing)} title={alarm.id}>{alarm.title || alarm.id}</a>}</th>}
+      <td class="badge"><State alarm={alarm} /></td>
       <td class="cause">
         <a href={link("trigger", id)}>{terms ? <Cause alarm={alarm} terms={terms} /> : alarm.kind}</a>
-        {alarm.subject !== alarm.thing && <small> of <Thing id={alarm.subject} linked={false} /></small>}
+        {alarm.subject !== alarm.thing && BigInt(alarm.subject) !== 0n && <small> of <Thing id={alarm.subject} linked={false} /></small>}
       </td>
       <td class="muted"><Time ms={Number(alarm.timeMs)} /></td>
       <td class="wide"><Account address={alarm.contract} /></td>
@@ -77,10 +77,27 @@ function Row({ alarm, showsThing }: { alarm: Alarm; showsThing: boolean }) {
   );
 }
 
-function Cause({ alarm: { kind, value }, terms }: { alarm: Alarm; terms: Trigger[1] }) {
+function State({ alarm }: { alarm: Alarm }) {
+  if (alarm.open) return <Badge tone="bad">Open</Badge>;
+  if (alarm.undecided) return <Badge tone="wait">Undecided</Badge>;
+  if (alarm.late) return <Badge tone="plain">Reported late</Badge>;
+  return alarm.private && alarm.kind !== "silence" ? <Badge tone="wait">Raised</Badge> : <Badge tone="plain">Closed</Badge>;
+}
+
+/** Returns whether a value is beyond a trigger's limit. */
+function isBeyond(value: number, { comparison, threshold, exponent }: Trigger[1]): boolean {
+  const limit = Number(`${threshold}e${exponent}`);
+  return [value < limit, value <= limit, value === limit, value !== limit, value >= limit, value > limit][comparison] ?? true;
+}
+
+function Cause({ alarm: { kind, value, late, undecided }, terms }: { alarm: Alarm; terms: Trigger[1] }) {
   const known = useProperty(terms.model, terms.property);
   if (kind === "silence") return <>No reading for {span(Number(terms.duration))}</>;
   const [name, unit] = [propertyName(known?.iri ?? null, terms.property), known?.unit ?? ""];
   const limit = `${STATES[terms.comparison]} ${formatQuantity(terms.threshold, terms.exponent, unit)}`;
+  if (undecided) return <>{name} may have been {limit}</>;
+  if (value === null) return <>{name} {limit}</>;
+  // A late normal reading raises an alarm if it splits an excursion in two.
+  if (late && !isBeyond(value, terms)) return <>{name} {limit} again, after {formatNumber(value, unit)}</>;
   return kind === "exposure" ? <>{name} {limit} for {span(value)} in total</> : <>{name} <strong>{formatNumber(value, unit)}</strong>, {limit}</>;
 }

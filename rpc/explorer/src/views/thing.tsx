@@ -65,7 +65,7 @@ function FleetDetails({ fleet }: { fleet: ThingRecord }) {
       <Consumption meters={{ fleet: fleet.thing }} />
       <AgreementList filter={{ device: fleet.thing }} />
       {needsKey(error) ? <KeyForm /> : <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />}
-      {fleet.private ? <p class="note">Alarms are not counted for private devices. Open a trigger to see its firings.</p> : <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />}
+      <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />
       <div class="columns">
         <div>
           <Triggers query={triggers} />
@@ -98,7 +98,7 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
       <Consumption meters={{ source: thing.thing }} />
       <AgreementList filter={{ device: thing.thing }} />
       <Readings source={thing.thing} name={titleOf(thing)} latest={latest} triggers={triggers.value?.map(({ trigger }) => trigger) ?? []} />
-      {!thing.private && <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />}
+      <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />
       <Track latest={latest} source={thing.thing} />
       <div class="columns">
         <div>

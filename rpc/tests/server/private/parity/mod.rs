@@ -1,5 +1,6 @@
 //! Checks that privacy changes who can see a reading, and nothing else that the book does not list.
 mod agreements;
+mod alarms;
 mod meters;
 mod model;
 mod mutations;
