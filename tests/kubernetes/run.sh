@@ -197,7 +197,7 @@ eventually has_block "http://127.0.0.1:8546/$key" $((head + 3))
 
 echo '== Uninstalling keeps the volumes'
 helm uninstall acme
-[ "$(kubectl get pvc --no-headers | grep -vc Terminating)" = 4 ]
+[ "$(kubectl get pvc --no-headers | grep -vc Terminating)" = 5 ]
 
 echo '== The Compose file makes blocks'
 pervade testnet init --dir network --validators 2 --empty-block-period-ms 1000 --port 30400 --http.port 8600

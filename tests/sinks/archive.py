@@ -12,6 +12,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import statistics
 import subprocess
@@ -98,12 +99,12 @@ def disk_bytes(directory):
 
 
 def describe_disk(directory):
-    """Returns the megabytes of the database's tables, write-ahead log and manifest, and of the other directories."""
+    """Returns the megabytes of each kind of file in the database, and of the other directories."""
     parts = collections.Counter()
     for path in directory.rglob("*"):
         top = path.relative_to(directory).parts[0]
         with contextlib.suppress(FileNotFoundError):
-            parts[(path.suffix or path.name.split("-")[0]) if top == "db" else top] += path.stat().st_size * (path.name != "reserve")
+            parts[re.search("[A-Za-z]+", path.name)[0] if top == "db" else top] += path.stat().st_size * (path.name != "reserve")
     return ", ".join(f"{name} {size / 1e6:.1f}" for name, size in sorted(parts.items()) if size >= 50_000)
 
 
