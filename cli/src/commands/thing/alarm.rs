@@ -11,7 +11,8 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_gateway::MAPPING_TERM;
 use pervade_node::NodeError;
-use pervade_rpc_types::RegisteredThing;
+use pervade_private_streams::Definition;
+use pervade_rpc_types::{PrivateDefinition, RegisteredThing};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -33,6 +34,9 @@ pub struct AlarmArgs {
     /// Limit, as a whole number in the property's unit. The alarm resets one unit below it
     #[arg(long, value_name = "LIMIT", allow_negative_numbers = true, value_parser = limit)]
     pub above: I256,
+    /// Private fleet of the device, which is needed only before the device's first message
+    #[arg(long, value_name = "FLEET")]
+    pub fleet: Option<String>,
     /// Amount that pays for the trigger. The contract's disarm() refunds what is left
     #[arg(long, value_name = "AMOUNT", default_value = "0.1ether", value_parser = amount)]
     pub value: U256,
@@ -63,9 +67,14 @@ struct NumericProperty {
 /// Deploys the contract, lets it watch the thing, and creates its trigger.
 pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
-    let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    let thing = names::find(&account.node, args.fleet.as_ref().unwrap_or(&args.thing), Some(account.address())).await?;
     let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
     let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
+    // The chain has no entry for a device of a private fleet, so the grant is on the fleet.
+    let (private_fleet, device) = match args.fleet {
+        Some(_) => (Some(thing), tag(&account, thing, &registered, &args.thing).await?),
+        None => (registered.fleet.filter(|_| registered.private), thing),
+    };
     let properties = numeric_properties(&account, thing, &registered).await?;
     let property = select(&properties, &args.property)?;
     let artifact: Artifact = serde_json::from_str(include_str!("../../../../contracts/examples/Alarm.json"))
@@ -74,12 +83,10 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
     let contract = account.deploy(artifact.bytecode).await?;
     print_field("contract", &format!("{contract}  Alarm"));
     register_abi::register(&account, contract, "Alarm", &artifact.abi).await?;
-    // The chain has no entry for a device of a private fleet, so the grant is on the fleet.
-    let private_fleet = registered.fleet.filter(|_| registered.private);
     grant(&account, private_fleet.unwrap_or(thing), contract, Operation::Watch.bit(), u64::MAX).await?;
     let (model, iri, limit) = (property.model, property.iri.clone(), args.above);
     let arm = match private_fleet {
-        Some(fleet) => armDeviceCall { fleet, tag: thing, model, property: iri, limit }.abi_encode(),
+        Some(fleet) => armDeviceCall { fleet, tag: device, model, property: iri, limit }.abi_encode(),
         None => armCall { thing, model, property: iri, limit }.abi_encode(),
     };
     account.transact(contract, args.value, arm.into()).await?;
@@ -94,6 +101,15 @@ fn invalid(reason: &str) -> NodeError {
     NodeError::Argument { name: "THING", reason: reason.to_owned() }
 }
 
+/// Returns the tag that a device of a private fleet has or will have.
+async fn tag(account: &Account, fleet: B256, registered: &RegisteredThing, id: &str) -> Result<B256, NodeError> {
+    if !registered.private_fleet {
+        return Err(NodeError::Argument { name: "--fleet", reason: "it is not a private fleet; leave it out".into() });
+    }
+    let tag: Option<B256> = account.node.call("pervade_getPrivateTag", json!([fleet, id])).await?;
+    tag.ok_or_else(|| invalid("the node does not have its fleet's definition yet; retry later"))
+}
+
 /// Returns the numeric properties of the models that a thing's mappings use. There is at least one.
 async fn numeric_properties(
     account: &Account,
@@ -102,14 +118,14 @@ async fn numeric_properties(
 ) -> Result<BTreeSet<NumericProperty>, NodeError> {
     let mut used = mappings(&registered.description);
     if registered.private {
-        // The description is next to the stream's secret, which should not travel for this.
+        // The description is next to the stream's secret, which travels only if there are no readings yet.
         let filter = if registered.private_fleet { "fleet" } else { "source" };
         let query = json!([{ filter: thing, "private": true, "order": "newestFirst" }]);
         let page: Value = account.node.call("pervade_getObservations", query).await?;
         let found = page["observations"].as_array().into_iter().flatten();
         used.extend(found.filter_map(|it| it["mappingId"].as_str()?.parse::<B256>().ok()));
         if used.is_empty() {
-            return Err(invalid("it has no readings yet, which show its properties; wait for its first message"));
+            used = mappings(&private_description(account, registered.fleet.unwrap_or(thing)).await?);
         }
     }
     let mut found = BTreeSet::new();
@@ -125,6 +141,17 @@ async fn numeric_properties(
         return Err(invalid("it has no numeric values; run `pervade thing add` again with --mapping"));
     }
     Ok(found)
+}
+
+/// Returns the description in a private stream's definition.
+async fn private_description(account: &Account, stream: B256) -> Result<String, NodeError> {
+    if !account.node.is_confidential() {
+        let reason = "plain HTTP to another host would expose the stream's secret; use https:// or a local tunnel";
+        return Err(NodeError::Setting { setting: "rpc", reason: reason.into() });
+    }
+    let stored: Option<PrivateDefinition> = account.node.call("pervade_getPrivateDefinition", json!([stream])).await?;
+    let definition = stored.and_then(|stored| Definition::decode(&stored.definition).ok());
+    Ok(definition.ok_or_else(|| invalid("the node does not have its definition yet; retry later"))?.description)
 }
 
 /// Returns the mappings that the properties and events of a Thing Description name.

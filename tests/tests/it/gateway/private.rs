@@ -145,17 +145,46 @@ async fn fleet_whose_definition_changed_after_the_backup_can_be_redefined() -> e
     let definitions =
         || fs::read_dir(dir.path().join("node/private/definitions"))?.map(|file| Ok(file?.path())).collect();
     let saved: eyre::Result<Vec<_>> = definitions();
-    assert!(testbed.run("fleet admit urn:x:{{N}} 5")?.contains("pervade backup"));
+    assert!(testbed.run("fleet enroll urn:x:{{N}} --admit 5")?.contains("pervade backup"));
     let saved = saved?;
     definitions()?.iter().filter(|path| !saved.contains(path)).try_for_each(fs::remove_file)?;
     testbed.restart().await?;
     wait_until("the advice", async || Ok(error(testbed.run(&add)).contains("pass --redefine"))).await?;
-    assert!(error(testbed.run(&format!("{add} --redefine --admit 1"))).contains("fleet admit"));
+    assert!(error(testbed.run(&format!("{add} --redefine --admit 1"))).contains("fleet enroll --admit"));
     assert_eq!(printed_id(&testbed.run(&format!("{add} --redefine"))?, "fleet")?, fleet);
     deliver(&testbed, 2).await?;
 
     let stored = testbed.node.rpc.call("pervade_getPrivateDefinition", json!([fleet])).await?;
     let text = String::from_utf8_lossy(&hex::decode(stored["definition"].as_str().unwrap_or_default())?).into_owned();
     assert!(text.contains(&key) && text.contains(r#""limit":0"#), "{text}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_devices_get_an_alarm_before_their_first_reading() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    testbed.run(&format!("thing add urn:y --private --mqtt BROKER/y {mapping}"))?;
+    testbed.run(&format!("fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/x/{{{{N}}}} {mapping}"))?;
+    for (thing, limit) in [("urn:y", 8), ("urn:x:{{N}}", 20), ("urn:x:a --fleet urn:x:{{N}}", 8)] {
+        testbed.run(&format!("thing alarm {thing} level --above {limit}"))?;
+    }
+    for (topic, value) in [("y", 9), ("x/b", 9), ("x/c", 21), ("x/a", 9)] {
+        testbed.publish(topic, json!({ "v": value }).to_string()).await?;
+    }
+    let mut alarms = Vec::new();
+    wait_until("an alarm of each trigger", async || {
+        let page = testbed.node.rpc.call("pervade_getAlarms", json!([])).await?;
+        alarms = page["alarms"].as_array().cloned().unwrap_or_default();
+        Ok(alarms.len() >= 3)
+    })
+    .await?;
+    alarms.sort_by_key(|alarm| alarm["triggerId"].to_string());
+    let tags = Value::from_iter(alarms.iter().map(|alarm| alarm["thing"].clone()));
+    assert_eq!(
+        testbed.node.rpc.call("pervade_getThingIds", json!([tags, true])).await?,
+        json!(["urn:y", "urn:x:c", "urn:x:a"])
+    );
     Ok(())
 }
