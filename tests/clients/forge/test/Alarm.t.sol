@@ -2,6 +2,9 @@
 pragma solidity ^0.8.24;
 
 import {Alarm} from "pervade/examples/Alarm.sol";
+import {IThings} from "pervade/IThings.sol";
+import {ISemantics} from "pervade/ISemantics.sol";
+import {MockMessage, MockReading} from "pervade/test/MockTriggerRules.sol";
 import {PervadeTest} from "pervade/test/PervadeTest.sol";
 
 contract AlarmTest is PervadeTest {
@@ -19,6 +22,18 @@ contract AlarmTest is PervadeTest {
         require(alarm.alarms() == 0, "delivered before the end of the block");
         things.endBlock();
         require(alarm.alarms() == 4 && alarm.number() == 30, "alarms");
+    }
+
+    function test_ALateValueThatMayBeAnotherExcursionIsAPossibleAlarm() external {
+        // The values at 200 and 400 ms are late, and the trigger has not kept the normal one between them.
+        uint16[5] memory timesMs = [100, 300, 500, 200, 400];
+        MockReading[] memory readings = new MockReading[](5);
+        for (uint256 i = 0; i < 5; i++) {
+            readings[i] = MockReading("cellar", keccak256("urn:temperature"), ISemantics.ValueKind.Number, i < 3 ? int256(4) : int256(12), 0, timesMs[i]);
+        }
+        things.receiveMessage(MockMessage("cellar", 0, "climate", IThings.TrustLevel.Gateway, 500, readings));
+        things.endBlock();
+        require(alarm.alarms() == 1 && alarm.possibleAlarms() == 1, "alarms");
     }
 
     function test_NoticesAreNotAlarms() external {
