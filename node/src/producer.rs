@@ -286,11 +286,12 @@ fn batch_delay(transactions: usize) -> Duration {
 
 impl ProducerState {
     /// Returns the start of the current period. While the producer keeps up, periods follow each other exactly, so that
-    /// delays do not accumulate. If it has fallen behind, the period starts at `started`.
+    /// delays do not accumulate. If it has fallen behind, or a client has asked for an early block, the period starts
+    /// at `started`.
     fn period_start(&self, started: Instant) -> Instant {
         let period = self.pacing.block_period;
         let due = self.last + period;
-        if period.is_zero() || started > due + period { started } else { due }
+        if (due..=due + period).contains(&started) { due } else { started }
     }
 }
 

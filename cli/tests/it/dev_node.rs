@@ -152,6 +152,20 @@ async fn produces_empty_blocks_each_period() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn requested_blocks_do_not_postpone_periodic_ones() {
+    let node = RunningNode::start(None, "1s").await;
+    node.call("hardhat_mine", json!(["0x64", "0x0"])).await;
+    let mined = node.call("eth_blockNumber", json!([])).await;
+    let next_block = async {
+        while node.call("eth_blockNumber", json!([])).await == mined {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), next_block).await.unwrap();
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restart_preserves_chain_and_pool() {
     let dir = tempfile::tempdir().unwrap();
     let accounts = crate::network::network(2).accounts;
