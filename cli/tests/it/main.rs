@@ -3,10 +3,12 @@
 
 mod access;
 mod agreements;
+mod archive;
 mod bills;
 mod config;
 mod dev_node;
 mod founding;
+mod help;
 mod import;
 #[path = "../../../node/tests/it/network/mod.rs"]
 mod network;
@@ -15,6 +17,7 @@ mod operations;
 mod other_rules;
 mod process;
 mod recovery;
+mod reference;
 mod second_node;
 mod testnet;
 mod validator_changes;
