@@ -14,6 +14,8 @@ contract Alarm is TriggerClient {
     uint256 public alarms;
     /// @notice The number of times that the chain could not tell whether readings that arrived out of order were an alarm.
     uint256 public possibleAlarms;
+    /// @notice The number of times that the trigger has missed readings or dropped alarms.
+    uint256 public interruptions;
     /// @notice The value that raised the last alarm, `number * 10**exponent`, and its time in Unix milliseconds. A late
     /// value below the limit raises one if it splits an excursion in two.
     int256 public number;
@@ -22,6 +24,7 @@ contract Alarm is TriggerClient {
 
     event TooHigh(bytes32 indexed thing, bytes32 indexed subject, int256 number, int8 exponent, uint64 timeMs);
     event MaybeTooHigh(bytes32 indexed thing, bytes32 indexed subject, int256 number, int8 exponent, uint64 timeMs);
+    event Interrupted(IThings.FiringKind cause);
 
     error NotOwner(address caller);
     error AlreadyArmed();
@@ -67,7 +70,12 @@ contract Alarm is TriggerClient {
     }
 
     function _onNotice(uint256, IThings.Firing calldata notice) internal override {
-        if (notice.kind != IThings.FiringKind.Undecided) return;
+        IThings.FiringKind kind = notice.kind;
+        if (kind == IThings.FiringKind.Dropped || kind == IThings.FiringKind.Skipped || kind == IThings.FiringKind.Suspended) {
+            interruptions++;
+            emit Interrupted(kind);
+        }
+        if (kind != IThings.FiringKind.Undecided) return;
         possibleAlarms++;
         emit MaybeTooHigh(notice.thing, notice.subject, notice.value, notice.exponent, notice.timeMs);
     }

@@ -36,6 +36,13 @@ contract AlarmTest is PervadeTest {
         require(alarm.alarms() == 1 && alarm.possibleAlarms() == 1, "alarms");
     }
 
+    function test_ASuspensionIsAnInterruption() external {
+        things.drain(address(alarm));
+        things.receiveNumber("cellar", "climate", keccak256("urn:temperature"), 12, 0);
+        things.endBlock();
+        require(alarm.alarms() == 0 && alarm.interruptions() == 1, "interruptions");
+    }
+
     function test_NoticesAreNotAlarms() external {
         things.reconfigure("cellar");
         things.deleteTrigger(alarm.trigger());
