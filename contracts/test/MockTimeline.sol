@@ -51,7 +51,8 @@ library MockTimeline {
         all[place] = sample;
         if (self.spans > SPANS_MAX) _closeGap(self, sample.timeMs);
         uint32 excursions = _excursions(all, t);
-        (fires, self.excursions) = (excursions > self.excursions, excursions);
+        if (excursions < self.excursions) firing.kind = IThings.FiringKind.Undecided;
+        (fires, self.excursions) = (excursions != self.excursions, excursions);
     }
 
     function _hasBeyond(Sample[] storage all, uint32 span) private view returns (bool found) {

@@ -35,7 +35,10 @@ library MockTrack {
         self.complete = !remembered;
         if (!omitting) return false;
         bool regular = timeMs >= latestMs && timeMs >= newest.timeMs && (t.interval == 0 || timeMs - latestMs <= t.interval * 1000);
-        if (remembered && (side == 0 || (side == BACK && regular))) return true;
+        if (remembered && (side == 0 || (side == BACK && regular))) {
+            if (side == BACK) self.notified = false;
+            return true;
+        }
         if (!remembered) latestMs = timeMs;
         if (latestMs > newest.timeMs) self.points.push(Point(latestMs, BACK, BACK, true, false));
         return false;
@@ -66,6 +69,8 @@ library MockTrack {
             bool shared = self.notified && ((previous.backlog && previous.side == point.side) || (next.backlog && next.side == point.side));
             (self.notified, calls.undecided) = (calls.undecided, calls.undecided && !shared);
             for (uint256 i = 0; i < all.length; i++) all[i].backlog = false;
+        } else {
+            self.notified = false;
         }
         all.push();
         for (uint256 i = all.length - 1; i > place; i--) all[i] = all[i - 1];

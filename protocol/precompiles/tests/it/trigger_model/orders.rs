@@ -126,7 +126,6 @@ impl Chains {
                 threshold: I256::unchecked_from(LIMIT),
                 hysteresis: U256::from(if has_margin { 2 } else { 0 }),
                 minReadings: if kind == Kind::Sustained { 2 } else { 0 },
-                interval: if kind == Kind::Sustained { 3 } else { interval },
                 ..base
             },
         }

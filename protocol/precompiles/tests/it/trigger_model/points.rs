@@ -44,6 +44,7 @@ impl Points {
                 && time >= latest.max(newest)
                 && (t.interval == 0 || time - latest <= t.interval * 1_000)
             {
+                self.has_notified = false;
                 return Vec::new();
             }
             let (side, hidden) = (Side::Back, BTreeSet::from([Side::Back]));
@@ -86,8 +87,8 @@ impl Points {
         }
         calls.extend(fires.then_some((FiringKind::Triggered, is_late)));
 
+        self.has_notified = is_late && is_undecided;
         if is_late {
-            self.has_notified = is_undecided;
             self.all.iter_mut().for_each(|it| it.is_backlog = false);
         }
         self.all.insert(place, Point { time, side, hidden, is_assumed: false, is_backlog: is_late });

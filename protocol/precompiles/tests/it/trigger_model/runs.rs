@@ -60,6 +60,7 @@ impl Timeline {
             let gap = open.min_by(|a, b| weight(a).total_cmp(&weight(b))).unwrap();
             self.spans[gap][1] = self.spans.remove(gap + 1)[1];
         }
-        (self.excursions(t) > before).then_some(FiringKind::Triggered)
+        let after = self.excursions(t);
+        (after != before).then_some(if after > before { FiringKind::Triggered } else { FiringKind::Undecided })
     }
 }

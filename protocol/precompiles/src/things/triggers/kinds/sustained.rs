@@ -5,8 +5,8 @@
 //!         ^ undecided           ^ exact                ^ exact
 //! ```
 //!
-//! A reading fires if it adds to the number of sustained excursions. The summary gives that number exactly for a
-//! reading in a gap. To bound the state, each new span closes one gap.
+//! A reading fires if it adds to the number of sustained excursions, and sends a notice if it lowers that number. The
+//! summary gives the number exactly for a reading in a gap. To bound the state, each new span closes one gap.
 use super::{Reading, Side, is_within_gap};
 use crate::{
     slots::Field,
@@ -205,9 +205,10 @@ impl Timeline {
                 self.spans.insert(place, Span::of(config, time_ms, side, is_late));
             }
         }
-        let fires = self.excursions(config) > before;
+        let after = self.excursions(config);
         self.close_gap(config, time_ms);
-        fires.then_some(FiringKind::Triggered)
+        // A late reading can interrupt a run that has fired, and that firing cannot be taken back.
+        (after != before).then_some(if after > before { FiringKind::Triggered } else { FiringKind::Undecided })
     }
 
     /// Joins two spans that share a time. If there are too many spans, it instead closes the gap that is shortest in
@@ -237,6 +238,7 @@ mod tests {
     use Side::{Back, Beyond, Margin};
     use alloy_primitives::B256;
     use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
+    use std::cmp::Ordering;
 
     /// A second and the side of its reading.
     type Sample = (u64, Side);
@@ -269,7 +271,7 @@ mod tests {
     }
 
     /// Sends random readings for these seconds. Each must get the oracle's verdict, or be covered by a notice.
-    /// Returns the number of notices.
+    /// Returns the number of notices for readings that could not be placed.
     fn check(seed: u64, order: impl Fn(&mut StdRng) -> Vec<u64>) -> usize {
         let random = &mut StdRng::seed_from_u64(seed);
         let (readings, duration) = [(1, 0), (2, 0), (4, 0), (0, 2), (0, 5), (3, 4)][random.random_range(0..6_usize)];
@@ -280,12 +282,17 @@ mod tests {
         let (mut notices, mut noticed) = (0, None);
         for (sample, kind) in samples.iter().zip(calls(&config, &samples)) {
             assert_eq!(timeline.step(&config, &Reading::of_message(B256::ZERO, to_ms(sample.0)), sample.1), kind);
-            if kind == Some(Undecided) {
+            if kind == Some(Undecided) && timeline.undecided != 0 {
                 (notices, noticed) = (notices + 1, Some(sample.1 == Beyond));
             } else if timeline.undecided == 0 || noticed != Some(sample.1 == Beyond) {
                 let before = oracle(&config, &decided);
                 decided.push(*sample);
-                assert_eq!(kind.is_some(), oracle(&config, &decided) > before, "seed {seed}: {decided:?}");
+                let expected = match oracle(&config, &decided).cmp(&before) {
+                    Ordering::Less => Some(Undecided),
+                    Ordering::Equal => None,
+                    Ordering::Greater => Some(Triggered),
+                };
+                assert_eq!(kind, expected, "seed {seed}: {decided:?}");
                 noticed = None;
             }
         }

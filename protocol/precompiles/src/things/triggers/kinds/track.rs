@@ -94,7 +94,7 @@ pub(crate) struct Track {
     points: Vec<Point>,
     /// Whether the trigger could leave out quiet readings, but has left out none since the newest point.
     is_complete: bool,
-    /// Whether the late reading that was placed last was undecided.
+    /// Whether the previous reading outside the margin was late and undecided.
     has_notified: bool,
     /// Whether a late visit of a `Geofence` still lacks its `Cleared` firing, which waits for a position outside.
     owes_cleared: bool,
@@ -147,6 +147,7 @@ impl Track {
                 time_ms >= latest_ms.max(newest_ms) && is_within_gap(latest_ms, time_ms, config.interval)
             };
             if reading.latest_ms.is_some_and(|it| side == Side::Margin || (side == Side::Back && is_regular(it))) {
+                self.has_notified &= side == Side::Margin;
                 return Vec::new();
             }
             // This point stands for the readings that were left out.
@@ -189,8 +190,8 @@ impl Track {
         }
         call(fires, Triggered, is_late);
 
+        self.has_notified = is_late && is_undecided;
         if is_late {
-            self.has_notified = is_undecided;
             self.points.iter_mut().for_each(|point| point.is_backlog = false);
         }
         self.points.insert(place, Point { time_ms, side, hidden, is_assumed: false, is_backlog: is_late });

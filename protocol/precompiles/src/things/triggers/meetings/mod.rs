@@ -31,7 +31,7 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use replay::{Move, News};
-use trail::{Ball, Fix, ODOMETER_MM, Trail};
+use trail::{Ball, Fix, ODOMETER_MM, POSITIONS_MAX, Trail};
 
 /// The number of firings that one position can cause. With the size of a trail, it bounds the gas of a step.
 const FIRINGS_MAX: usize = 5;
@@ -139,7 +139,11 @@ impl<'a> Pair<'a> {
             return Ok(());
         }
         let moved_mm = self.other.odometer_mm.wrapping_sub(self.odometer_mm);
-        let path = Ball { center: last.position, radius_mm: ODOMETER_MM.get_u64(pack([(ODOMETER_MM, moved_mm)])) };
+        let mut path = Ball { center: last.position, radius_mm: ODOMETER_MM.get_u64(pack([(ODOMETER_MM, moved_mm)])) };
+        // A thing that shuttles within a yard covers a long path, but has a small range.
+        if count >= POSITIONS_MAX {
+            path = std::cmp::min_by_key(path, self.other.range(frame)?, |ball| ball.radius_mm);
+        }
         let is_ordered = self.other.late_turn <= turn;
         if self.own.is_empty() || (is_ordered && self.is_indifferent_to(frame, path)?) {
             self.lacked_history = false;

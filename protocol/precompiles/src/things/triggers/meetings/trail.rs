@@ -13,7 +13,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use std::collections::VecDeque;
 
 /// The number of positions in a trail.
-const POSITIONS_MAX: u64 = 64;
+pub(super) const POSITIONS_MAX: u64 = 64;
 /// What a bound adds to each distance that it includes, because chords are rounded down.
 const ROUNDING_MM: u64 = 2;
 

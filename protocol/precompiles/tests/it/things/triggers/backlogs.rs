@@ -16,6 +16,29 @@ fn late_excursions_that_only_live_readings_separate_are_not_merged_silently() {
 }
 
 #[test]
+fn live_reading_ends_the_sharing_of_a_notice() {
+    for keeps_every_reading in [false, true] {
+        let mut world = World::new();
+        let mapping = if keeps_every_reading { world.mapping } else { B256::ZERO };
+        world.create(Trigger { mappingId: mapping, ..world.on_temperature(TriggerKind::Threshold) });
+        world.report(&Vec::from_iter((1..=40).map(|number| (10 * number, 4))));
+        let steps = [(55, 12), (105, 40), (106, 41), (410, 4), (420, 4), (155, 50)].map(|reading| {
+            world.report(&[reading]);
+            kinds(&world.deliver())
+        });
+        assert_eq!(steps.map(|calls| calls.last().copied())[1..], [Some(Undecided), None, None, None, Some(Undecided)]);
+    }
+}
+
+#[test]
+fn backlog_that_disproves_a_sustained_excursion_causes_a_notice() {
+    let mut world = World::new();
+    world.create(Trigger { minReadings: 2, ..world.on_temperature(TriggerKind::Sustained) });
+    world.report(&[(1, 4), (2, 12), (4, 12), (3, 4)]);
+    assert_eq!(kinds(&world.deliver()), [Triggered, Undecided]);
+}
+
+#[test]
 fn shuffled_backlog_fires_once_per_excursion() {
     let mut world = World::new();
     world.create(Trigger { interval: 2, ..world.on_temperature(TriggerKind::Threshold) });
@@ -105,6 +128,19 @@ fn instance_that_reports_rarely_arrives_and_leaves_without_a_notice() {
         }
         assert_eq!(kinds(&calls), [Triggered; 2], "interval {interval}");
     }
+}
+
+#[test]
+fn forklift_that_drives_far_but_stays_away_causes_no_notice() {
+    let ((mut world, [container, forklift]), mut calls) = (colocation(true, 0), Vec::new());
+    for round in 0..3 {
+        // It shuttles between 670 and 890 meters from the container, and covers 15 km in each round.
+        for second in 100 * round..100 * round + 70 {
+            world.move_to(forklift, second, if second % 2 == 0 { 10.006 } else { 10.008 }, 10.0);
+        }
+        calls.extend(world.move_to(container, 100 * round + 70, 10.0, 10.0));
+    }
+    assert_eq!(calls, []);
 }
 
 #[test]
