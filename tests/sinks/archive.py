@@ -86,6 +86,12 @@ def first_block(node):
     return int(node.rpc("pervade_getEvents", {})["fromBlock"], 16)
 
 
+def mine(node, blocks):
+    """Adds blocks at the current time. `hardhat_mine` would choose their times, which a periodic block can overtake."""
+    for _ in range(blocks):
+        node.rpc("evm_mine")
+
+
 def archived(node):
     return int(node.sink_status("archive")["nextBlock"], 16)
 
@@ -196,8 +202,7 @@ def run_load(node, load, options):
         sent, readings = load.messages, options.readings * step // STEPS
         load.send(-(-readings // options.values))
         load.wait(load.messages if step == STEPS else sent)
-        while (lacking := options.blocks * step // STEPS - node.head()) > 0:
-            node.rpc("hardhat_mine", hex(min(lacking, 100)), "0x0")
+        mine(node, options.blocks * step // STEPS - node.head())
         load.ask_node()
         if sink and readings >= min(POSTGRES_READINGS, options.readings):
             node.wait_for_sink("postgres-sample")
@@ -245,7 +250,7 @@ def check_bucket(scope, options):
     os.environ.update(store.environment, PERVADE_ARCHIVE="s3://history/acme")
     retention = ["--gcmode", "full", "--history.blocks", 256, "--history.days", RETENTION_SECONDS / 86_400]
     # The cache also sets the size of the write buffers, which must be small compared to this history.
-    node = Node(scope, "--dev.period", "100ms", "--cache", 12, *retention)
+    node = Node(scope, "--dev.period", "20ms", "--cache", 12, *retention)
     settle_trip(node)
     # A reading of an earlier day has a partition of its own, so that reading it takes no time.
     node.publish("truck", {"ts": int(time.time()) - 86_400, "temperature": -1.5, "lat": 1, "lon": 2})
@@ -255,7 +260,7 @@ def check_bucket(scope, options):
     checkpoint, billed = ["--checkpoint", node.run("checkpoint").strip()], node.head()
     node.add("thing", "urn:example:secret", "secret", node.write_mapping("secret", AIR), "--private")
     node.publish("secret", {"temperature": 21.5}, retain=True)
-    node.rpc("hardhat_mine", hex(600), "0x0")
+    mine(node, 600)
     node.kill()
     assert "--ignore-archive" in node.run("datadir", "prune", "--datadir", "node", "--keep", 1, "--keep-blocks", 1, "--ignore-agreements")
     node.publish("truck", b"", retain=True)
