@@ -26,6 +26,20 @@ pub(super) fn is_fleet(id: &str) -> bool {
     pervade_contracts::fleet::split_placeholder(id).is_some()
 }
 
+/// Checks that `id` can name a device of the private fleet `fleet_id`. The owner's node computes a tag for any text, so
+/// the value of a placeholder would silently name no device.
+///
+/// # Errors
+/// Returns the reason if it cannot.
+pub(crate) fn check_device_id(fleet_id: &str, id: &str) -> Result<(), String> {
+    match pervade_contracts::fleet::split_placeholder(fleet_id) {
+        Some((stem, ..)) if !id.starts_with(stem) || is_fleet(id) => {
+            Err(format!("{id} is not the full ID of a device, which starts with {stem}"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Returns a registered thing, or `None` if it does not exist.
 pub(super) async fn get(node: &Remote, thing: B256) -> Result<Option<RegisteredThing>, NodeError> {
     node.call("pervade_getThing", json!([thing])).await

@@ -5,7 +5,7 @@ use crate::{
 };
 use alloy_primitives::B256;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{IPrivateStreams, fleet, private::PrivateStream};
+use pervade_contracts::{IPrivateStreams, private::PrivateStream};
 use pervade_node::NodeError;
 use pervade_rpc_types::{PrivateStatus, PrivateStreamStatus};
 use serde_json::json;
@@ -72,12 +72,7 @@ impl StreamAccess {
         if let Some(tag) = names::parse_identifier(name) {
             return if tag.is_zero() { Err(invalid("zero is not a tag".into())) } else { Ok(tag) };
         }
-        // The owner's node computes a tag for any text, so a placeholder's value would silently name no device.
-        if let Some((stem, ..)) = self.status.id.as_deref().and_then(fleet::split_placeholder)
-            && (!name.starts_with(stem) || names::is_fleet(name))
-        {
-            return Err(invalid(format!("{name} is not the full ID of a device, which starts with {stem}")));
-        }
+        names::check_device_id(self.status.id.as_deref().unwrap_or_default(), name).map_err(invalid)?;
         let tag: Option<B256> = node.call("pervade_getPrivateTag", json!([self.identifier, name])).await?;
         tag.ok_or_else(|| {
             invalid(format!(

@@ -71,8 +71,11 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
     let registered = names::get(&account.node, thing).await?.filter(|found| found.owner == account.address());
     let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
     // The chain has no entry for a device of a private fleet, so the grant is on the fleet.
-    let (private_fleet, device) = match args.fleet {
-        Some(_) => (Some(thing), tag(&account, thing, &registered, &args.thing).await?),
+    let (private_fleet, device) = match &args.fleet {
+        Some(fleet_id) => {
+            names::check_device_id(fleet_id, &args.thing).map_err(|reason| invalid(&reason))?;
+            (Some(thing), tag(&account, thing, &registered, &args.thing).await?)
+        }
         None => (registered.fleet.filter(|_| registered.private), thing),
     };
     let properties = numeric_properties(&account, thing, &registered).await?;

@@ -170,6 +170,8 @@ async fn private_devices_get_an_alarm_before_their_first_reading() -> eyre::Resu
     for (thing, limit) in [("urn:y", 8), ("urn:x:{{N}}", 20), ("urn:x:a --fleet urn:x:{{N}}", 8)] {
         testbed.run(&format!("thing alarm {thing} level --above {limit}"))?;
     }
+    let refusal = testbed.run("thing alarm a --fleet urn:x:{{N}} level --above 8").unwrap_err().to_string();
+    assert!(refusal.contains("which starts with urn:x:"), "{refusal}");
     for (topic, value) in [("y", 9), ("x/b", 9), ("x/c", 21), ("x/a", 9)] {
         testbed.publish(topic, json!({ "v": value }).to_string()).await?;
     }
