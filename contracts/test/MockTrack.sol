@@ -14,13 +14,14 @@ library MockTrack {
     uint8 internal constant BEYOND = 2;
 
     /// @dev `hidden` has the sides of the forgotten readings before the point. An assumed one was back or in the margin.
-    struct Point { uint64 timeMs; uint8 side; uint8 hidden; bool assumed; bool backlog; }
+    struct Point { uint64 timeMs; uint8 side; uint8 hidden; bool assumed; bool backlog; bool wasLate; }
 
     struct Track {
         Point[] points;                     // Oldest first.
         bool complete;                      // No quiet reading has been left out since the newest point.
         bool notified;
         bool owesCleared;
+        bool ahead;                         // The backlog's run has fired, although it may belong to a live excursion.
     }
 
     /// @dev The calls that a reading causes, in this order.
@@ -29,7 +30,7 @@ library MockTrack {
     /// @dev Returns whether a quiet reading is left out. Otherwise it adds a point for those that were.
     /// @param remembered Whether the thing's latest value, whose time was `latestMs`, remembers this reading's time.
     function omits(Track storage self, IThings.Trigger storage t, uint64 timeMs, uint8 side, bool remembered, uint64 latestMs) internal returns (bool) {
-        Point memory newest = Point(0, BACK, 0, false, false);
+        Point memory newest = Point(0, BACK, 0, false, false, false);
         if (self.points.length > 0) newest = self.points[self.points.length - 1];
         bool omitting = newest.side == BACK && !newest.assumed && !self.complete;
         self.complete = !remembered;
@@ -40,12 +41,12 @@ library MockTrack {
             return true;
         }
         if (!remembered) latestMs = timeMs;
-        if (latestMs > newest.timeMs) self.points.push(Point(latestMs, BACK, BACK, true, false));
+        if (latestMs > newest.timeMs) self.points.push(Point(latestMs, BACK, BACK, true, false, false));
         return false;
     }
 
     function step(Track storage self, uint64 timeMs, uint8 side, bool geofence) internal returns (Calls memory calls) {
-        if (side != 0) calls = _insert(self, Point(timeMs, side, 0, false, false), geofence);
+        if (side != 0) calls = _insert(self, Point(timeMs, side, 0, false, false, false), geofence);
         while (self.points.length > POINTS_MAX) _forget(self.points, 0);
     }
 
@@ -53,11 +54,11 @@ library MockTrack {
         Point[] storage all = self.points;
         uint256 place = all.length;
         while (place > 0 && all[place - 1].timeMs > point.timeMs) place--;
-        Point memory previous = Point(0, BACK, 0, false, false);
+        Point memory previous = Point(0, BACK, 0, false, false, false);
         Point memory next = previous;
         if (place > 0) previous = all[place - 1];
         if (place < all.length) (next, calls.late) = (all[place], true);
-        (point.hidden, point.backlog) = (next.hidden, calls.late);
+        (point.hidden, point.backlog, point.wasLate) = (next.hidden, calls.late, calls.late);
 
         calls.fires = (previous.side | next.hidden | next.side) == (point.side ^ 3);
         calls.undecided = _isUndecided(all, place, point);
@@ -66,6 +67,10 @@ library MockTrack {
             (calls.clearsLate, self.owesCleared) = (self.owesCleared, calls.late && point.side == BEYOND);
         }
         if (calls.late) {
+            bool ahead = self.ahead && (previous.backlog || next.backlog);
+            bool extendsLive = !geofence && point.side == BEYOND && previous.side != next.side && !(next.side == BEYOND ? next.wasLate : previous.wasLate);
+            calls.fires = extendsLive || (calls.fires && !(ahead && point.side == BACK));
+            self.ahead = extendsLive || (ahead && point.side == BEYOND);
             bool shared = self.notified && ((previous.backlog && previous.side == point.side) || (next.backlog && next.side == point.side));
             (self.notified, calls.undecided) = (calls.undecided, calls.undecided && !shared);
             for (uint256 i = 0; i < all.length; i++) all[i].backlog = false;

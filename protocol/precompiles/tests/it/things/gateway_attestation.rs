@@ -159,10 +159,8 @@ fn attested_reading_fires_threshold_trigger() {
     assert_eq!(run_scheduled(&mut harness), Vec::<u64>::new());
     attest(&mut harness, RELAYER, &message(thing, mapping, r#"{"t": 31}"#));
     assert_eq!(run_scheduled(&mut harness), [1]);
-    // A late value neither arms the trigger nor is hidden by a newer one.
-    for (degrees, after_ms, alarms) in
-        [(20, -1, 0), (32, 1, 0), (20, 3, 0), (33, 2, 0), (20, 5, 0), (33, 4, 1), (20, 6, 0), (34, 7, 1)]
-    {
+    // A late value neither arms the live state nor is hidden by it.
+    for (degrees, after_ms, alarms) in [(20, -1, 0), (32, 1, 0), (20, 3, 0), (33, 2, 1), (20, 5, 0), (34, 6, 1)] {
         let mut unsigned = message(thing, mapping, &format!(r#"{{"t": {degrees}}}"#));
         unsigned.observedAtMs = unsigned.observedAtMs.strict_add_signed(after_ms);
         attest(&mut harness, RELAYER, &unsigned);

@@ -189,7 +189,12 @@ fn for_all(
 fn compare(t: &Trigger, samples: &[Sample], calls: &[Firing], is_exact: bool) -> Result<bool, String> {
     let (expected, has_notice) = (oracle(t, samples), count(calls, FiringKind::Undecided) > 0);
     let found = [FiringKind::Triggered, FiringKind::Cleared].map(|kind| count(calls, kind));
-    if found == [expected, if t.kind == Kind::Geofence { expected } else { 0 }] || (has_notice && !is_exact) {
+    // A threshold also fires where late readings extend a live excursion, which one outage can do at its two ends.
+    let may_repeat = t.kind == Kind::Threshold && !samples.is_sorted_by_key(|it| it.second);
+    let repeats_max = if may_repeat { 2 * if is_exact { expected.min(1) } else { expected } } else { 0 };
+    let is_right = (expected..=expected + repeats_max).contains(&found[0])
+        && found[1] == if t.kind == Kind::Geofence { expected } else { 0 };
+    if is_right || (has_notice && !is_exact) {
         return Ok(has_notice);
     }
     Err(format!(

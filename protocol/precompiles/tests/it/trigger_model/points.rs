@@ -16,6 +16,7 @@ struct Point {
     hidden: BTreeSet<Side>,
     is_assumed: bool,
     is_backlog: bool,
+    was_late: bool,
 }
 
 #[derive(Default)]
@@ -23,6 +24,7 @@ pub struct Points {
     all: Vec<Point>,
     has_notified: bool,
     owes_cleared: bool,
+    is_ahead: bool,
 }
 
 impl Points {
@@ -54,6 +56,7 @@ impl Points {
                 hidden,
                 is_assumed: true,
                 is_backlog: false,
+                was_late: false,
             }));
         }
         let place = self.all.partition_point(|it| it.time <= time);
@@ -85,13 +88,21 @@ impl Points {
             calls.extend(leaves.then_some((FiringKind::Cleared, is_late)));
             self.owes_cleared = is_late && side == Side::Beyond;
         }
-        calls.extend(fires.then_some((FiringKind::Triggered, is_late)));
+        let neighbors = Vec::from_iter(earlier.last().into_iter().chain(later.first()));
+        let beyond = Vec::from_iter(neighbors.iter().filter(|it| it.side == Side::Beyond));
+        let extends_live = t.kind == TriggerKind::Threshold
+            && (is_late && side == Side::Beyond)
+            && matches!(beyond[..], [only] if !only.was_late);
+        let run_ahead = neighbors.iter().find(|it| self.is_ahead && it.is_backlog).map(|it| it.side);
+        let has_fired = side == Side::Back && run_ahead.is_some();
+        calls.extend((extends_live || (fires && !has_fired)).then_some((FiringKind::Triggered, is_late)));
 
         self.has_notified = is_late && is_undecided;
         if is_late {
+            self.is_ahead = extends_live || run_ahead == Some(side);
             self.all.iter_mut().for_each(|it| it.is_backlog = false);
         }
-        self.all.insert(place, Point { time, side, hidden, is_assumed: false, is_backlog: is_late });
+        self.all.insert(place, Point { time, side, hidden, is_assumed: false, is_backlog: is_late, was_late: is_late });
         if !is_late && place >= 4 && self.all[place - 4..].iter().all(|it| it.side == side && !it.is_backlog) {
             self.forget(place - 4);
         }

@@ -7,6 +7,9 @@
 //! A reading adds an excursion if both of its neighbors in time lie on the other side of the limit. Readings in the
 //! margin change nothing. To bound the state, a track forgets points, and notes their sides in the gap that they leave.
 //! A reading is undecided if the hidden ones make a difference.
+//!
+//! A `Threshold` also fires when a backlog first extends a live excursion, because the contract must learn of that
+//! stored value. If the backlog's next normal reading then splits the excursion, that firing was the added one.
 use super::{Reading, Side, is_within_gap};
 use crate::{
     slots::Field,
@@ -19,7 +22,7 @@ use alloy_primitives::U256;
 
 /// The number of storage words per subject. The first has the newest points.
 pub(crate) const TRACK_WORDS: usize = 4;
-const POINTS: [Field; 4] = [Field::new(0, 56), Field::new(56, 56), Field::new(112, 56), Field::new(168, 56)];
+const POINTS: [Field; 4] = [Field::new(0, 57), Field::new(57, 57), Field::new(114, 57), Field::new(171, 57)];
 const POINTS_MAX: usize = TRACK_WORDS * POINTS.len();
 /// For how many times its length an outage outranks the gaps between later readings.
 const OUTAGE_FACTOR: u64 = 4;
@@ -30,10 +33,12 @@ const SIDE: Field = Field::new(50, 2);
 const HIDDEN: Field = Field::new(52, 2);
 const IS_ASSUMED: Field = Field::new(54, 1);
 const IS_BACKLOG: Field = Field::new(55, 1);
+const WAS_LATE: Field = Field::new(56, 1);
 // The flags in the first word.
-const IS_COMPLETE: Field = Field::new(224, 1);
-const HAS_NOTIFIED: Field = Field::new(225, 1);
-const OWES_CLEARED: Field = Field::new(226, 1);
+const IS_COMPLETE: Field = Field::new(228, 1);
+const HAS_NOTIFIED: Field = Field::new(229, 1);
+const OWES_CLEARED: Field = Field::new(230, 1);
+const IS_AHEAD: Field = Field::new(231, 1);
 
 /// A set of the two sides that count.
 type Sides = u64;
@@ -50,6 +55,7 @@ struct Point {
     is_assumed: bool,
     /// Whether this is the late reading that was placed last. The rest of its backlog is expected next to it.
     is_backlog: bool,
+    was_late: bool,
 }
 
 impl Point {
@@ -60,6 +66,7 @@ impl Point {
             hidden: HIDDEN.get_u64(bits),
             is_assumed: IS_ASSUMED.is_set(bits),
             is_backlog: IS_BACKLOG.is_set(bits),
+            was_late: WAS_LATE.is_set(bits),
         })
     }
 
@@ -70,6 +77,7 @@ impl Point {
             (HIDDEN, self.hidden),
             (IS_ASSUMED, self.is_assumed.into()),
             (IS_BACKLOG, self.is_backlog.into()),
+            (WAS_LATE, self.was_late.into()),
         ])
     }
 
@@ -98,6 +106,8 @@ pub(crate) struct Track {
     has_notified: bool,
     /// Whether a late visit of a `Geofence` still lacks its `Cleared` firing, which waits for a position outside.
     owes_cleared: bool,
+    /// Whether the backlog's current run has fired although it may belong to a live excursion.
+    is_ahead: bool,
 }
 
 impl Track {
@@ -109,6 +119,7 @@ impl Track {
             is_complete: IS_COMPLETE.is_set(first),
             has_notified: HAS_NOTIFIED.is_set(first),
             owes_cleared: OWES_CLEARED.is_set(first),
+            is_ahead: IS_AHEAD.is_set(first),
         }
     }
 
@@ -118,6 +129,7 @@ impl Track {
             (IS_COMPLETE, self.is_complete.into()),
             (HAS_NOTIFIED, self.has_notified.into()),
             (OWES_CLEARED, self.owes_cleared.into()),
+            (IS_AHEAD, self.is_ahead.into()),
         ]);
         for (word, points) in words.iter_mut().zip(self.points.rchunks(POINTS.len())) {
             for (field, point) in POINTS.into_iter().zip(points.iter().rev()) {
@@ -152,7 +164,7 @@ impl Track {
             }
             // This point stands for the readings that were left out.
             let time_ms = reading.latest_ms.unwrap_or(time_ms);
-            let assumed = Point { time_ms, side: BACK, hidden: BACK, is_assumed: true, is_backlog: false };
+            let assumed = Point { time_ms, side: BACK, hidden: BACK, is_assumed: true, ..Point::default() };
             self.points.extend((time_ms > newest_ms).then_some(assumed));
         }
         let calls = match side {
@@ -179,6 +191,10 @@ impl Track {
         let after = nearest(later.iter(), |point| point.hidden);
         let is_undecided = (before & after & opposite) != 0 && (before | after) != opposite;
         let continues = is_late && neighbors.iter().flatten().any(|point| point.is_backlog && point.side == side);
+        let has_fired = self.is_ahead && side == BACK && neighbors.iter().flatten().any(|point| point.is_backlog);
+        let extends_live = config.kind == TriggerKind::Threshold
+            && (is_late && side == BEYOND && previous != next)
+            && neighbors.iter().flatten().all(|point| point.side == BACK || !point.was_late);
 
         let mut calls = Vec::new();
         let mut call = |applies: bool, kind, is_late| calls.extend(applies.then_some(Crossing { kind, is_late }));
@@ -188,13 +204,15 @@ impl Track {
             call(side == BACK && (fires || (!is_late && previous == BEYOND)), Cleared, is_late);
             self.owes_cleared = is_late && side == BEYOND;
         }
-        call(fires, Triggered, is_late);
+        call((fires && !has_fired) || extends_live, Triggered, is_late);
 
         self.has_notified = is_late && is_undecided;
         if is_late {
+            self.is_ahead = extends_live || (self.is_ahead && continues);
             self.points.iter_mut().for_each(|point| point.is_backlog = false);
         }
-        self.points.insert(place, Point { time_ms, side, hidden, is_assumed: false, is_backlog: is_late });
+        self.points
+            .insert(place, Point { time_ms, side, hidden, is_assumed: false, is_backlog: is_late, was_late: is_late });
         // A live reading that continues a run makes room within the first word.
         if let Some(start) = self.points.len().checked_sub(POINTS.len().saturating_add(1)).filter(|_| !is_late)
             && self.points.iter().skip(start).all(|point| point.side == side && !point.is_backlog)

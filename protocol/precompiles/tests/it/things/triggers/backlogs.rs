@@ -39,6 +39,15 @@ fn backlog_that_disproves_a_sustained_excursion_causes_a_notice() {
 }
 
 #[test]
+fn backlog_before_a_live_excursion_reports_its_own_values() {
+    let mut world = World::new();
+    world.create(world.on_temperature(TriggerKind::Threshold));
+    world.report(&[(9, 30), (1, 4), (2, 12), (3, 3), (4, 15), (5, 2), (6, 20), (7, 21), (8, 5)]);
+    let fired = Vec::from_iter(world.deliver().into_iter().filter(|it| it.kind == Triggered));
+    assert_eq!(degrees(&fired), [30, 12, 15, 20]);
+}
+
+#[test]
 fn shuffled_backlog_fires_once_per_excursion() {
     let mut world = World::new();
     world.create(Trigger { interval: 2, ..world.on_temperature(TriggerKind::Threshold) });
@@ -65,7 +74,7 @@ fn seventeenth_point_replaces_the_oldest_inner_one() {
         world.create(Trigger { mappingId: mapping, ..world.on_temperature(TriggerKind::Threshold) });
         world.report(&Vec::from_iter((0..points).map(|number| (10 * number, if number % 2 == 0 { 4 } else { 12 }))));
         world.deliver();
-        world.report(&[(11, 12)]);
+        world.report(&[(11, 4)]);
         assert_eq!(kinds(&world.deliver()), expected, "{points} points");
     }
 }

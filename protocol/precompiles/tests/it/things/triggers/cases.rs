@@ -57,8 +57,8 @@ fn batch_that_returns_below_the_limit_leaves_the_trigger_armed() {
 #[test]
 fn stored_excursion_after_the_live_value_is_reported_as_late() {
     let mut world = with_rule(TriggerKind::Threshold, THINGSBOARD);
-    let firings = run(&mut world, &[(7_200, 4), (0, 4), (3_600, 19)].map(|reading| telemetry(&[reading])));
-    assert_eq!((degrees(&firings), firings[0].late), (vec![19], true));
+    let firings = run(&mut world, &[(7_200, 9), (0, 4), (3_600, 19)].map(|reading| telemetry(&[reading])));
+    assert_eq!((degrees(&firings), firings[0].late, firings[1].late), (vec![9, 19], false, true));
 }
 
 /// From thingsboard/thingsboard-gateway#1657.
