@@ -79,7 +79,7 @@ class SeaweedFS:
 def archiver(node, *arguments, succeeds=True):
     done = subprocess.run([ARCHIVER, *map(str, arguments)], env=node.environment(), cwd=node.scope.path, capture_output=True, text=True, timeout=300)
     assert (done.returncode == 0) == succeeds, f"{arguments}: {done.stdout}{done.stderr}"
-    return done.stdout if succeeds else done.stderr
+    return done.stdout + done.stderr if succeeds else done.stderr
 
 
 def first_block(node):
@@ -285,7 +285,7 @@ def check_bucket(scope, options):
     node.wait_for_sink("archive")
     assert list_private() == 0, "the erasure has not reached the archive"
     process.kill()
-    archiver(node, "run", "--once")
+    check_mistakes(node)
     print(archiver(node, "verify"), end="")
     check_pruned_period(node, checkpoint, selection)
 
@@ -310,6 +310,19 @@ def check_bucket(scope, options):
     assert "without versioning" in archiver(node, "run", "--once", "--private", succeeds=False)
     assert postgres_bytes >= RATIO_MIN * parquet, "the Parquet files are too large"
     assert growth <= GROWTH_MAX or options.blocks < LEVEL_BLOCKS_MIN, "the node's disk use does not level off"
+
+
+def check_mistakes(node):
+    """Runs the archiver on a pruned node with an empty store, and without its flag --private."""
+    position, empty = node.sink_status("archive")["nextBlock"], node.scope.path / "unmounted"
+    assert "--start-late" in archiver(node, "run", "--once", "--archive", empty, succeeds=False)
+    assert node.sink_status("archive")["nextBlock"] == position, "an empty store has moved the position"
+    node.rpc("evm_mine")
+    assert "will lack private data" in archiver(node, "run", "--once")
+    archiver(node, "run", "--once", "--archive", empty, "--start-late")
+    command = [node.program, "readings", "export", "private.csv", "--private", "--retained", "--from", "2100-01-01"]
+    exported = subprocess.run(command, env=node.environment(), cwd=node.scope.path, capture_output=True, text=True, check=True)
+    assert "are left out" in exported.stderr
 
 
 def check_directory(scope):

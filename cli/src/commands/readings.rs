@@ -204,6 +204,12 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     let mut writer = ReadingWriter::new(output, format).map_err(NodeError::file("write", &args.file))?;
     let (earliest, head) = (extent.from_block.to::<u64>(), extent.head.to::<u64>());
     let mut next = EventId::start_of(if args.period.retained { earliest } else { 1 });
+    if filter.private && next.block > 1 {
+        eprintln!(
+            "warning: private readings from before block {earliest} are left out, even if the node holds them; \
+             `pervade thing history` and `pervade readings prove` include those"
+        );
+    }
     let (mut feed, mut count, progress) = (Feed::new(node, filter), 0, progress_bar(earliest, head));
     let mut advanced = Instant::now();
     loop {

@@ -29,6 +29,7 @@ pub struct Archiver {
     node: Arc<dyn NodeClient>,
     archive: Archive,
     is_private: bool,
+    may_start_late: bool,
     is_prepared: bool,
     /// The class of the error since which nothing has been archived.
     problem: Option<SinkProblem>,
@@ -41,12 +42,17 @@ fn unix_seconds() -> u64 {
 impl Archiver {
     /// Creates an archiver for blocks, public readings and public bills.
     pub fn new(node: Arc<dyn NodeClient>, archive: Archive) -> Self {
-        Self { node, archive, is_private: false, is_prepared: false, problem: None }
+        Self { node, archive, is_private: false, may_start_late: false, is_prepared: false, problem: None }
     }
 
     /// Chooses whether to archive the private readings and bills that the node holds.
     pub fn with_private(self, is_private: bool) -> Self {
         Self { is_private, ..self }
+    }
+
+    /// Chooses whether a new archive may start at the node's first block although the chain has earlier ones.
+    pub fn with_late_start(self, may_start_late: bool) -> Self {
+        Self { may_start_late, ..self }
     }
 
     /// Adds a segment after each interval, and retries after every error. The future can be dropped at any time.
@@ -99,8 +105,13 @@ impl Archiver {
         let EventPage { genesis_hash, from_block, head, .. } = Feed::extent(&*self.node).await?;
         let first_block = from_block.to();
         let Some(last) = self.archive.manifests().last() else {
-            if first_block > 1 {
-                tracing::warn!(first_block, "the node lacks early blocks, so the new archive starts later");
+            // An empty store can be an unmounted volume. Reporting its position would let the node prune what the real
+            // archive lacks.
+            if first_block > 1 && !self.may_start_late {
+                return Err(invalid(format!(
+                    "the archive is empty, but the node has no blocks before {first_block}; check --archive and its \
+                     volume, or pass --start-late once to begin a new archive there"
+                )));
             }
             let (next_block, cursor) = (first_block, EventId::start_of(first_block).to_string());
             let ValidatorsResponse { validators, .. } =
@@ -125,7 +136,11 @@ impl Archiver {
             )));
         }
         if first_block > last.next_block {
-            let detail = format!("the archive needs block {}; use a node that has it", last.next_block);
+            let detail = format!(
+                "the archive needs block {}; use a node that has it, or run this node without --history.days and \
+                 --history.chain until it has fetched that block from its peers",
+                last.next_block
+            );
             return Err(SinkError { problem: SinkProblem::Pruned, detail }.into());
         }
         Ok(last.successor())
@@ -139,6 +154,9 @@ impl Archiver {
     /// Adds a segment that ends at `head` or earlier, and returns whether there was anything to add.
     async fn add_segment(&mut self, mut next: Manifest, head: u64) -> Result<bool> {
         let (node, archive, start) = (&*self.node, &self.archive, (next.next_block, next.cursor.clone()));
+        if !self.is_private && archive.manifests().last().is_some_and(|last| last.private) {
+            tracing::warn!(first_block = start.0, "without --private, the archive will lack private data from here on");
+        }
         next.private = self.is_private;
         let events = self.read_events(&mut next, head).await?;
         let end = next.cursor()?.next.block.min(head + 1);

@@ -98,6 +98,9 @@ struct RunArgs {
     /// Time between two updates. A longer one gives fewer and denser files, but delays erasures
     #[arg(long, env = "PERVADE_ARCHIVE_INTERVAL", value_name = "SECONDS", default_value = "3600")]
     interval: NonZeroU64,
+    /// Begin a new archive although the node lacks early blocks
+    #[arg(long)]
+    start_late: bool,
     /// Exit after the blocks up to the current head, or at the first error
     #[arg(long)]
     once: bool,
@@ -162,7 +165,8 @@ async fn execute(cli: Cli) -> Result<()> {
 
 async fn run(args: RunArgs, archive: Archive) -> Result<()> {
     let node = HttpRpcClient::new(&args.rpc).map_err(|_| "--rpc: use the form http://127.0.0.1:8545")?;
-    let mut archiver = Archiver::new(Arc::new(node.with_timeout(PAGE_TIMEOUT)), archive).with_private(args.private);
+    let archiver = Archiver::new(Arc::new(node.with_timeout(PAGE_TIMEOUT)), archive);
+    let mut archiver = archiver.with_private(args.private).with_late_start(args.start_late);
     if args.once {
         return Ok(archiver.catch_up(Duration::ZERO).await?);
     }
