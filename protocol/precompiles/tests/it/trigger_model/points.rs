@@ -74,6 +74,7 @@ impl Points {
         for it in later.split_inclusive(|it| !it.is_assumed).next().unwrap_or_default() {
             after.extend(it.hidden.iter().chain([&it.side]));
         }
+        after.extend(later.is_empty().then_some(Side::Back));
         let verdicts =
             BTreeSet::from_iter(before.iter().flat_map(|a| after.iter().map(move |b| *a != side && *b != side)));
         let is_undecided = verdicts.len() > 1;
