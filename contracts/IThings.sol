@@ -178,7 +178,8 @@ interface IThings is IPrecompile {
         int8 exponent;
         uint256 hysteresis;     // The margin that re-arms the trigger, in the threshold's units or in meters.
         uint32 minReadings;     // Sustained.
-        uint64 duration;        // Sustained, Exposure, Silence: in seconds.
+        uint64 duration;        // Sustained, Exposure, Silence: in seconds. Colocated on a fleet: the seconds after which instances
+                                // that have not reported are compared with new positions of otherThing. Zero means 600.
         uint64 interval;        // In seconds. Every: the period. Exposure: the length of a slot. Sustained, Colocated, Encountered:
                                 // the maximum time between two readings, or zero for no limit. Silence on a fleet: the resolution.
                                 // Threshold: a longer pause is remembered as an outage, so that its backlog needs no notice.

@@ -16,6 +16,24 @@ library MockMeetings {
         bool hasOwn;
     }
 
+    /// @dev The progress through the instances of a fleet. `due` is zero if no round is needed.
+    struct Round { bytes32[] instances; uint256 visited; uint256 due; bool repeated; }
+
+    /// @dev Makes sure that every instance will be visited after a new position of `otherThing`.
+    function request(Round storage self, IThings.Trigger storage t) internal {
+        if (self.instances.length != 0 && self.due == 0) self.due = block.timestamp + (t.duration == 0 ? 600 : t.duration);
+        if (self.visited != 0) self.repeated = true;
+    }
+
+    /// @dev Returns the next instance of a round that is due.
+    function advance(Round storage self, IThings.Trigger storage t) internal returns (bytes32 instance) {
+        instance = self.instances[self.visited++];
+        if (self.visited < self.instances.length) return instance;
+        (self.visited, self.due) = (0, 0);
+        if (self.repeated) request(self, t);
+        self.repeated = false;
+    }
+
     /// @dev The calls that one reading causes.
     struct Calls { Move[] meetings; uint256 count; bool undecided; bool late; }
 

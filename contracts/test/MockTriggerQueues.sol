@@ -153,7 +153,11 @@ abstract contract MockTriggerQueues is MockStorage {
     }
 
     function _isFull(Record storage record) private view returns (bool) {
-        return _pending(record) >= (record.config.maxPending == 0 ? PENDING_DEFAULT : record.config.maxPending);
+        return _pending(record) >= _capacity(record);
+    }
+
+    function _capacity(Record storage record) internal view returns (uint256) {
+        return record.config.maxPending == 0 ? PENDING_DEFAULT : record.config.maxPending;
     }
 
     function _push(Record storage record, IThings.Firing memory entry) private {

@@ -61,6 +61,8 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         mapping(bytes32 thing => mapping(bytes32 subject => Report)) reports;
         mapping(bytes32 thing => MockMeetings.Pair) pairs;
         MockMeetings.Move[] trail;          // Colocated: the positions of `otherThing`, as they have arrived.
+        int8 exponent;                      // Colocated: that of the positions.
+        MockMeetings.Round round;
         uint64 nextTime;                    // AtTime, Every.
     }
 
@@ -293,9 +295,42 @@ abstract contract MockTriggerRules is MockTriggerQueues {
         (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
         MockMeetings.Move memory move = MockMeetings.Move(firing.timeMs, firing.thing == t.otherThing, false, false, firing.value);
         bytes32 first = move.ofOtherThing ? t.thing : firing.thing;
-        if (move.ofOtherThing) state.trail.push(move);
+        if (move.ofOtherThing) {
+            state.trail.push(move);
+            state.exponent = firing.exponent;
+            MockMeetings.request(state.round, t);
+        } else if (first != t.thing && !state.pairs[first].hasOwn) {
+            state.round.instances.push(first);
+        }
+        _meet(record, first, move, firing);
+    }
+
+    function _hasRound(Record storage record) internal view returns (bool) {
+        uint256 due = _states[record.id].round.due;
+        return record.status == IThings.TriggerStatus.Active && due != 0 && due <= block.timestamp;
+    }
+
+    /// @dev Visits the instances of a round that is due, while the queue has room for their calls.
+    function _continueRound(Record storage record) internal {
+        State storage state = _states[record.id];
+        while (_hasRound(record) && (_pending(record) == 0 || _pending(record) + MEETINGS_MAX < _capacity(record))) {
+            if (_funds[record.owner] == 0) return _suspend(record, IThings.SuspensionReason.Underfunded);
+            bytes32 instance = MockMeetings.advance(state.round, record.config);
+            if (!_mayWatch(instance, record.owner)) continue;
+            IThings.Firing memory firing;
+            firing.exponent = state.exponent;
+            _meet(record, instance, state.trail[state.trail.length - 1], firing);
+        }
+    }
+
+    function _mayWatch(bytes32 thing, address consumer) internal view virtual returns (bool);
+
+    /// @dev Lets the pair of `first` catch up and evaluate `move`, which a notice reports.
+    function _meet(Record storage record, bytes32 first, MockMeetings.Move memory move, IThings.Firing memory firing) private {
+        (State storage state, IThings.Trigger storage t) = (_states[record.id], record.config);
         MockMeetings.Calls memory calls = MockMeetings.step(state.pairs[first], t, state.trail, move);
-        firing.subject = move.ofOtherThing ? first : t.otherThing;
+        (firing.thing, firing.subject) = move.ofOtherThing ? (t.otherThing, first) : (first, t.otherThing);
+        (firing.value, firing.timeMs) = (move.position, move.timeMs);
         if (calls.undecided || calls.count > MEETINGS_MAX) _call(record, firing, IThings.FiringKind.Undecided, calls.late);
         for (uint256 i = 0; i < calls.count && i < MEETINGS_MAX; i++) {
             move = calls.meetings[i];

@@ -205,7 +205,10 @@ abstract contract MockTriggers is MockTriggerRules {
             Record storage record = _triggers[id];
             if (!_isAuthorized(record)) _suspend(record, IThings.SuspensionReason.NotAuthorized);
             _checkTimers(record);
-            _deliver(record);
+            do {
+                _continueRound(record);
+                _deliver(record);
+            } while (_hasRound(record));
         }
     }
 
@@ -229,7 +232,7 @@ abstract contract MockTriggers is MockTriggerRules {
         return _isTimed(t.kind) || (_mayWatch(t.thing, record.owner) && (!_isPair(t.kind) || _mayWatch(t.otherThing, record.owner)));
     }
 
-    function _mayWatch(bytes32 thing, address consumer) private view returns (bool) {
+    function _mayWatch(bytes32 thing, address consumer) internal view override returns (bool) {
         Grant storage given = _grants[_grants[thing][consumer].given ? thing : _fleetOf[thing]][consumer];
         return !given.given || (given.operations & WATCH != 0 && given.expiry > block.timestamp) || boundUntil(thing, consumer) != 0;
     }

@@ -143,8 +143,9 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         public: B256,
         log: &Observed,
         model: B256,
+        block_time: u64,
     ) -> Result<Vec<Firing>, StorageError> {
-        self.read(|frame| it.observed(frame, public, log, model))
+        self.read(|frame| it.observed(frame, public, log, model, block_time))
     }
 
     /// Calls [`Evaluator::expire`].

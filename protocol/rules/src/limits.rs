@@ -48,6 +48,9 @@ parameters! {
         polygon_vertices_max: u64,
         /// The maximum radius and hysteresis of a `Colocated` or `Geofence` trigger in meters.
         radius_meters_max: u32,
+        /// The default `duration` of a `Colocated` trigger on a fleet: the seconds after a position of `otherThing` at
+        /// which a round over the instances starts.
+        round_seconds_default: u64,
         /// The maximum gas limit of a callback or trigger action.
         callback_gas_max: u32,
         /// The maximum of a trigger's times and durations in seconds. It rejects a current time that is given in
@@ -169,7 +172,7 @@ parameters! {
         /// The gas that the balance of a trigger's owner must cover before a message or reading is evaluated.
         evaluation_balance_gas: u64,
         /// The maximum number of triggers' timers that a block checks. Ending a trigger of a retired fleet counts as
-        /// one check.
+        /// one check, and a visit of a round as one or more.
         timer_checks_max: usize,
         /// The maximum number of promotions per block. A promotion moves all of one payer's calls that are due in a
         /// given second into the queue.

@@ -129,8 +129,12 @@ parameters! {
         distance: u64,
         /// The additional gas for each position of an area.
         vertex: u64,
-        /// The gas that a trigger's owner pays for each check of a `Silence` timer.
+        /// The gas that a trigger's owner pays for each check of a `Silence` timer or of a round.
         timer_check: u64,
+        /// The gas for each position that a visit of a round reads: a cold slot and two distances.
+        round_position: u64,
+        /// The gas for each firing or notice of a visit, whose entry takes four new slots.
+        round_entry: u64,
         /// The gas per word of the arguments of `defineModel`, for encoding and hashing them again.
         model_word: u64,
         /// The gas per word of the name that `memberNamed` looks up.

@@ -50,11 +50,12 @@ impl PublicPartner {
         mappings: &mut Mappings,
         evaluator: &mut Evaluator,
         logs: &[Observed],
+        block_time: u64,
     ) -> Result<Vec<Firing>> {
         let (is_fleet, mut firings) = (self.filter.topics.iter().any(Vec::is_empty), Vec::new());
         for log in logs.iter().filter(|log| is_fleet || log.source == self.name) {
             let model = mappings.load(&mut head.state, log.mappingId)?.map(Decoder::model).unwrap_or_default();
-            firings.extend(head.state.observed(evaluator, self.name, log, model)?);
+            firings.extend(head.state.observed(evaluator, self.name, log, model, block_time)?);
         }
         Ok(firings)
     }

@@ -231,18 +231,15 @@ impl Reporter {
                     return Ok(true);
                 }
                 let logs = partner.take(head)?;
-                self.horizon = time;
+                self.advance_to(head, time)?;
                 if time >= self.trigger.active_since {
-                    for firing in partner.evaluate(head, &mut mappings, &mut self.evaluator, &logs)? {
+                    for firing in partner.evaluate(head, &mut mappings, &mut self.evaluator, &logs, time)? {
                         self.push(time, firing);
                     }
                 }
                 continue;
             }
-            self.horizon = next.as_ref().map_or(head.time, |(_, batch)| batch.blockTime);
-            for (time, firing) in head.state.expire_timers(&mut self.evaluator, self.horizon)? {
-                self.push(time, firing);
-            }
+            self.advance_to(head, next.as_ref().map_or(head.time, |(_, batch)| batch.blockTime))?;
             let complete = |stream| progress.streams.get(&stream).map_or(progress.block, |it| progress.block.min(*it));
             let Some((stream, batch)) = next.filter(|(stream, it)| it.blockNumber <= complete(*stream)) else { break };
             if !slice.step() {
@@ -255,6 +252,15 @@ impl Reporter {
             }
         }
         Ok(false)
+    }
+
+    /// Moves the horizon to a block time, and checks the timers before it.
+    fn advance_to(&mut self, head: &mut Head<'_>, horizon: u64) -> Result<()> {
+        self.horizon = horizon;
+        for (time, firing) in head.state.expire_timers(&mut self.evaluator, horizon)? {
+            self.push(time, firing);
+        }
+        Ok(())
     }
 
     /// Evaluates the messages of a batch until the slice ends, and keeps the rest.

@@ -35,6 +35,9 @@ pub(super) struct Scale {
 }
 
 impl Position {
+    /// The decimal exponent of the coordinates, and so of every reading of a position.
+    pub(super) const EXPONENT: i8 = -7;
+
     /// Unpacks the latitude (high 128 bits) and longitude (low 128 bits). Returns `None` if either is out of range.
     pub(super) fn unpack(number: I256) -> Option<Self> {
         let word = number.into_raw();

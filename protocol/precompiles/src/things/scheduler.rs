@@ -75,9 +75,10 @@ pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>
             Some(QueueEntry::Call(ScheduledCall::Request(id))) => plan.add_request(frame, front, id)?,
             Some(QueueEntry::Call(ScheduledCall::Trigger(id))) => plan.add_action(frame, front, id)?,
             Some(QueueEntry::Timer(timer)) => {
-                plan.checks = plan.checks.saturating_add(1);
+                let checked = triggers::check_timer(frame, timer)?;
+                plan.checks = plan.checks.saturating_add(checked.checks);
                 // The action runs in the timer's turn, instead of waiting behind the payer's other timers.
-                match triggers::check_timer(frame, timer)? {
+                match checked.call {
                     Some(call) => front.replace(frame, call)?,
                     None => front.take(frame)?,
                 }
@@ -144,7 +145,7 @@ struct Plan {
     is_congested: bool,
     skipped: usize,
     stale: usize,
-    checks: usize,
+    checks: u64,
     requests: BTreeSet<U256>,
     /// The maximum cost in wei of the planned actions that each payer's free balance pays for.
     promised: BTreeMap<Address, U256>,
@@ -158,7 +159,7 @@ impl Plan {
             && self.calls.len() < frame.rules().limits.system_transactions_max
             && self.skipped < frame.rules().limits.skipped_calls_max
             && self.stale < frame.rules().limits.stale_items_max
-            && self.checks < frame.rules().limits.timer_checks_max
+            && self.checks < frame.rules().limits.timer_checks_max as u64
     }
 
     fn take_stale(&mut self, frame: &mut Frame<'_>, front: Front) -> Result<()> {

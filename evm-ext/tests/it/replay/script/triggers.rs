@@ -45,6 +45,7 @@ pub(super) fn record(chain: &mut Recorder) {
     places(chain);
     budget(chain);
     senders(chain);
+    rounds(chain);
     congestion(chain);
 }
 
@@ -235,6 +236,41 @@ fn senders(chain: &mut Recorder) {
         }
         relay(chain, GATEWAYS[0], &things);
     }
+    chain.blocks(2);
+}
+
+/// Lets silent instances catch up with a forklift, in rounds that a full queue and a lack of funds interrupt.
+fn rounds(chain: &mut Recorder) {
+    let (owner, mapping) = (consumer(7), Telemetry::define(chain).mapping);
+    let (fleet, forklift) = (fleet(chain, "urn:parked:{{N}}"), sensor(chain, "urn:forklift"));
+    let instances = chain.get(OWNER, enrollment(fleet, &["1", "2", "3", "4"]));
+    for thing in [fleet, forklift] {
+        chain.send(OWNER, grant(thing, owner));
+    }
+    let pair = Trigger { thing: fleet, otherThing: forklift, radiusMeters: 50, ..trigger(Colocated) };
+    let ids = [pair.clone(), Trigger { duration: 2, maxPending: 1, ..pair }].map(|it| create(chain, owner, it));
+    let drive = |chain: &mut Recorder, thing, latitudes: &[u8]| {
+        let at = |north| message(chain, thing, mapping, &format!(r#"{{"lat":{north},"lon":0}}"#));
+        let messages = latitudes.iter().map(at).collect();
+        chain.send(GATEWAYS[0], publishBatchCall { messages });
+    };
+    for instance in &instances {
+        drive(chain, *instance, &[1]);
+    }
+    drive(chain, forklift, &[2, 1]);
+    chain.send(OWNER, grantCall { operations: 0, ..grant(instances[1], owner) });
+    chain.send(OWNER, retireCall { thing: instances[2] });
+    chain.wait(2);
+    chain.block();
+    drive(chain, forklift, &[2, 1].repeat(6));
+    leave(chain, owner, U256::ZERO);
+    chain.wait(1);
+    chain.block();
+    chain.send(OTHER, resumeTriggerCall { triggerId: ids[1] }).value(ETHER).any();
+    for seconds in [1, 1, 1, 1, 2, 1, 1, 1, 600, 1] {
+        chain.wait(seconds);
+    }
+    chain.send(OWNER, retireCall { thing: forklift });
     chain.blocks(2);
 }
 

@@ -14,7 +14,7 @@
 //!   +0  owner and status, +1 hash of the blob with the definition, +2 outbox, +3 marks      record.rs
 //!   +4  mapping(uint64 index => Entry) queued firings and notices                           outbox.rs
 //!   +5  mapping(uint184 key => state) state of each thing and subject                       step.rs, kinds/
-//!   +6  state of the whole trigger: schedule, pair of things, watermark or parked timers    step.rs, timers.rs
+//!   +6  state of the whole trigger: schedule, pair of things, round or parked timers        step.rs, timers.rs
 //!   +7  onward: the devices and reporter of a private trigger                               private/
 //! Triggers on a thing or fleet at keccak256(generation . keccak256(thing . 10))             list.rs
 //! Triggers on a fleet's instances at keccak256(fleet number . 11)                           changes.rs

@@ -3,7 +3,7 @@ use super::{
     definition::{self, DEPOSIT_CALLS},
     list::Watched,
     outbox::{Closing, Outbox},
-    pack,
+    pack, timers,
 };
 use crate::{
     Frame, PrecompileError,
@@ -39,6 +39,7 @@ const AWAITS_FIRST_READING: Field = Field::new(169, 1);
 const IS_RECONFIGURED: Field = Field::new(170, 1);
 const DEPOSIT: Field = Field::new(171, 2);
 const IS_PRIVATE: Field = Field::new(173, 1);
+const IS_ROUND_PARKED: Field = Field::new(174, 1);
 const PLACES: [Field; 2] = [Field::new(176, 8), Field::new(184, 8)];
 const PLANNED: Field = Field::new(192, 16);
 // The outbox word.
@@ -84,6 +85,8 @@ pub(in crate::things) struct Trigger {
     pub(super) awaits_first_reading: bool,
     /// Whether the trigger has a reporter. It is then in no thing's list, and has no `watches`.
     pub(super) is_private: bool,
+    /// Whether the round of a `Colocated` trigger waits for a resumption or for room in the queue, without a timer.
+    pub(super) is_round_parked: bool,
     pub(super) marks: Marks,
     slot: U256,
     stored: [U256; 3],
@@ -158,10 +161,15 @@ impl Trigger {
         Self::find(frame, id)?.ok_or_else(|| custom(&IThings::UnknownTrigger { triggerId: id }))
     }
 
-    /// Stores the changes. It also schedules a call if one is ready, and releases the deposit after the last call.
+    /// Stores the changes. It also schedules a call if one is ready, restarts a parked round that may continue, and
+    /// releases the deposit after the last call.
     pub(in crate::things) fn save(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         if let Some(call) = self.schedule() {
             queue::push(frame, self.owner, call)?;
+        }
+        if self.is_round_parked && self.may_continue_round(frame) {
+            self.is_round_parked = false;
+            queue::push(frame, self.owner, timers::timer(self, U256::ZERO))?;
         }
         if self.outbox.calls() == 0 && self.status == TriggerStatus::Ended {
             self.release_deposit(frame, self.deposit_calls)?;
@@ -255,6 +263,7 @@ impl Trigger {
             planned: PLANNED.get_u64(head),
             awaits_first_reading: AWAITS_FIRST_READING.is_set(head),
             is_private,
+            is_round_parked: IS_ROUND_PARKED.is_set(head),
             marks: Marks {
                 is_reconfigured: IS_RECONFIGURED.is_set(head),
                 skipped: SKIPPED.get_u64(marks),
@@ -280,6 +289,7 @@ impl Trigger {
             (IS_RECONFIGURED, self.marks.is_reconfigured.into()),
             (DEPOSIT, self.deposit_calls),
             (IS_PRIVATE, self.is_private.into()),
+            (IS_ROUND_PARKED, self.is_round_parked.into()),
             (PLANNED, self.planned),
         ]);
         let outbox = pack([

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! These methods also run while a block is planned, so they emit no logs. [`Trigger::log_status`] does that.
-use super::{changes, definition, list::TriggerList, outbox::Closing, private, record::Trigger, to_ms};
+use super::{changes, definition, list::TriggerList, meetings, outbox::Closing, private, record::Trigger, to_ms};
 use crate::{
     Frame,
     things::{
@@ -34,6 +34,12 @@ impl Trigger {
 
     fn is_full(&self, frame: &Frame<'_>) -> bool {
         self.outbox.len() >= definition::capacity(&self.config, frame.rules())
+    }
+
+    /// Returns whether a round may visit an instance. It waits for room in the queue, so that a large fleet drops nothing.
+    pub(super) fn may_continue_round(&self, frame: &Frame<'_>) -> bool {
+        let most = definition::capacity(&self.config, frame.rules()).saturating_sub(meetings::CALLS_MAX);
+        self.is_active() && self.outbox.len() <= most
     }
 
     /// Queues a firing or an `Undecided` notice, or counts it as dropped. The trigger ends after its last firing.

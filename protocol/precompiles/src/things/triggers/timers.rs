@@ -1,5 +1,5 @@
-//! The timers of `AtTime`, `Every` and `Silence` triggers. They are checked while a block is planned, and need no
-//! system transaction unless the trigger fires.
+//! The timers of `AtTime`, `Every`, `Silence` and `Colocated` triggers. They are checked while a block is planned, and
+//! need no system transaction unless the trigger fires.
 //!
 //! A timer has the trigger's ID in bits 0-63 and a subject's key in bits 64-247. Key 0 stands for the whole trigger.
 //!
@@ -8,10 +8,12 @@
 //! ```
 //!
 //! A `Silence` timer that expires while its trigger is suspended is *parked* in a linked list, where it causes no
-//! further work. After a resumption, a timer with key 0 restarts the parked timers one by one.
+//! further work. After a resumption, a timer with key 0 restarts the parked timers one by one. The timer of a
+//! [`Round`] is parked as a bit of the trigger, and [`Trigger::save`] restarts it.
 use super::{
     cost,
     kinds::{Monitor, Reading, Schedule, TimerCheck},
+    meetings::{self, Round},
     record::Trigger,
     step::firing_of,
     to_ms,
@@ -23,6 +25,7 @@ use crate::{
         IThings::{Firing, FiringKind, SuspensionReason, TriggerKind, TriggerStatus},
         Result, balances,
         queue::{self, QueueEntry, ScheduledCall},
+        quotas,
         uptime::Clock,
         wheel,
     },
@@ -33,7 +36,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 const TRIGGER_ID: Field = Field::new(0, 64);
 const KEY: Field = Field::new(64, 184);
 
-fn timer(trigger: &Trigger, key: U256) -> QueueEntry {
+pub(super) fn timer(trigger: &Trigger, key: U256) -> QueueEntry {
     QueueEntry::Timer(KEY.set(trigger.id, key))
 }
 
@@ -113,13 +116,24 @@ pub(super) fn schedule_next_period(frame: &mut Frame<'_>, trigger: &mut Trigger)
     wheel::put(frame, time, trigger.owner, timer(trigger, U256::ZERO))
 }
 
-/// Checks an expired timer. If the trigger then needs a call scheduled, returns it to take the timer's place in the
-/// queue.
-pub(in crate::things) fn check_timer(frame: &mut Frame<'_>, timer: U256) -> Result<Option<ScheduledCall>> {
-    let found = Trigger::find(frame, TRIGGER_ID.get(timer))?;
-    let Some(mut trigger) = found.filter(|trigger| trigger.status != TriggerStatus::Ended) else { return Ok(None) };
+/// The result of [`check_timer`].
+pub(in crate::things) struct CheckedTimer {
+    /// The number of checks that the work counts as.
+    pub(in crate::things) checks: u64,
+    /// The call that the trigger needs scheduled. It takes the timer's place in the queue.
+    pub(in crate::things) call: Option<ScheduledCall>,
+}
+
+/// Checks an expired timer.
+pub(in crate::things) fn check_timer(frame: &mut Frame<'_>, timer: U256) -> Result<CheckedTimer> {
+    let (found, mut checks) = (Trigger::find(frame, TRIGGER_ID.get(timer))?, 1);
+    let Some(mut trigger) = found.filter(|trigger| trigger.status != TriggerStatus::Ended) else {
+        return Ok(CheckedTimer { checks, call: None });
+    };
     if trigger.config.kind == TriggerKind::Silence {
         check_silence(frame, &mut trigger, KEY.get(timer))?;
+    } else if trigger.config.kind == TriggerKind::Colocated {
+        checks = check_round(frame, &mut trigger)?;
     } else {
         let schedule = Schedule::from_word(frame.load(THINGS_ADDRESS, trigger.shared_slot())?);
         let time_ms = to_ms(schedule.time(&trigger.config));
@@ -129,7 +143,41 @@ pub(in crate::things) fn check_timer(frame: &mut Frame<'_>, timer: U256) -> Resu
     }
     let call = trigger.schedule();
     trigger.save(frame)?;
-    Ok(call)
+    Ok(CheckedTimer { checks, call })
+}
+
+/// Visits the next instance of a round, and returns the number of checks that this counts as.
+fn check_round(frame: &mut Frame<'_>, trigger: &mut Trigger) -> Result<u64> {
+    let (rules, owner, base_fee) = (frame.rules(), trigger.owner, frame.call().base_fee);
+    let gas_max = rules.limits.trigger_step_gas_max;
+    trigger.catch_up(frame)?;
+    if trigger.is_active() && balances::load(frame, owner)?.0 < cost(gas_max, base_fee) {
+        trigger.suspend(frame, SuspensionReason::Underfunded)?;
+    }
+    if !trigger.may_continue_round(frame) {
+        trigger.is_round_parked = true;
+        return Ok(1);
+    }
+    if !quotas::allows(frame, owner, gas_max)? {
+        let until = quotas::book_period(frame, owner)?;
+        return wheel::put(frame, until, owner, timer(trigger, U256::ZERO)).map(|()| 1);
+    }
+    let (instance, has_more) = Round::advance(frame, trigger)?;
+    let (calls, gas) = match Round::includes(frame, trigger, instance)? {
+        true => meetings::visit(frame, trigger, instance)?,
+        false => (Vec::new(), 0),
+    };
+    calls.iter().try_for_each(|call| trigger.fire(frame, call))?;
+    if has_more && trigger.is_active() {
+        queue::push(frame, owner, timer(trigger, U256::ZERO))?;
+    }
+    let checks = gas.div_ceil(rules.gas.timer_check).saturating_add(1);
+    let gas = checks.saturating_mul(rules.gas.timer_check);
+    quotas::take(frame, owner, gas)?;
+    if balances::take(frame, owner, cost(gas, base_fee))? {
+        balances::pay_beneficiary(frame, cost(gas, base_fee))?;
+    }
+    Ok(checks)
 }
 
 fn check_silence(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Result<()> {

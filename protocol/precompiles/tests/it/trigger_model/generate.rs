@@ -175,6 +175,9 @@ impl Generator {
                 trigger.area = (0..points).map(|_| self.point(if points == 1 { 1 } else { 3 })).collect();
                 trigger.radiusMeters = if points > 1 { 0 } else { self.pick(&[25, 40, 70]) };
                 trigger.hysteresis = U256::from(self.pick(&[0, 0, 7, 30]));
+                if kind == Kind::Colocated && watched == ids.fleet {
+                    trigger.duration = self.pick(&[0, 1, 1, 4]);
+                }
             }
             _ => {}
         }

@@ -76,7 +76,9 @@ fn assert_matches_model(name: &str, actual: &[Outcome], expected: &[Outcome], se
 /// were firings to compare.
 fn assert_split_is_irrelevant(trigger: &Trigger, outcomes: [&Outcome; 2]) -> bool {
     let counts_messages = trigger.kind == Kind::Published && trigger.property.is_zero();
-    if counts_messages || matches!(trigger.kind, Kind::Silence | Kind::Every) {
+    // A round that falls within the history changes which positions an instance evaluates together.
+    let has_rounds = trigger.kind == Kind::Colocated && trigger.duration != 0;
+    if counts_messages || has_rounds || matches!(trigger.kind, Kind::Silence | Kind::Every) {
         return false;
     }
     let [a, b] = outcomes.map(|outcome| {
@@ -124,6 +126,9 @@ impl Coverage {
         });
         count("passes an instance", kind == Kind::Colocated, &|firing| {
             trigger.thing == ids.fleet && firing.number != 0 && firing.thing == trigger.otherThing
+        });
+        count("has early rounds", kind == Kind::Colocated, &|firing| {
+            trigger.duration != 0 && firing.number != 0 && firing.thing == trigger.otherThing
         });
         count("clears", matches!(kind, Kind::Silence | Kind::Geofence), &|firing| firing.kind == Cleared);
         count("clears a polygon", kind == Kind::Geofence, &|firing| firing.kind == Cleared && trigger.area.len() > 1);

@@ -171,19 +171,12 @@ impl Model {
 
     fn evaluate(&mut self, mut reading: Firing, has_timestamp: bool) -> Option<Firing> {
         let (t, s, time) = (&self.t, &mut self.s, reading.timeMs);
-        let mut exceeds = |distance: f64, limit: u64| {
-            s.is_undecidable |= (distance - limit as f64).abs() < ROUNDING_METERS;
-            distance > limit as f64
-        };
         let (radius, margin, key) =
             (u64::from(t.radiusMeters), t.hysteresis.to::<u64>(), (reading.thing, reading.subject));
         match t.kind {
             Kind::Published => return Some(reading),
             Kind::Colocated => {
-                s.preceding = s.meetings.receive(t, reading, &mut |first, second, were_together| {
-                    let distance = chord(Point::unpack(first), Point::unpack(second));
-                    !exceeds(distance, if were_together { radius + margin } else { radius })
-                });
+                s.preceding = s.meetings.receive(t, s.now, reading, &mut are_together(t, &mut s.is_undecidable));
                 return None;
             }
             Kind::Encountered => {
@@ -220,8 +213,9 @@ impl Model {
             let (area, position): (Vec<_>, _) =
                 (t.area.iter().copied().map(Point::unpack).collect(), Point::unpack(reading.value));
             let mut is_within = |slack: u64| match area[..] {
-                [center] => !exceeds(chord(center, position), radius + slack),
-                _ => distance_outside(&area, position).is_none_or(|distance| !exceeds(distance, slack)),
+                [center] => !exceeds(chord(center, position), radius + slack, &mut s.is_undecidable),
+                _ => distance_outside(&area, position)
+                    .is_none_or(|distance| !exceeds(distance, slack, &mut s.is_undecidable)),
             };
             Verdict { is_beyond: is_within(0), is_back: !is_within(margin) }
         } else {
@@ -328,8 +322,12 @@ impl Model {
         Firing { value: I256::unchecked_from(value), ..self.entry(kind, self.s.now * 1_000) }
     }
 
+    fn capacity(&self) -> usize {
+        if self.t.maxPending == 0 { 1_024 } else { self.t.maxPending as usize }
+    }
+
     fn has_space(&self) -> bool {
-        self.s.queue.len() < if self.t.maxPending == 0 { 1_024 } else { self.t.maxPending as usize }
+        self.s.queue.len() < self.capacity()
     }
 
     fn push(&mut self, entry: Firing) {
@@ -377,12 +375,41 @@ impl Model {
         }
     }
 
+    fn has_round(&self) -> bool {
+        self.status == Status::Active && self.s.meetings.is_round_due(self.s.now)
+    }
+
+    fn visit(&mut self) {
+        if self.s.is_drained {
+            return self.suspend(SuspensionReason::Underfunded);
+        }
+        let (t, s) = (&self.t, &mut self.s);
+        let instance = s.meetings.next_instance(t, s.now);
+        if s.denying_instances.contains(&instance) {
+            return;
+        }
+        let calls = s.meetings.visit(t, instance, &mut are_together(t, &mut s.is_undecidable));
+        for firing in calls {
+            if self.status == Status::Active {
+                self.fire(firing);
+            }
+        }
+    }
+
     fn next_block(&mut self, seconds: u64) {
         if self.s.block > 0 {
             self.check_timers();
         }
-        while let Some(firing) = self.next_call() {
-            self.s.calls.push(Call { block: self.s.block, firing });
+        loop {
+            while self.has_round() && (self.s.queue.is_empty() || self.s.queue.len() + 6 <= self.capacity()) {
+                self.visit();
+            }
+            while let Some(firing) = self.next_call() {
+                self.s.calls.push(Call { block: self.s.block, firing });
+            }
+            if !self.has_round() {
+                break;
+            }
         }
         (self.s.block, self.s.now) = (self.s.block + 1, self.s.now + seconds);
     }
@@ -413,6 +440,18 @@ impl Model {
             self.suspend(SuspensionReason::Underfunded);
         }
         self.s.owed_suspension.take().map(|reason| self.notice(FiringKind::Suspended, reason as u64))
+    }
+}
+
+fn exceeds(distance: f64, limit: u64, is_undecidable: &mut bool) -> bool {
+    *is_undecidable |= (distance - limit as f64).abs() < ROUNDING_METERS;
+    distance > limit as f64
+}
+
+fn are_together(t: &Trigger, is_undecidable: &mut bool) -> impl FnMut(I256, I256, bool) -> bool {
+    move |first, second, were_together| {
+        let limit = u64::from(t.radiusMeters) + if were_together { t.hysteresis.to() } else { 0 };
+        !exceeds(chord(Point::unpack(first), Point::unpack(second)), limit, is_undecidable)
     }
 }
 

@@ -9,7 +9,10 @@ use super::{
     private,
 };
 use alloy_primitives::{B256, I256, U256};
-use pervade_contracts::IThings::{Comparison, Firing, FiringKind, Trigger, TriggerKind as Kind, TrustLevel};
+use pervade_contracts::{
+    IThings::{Comparison, Firing, FiringKind, Trigger, TriggerKind as Kind, TrustLevel},
+    Rules,
+};
 use pervade_evm_ext::test_utils::{Harness, START};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 
@@ -68,12 +71,14 @@ fn position(level: i64) -> I256 {
     Point { latitude: level * 2_000, longitude: 0 }.pack()
 }
 
-/// Returns samples that alternate between the things of a pair. The last one is of `thing`, far from everything.
+/// Returns samples that alternate between the things of a pair. The last one is far from everything. For `Colocated`,
+/// `thing` falls silent before the last four, so that only a round lets an instance evaluate them.
 fn history(random: &mut StdRng, kind: Kind, count: u64) -> Vec<Sample> {
     let (mut levels, change) = ([0, 0], random.random_range(1..=6));
     let is_other_parked = random.random_ratio(1, 2);
     Vec::from_iter((0..=count).map(|index| {
-        let is_other_thing = is_pair(kind) && (count - index) % 2 == 1;
+        let is_other_thing =
+            is_pair(kind) && ((count - index) % 2 == 1 || (kind == Kind::Colocated && count - index < 4));
         let level = &mut levels[usize::from(is_other_thing)];
         if random.random_ratio(change, 10) && !(is_other_thing && is_other_parked) {
             *level = random.random_range(0..5);
@@ -141,7 +146,7 @@ impl Chains {
         for batch in samples.chunks(8) {
             operations.push(Operation::Publish(batch.iter().map(|it| message(ids, &trigger, device, *it)).collect()));
         }
-        operations.push(Operation::NextBlock(0));
+        operations.extend([Rules::LATEST.limits.round_seconds_default, 0].map(Operation::NextBlock));
         if matches!(devices, Devices::Private | Devices::PrivateFleet) {
             return private::evaluate(&mut self.private, ids, &trigger, &operations);
         }

@@ -11,12 +11,23 @@ fn are_close(t: &Trigger, first: u64, second: u64) -> bool {
     t.interval == 0 || first.abs_diff(second) <= t.interval * 1_000
 }
 
+fn next_round(t: &Trigger, now: u64) -> u64 {
+    now + if t.duration == 0 { 600 } else { t.duration }
+}
+
 #[derive(Default)]
 pub struct Meetings {
     /// The positions of all things, in the order of their arrival.
     all: Vec<Firing>,
     /// The number of those that the pair of each thing with `otherThing` has evaluated.
     evaluated: BTreeMap<B256, usize>,
+    /// The instances, in the order of their first positions.
+    instances: Vec<B256>,
+    /// The number of them that the current round has visited.
+    visited: usize,
+    /// The Unix second from which a round is due.
+    due: Option<u64>,
+    is_repeated: bool,
 }
 
 impl Meetings {
@@ -39,13 +50,42 @@ impl Meetings {
         sorted
     }
 
-    pub fn receive(&mut self, t: &Trigger, reading: Firing, are_together: AreTogether<'_>) -> Vec<Firing> {
+    pub fn receive(&mut self, t: &Trigger, now: u64, reading: Firing, are_together: AreTogether<'_>) -> Vec<Firing> {
         let (is_other, index) = (reading.thing == t.otherThing, self.all.len());
         let thing = if is_other { t.thing } else { reading.thing };
+        if is_other && !self.instances.is_empty() {
+            self.due.get_or_insert(next_round(t, now));
+            self.is_repeated |= self.visited > 0;
+        } else if thing != t.thing && !self.instances.contains(&thing) {
+            self.instances.push(thing);
+        }
         self.all.push(reading);
-        let first = self.evaluated.insert(thing, index + 1).unwrap_or(0);
-        // An instance first catches up with `otherThing`.
-        let [old, caught_up, new] = [first, index, index + 1].map(|count| self.starts(t, thing, count, are_together));
+        self.step(t, thing, index, index, are_together)
+    }
+
+    pub fn is_round_due(&self, now: u64) -> bool {
+        self.due.is_some_and(|due| due <= now)
+    }
+
+    /// Returns the next instance of a round that is due.
+    pub fn next_instance(&mut self, t: &Trigger, now: u64) -> B256 {
+        let instance = self.instances[self.visited];
+        self.visited = (self.visited + 1) % self.instances.len();
+        if self.visited == 0 {
+            self.due = std::mem::take(&mut self.is_repeated).then(|| next_round(t, now));
+        }
+        instance
+    }
+
+    pub fn visit(&mut self, t: &Trigger, instance: B256, are_together: AreTogether<'_>) -> Vec<Firing> {
+        let last = self.all.iter().rposition(|it| it.thing == t.otherThing).unwrap();
+        self.step(t, instance, self.all.len(), last, are_together)
+    }
+
+    /// Catches up with the positions before `index`, and then evaluates that one, if any. A notice reports `noticed`.
+    fn step(&mut self, t: &Trigger, thing: B256, index: usize, noticed: usize, are: AreTogether<'_>) -> Vec<Firing> {
+        let first = self.evaluated.insert(thing, self.all.len()).unwrap_or(0);
+        let [old, caught_up, new] = [first, index, self.all.len()].map(|count| self.starts(t, thing, count, are));
         let (mut meetings, mut is_undecided) = (Vec::new(), false);
         for (before, after) in [(&old, &caught_up), (&caught_up, &new)] {
             meetings
@@ -62,7 +102,7 @@ impl Meetings {
             let subject = if self.all[index].thing == thing { t.otherThing } else { thing };
             Firing { kind, subject, late, ..self.all[index].clone() }
         };
-        let notice = (is_undecided || meetings.len() > 5).then(|| call(FiringKind::Undecided, index));
+        let notice = (is_undecided || meetings.len() > 5).then(|| call(FiringKind::Undecided, noticed));
         notice.into_iter().chain(meetings.into_iter().take(5).map(|index| call(FiringKind::Triggered, index))).collect()
     }
 }

@@ -4,14 +4,18 @@
 //! the meetings that they add. If a trail no longer reaches back far enough, it sends a notice, unless bounds on the
 //! dropped positions show that they do not matter.
 //!
-//! A position of `otherThing` cannot visit every instance of a fleet, so each instance catches up at its own next one.
+//! A position of `otherThing` cannot visit every instance of a fleet, so each instance catches up at its own next one,
+//! or in the next [`Round`].
 //!
 //! ```text
 //! `thing` or an instance, for the subject `otherThing`:   +0 the Pair, +1 onward its Trail
 //! `otherThing`, for itself as the subject:                +0 onward its Trail
 //! ```
 mod replay;
+mod round;
 mod trail;
+
+pub(super) use round::Round;
 
 use super::{
     kinds::{Reading, Side, is_within_gap},
@@ -35,6 +39,8 @@ use trail::{Ball, Fix, ODOMETER_MM, POSITIONS_MAX, Trail};
 
 /// The number of firings that one position can cause. With the size of a trail, it bounds the gas of a step.
 const FIRINGS_MAX: usize = 5;
+/// The number of calls that one position or visit can cause: the firings and a notice.
+pub(super) const CALLS_MAX: u64 = FIRINGS_MAX as u64 + 1;
 
 const TURN: Field = Field::new(0, 40);
 const SEEN_MS: Field = Field::new(40, 50);
@@ -52,15 +58,16 @@ pub(super) fn colocate(
     let Some(position) = Position::unpack(reading.value) else { return Ok(Vec::new()) };
     let (config, is_other) = (&trigger.config, thing == trigger.config.otherThing);
     // A fleet reports no positions itself, so its own pair has nothing to evaluate.
-    let things @ [first, second] = [if is_other { config.thing } else { thing }, config.otherThing];
-    let (slot, other_slot) = (state_slot(frame, trigger, first, second)?, state_slot(frame, trigger, second, second)?);
-    let (own, mut other) = (Trail::load(frame, offset(slot, 1))?, Trail::load(frame, other_slot)?);
+    let first = if is_other { config.thing } else { thing };
+    let (slot, own, mut other) = load_trails(frame, trigger, first)?;
     let fix = Fix { position, time_ms: reading.time_ms, turn: other.last.turn.saturating_add(is_other.into()) };
     if is_other {
         other.insert(frame, fix)?;
         if own.is_empty() {
-            return Ok(Vec::new());
+            return Round::request(frame, trigger).map(|()| Vec::new());
         }
+    } else if own.is_empty() && thing != config.thing {
+        Round::add(frame, trigger, thing)?;
     }
     let mut pair = Pair::new(config, frame.load(THINGS_ADDRESS, slot)?, own, other);
     pair.catch_up(frame)?;
@@ -68,18 +75,29 @@ pub(super) fn colocate(
         pair.add_own(frame, fix)?;
     }
     frame.store(THINGS_ADDRESS, slot, pair.word())?;
+    Ok(pair.calls(first, Move { fix, is_other_thing: is_other, is_new: true }))
+}
 
-    let call = |kind, Move { fix, is_other_thing, .. }| {
-        let [thing, subject] = if is_other_thing { [second, first] } else { things };
-        let reading = Reading { subject, value: fix.position.pack(), time_ms: fix.time_ms, ..*reading };
-        Firing { late: pair.has_late_position, ..firing_of(kind, thing, &reading) }
-    };
-    let notice = (pair.owes_notice || pair.meetings.len() > FIRINGS_MAX)
-        .then(|| call(FiringKind::Undecided, Move { fix, is_other_thing: is_other, is_new: true }));
-    Ok(notice
-        .into_iter()
-        .chain(pair.meetings.iter().take(FIRINGS_MAX).map(|it| call(FiringKind::Triggered, *it)))
-        .collect())
+/// Lets an instance catch up in a round. Returns the calls that this causes, and its gas.
+///
+/// A protocol step has no meter, so the gas follows from the numbers of positions and calls.
+pub(super) fn visit(frame: &mut Frame<'_>, trigger: &Trigger, instance: B256) -> Result<(Vec<Firing>, u64)> {
+    let (slot, own, other) = load_trails(frame, trigger, instance)?;
+    let mut pair = Pair::new(&trigger.config, frame.load(THINGS_ADDRESS, slot)?, own, other);
+    pair.catch_up(frame)?;
+    frame.store(THINGS_ADDRESS, slot, pair.word())?;
+    let calls = pair.calls(instance, Move { fix: pair.other.last, is_other_thing: true, is_new: true });
+    let (prices, positions) = (&frame.rules().gas, pair.own.loaded.len().saturating_add(pair.other.loaded.len()));
+    let gas = prices.round_position.saturating_mul(positions as u64);
+    let gas = gas.saturating_add(prices.round_entry.saturating_mul(calls.len() as u64));
+    Ok((calls, gas))
+}
+
+/// Returns the slot of the pair of `thing` or an instance, its trail, and that of `otherThing`.
+fn load_trails(frame: &mut Frame<'_>, trigger: &Trigger, first: B256) -> Result<(U256, Trail, Trail)> {
+    let second = trigger.config.otherThing;
+    let (slot, other_slot) = (state_slot(frame, trigger, first, second)?, state_slot(frame, trigger, second, second)?);
+    Ok((slot, Trail::load(frame, offset(slot, 1))?, Trail::load(frame, other_slot)?))
 }
 
 /// The state of `thing` or of an instance in relation to `otherThing`, and the results of the current step.
@@ -129,6 +147,19 @@ impl<'a> Pair<'a> {
             (CHANGED_MS, self.changed_ms),
             (LACKED_HISTORY, self.lacked_history.into()),
         ])
+    }
+
+    /// Returns the calls of the current step for `first`, which is `thing` or an instance. A notice reports `last`.
+    fn calls(&self, first: B256, last: Move) -> Vec<Firing> {
+        let second = self.config.otherThing;
+        let call = |kind, Move { fix, is_other_thing, .. }| {
+            let [thing, subject] = if is_other_thing { [second, first] } else { [first, second] };
+            let firing = firing_of(kind, thing, &Reading::of_message(subject, fix.time_ms));
+            Firing { value: fix.position.pack(), exponent: Position::EXPONENT, late: self.has_late_position, ..firing }
+        };
+        let notice = (self.owes_notice || self.meetings.len() > FIRINGS_MAX).then(|| call(FiringKind::Undecided, last));
+        let firings = self.meetings.iter().take(FIRINGS_MAX).map(|it| call(FiringKind::Triggered, *it));
+        notice.into_iter().chain(firings).collect()
     }
 
     /// Evaluates the positions that `otherThing` has reported since the pair last caught up.

@@ -1,7 +1,7 @@
 //! [`Evaluator`]: runs the state machines of public triggers on a reporter's node. It is not part of consensus.
 use super::{load, with_tags};
 use crate::{
-    Frame, PrecompileError, PrecompileHost,
+    Frame, PrecompileCall, PrecompileError, PrecompileHost,
     things::{
         IThings::{Firing, FiringKind, TriggerKind},
         Result, TrustLevel,
@@ -10,6 +10,7 @@ use crate::{
         triggers::{
             definition,
             kinds::{Monitor, Reading, Side, TimerCheck},
+            meetings::{self, Round},
             record::Trigger,
             step::{self, firing_of},
             timers::first_subject,
@@ -75,7 +76,12 @@ impl Evaluator {
 
     /// Returns the Unix second of the next timer.
     pub fn next_timer(&self) -> Option<u64> {
-        self.timers.first().map(|(time, _)| *time)
+        self.timers.first().map(|(time, _)| *time).or_else(|| self.next_round())
+    }
+
+    fn next_round(&self) -> Option<u64> {
+        let word = self.slots.0.get(&self.trigger.shared_slot())?;
+        Round::from_word(*word).due().filter(|_| self.trigger.config.kind == TriggerKind::Colocated)
     }
 
     /// Returns the readings of a message that the trigger evaluates.
@@ -126,12 +132,14 @@ impl Evaluator {
     }
 
     /// Evaluates a log if it is from `public`, the public thing or fleet of a pair. `model` is that of its mapping.
+    /// The caller has passed the log's block time to [`Self::expire`].
     pub fn observed(
         &mut self,
         frame: &mut Frame<'_>,
         public: B256,
         log: &Observed,
         model: B256,
+        block_time: u64,
     ) -> Result<Vec<Firing>> {
         let (trigger, thing) = (&self.trigger, Thing::at(frame, log.source)?);
         let trust = TrustLevel::try_from(log.trustLevel as u8).unwrap_or(TrustLevel::None);
@@ -141,7 +149,7 @@ impl Evaluator {
         {
             return Ok(Vec::new());
         }
-        let (frame, mut firings) = (&mut Frame::new(*frame.call(), &mut self.slots), Vec::new());
+        let (frame, mut firings) = (&mut self.slots.frame(frame.call(), block_time), Vec::new());
         for it in log.observations() {
             let Some(&kind) = ValueKind::ALL.get(it.kind as usize) else { continue };
             let (property, value, exponent) = (it.property, it.number, it.exponent);
@@ -160,12 +168,8 @@ impl Evaluator {
             if self.trigger.config.kind == TriggerKind::Silence {
                 self.end_silence(device, reading, message.block_time, &mut firings);
             } else {
-                firings.extend(step::next(
-                    &mut Frame::new(*frame.call(), &mut self.slots),
-                    &self.trigger,
-                    device,
-                    reading,
-                )?);
+                let frame = &mut self.slots.frame(frame.call(), message.block_time);
+                firings.extend(step::next(frame, &self.trigger, device, reading)?);
             }
         }
         Ok(firings.into_iter().map(|firing| self.redacted(firing)).collect())
@@ -175,6 +179,9 @@ impl Evaluator {
     /// with the Unix second at which it is due.
     pub fn expire(&mut self, frame: &mut Frame<'_>, before: u64) -> Result<Vec<(u64, Firing)>> {
         let mut firings = Vec::new();
+        if let Some(time) = self.next_round().filter(|time| *time < before) {
+            firings.extend(self.run_round(frame, time)?.into_iter().map(|firing| (time, self.redacted(firing))));
+        }
         while let Some((time, watched @ [device, subject])) = self.timers.first().copied().filter(|it| it.0 < before) {
             // After a halt, the subject's messages may still be in a backlog.
             let now = after_pause(frame, time)?;
@@ -194,6 +201,22 @@ impl Evaluator {
             }
         }
         Ok(firings)
+    }
+
+    /// Does what `timers::check_round` does on chain, for all instances at once.
+    fn run_round(&mut self, chain: &mut Frame<'_>, time: u64) -> Result<Vec<Firing>> {
+        let (trigger, call, mut firings) = (&self.trigger, *chain.call(), Vec::new());
+        let (frame, is_private) =
+            (&mut self.slots.frame(&call, time), Thing::at(chain, trigger.config.thing)?.is_private());
+        loop {
+            let (instance, has_more) = Round::advance(frame, trigger)?;
+            if is_private || Round::includes(chain, trigger, instance)? {
+                firings.extend(meetings::visit(frame, trigger, instance)?.0);
+            }
+            if !has_more {
+                return Ok(firings);
+            }
+        }
     }
 
     /// Returns the entry of a report that says that messages could not be evaluated.
@@ -236,6 +259,13 @@ impl Evaluator {
 /// Free storage for the state machines, which need nothing else from a host.
 #[derive(Debug, Default)]
 struct Slots(BTreeMap<U256, U256>);
+
+impl Slots {
+    /// Returns a frame on these slots, in a block with this Unix second.
+    fn frame<'a>(&'a mut self, call: &PrecompileCall<'a>, block_timestamp: u64) -> Frame<'a> {
+        Frame::new(PrecompileCall { block_timestamp, ..*call }, self)
+    }
+}
 
 fn unavailable<T>() -> Result<T> {
     Err(PrecompileError::internal("a private trigger has only its own state"))

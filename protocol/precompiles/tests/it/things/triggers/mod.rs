@@ -12,6 +12,7 @@ mod limits;
 mod planning;
 mod private;
 mod quotas;
+mod rounds;
 
 use super::{
     CONTRACT, OTHER, OTHER_CONTRACT, OWNER, RELAYER, gateway_attestation::sensor, harness, pay, send, trigger,

@@ -15,13 +15,19 @@ use pervade_contracts::{
 use pervade_evm_ext::test_utils::{Harness, forwarder};
 use pervade_precompiles::things::evaluation_gas;
 
-fn world_with_free_gas() -> World {
+pub(super) fn world_with_free_gas() -> World {
     let (mut chain, code) = (chain(PermissionRule::Off, 0), forwarder(THINGS_ADDRESS, 0xf1));
     chain.base_fee = BaseFeeRule::Zero;
     let contracts = [(CONTRACT, &code[..]), (OTHER_CONTRACT, &code[..])];
     let mut world = World::on(Harness::with_code(chain, &[OWNER, OTHER, RELAYER, VALIDATOR], &contracts));
     world.harness.evm.ctx.block.basefee = 0;
     world
+}
+
+pub(super) fn set_least_quota(world: &mut World) {
+    let quota =
+        (B256::right_padding_from(b"quotaGas"), U256::from(Rules::LATEST.limits.quota_gas_min)).abi_encode_params();
+    govern(&mut world.harness, Action::SetParameter, quota);
 }
 
 fn publish(world: &mut World) -> u64 {
@@ -44,9 +50,7 @@ fn trigger_of_an_expelled_member_is_suspended_before_any_call_is_due() {
 #[test]
 fn trigger_is_suspended_when_evaluation_has_used_up_the_quota() {
     let mut world = world_with_free_gas();
-    let quota =
-        (B256::right_padding_from(b"quotaGas"), U256::from(Rules::LATEST.limits.quota_gas_min)).abi_encode_params();
-    govern(&mut world.harness, Action::SetParameter, quota);
+    set_least_quota(&mut world);
     let id = world.create(world.on_thing(TriggerKind::Published));
     let mut used = 0;
     while world.status(id) == TriggerStatus::Active {

@@ -13,7 +13,7 @@ fn config(fleet: &Fleet, kind: TriggerKind) -> Trigger {
         Trigger { endTime: EPOCH + 40_000, interval: 20, duration: 6, minReadings: 2, ..fleet.on_temperature(kind) };
     match kind {
         Geofence => Trigger { area: vec![position(50.0, 10.0)], radiusMeters: 200, ..fleet.on_thing(kind) },
-        Colocated => Trigger { radiusMeters: 200, ..fleet.on_thing(kind) },
+        Colocated => Trigger { radiusMeters: 200, duration: 2, ..fleet.on_thing(kind) },
         Encountered => Trigger { interval: 200, ..base },
         Exposure => Trigger { startTime: EPOCH, endTime: EPOCH + 800, duration: 40, ..base },
         Silence => Trigger { endTime: 0, interval: 0, ..base },
@@ -92,6 +92,29 @@ fn every_kind_fires_alike_for_public_and_private_devices_and_fleets_but_hides_th
             assert_eq!(private, public, "{kind:?}, fleet: {is_on_fleet}");
         }
     }
+}
+
+#[test]
+fn device_that_never_reports_again_fires_in_the_reporters_round() {
+    let (mut fleet, due) = (Fleet::new(), START + 5 + Rules::LATEST.limits.round_seconds_default);
+    let (mapping, model, forklift) = (fleet.mapping, fleet.model, fleet.thing);
+    let trigger = Trigger { thing: fleet.stream, otherThing: forklift, radiusMeters: 50, ..fleet.on_thing(Colocated) };
+    let id = fleet.open(trigger, Reporting::default());
+    let mut evaluator = fleet.query(|frame, _| Evaluator::new(frame, id, START));
+    let decoder = fleet.query(|frame, _| Decoder::load(frame, mapping));
+    for (device, second, north) in [(TRUCK, 1, 10), (VAN, 2, 11), (forklift, 5, 11), (forklift, 6, 10)] {
+        let payload = format!(r#"{{"t":[],"p":[["{device}",{north},10,{}]]}}"#, ms(second));
+        let decoded = decoder.decode(device, EventTime::message(START * 1_000), payload.as_bytes()).unwrap();
+        let readings = &Readings { observations: decoded.observations, ..Default::default() };
+        let message = PrivateMessage { device, mapping, model, block_time: START + second, readings };
+        assert_eq!(fleet.query(|frame, _| evaluator.message(frame, message)), []);
+    }
+    assert_eq!(evaluator.next_timer(), Some(due));
+    assert_eq!(fleet.query(|frame, _| evaluator.expire(frame, due)), []);
+    let fired = fleet.query(|frame, _| evaluator.expire(frame, due + 1));
+    let fired = Vec::from_iter(fired.iter().map(|(time, it)| (*time, it.subject, it.timeMs, it.value)));
+    assert_eq!(fired, [(due, TRUCK, ms(6), I256::ZERO), (due, VAN, ms(5), I256::ZERO)]);
+    assert_eq!(evaluator.next_timer(), None);
 }
 
 #[test]
