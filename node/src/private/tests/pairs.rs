@@ -1,7 +1,7 @@
 //! Tests triggers that pair a private device with a public one.
 use super::{
     agent::Party,
-    network::{FEE, Network, OWNER, key},
+    network::{FEE, Network, OWNER, START, key},
 };
 use crate::private::agent::Agent;
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
@@ -49,6 +49,65 @@ fn public_fleet(network: &Network, name: &str) -> [B256; 2] {
     [thing, instance_name(thing, &format!("urn:{name}:1"))]
 }
 
+fn publish(network: &Network, thing: B256, latitude: i32) {
+    let messages = vec![IThings::Message {
+        thing,
+        sequence: 0,
+        observedAtMs: network.time.get() * 1_000,
+        mappingId: network.mapping,
+        payload: format!(r#"{{"t":{latitude},"age":0}}"#).into_bytes().into(),
+        signature: Bytes::new(),
+    }];
+    network.send(OWNER, &IThings::publishBatchCall { messages });
+}
+
+#[test]
+fn silent_device_of_a_fleet_meets_the_other_thing_once_per_visit_across_restarts() {
+    const DURATION: u64 = 100;
+    for is_fleet_public in [false, true] {
+        let network = with_positions();
+        let (mut owner, consumer) = (Party::new(network.owner()), network.deploy_forwarder(OWNER));
+        let ([docks, dock], stream) = (public_fleet(&network, "dock"), network.stream);
+        for thing in [stream, docks] {
+            network.send(OWNER, &IThings::grantCall { thing, consumer, operations: 8, expiry: u64::MAX });
+        }
+        let [thing, other_thing, other_device] =
+            if is_fleet_public { [docks, stream, network.tag("a")] } else { [stream, dock, B256::ZERO] };
+        let base = Trigger::new(TriggerKind::Colocated, [1; 4], 100_000, FEE);
+        let create = createPrivateTriggerCall {
+            trigger: Trigger { thing, otherThing: other_thing, radiusMeters: 50, duration: DURATION, ..base },
+            reporting: Reporting { device: B256::ZERO, otherDevice: other_device, reporter: 0 },
+        };
+        network.transact(OWNER, consumer, U256::ONE << 70, create.abi_encode());
+        let report = |owner: &Party, is_public: bool, latitude| {
+            network.wait(1);
+            if is_public { publish(&network, dock, latitude) } else { network.commit(&owner.node, &[("a", latitude)]) }
+        };
+        let restart = |owner: &mut Party| {
+            owner.agent = Agent::new(owner.node.service.clone());
+            owner.act(&network, &[]);
+        };
+
+        report(&owner, is_fleet_public, 1);
+        let mut expected = Vec::new();
+        for _ in 0..2 {
+            report(&owner, !is_fleet_public, 1);
+            let meeting = (FiringKind::Triggered, network.time.get() - START);
+            report(&owner, !is_fleet_public, 2);
+            restart(&mut owner);
+            assert_eq!(owner.reported, expected, "the round is not due, public fleet: {is_fleet_public}");
+            // The chain is idle, so the first report only makes a block.
+            network.time.set(network.time.get() + 2 * DURATION);
+            owner.act(&network, &[]);
+            owner.act(&network, &[]);
+            expected.push(meeting);
+            assert_eq!(owner.reported, expected, "public fleet: {is_fleet_public}");
+            restart(&mut owner);
+        }
+        assert_eq!(owner.reported, expected, "public fleet: {is_fleet_public}");
+    }
+}
+
 #[test]
 fn private_and_public_devices_and_fleets_meet_once_across_restarts() {
     for (is_public_first, is_on_fleet) in [(false, false), (false, true), (true, false), (true, true)] {
@@ -77,15 +136,7 @@ fn private_and_public_devices_and_fleets_meet_once_across_restarts() {
             if thing == truck {
                 network.commit(&owner.node, &[("a", latitude)]);
             } else {
-                let messages = vec![IThings::Message {
-                    thing,
-                    sequence: 0,
-                    observedAtMs: network.time.get() * 1_000,
-                    mappingId: network.mapping,
-                    payload: format!(r#"{{"t":{latitude},"age":0}}"#).into_bytes().into(),
-                    signature: Bytes::new(),
-                }];
-                network.send(OWNER, &IThings::publishBatchCall { messages });
+                publish(&network, thing, latitude);
                 owner.act(&network, &[]);
             }
             owner.agent = Agent::new(owner.node.service.clone());
