@@ -183,14 +183,19 @@ abstract contract MockTriggerRules is MockTriggerQueues {
     function _storeLatestTimes(MockMessage memory message) internal {
         for (uint256 i = 0; i < message.readings.length; i++) {
             bytes32 key = _latestKey(message, message.readings[i]);
-            _latestMs[key] = _latest(_latestMs[key], message, i);
+            if (_isInFuture(_latestMs[key])) _latestMs[key] = 0;
+        }
+        for (uint256 i = 0; i < message.readings.length; i++) {
+            bytes32 key = _latestKey(message, message.readings[i]);
+            uint64 timeMs = message.readings[i].timeMs == 0 ? message.timeMs : message.readings[i].timeMs;
+            if (timeMs > _latestMs[key]) _latestMs[key] = timeMs;
         }
     }
 
     /// @dev Returns the time of a property's latest value before the reading at `index`.
     function _latestBefore(MockMessage memory message, uint256 index) private view returns (uint64 latestMs) {
         bytes32 key = _latestKey(message, message.readings[index]);
-        latestMs = _latestMs[key];
+        if (!_isInFuture(_latestMs[key])) latestMs = _latestMs[key];
         for (uint256 i = 0; i < index; i++) {
             if (_latestKey(message, message.readings[i]) == key) latestMs = _latest(latestMs, message, i);
         }

@@ -62,9 +62,9 @@ struct State {
     block: usize,
     subjects: BTreeMap<(B256, B256), Subject>,
     has_reading: bool,
-    /// The time of the latest value of each thing and subject, and that time before the current reading.
+    /// The time of the latest value of each thing and subject, and that time before the current reading unless it is ahead.
     latest: BTreeMap<(B256, B256), u64>,
-    previous: u64,
+    previous: Option<u64>,
     meetings: Meetings,
     reports: Reports,
     /// The calls that precede the firing of the current reading.
@@ -108,17 +108,27 @@ impl Model {
         self.t.endTime == 0 || time < self.t.endTime
     }
 
-    /// Follows the thing's latest values, even if the trigger has missed the message.
-    fn follow_latest_values(&mut self, message: &Message) {
-        message.accepted_readings().into_iter().flatten().for_each(|it| self.follow_latest_value(message, it));
+    /// Returns whether a time is more than `limits.observed_ahead_ms_max` ahead.
+    fn is_ahead(&self, time_ms: u64) -> bool {
+        time_ms > (self.s.now + 30) * 1_000
     }
 
-    fn follow_latest_value(&mut self, message: &Message, reading: Reading) {
-        if self.t.model == message.mapping().model && self.t.property == reading.rule.property() {
-            let latest = self.s.latest.entry((message.thing, reading.subject)).or_default();
-            self.s.previous = *latest;
-            *latest = reading.timestamp_ms.unwrap_or(message.time_ms).max(*latest);
+    /// Returns the time of a subject's latest value, unless that is dated in the future.
+    fn latest(&self, key: (B256, B256)) -> u64 {
+        self.s.latest.get(&key).copied().filter(|time| !self.is_ahead(*time)).unwrap_or(0)
+    }
+
+    /// Follows the thing's latest values, even if the trigger has missed the message.
+    fn follow_latest_values(&mut self, message: &Message) {
+        let mut changed = BTreeMap::new();
+        for reading in message.accepted_readings().into_iter().flatten() {
+            if self.t.model == message.mapping().model && self.t.property == reading.rule.property() {
+                let key = (message.thing, reading.subject);
+                let latest = changed.entry(key).or_insert(self.latest(key));
+                *latest = reading.timestamp_ms.unwrap_or(message.time_ms).max(*latest);
+            }
         }
+        self.s.latest.extend(changed);
     }
 
     fn receive(&mut self, message: &Message) {
@@ -140,9 +150,13 @@ impl Model {
             readings =
                 vec![Reading { rule: Rule::Label, subject: message.thing, value: I256::ZERO, timestamp_ms: None }];
         }
-        for reading @ Reading { rule, subject, value, timestamp_ms } in readings {
-            self.follow_latest_value(message, reading);
+        let mut latest = BTreeMap::new();
+        for Reading { rule, subject, value, timestamp_ms } in readings {
             let time_ms = timestamp_ms.unwrap_or(message.time_ms);
+            self.s.previous = (!self.is_ahead(time_ms)).then(|| {
+                let latest = latest.entry((subject, rule.property())).or_insert(self.latest((message.thing, subject)));
+                std::mem::replace(latest, time_ms.max(*latest))
+            });
             let has_right_type = match t.kind {
                 Kind::Threshold | Kind::Sustained | Kind::Exposure => {
                     matches!(rule.kind(), ValueKind::Number | ValueKind::Bool)
@@ -227,8 +241,8 @@ impl Model {
         }
         let side = [(is_beyond, Side::Beyond), (is_back, Side::Back)].into_iter().find(|it| it.0).map(|it| it.1);
         let is_filtered = !t.mappingId.is_zero() || t.minTrustLevel as u8 > TrustLevel::Gateway as u8 || t.endTime != 0;
-        let latest = (t.kind == Kind::Threshold && !is_filtered && !self.is_private).then_some(s.previous);
-        let calls = subject.points.receive(t, time, side, latest);
+        let may_omit = t.kind == Kind::Threshold && !is_filtered && !self.is_private;
+        let calls = subject.points.receive(t, time, side, may_omit, s.previous);
         s.preceding = calls.into_iter().map(|(kind, late)| Firing { kind, late, ..reading.clone() }).collect();
         None
     }

@@ -22,6 +22,8 @@ struct Point {
 #[derive(Default)]
 pub struct Points {
     all: Vec<Point>,
+    /// Whether no reading has been omitted since the newest point, although the trigger may omit some.
+    is_complete: bool,
     has_notified: bool,
     owes_cleared: bool,
     is_ahead: bool,
@@ -29,36 +31,36 @@ pub struct Points {
 
 impl Points {
     /// Returns the kind of each call, and whether it is late. `side` is `None` in the margin. `latest` is the time of the
-    /// previous latest value, if the trigger relies on it.
+    /// previous latest value, unless the reading is too far ahead.
     pub fn receive(
         &mut self,
         t: &Trigger,
         time: u64,
         side: Option<Side>,
+        may_omit: bool,
         latest: Option<u64>,
     ) -> Vec<(FiringKind, bool)> {
-        let Some(side) = side else { return Vec::new() };
         let newest = self.all.last().map_or(0, |it| it.time);
-        if let Some(latest) =
-            latest.filter(|_| self.all.last().is_none_or(|it| it.side == Side::Back && !it.is_assumed))
-        {
-            if side == Side::Back
-                && time >= latest.max(newest)
-                && (t.interval == 0 || time - latest <= t.interval * 1_000)
-            {
-                self.has_notified = false;
+        let was_complete = std::mem::replace(&mut self.is_complete, may_omit && latest.is_none());
+        if may_omit && !was_complete && self.all.last().is_none_or(|it| it.side == Side::Back && !it.is_assumed) {
+            let is_regular =
+                |latest: u64| time >= latest.max(newest) && (t.interval == 0 || time - latest <= t.interval * 1_000);
+            if latest.is_some_and(|latest| side.is_none_or(|side| side == Side::Back && is_regular(latest))) {
+                self.has_notified &= side.is_none();
                 return Vec::new();
             }
-            let (side, hidden) = (Side::Back, BTreeSet::from([Side::Back]));
-            self.all.extend((latest > newest).then_some(Point {
-                time: latest,
-                side,
-                hidden,
-                is_assumed: true,
-                is_backlog: false,
-                was_late: false,
-            }));
+            let (time, side, hidden) = (latest.unwrap_or(time), Side::Back, BTreeSet::from([Side::Back]));
+            let assumed = Point { time, side, hidden, is_assumed: true, is_backlog: false, was_late: false };
+            self.all.extend((time > newest).then_some(assumed));
         }
+        let calls = side.map(|side| self.insert(t, time, side)).unwrap_or_default();
+        while self.all.len() > 16 {
+            self.forget(0);
+        }
+        calls
+    }
+
+    fn insert(&mut self, t: &Trigger, time: u64, side: Side) -> Vec<(FiringKind, bool)> {
         let place = self.all.partition_point(|it| it.time <= time);
         let (earlier, later) = self.all.split_at(place);
         let (is_late, hidden) = (!later.is_empty(), later.first().map(|it| it.hidden.clone()).unwrap_or_default());
@@ -106,9 +108,6 @@ impl Points {
         self.all.insert(place, Point { time, side, hidden, is_assumed: false, is_backlog: is_late, was_late: is_late });
         if !is_late && place >= 4 && self.all[place - 4..].iter().all(|it| it.side == side && !it.is_backlog) {
             self.forget(place - 4);
-        }
-        while self.all.len() > 16 {
-            self.forget(0);
         }
         calls
     }
