@@ -1,7 +1,12 @@
 //! The inputs of the fuzzer. They are stored as JSON, so that a finding can be read and edited.
+use alloy_json_abi::Event;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::ISemantics::{defineMappingCall, defineModelCall};
+use memchr::memmem;
+use pervade_contracts::{
+    ISemantics::{defineMappingCall, defineModelCall, normalizeCall},
+    addresses::SEMANTICS_ADDRESS,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{fs, path::Path};
@@ -18,6 +23,9 @@ pub(crate) struct Input {
     /// The last recorded block before the steps.
     pub(crate) block: u64,
     pub(crate) steps: Vec<Step>,
+    /// The number of times that the input's mapping is then defined and used under another ID, to fill the caches.
+    #[serde(default)]
+    pub(crate) variants: u32,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -33,8 +41,13 @@ pub(crate) enum Step {
     /// A request to a node that has the whole replay chain.
     Rpc { method: String, params: Vec<Value> },
     /// A request that executes the calls so far. Each override selects one of the slots that they have read, and flips
-    /// bits in it.
-    Simulate { method: String, overrides: Vec<(usize, U256)> },
+    /// bits in it. With `sweeps`, further requests move the last override through the other slots.
+    Simulate {
+        method: String,
+        overrides: Vec<(usize, U256)>,
+        #[serde(default)]
+        sweeps: bool,
+    },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -70,6 +83,16 @@ impl Call {
         Self { mode: Mode::Loop { gas, gas_each: GAS_LIMIT }, ..self }
     }
 
+    pub(crate) fn semantics(from: Address, call: impl SolCall) -> Self {
+        Self::new(from, SEMANTICS_ADDRESS, call.abi_encode())
+    }
+
+    /// Returns the topic of the event for which the call defines a mapping.
+    pub(crate) fn mapped_topic(&self) -> Option<B256> {
+        let program: Value = serde_json::from_slice(&defineMappingCall::abi_decode(&self.data).ok()?.program).ok()?;
+        Some(Event::parse(program["event"].as_str()?).ok()?.selector())
+    }
+
     /// Returns the ID of the model or mapping that the call defines.
     pub(crate) fn defined_id(&self) -> Option<B256> {
         let (selector, arguments) = self.data.split_first_chunk::<4>()?;
@@ -78,6 +101,32 @@ impl Call {
 }
 
 impl Input {
+    pub(crate) fn new(chain: &str, block: u64, steps: Vec<Step>) -> Self {
+        Self { chain: chain.into(), block, steps, variants: 0 }
+    }
+
+    /// Returns the arguments of the first call of a function.
+    pub(crate) fn first<C: SolCall>(&self) -> Option<C> {
+        self.calls().find_map(|call| C::abi_decode(&call.data).ok())
+    }
+
+    /// Returns the format of the input's mapping and the kind of a property that it sets, each after a space.
+    pub(crate) fn niche(&self) -> String {
+        let Some(mapping) = self.first::<defineMappingCall>() else { return String::new() };
+        let properties = self.first::<defineModelCall>().map(|model| model.properties).unwrap_or_default();
+        let target = properties.iter().find(|it| memmem::find(&mapping.program, it.iri.as_bytes()).is_some());
+        format!(" {:?}{}", mapping.format, target.map(|it| format!(" to {:?}", it.kind)).unwrap_or_default())
+    }
+
+    /// Returns an input that defines this one's mapping under another ID, and uses it.
+    pub(crate) fn variant(&self, number: u32) -> Option<Self> {
+        let from = self.calls().find(|call| call.defined_id().is_some())?.from;
+        let model = Call::semantics(from, defineModelCall { iri: format!("urn:{number}"), ..self.first()? });
+        let mapping = Call::semantics(from, defineMappingCall { model: model.defined_id()?, ..self.first()? });
+        let call = normalizeCall { mappingId: mapping.defined_id()?, subject: B256::ZERO, payload: Bytes::new() };
+        Some(Self::new(&self.chain, self.block, [model, mapping, Call::semantics(from, call)].map(Step::Call).into()))
+    }
+
     pub(crate) fn calls(&self) -> impl DoubleEndedIterator<Item = &Call> {
         self.steps.iter().filter_map(|step| if let Step::Call(call) = step { Some(call) } else { None })
     }

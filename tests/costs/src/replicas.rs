@@ -23,6 +23,9 @@ impl Replicas {
 
     /// Follows `chain` to block `fork`, and continues with `blocks`. Returns the number of transactions in them.
     pub(crate) fn check(&self, chain: &Chain, fork: u64, blocks: &[RecoveredBlock]) -> eyre::Result<usize> {
+        if blocks.is_empty() {
+            return Ok(0);
+        }
         let fork = chain.block(fork).number();
         for number in self.proposer.storage.head().number() + 1..=fork {
             self.proposer.append(chain.block(number))?;

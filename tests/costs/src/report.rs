@@ -27,8 +27,10 @@ const EXCLUDED: [(&str, &str); 2] = [
 const PHASES: [&str; 6] = ["scheduled call", "index", "private reader", "private trigger", "terms", "eth_simulateV1"];
 /// The number of passes over the worst inputs. They are far apart, so that a busy moment cannot spoil all of them.
 const PASSES: usize = 7;
-/// The share of its limit below which a cost gets only three passes.
-const REPEATED_SHARE_MIN: f64 = 0.25;
+/// The share of its limit that a cost must reach for a further pass, per pass so far. Passes only ever lower a cost.
+const REPEATED_SHARE_PER_PASS: f64 = 0.15;
+/// The most inputs of the corpus that are checked again. An hour's corpus has many times as many.
+const CORPUS_CHECKED_MAX: usize = 500;
 /// The gas to which the loops of the worst inputs are extended, so that their first, cold call hardly counts.
 const LONG_LOOP_GAS: u64 = 2_000_000;
 /// The largest call that the pool accepts within a transaction to the looper.
@@ -47,7 +49,9 @@ pub fn report(directory: &Path) -> eyre::Result<()> {
     let exceeded = print_costs(directory, &chains, &worst)?;
     write_attacks(directory, &chains[CHAINS[0]], &worst)?;
 
-    let mut inputs = distinct([seeds?, corpus?, worst].concat());
+    let corpus = distinct(corpus?);
+    let sample = corpus.iter().step_by(corpus.len() / CORPUS_CHECKED_MAX + 1).cloned().collect();
+    let mut inputs = distinct([seeds?, sample, worst].concat());
     inputs.sort_by_key(|input| input.block);
     let (mut succeeded, mut transactions) = (BTreeSet::new(), 0);
     for chain in chains.values() {
@@ -114,7 +118,11 @@ fn print_costs(directory: &Path, chains: &BTreeMap<&str, Chain>, inputs: &[Input
     for pass in 1..PASSES {
         ecrecover = ecrecover.min(ecrecover_time(&chains[CHAINS[0]]));
         for (input, costs) in inputs.iter().zip(&mut all) {
-            if pass < 3 || costs.0.iter().any(|((kind, _), value)| *value > REPEATED_SHARE_MIN * kind.limit(ecrecover))
+            let least = REPEATED_SHARE_PER_PASS * pass as f64;
+            if costs
+                .0
+                .iter()
+                .any(|((kind, _), value)| *value > kind.limit(ecrecover) * if kind.is_time() { least } else { 1.0 })
             {
                 costs.keep_least(&costs_of(input));
             }
@@ -153,7 +161,7 @@ fn write_attacks(directory: &Path, chain: &Chain, inputs: &[Input]) -> eyre::Res
         {
             if let Mode::Loop { gas_each, .. } = call.mode {
                 let steps = setup.iter().chain([call]).cloned().map(Step::Call).collect();
-                let costs = measure(chain, &Input { chain: chain.name.into(), block: 0, steps }, 2);
+                let costs = measure(chain, &Input::new(chain.name, 0, steps), 2);
                 let definitions = Vec::from_iter(setup.iter().map(|it| &it.data));
                 let attack =
                     json!({ "definitions": definitions, "to": call.to, "gasEach": gas_each, "data": call.data });

@@ -25,8 +25,12 @@ const GAIN_MIN: f64 = 1.05;
 const REPETITIONS: usize = 2;
 /// The CPU time beyond which an input is only kept for its cost, and not for its coverage.
 const QUICK_SECONDS_MAX: f64 = 0.03;
-/// The share of mutations that start from one of the worst inputs, instead of libFuzzer's choice.
-const CLIMBING_SHARE: f64 = 0.5;
+/// The size of an encoded input beyond which it is dropped. The Makefile passes the same to libFuzzer.
+const INPUT_BYTES_MAX: usize = 500_000;
+/// The CPU time without a gain after which a worst input gets half as many mutations.
+const PATIENCE_SECONDS: f64 = 0.2;
+/// The most variants of a mapping with which the search tries to fill the caches.
+const VARIANTS_MAX: f64 = 512.0;
 
 /// Imports the replay chains into a directory, and writes the seeds. It keeps the inputs of earlier searches.
 ///
@@ -45,7 +49,7 @@ pub fn prepare(directory: &Path) -> eyre::Result<()> {
         let transaction = json!(block.block.body.transactions.first().map(|it| it.tx_hash()));
         for method in methods() {
             let step = Step::Rpc { method: method.into(), params: mutator.parameters(method, &transaction) };
-            inputs.push(Input { chain: name.into(), block: 0, steps: vec![step] });
+            inputs.push(Input::new(name, 0, vec![step]));
         }
         if name == CHAINS[0] {
             inputs.extend(seeds::written(&chain)?);
@@ -97,10 +101,21 @@ struct Worst {
     share: f64,
     /// The CPU time of the whole input.
     seconds: f64,
+    /// The CPU time of its mutations so far.
+    tried_seconds: f64,
+    has_mapping: bool,
     input: Input,
 }
 
 impl Worst {
+    /// Returns the time that the input deserves. It grows with the cost and with the room for changes, and fades.
+    fn promise(&self) -> f64 {
+        let room = if self.has_mapping { 8.0 } else { 1.0 };
+        // Variants only confirm what a single mapping suggests.
+        let share = self.share.min(1.0) / f64::from(1 + self.input.variants);
+        room * share.max(1e-6) / (PATIENCE_SECONDS + self.tried_seconds)
+    }
+
     /// Returns whether another input is worse, or about as bad and much quicker. A finding is never traded for speed.
     fn yields_to(&self, share: f64, seconds: f64) -> bool {
         let least = if self.share > 1.0 { self.share } else { self.share / GAIN_MIN };
@@ -115,6 +130,10 @@ pub struct Search {
     mutator: Mutator,
     ecrecover: f64,
     worst: BTreeMap<Key, Worst>,
+    /// The cost whose worst input was mutated last.
+    climbing: Option<Key>,
+    /// The memory of the largest mapping whose variants have filled the caches, as a share of the limit.
+    filled_with: f64,
 }
 
 impl Search {
@@ -126,7 +145,15 @@ impl Search {
         let chains = open_chains(directory)?;
         let mutator = Mutator::new(Input::read_all(&directory.join("seeds"))?, mutate_bytes);
         let ecrecover = ecrecover_time(&chains[CHAINS[0]]);
-        let mut search = Self { directory: directory.into(), chains, mutator, ecrecover, worst: BTreeMap::new() };
+        let mut search = Self {
+            directory: directory.into(),
+            chains,
+            mutator,
+            ecrecover,
+            worst: BTreeMap::new(),
+            climbing: None,
+            filled_with: 0.0,
+        };
         Input::read_all(&directory.join("worst"))?.iter().for_each(|input| _ = search.run(&input.encode()));
         Ok(search)
     }
@@ -155,34 +182,54 @@ impl Search {
             costs.keep_least(&again.0);
             seconds = seconds.min(again.1);
         }
+        if let Some(parent) = self.climbing.take().and_then(|key| self.worst.get_mut(&key)) {
+            parent.tried_seconds += seconds;
+        }
+        let mut resident = 0.0;
         for (key, value) in costs.0 {
             let share = share(&key, value);
             if share > 1.0 {
-                eprintln!("{}: {share:.1} times the limit of {}", key.1, key.0.unit());
+                let time = ProcessTime::now().as_duration().as_secs();
+                eprintln!("after {time} s, {}: {share:.2} times the limit of {}", key.1, key.0.unit());
+            }
+            if key.0 == Kind::Resident && input.variants == 0 {
+                resident = share;
             }
             fs::write(worst_file(&self.directory, &key), bytes).expect("the directory is writable");
-            self.worst.insert(key, Worst { share, seconds, input: input.clone() });
+            let has_mapping = !input.niche().is_empty();
+            self.worst.insert(key, Worst { share, seconds, tried_seconds: 0.0, has_mapping, input: input.clone() });
+        }
+        // Variants are slow, so they only run when the largest mapping has doubled, and enough of them could exceed the limit.
+        let variants = (1.25 / resident).ceil();
+        if resident > 2.0 * self.filled_with && variants <= VARIANTS_MAX {
+            self.filled_with = resident;
+            self.run(&Input { variants: variants as u32, ..input }.encode());
         }
         seconds <= QUICK_SECONDS_MAX
     }
 
-    /// Returns a mutation of an encoded input, or of one of the worst inputs.
+    /// Returns a mutation of one of the worst inputs, of a seed, or of the encoded input that libFuzzer has chosen.
     pub fn mutate(&mut self, bytes: &[u8], seed: u32) -> Option<Vec<u8>> {
         self.mutator.random = StdRng::seed_from_u64(seed.into());
-        let climbs = self.mutator.random.random_bool(CLIMBING_SHARE);
-        let mut input = if climbs { self.choose_worst() } else { Input::decode(bytes) }?;
+        let mut input = match self.mutator.random.random_range(0..4) {
+            0 => Input::decode(bytes),
+            1 => self.mutator.choose_seed(),
+            _ => self.choose_worst(),
+        }?;
         self.mutator.mutate(&mut input);
-        Some(input.encode())
+        Some(input.encode()).filter(|encoded| encoded.len() <= INPUT_BYTES_MAX)
     }
 
-    /// Divides the time among the kinds of cost, and within each kind prefers the inputs that are close to its limit.
+    /// Divides the time among the kinds of cost, and within each kind by the promise of the inputs.
     fn choose_worst(&mut self) -> Option<Input> {
-        let (mut totals, promise) = (BTreeMap::new(), |worst: &Worst| worst.share.clamp(0.001, 1.0).powi(2));
-        self.worst.iter().for_each(|(key, worst)| *totals.entry(key.0).or_insert(0f64) += promise(worst));
+        let mut totals = BTreeMap::new();
+        self.worst.iter().for_each(|(key, worst)| *totals.entry(key.0).or_insert(0f64) += worst.promise());
         let weight = |(key, worst): &(&Key, &Worst)| {
-            let parts = if matches!(key.0, Kind::Time | Kind::Memory) { 4.0 } else { 1.0 };
-            parts * promise(worst) / totals[&key.0] / worst.seconds.max(QUICK_SECONDS_MAX / 10.0)
+            let parts = if key.0 == Kind::Time { 6.0 } else { 1.0 };
+            parts * worst.promise() / totals[&key.0] / worst.seconds.max(QUICK_SECONDS_MAX / 10.0)
         };
-        Some(Vec::from_iter(&self.worst).choose_weighted(&mut self.mutator.random, weight).ok()?.1.input.clone())
+        let (key, worst) = *Vec::from_iter(&self.worst).choose_weighted(&mut self.mutator.random, weight).ok()?;
+        self.climbing = Some(key.clone());
+        Some(worst.input.clone())
     }
 }

@@ -45,18 +45,16 @@ pub(crate) fn recorded(chain: &Chain) -> eyre::Result<Vec<Input>> {
             let mapping = needed.iter().rev().nth(1).and_then(Call::defined_id).filter(|_| to == SEMANTICS_ADDRESS);
             let is_affordable = gas <= SEED_GAS_MAX || !seeded.contains(&function.name);
             if is_affordable && seen.insert((&function.name, mapping, events, gas.ilog2())) {
-                let input = |calls: Vec<Call>| Input {
-                    chain: chain.name.into(),
-                    block: number - 1,
-                    steps: calls.into_iter().map(Step::Call).collect(),
-                };
+                let input =
+                    |calls: Vec<Call>| Input::new(chain.name, number - 1, calls.into_iter().map(Step::Call).collect());
                 let mut candidates =
                     [needed, [&earlier[..], std::slice::from_ref(&call)].concat()].map(input).into_iter();
                 if let Some(mut seed) = candidates.find(|it| run(chain, it).succeeded.contains(&function.name)) {
                     let is_first = seeded.insert(&function.name);
                     if (is_first && function.changes_state) || evaluation_gas(&receipt.logs) > 0 {
                         let method = SIMULATIONS[seeds.len() % SIMULATIONS.len()].into();
-                        let steps = [&seed.steps[..], &[Step::Simulate { method, overrides: Vec::new() }]].concat();
+                        let simulation = Step::Simulate { method, overrides: Vec::new(), sweeps: false };
+                        let steps = [&seed.steps[..], &[simulation]].concat();
                         seeds.push(Input { steps, ..seed.clone() });
                     }
                     seed.steps.extend(continuation(chain, number, &call)?);
@@ -121,11 +119,11 @@ pub(crate) fn written(chain: &Chain) -> eyre::Result<Vec<Input>> {
             all.push(vec![Step::Terms { code, parameters, start, end, series }]);
         }
     }
-    Ok(all.into_iter().map(|steps| Input { chain: chain.name.into(), block: 0, steps }).collect())
+    Ok(all.into_iter().map(|steps| Input::new(chain.name, 0, steps)).collect())
 }
 
 fn semantics(call: impl SolCall) -> Call {
-    Call::new(*OWNER, SEMANTICS_ADDRESS, call.abi_encode())
+    Call::semantics(*OWNER, call)
 }
 
 fn abi_format(format: Format) -> abi::Format {
@@ -144,7 +142,11 @@ fn define(format: Format, program: &str) -> (B256, Vec<Step>) {
         minimum: I256::MIN,
         maximum: I256::MAX,
     };
-    let properties = [("urn:t", abi::ValueKind::Number, "Cel", -2), ("urn:s", abi::ValueKind::Text, "", 0)];
+    let properties = [
+        ("urn:t", abi::ValueKind::Number, "Cel", -2),
+        ("urn:s", abi::ValueKind::Text, "", 0),
+        ("urn:b", abi::ValueKind::Bytes, "", 0),
+    ];
     let id = |call: &Call| call.defined_id().expect("a definition");
     let model = semantics(abi::defineModelCall { iri: "urn:m".into(), properties: properties.map(property).into() });
     let program = program.as_bytes().to_vec().into();

@@ -12,7 +12,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::{IThings::fundCall, addresses::THINGS_ADDRESS};
+use pervade_contracts::{ISemantics::normalizeCall, IThings::fundCall, addresses::THINGS_ADDRESS};
 use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter};
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ fn on_new_chain(test: impl FnOnce(&Chain)) {
 }
 
 fn input(calls: impl IntoIterator<Item = Call>) -> Input {
-    Input { chain: "private".into(), block: 0, steps: calls.into_iter().map(Step::Call).collect() }
+    Input::new("private", 0, calls.into_iter().map(Step::Call).collect())
 }
 
 fn mutator() -> Mutator {
@@ -97,4 +97,19 @@ fn samples_cover_every_format_and_decode_without_rejected_values() {
     for format in Format::ALL {
         assert!(samples().any(|sample| sample.format == format), "{format:?}");
     }
+}
+
+#[test]
+fn work_of_the_index_is_counted_and_variants_define_distinct_mappings() {
+    on_new_chain(|chain| {
+        let seed = seeds::written(chain).unwrap().into_iter().find(|it| it.niche().contains("AbiEvent")).unwrap();
+        let work = run(chain, &seed).costs.0[&(Kind::IndexWork, "index AbiEvent to Number".into())];
+        assert!(work > 1.0 && work < Kind::IndexWork.limit(0.0), "{work}");
+        let ids = BTreeSet::from_iter((0..3).map(|number| {
+            let variant = seed.variant(number).unwrap();
+            assert!(run(chain, &variant).succeeded.contains("semantics.defineMapping"));
+            variant.first::<normalizeCall>().unwrap().mappingId
+        }));
+        assert_eq!(ids.len(), 3);
+    });
 }

@@ -1,6 +1,7 @@
 //! Changes payloads, mappings, descriptions and other documents, without knowing their grammars.
 use super::{Dictionary, Mutator, replaced, values::ITEMS_LEARNED_MAX};
 use alloy_dyn_abi::DynSolType;
+use memchr::memmem;
 use rand::{
     Rng,
     seq::{IndexedRandom, IteratorRandom},
@@ -27,12 +28,59 @@ impl Dictionary {
 
 impl Mutator {
     pub(super) fn document(&mut self, bytes: &[u8]) -> Vec<u8> {
-        match serde_json::from_slice::<Value>(bytes) {
-            Ok(mut json) if self.random.random_bool(0.8) => {
-                self.change_json("", &mut json, DOCUMENT_BYTES_MAX.saturating_sub(bytes.len()));
-                json.to_string().into_bytes()
+        let room = DOCUMENT_BYTES_MAX.saturating_sub(bytes.len());
+        let (mut json, choice) = match (serde_json::from_slice::<Value>(bytes), self.random.random_range(0..16)) {
+            (Ok(json), choice @ ..14) => (json, choice),
+            _ => return self.unstructured(bytes),
+        };
+        // A cost is often the product of several sizes, so the first three mutations change several places at once.
+        match choice {
+            0 | 1 => self.grow_lists(&mut json, room),
+            2 | 3 => self.grow_numbers(&mut json, &mut { room }),
+            4 if self.properties.len() > 1 => {
+                let named = self.properties.iter().filter(|it| memmem::find(bytes, it.as_bytes()).is_some());
+                if let (Some(old), Some(new)) =
+                    (named.choose(&mut self.random), self.properties.choose(&mut self.random))
+                {
+                    return replaced(bytes, format!("{old:?}").as_bytes(), format!("{new:?}").as_bytes()).into();
+                }
+                self.change_json("", &mut json, room);
             }
-            _ => self.unstructured(bytes),
+            _ => self.change_json("", &mut json, room),
+        }
+        json.to_string().into_bytes()
+    }
+
+    /// Repeats an item in each of the outermost lists, which share `room` bytes.
+    fn grow_lists(&mut self, value: &mut Value, room: usize) {
+        match value {
+            Value::Array(items) if !items.is_empty() => {
+                let item = self.pick(items);
+                let fitting = room / (item.to_string().len() + 1);
+                items.extend(vec![item; self.pick(&[1, 2, 30, 60, 120, 240, usize::MAX]).min(fitting)]);
+            }
+            Value::Object(members) => {
+                let nested = Vec::from_iter(members.values_mut().filter(|it| it.is_array() || it.is_object()));
+                let share = room / nested.len().max(1);
+                nested.into_iter().for_each(|member| self.grow_lists(member, share));
+            }
+            _ => {}
+        }
+    }
+
+    /// Replaces about half of the numbers, including those in strings, with long ones while there is room.
+    fn grow_numbers(&mut self, value: &mut Value, room: &mut usize) {
+        let is_number = |text: &str| text.split('/').all(|part| part.parse::<f64>().is_ok());
+        match value {
+            Value::Array(items) => items.iter_mut().for_each(|item| self.grow_numbers(item, room)),
+            Value::Object(members) => members.values_mut().for_each(|member| self.grow_numbers(member, room)),
+            _ if (value.is_number() || value.as_str().is_some_and(is_number)) && self.random.random() => {
+                let number = self.long_number();
+                if let Some(left) = room.checked_sub(number.len() + 2) {
+                    (*value, *room) = (number.into(), left);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -69,21 +117,32 @@ impl Mutator {
     }
 
     fn decimal(&mut self) -> String {
-        let (small, large, exponent) = (self.number(16), self.number(256), self.number(12));
-        let long = large.to_string().repeat(self.pick(&[1, 4, 12]));
-        self.pick(&[small.to_string(), long, format!("0.{large}"), format!("7e{exponent}"), format!("7e-{exponent}")])
+        let (small, exponent, long) = (self.number(16), self.number(12), self.long_number());
+        self.pick(&[small.to_string(), long.clone(), long, format!("7e{exponent}"), format!("7e-{exponent}")])
+    }
+
+    /// Returns an integer, a decimal or a fraction with up to 1,000 random digits.
+    fn long_number(&mut self) -> String {
+        let length = self.random.random_range(1..=500usize).div_ceil(self.pick(&[1, 1, 4, 16]));
+        let [a, b] = [(); 2].map(|()| String::from_iter((0..length).map(|_| self.random.random_range('1'..='9'))));
+        self.pick(&[format!("{a}{b}"), format!("{a}.{b}"), format!("{a}/{b}")])
     }
 
     /// Changes a value that occurs under the name `parent`, and may grow by about `room` bytes.
     pub(super) fn change_json(&mut self, parent: &str, value: &mut Value, room: usize) {
-        let descends = self.random.random_bool(0.7);
+        let descends = self.random.random_bool(0.6);
         match value {
             Value::Array(items) if !items.is_empty() => {
                 let index = self.random.random_range(0..items.len());
                 let (old, mut new) = (items[index].clone(), items[index].clone());
                 if descends {
                     self.change_json(parent, &mut new, room / items.len());
-                    items.iter_mut().filter(|item| **item == old).for_each(|item| *item = new.clone());
+                    let fitting = room / new.to_string().len().saturating_sub(old.to_string().len()).max(1);
+                    items
+                        .iter_mut()
+                        .filter(|item| **item == old)
+                        .take(fitting.max(1))
+                        .for_each(|item| *item = new.clone());
                 } else {
                     let copies = self.copies(room / (old.to_string().len() + 1));
                     items.splice(index..=index, vec![old; copies]);
@@ -101,7 +160,11 @@ impl Mutator {
                         let copies = self.copies(room / (name.len() + member.to_string().len() + 8));
                         members.extend((0..copies).map(|index| (format!("{name}{index}"), member.clone())));
                     }
-                    _ => {
+                    (chosen, choice) => {
+                        // Many members exclude each other.
+                        if let (Ok(name), 2) = (chosen, choice) {
+                            members.remove(&name);
+                        }
                         let known = self.global.members.get(parent).and_then(|it| it.iter().choose(&mut self.random));
                         members.extend(
                             known.and_then(|(name, it)| Some((name.clone(), it.choose(&mut self.random)?.clone()))),

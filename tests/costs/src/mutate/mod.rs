@@ -12,8 +12,10 @@ use crate::{
     run::SIMULATIONS,
 };
 use alloy_dyn_abi::DynSolValue;
-use alloy_primitives::{Address, B256, Bytes};
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_sol_types::SolCall;
 use memchr::memmem;
+use pervade_contracts::ISemantics::{defineMappingCall, defineModelCall};
 use rand::{
     Rng, SeedableRng,
     rngs::StdRng,
@@ -45,19 +47,35 @@ pub(crate) struct Mutator {
     global: Dictionary,
     /// The values of the current input.
     local: Dictionary,
+    /// The properties of its model.
+    properties: Vec<String>,
 }
 
 impl Mutator {
     pub(crate) fn new(seeds: Vec<Input>, mutate_bytes: ByteMutator) -> Self {
         let global = Dictionary::of(seeds.iter().flat_map(Input::calls));
-        Self { random: StdRng::seed_from_u64(0), mutate_bytes, seeds, global, local: Dictionary::default() }
+        let random = StdRng::seed_from_u64(0);
+        Self { random, mutate_bytes, seeds, global, local: Dictionary::default(), properties: Vec::new() }
+    }
+
+    pub(crate) fn choose_seed(&mut self) -> Option<Input> {
+        self.seeds.choose(&mut self.random).cloned()
     }
 
     pub(crate) fn mutate(&mut self, input: &mut Input) {
         self.local = Dictionary::of(input.calls());
+        let model = input.first::<defineModelCall>();
+        self.properties = model.into_iter().flat_map(|it| it.properties).map(|it| it.iri).collect();
+        input.variants = 0;
         for _ in 0..self.pick(&[1, 1, 1, 2, 2, 4]) {
             let (count, has_calls) = (input.steps.len(), input.calls().next().is_some());
-            let index = self.random.random_range(0..count);
+            let weight = |index: &usize| match &input.steps[*index] {
+                Step::Call(call) if call.data.starts_with(&defineMappingCall::SELECTOR) => 8,
+                Step::Call(call) if call.data.starts_with(&defineModelCall::SELECTOR) => 1,
+                Step::Wait { .. } => 1,
+                _ => 3,
+            };
+            let index = *Vec::from_iter(0..count).choose_weighted(&mut self.random, weight).expect("a step");
             match self.random.random_range(0..24) {
                 0 | 1 if count > 1 => drop(input.steps.remove(index)),
                 2 => input.block = input.block.saturating_add_signed(self.pick(&[-1, 1, 2, 8, 64])),
@@ -98,12 +116,16 @@ impl Mutator {
     }
 
     fn simulation(&mut self) -> Step {
-        let overrides = (0..self.pick(&[1, 2, 4, 8]))
-            .map(|_| {
-                (self.random.random_range(0..1 << 16), self.number(64) << self.pick::<usize>(&[0, 0, 32, 64, 128, 192]))
-            })
-            .collect();
-        Step::Simulate { method: self.pick(&SIMULATIONS).into(), overrides }
+        let overrides =
+            (0..self.pick(&[1, 1, 1, 2, 4])).map(|_| (self.random.random_range(0..1 << 16), self.bits())).collect();
+        Step::Simulate { method: self.pick(&SIMULATIONS).into(), overrides, sweeps: self.random.random() }
+    }
+
+    /// Returns the bits to flip in a slot. They often cover a whole field, which makes a small number extreme.
+    fn bits(&mut self) -> U256 {
+        let (ones, any) = (U256::MAX >> self.pick::<usize>(&[0, 192, 224, 240]), self.number(64));
+        let shift = 8 * self.random.random_range(0..32usize);
+        self.pick(&[ones, ones, any]) << self.pick(&[0, shift])
     }
 
     fn change_step(&mut self, step: &mut Step) {
@@ -126,7 +148,8 @@ impl Mutator {
         let gas = LOOP_GAS * self.pick(&[1, 1, 1, 4, 16]);
         let decoded = Function::of(call.to, &call.data).and_then(|it| Some((it, it.decode(&call.data)?)));
         match (self.random.random_range(0..24), call.mode, decoded) {
-            (0..12, Mode::Logs { topic, .. }, _) => call.mode = Mode::Logs { gas, topic },
+            (0..8, Mode::Logs { topic, .. }, _) => call.mode = Mode::Logs { gas, topic },
+            (_, Mode::Logs { .. }, _) => call.data = self.words(&call.data).into(),
             (0, ..) => call.from = *KEYS.keys().choose(&mut self.random).expect("an account"),
             (1, ..) => call.value = self.number(80),
             (2, ..) => call.mode = Mode::Transactions(self.pick(&[1, 2, 8, 64])),
@@ -139,6 +162,18 @@ impl Mutator {
             }
             _ => call.data = self.raw(&call.data).into(),
         }
+    }
+
+    /// Changes or repeats the words of ABI data whose type is unknown.
+    fn words(&mut self, data: &[u8]) -> Vec<u8> {
+        let mut words = Vec::from_iter(data.chunks(32).map(B256::right_padding_from));
+        let (index, word) = (self.random.random_range(0..=words.len()), self.number(256).into());
+        match words.get_mut(index) {
+            Some(old) if self.random.random() => *old = word,
+            Some(_) => self.repeat_part(&mut words, 64),
+            None => words.push(word),
+        }
+        words.iter().flat_map(|word| word.0).collect()
     }
 
     fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
@@ -159,27 +194,30 @@ impl Mutator {
 
     /// Returns the number of copies that replace a part, if `room` more of them fit.
     fn copies(&mut self, room: usize) -> usize {
-        self.pick(&[0, 2, 2, 4, 8, 16, 32, 60, 250, 1_000, 4_000]).min(room + 1)
+        self.pick(&[0, 2, 2, 3, 4, 8, 16, 32, 60, 250, 1_000, 4_000]).min(room + 1)
     }
 }
 
 /// Changes the first step. If that changes the ID of a model or mapping, the later steps get the new ID.
+/// The topic of a mapped event follows in the same way.
 fn edit(steps: &mut [Step], change: impl FnOnce(&mut Step)) {
-    let id = |step: &Step| if let Step::Call(call) = step { call.defined_id() } else { None };
+    let ids =
+        |step: &Step| if let Step::Call(call) = step { [call.defined_id(), call.mapped_topic()] } else { [None; 2] };
     let (mut renamed, mut change) = (Vec::<(B256, B256)>::new(), Some(change));
     for step in steps {
-        let before = id(step);
+        let before = ids(step);
         if let Some(change) = change.take() {
             change(step);
         }
         for (old, new) in &renamed {
             match step {
+                Step::Call(Call { mode: Mode::Logs { topic, .. }, .. }) if topic == old => *topic = *new,
                 Step::Call(call) => call.data = replaced(&call.data, &old[..], &new[..]),
                 Step::Private { mapping, .. } if mapping == old => *mapping = *new,
                 _ => {}
             }
         }
-        renamed.extend(before.zip(id(step)));
+        renamed.extend(before.into_iter().zip(ids(step)).filter_map(|(old, new)| old.zip(new)));
     }
 }
 

@@ -7,6 +7,8 @@ use rand::{Rng, seq::IndexedRandom};
 
 /// The number of items of each list that enter a dictionary.
 pub(super) const ITEMS_LEARNED_MAX: usize = 24;
+/// The number of items of an array that one mutation changes. Each may grow into a large document.
+const ITEMS_CHANGED_MAX: usize = 64;
 /// The encoded size beyond which an array does not grow.
 const ARRAY_BYTES_MAX: usize = 100 << 10;
 
@@ -70,6 +72,16 @@ impl Mutator {
     pub(super) fn change_value(&mut self, value: &mut DynSolValue, kind: &DynSolType) {
         let keeps = self.random.random_bool(0.9);
         match (value, kind) {
+            // The numbers of a large struct would otherwise seldom change, and never together.
+            (DynSolValue::Tuple(members), _) if members.len() > 4 && self.random.random_bool(0.4) => {
+                for member in members {
+                    if let DynSolValue::Uint(number, bits) = member
+                        && self.random.random_bool(0.2)
+                    {
+                        *number = self.pick(&[U256::ZERO, U256::ONE, U256::MAX >> (256 - *bits)]);
+                    }
+                }
+            }
             (DynSolValue::Tuple(members), DynSolType::Tuple(kinds)) if !kinds.is_empty() => {
                 // Documents and lists have more to explore than words.
                 let indexes = Vec::from_iter(0..kinds.len());
@@ -81,7 +93,7 @@ impl Mutator {
                 let index = self.random.random_range(0..items.len());
                 match self.random.random_range(0..5) {
                     0 | 1 => self.change_value(&mut items[index], kind),
-                    2 => items.iter_mut().for_each(|item| self.change_value(item, kind)),
+                    2 => items.iter_mut().take(ITEMS_CHANGED_MAX).for_each(|item| self.change_value(item, kind)),
                     _ => {
                         let length_max = ARRAY_BYTES_MAX / items[index].abi_encode().len();
                         self.repeat_part(items, length_max);

@@ -79,9 +79,14 @@ impl Run<'_> {
 
         let mut bindings = Bindings { spec, before: &before, after: &self.state };
         let (decoded, usage) = Usage::of(|| interpret_block(&block, &result.receipts, &mut bindings));
-        let subject = format!("index{}", self.format);
+        let subject = format!("index{}", self.niche);
         self.outcome.costs.add_usage(Kind::IndexTime, &subject, usage, result.gas_used + BLOCK_GAS);
-        self.outcome.succeeded.extend(decoded?.records.observations.first().map(|_| "index".into()));
+        let observations = decoded?.records.observations;
+        self.outcome.succeeded.extend(observations.first().map(|_| "index".into()));
+        let work = bindings.work_on_events(&result.receipts, &observations, header.timestamp * 1_000)?;
+        if work > 0 {
+            self.outcome.costs.add(Kind::IndexWork, &subject, work as f64 / result.gas_used as f64);
+        }
         self.outcome.blocks.push(block);
         self.header.number += 1;
         Ok(())
@@ -116,7 +121,7 @@ impl Run<'_> {
                 self.outcome.succeeded.insert(subject.clone());
             }
             if is_success && call.to == SEMANTICS_ADDRESS && call.defined_id().is_none() {
-                subject.push_str(&self.format);
+                subject.push_str(&self.niche);
             }
             self.outcome.costs.add_usage(Kind::Time, &subject, usage, gas);
         }

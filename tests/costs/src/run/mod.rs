@@ -8,15 +8,15 @@ pub(crate) use rpc::{SIMULATIONS, Server};
 pub(crate) use state::{Bindings, StateCache};
 
 use crate::{
+    abi::Function,
     chain::{Chain, KEYS, OWNER},
-    cost::{Costs, Kind, Usage},
+    cost::{Costs, Kind, MIB, Usage, freed_by},
     input::{Call, Input, Step},
 };
 use alloy_consensus::{Header, crypto::secp256k1::sign_message};
 use alloy_primitives::{Address, B256, U256};
-use alloy_sol_types::{SolCall, SolValue};
+use alloy_sol_types::SolValue;
 use parking_lot::Mutex;
-use pervade_contracts::ISemantics::defineMappingCall;
 use pervade_evm_ext::things::next_due_time;
 use pervade_precompiles::semantics::clear_mapping_cache;
 use pervade_storage::RecoveredBlock;
@@ -46,8 +46,8 @@ struct Run<'a> {
     state: Fork<'a>,
     /// The header of the next block.
     header: Header,
-    /// The format of the input's mapping. Each format has its own worst input, so that none crowds out the others.
-    format: String,
+    /// The sort of the input's mapping. Each sort has its own worst input, so that none crowds out the others.
+    niche: String,
     /// The accounts that delegate to the looper.
     looping: BTreeSet<Address>,
     gas: u64,
@@ -61,7 +61,13 @@ struct Run<'a> {
 
 /// Runs an input, with no compiled mapping in the cache. Panics if a block cannot be completed, which halts a chain.
 pub(crate) fn run(chain: &Chain, input: &Input) -> Outcome {
-    try_run(chain, input).expect("no input makes a block fail")
+    let run = |input: &Input| try_run(chain, input).expect("no input makes a block fail");
+    clear_mapping_cache();
+    let mut outcome = run(input);
+    (0..input.variants).map_while(|number| input.variant(number)).for_each(|variant| _ = run(&variant));
+    let subject = if input.variants == 0 { format!("mapping{}", input.niche()) } else { "many mappings".into() };
+    outcome.costs.add(Kind::Resident, &subject, freed_by(clear_mapping_cache) / MIB);
+    outcome
 }
 
 /// Runs an input several times, and returns its least costs.
@@ -77,19 +83,17 @@ pub(crate) fn ecrecover_time(chain: &Chain) -> f64 {
     let signature = sign_message(KEYS[&*OWNER], digest).expect("a valid key");
     let data = (digest, 27 + u64::from(signature.v()), signature.r(), signature.s()).abi_encode();
     let steps = vec![Step::Call(Call::new(*OWNER, Address::with_last_byte(1), data).looped(300_000))];
-    measure(chain, &Input { chain: chain.name.into(), block: 0, steps }, 5).0[&(Kind::Time, OTHER_CALL.into())]
+    measure(chain, &Input::new(chain.name, 0, steps), 5).0[&(Kind::Time, OTHER_CALL.into())]
 }
 
 fn try_run(chain: &Chain, input: &Input) -> eyre::Result<Outcome> {
-    clear_mapping_cache();
     let (parent, reads) = (chain.block(input.block), Mutex::default());
     let (base, number) = (chain.storage.view_at(parent.number())?, parent.number() + 1);
-    let mapping = input.calls().find_map(|call| defineMappingCall::abi_decode(&call.data).ok());
     let mut run = Run {
         chain,
         state: Fork { base, cache: &chain.cache, changes: Default::default(), reads: &reads },
         header: Header { number, parent_hash: parent.hash, ..chain.block(number).header().clone() },
-        format: mapping.map(|it| format!(" {:?}", it.format)).unwrap_or_default(),
+        niche: input.niche(),
         looping: BTreeSet::new(),
         gas: 0,
         growth: 0,
@@ -110,10 +114,11 @@ fn try_run(chain: &Chain, input: &Input) -> eyre::Result<Outcome> {
             Step::Private { mapping, payload, trigger } => run.read_private(*mapping, payload, *trigger)?,
             Step::Terms { code, parameters, start, end, series } => run.bill(code, parameters, *start..*end, series),
             Step::Rpc { method, params } => run.request(method, &params.clone().into())?,
-            Step::Simulate { method, overrides } => run.simulate(method, &calls, overrides)?,
+            Step::Simulate { method, overrides, sweeps } => run.simulate(method, &calls, overrides, *sweeps)?,
         }
     }
-    Ok(run.finish())
+    let scheduling = calls.iter().find_map(|call| Function::of(call.to, &call.data).filter(|it| it.takes_callback()));
+    Ok(run.finish(scheduling.map_or(OTHER_CALL, |it| &it.name)))
 }
 
 impl Run<'_> {
@@ -130,13 +135,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Adds the costs for which any transaction of the run may have paid.
-    fn finish(mut self) -> Outcome {
+    /// Adds the costs for which any transaction of the run may have paid. `scheduling` gets the blame for later work.
+    fn finish(mut self, scheduling: &str) -> Outcome {
         let (gas, costs) = (self.gas + BLOCK_GAS * self.outcome.blocks.len() as u64, &mut self.outcome.costs);
         if gas > 0 {
             costs.add_usage(Kind::Time, "start and end of blocks", self.phases, gas);
             costs.add(Kind::State, self.chain.name, self.growth as f64 / gas as f64);
-            costs.add(Kind::UnpaidBlocks, self.chain.name, self.unpaid.into_values().max().unwrap_or_default().into());
+            costs.add(Kind::UnpaidBlocks, scheduling, self.unpaid.into_values().max().unwrap_or_default().into());
         }
         self.outcome
     }

@@ -33,7 +33,7 @@ impl Run<'_> {
         let limits = &Rules::LATEST.mapping;
         let allowed =
             limits.work_max.min(limits.private_work_base + limits.private_work_per_byte * payload.len() as u64);
-        self.outcome.costs.add_usage(Kind::Time, &format!("private reader{}", self.format), usage, allowed);
+        self.outcome.costs.add_usage(Kind::Time, &format!("private reader{}", self.niche), usage, allowed);
         Ok(())
     }
 

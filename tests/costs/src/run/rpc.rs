@@ -2,10 +2,10 @@
 use super::Run;
 use crate::{
     chain::Chain,
-    cost::{Kind, Usage},
-    input::Call,
+    cost::{Kind, MIB, Usage},
+    input::{Call, GAS_LIMIT, LOOP_GAS},
 };
-use alloy_primitives::{B256, U64, U256};
+use alloy_primitives::{Address, B256, U64, U256};
 use cpu_time::ProcessTime;
 use pervade_rpc::{RpcConfig, RpcContext, RpcHandle, RpcLimits, serve};
 use pervade_storage::StateReader;
@@ -22,6 +22,8 @@ use tokio::{
 pub(crate) const SIMULATIONS: [&str; 4] = ["eth_call", "eth_estimateGas", "eth_simulateV1", "debug_traceCall"];
 /// The deadline of a call. It is shorter than a node's default, to keep the search fast.
 const CALL_TIME_MAX: Duration = Duration::from_millis(500);
+/// The CPU time after which a sweep sends no further request.
+const SWEEP_TIME_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) struct Server {
     handle: RpcHandle,
@@ -77,32 +79,55 @@ impl Run<'_> {
         let started = ProcessTime::now();
         let (response, usage) = Usage::of(|| server.runtime.block_on(server.handle.local.call(method, params)));
         self.outcome.costs.add(Kind::RpcTime, method, started.elapsed().div_duration_f64(CALL_TIME_MAX));
-        self.outcome.costs.add(Kind::RpcMemory, method, usage.peak_bytes / f64::from(1 << 20));
+        self.outcome.costs.add(Kind::RpcMemory, method, usage.peak_bytes / MIB);
         if response?.get().starts_with(r#"{"jsonrpc":"2.0","id":1,"result""#) {
             self.outcome.succeeded.insert(method.to_owned());
         }
         Ok(())
     }
 
-    pub(super) fn simulate(&mut self, method: &str, calls: &[&Call], overrides: &[(usize, U256)]) -> eyre::Result<()> {
-        let (mut slots, mut state) = (self.state.reads.lock().clone(), json!({}));
+    pub(super) fn simulate(
+        &mut self,
+        method: &str,
+        calls: &[&Call],
+        overrides: &[(usize, U256)],
+        sweeps: bool,
+    ) -> eyre::Result<()> {
+        let (mut slots, mut overrides, started) =
+            (self.state.reads.lock().clone(), overrides.to_vec(), ProcessTime::now());
         slots.sort_unstable();
         slots.dedup();
+        for _ in 0..if sweeps { slots.len() } else { 1 } {
+            self.request(method, &self.simulation(method, calls, &slots, &overrides)?)?;
+            let Some((index, _)) = overrides.last_mut().filter(|_| started.elapsed() < SWEEP_TIME_MAX) else { break };
+            *index += 1;
+        }
+        Ok(())
+    }
+
+    fn simulation(
+        &self,
+        method: &str,
+        calls: &[&Call],
+        slots: &[(Address, U256)],
+        overrides: &[(usize, U256)],
+    ) -> eyre::Result<Value> {
+        let mut state = json!({});
         for (index, bits) in overrides.iter().filter(|_| !slots.is_empty()) {
             let (address, slot) = slots[index % slots.len()];
             let value = B256::from(self.state.base.storage(&address, &slot)? ^ *bits);
             state[address.to_string()]["stateDiff"][B256::from(slot).to_string()] = json!(value);
         }
-        let object =
-            |call: &&Call| json!({ "from": call.from, "to": call.to, "value": call.value, "input": call.data });
+        // With little gas to spare, a request is only slow if it does work that the gas does not limit.
+        let gas = U64::from(GAS_LIMIT.min(2 * self.gas + LOOP_GAS));
+        let object = |call: &&Call| json!({ "from": call.from, "to": call.to, "value": call.value, "input": call.data, "gas": gas });
         let (calls, block) = (Vec::from_iter(calls.iter().map(object)), U64::from(self.state.base.number()));
-        let params = match method {
+        Ok(match method {
             "eth_simulateV1" => {
                 json!([{ "blockStateCalls": [{ "stateOverrides": state, "calls": calls }, {}] }, block])
             }
             "debug_traceCall" => json!([calls.last(), block, { "stateOverrides": state, "tracer": "callTracer" }]),
             _ => json!([calls.last(), block, state]),
-        };
-        self.request(method, &params)
+        })
     }
 }

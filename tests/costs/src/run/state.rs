@@ -2,10 +2,13 @@
 use alloy_consensus::EMPTY_ROOT_HASH;
 use alloy_primitives::{Address, B256, Bytes, U256, map::HashMap};
 use parking_lot::Mutex;
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, params::CANONICAL_WORK_PER_OBSERVATION};
 use pervade_contracts::addresses::PRECOMPILE_ADDRESSES;
 use pervade_evm_ext::{StoredMapping, binding, canonical::CanonicalContext, mapping, mapping_bytes};
-use pervade_storage::{Account, StateChanges, StateReader, StateView, StorageError};
+use pervade_semantics::{WorkCounter, abi::event_payload};
+use pervade_storage::{
+    Account, ObservationOrigin, ObservationRecord, Receipt, StateChanges, StateReader, StateView, StorageError,
+};
 use std::hash::Hash;
 
 /// The number of values at which a cache starts over.
@@ -108,6 +111,29 @@ pub(crate) struct Bindings<'a> {
     pub(crate) spec: &'a ChainSpec,
     pub(crate) before: &'a dyn StateReader,
     pub(crate) after: &'a dyn StateReader,
+}
+
+impl Bindings<'_> {
+    /// Counts the work for the observations from a block's events, independently of the index's own budget.
+    pub(super) fn work_on_events(
+        &mut self,
+        receipts: &[Receipt],
+        all: &[ObservationRecord],
+        time_ms: u64,
+    ) -> Result<u64> {
+        let logs = Vec::from_iter(receipts.iter().flat_map(|receipt| &receipt.logs));
+        let records = Vec::from_iter(all.iter().filter(|it| it.origin == ObservationOrigin::Event));
+        let mut counter = WorkCounter { work: records.len() as u64 * CANONICAL_WORK_PER_OBSERVATION };
+        for of_mapping in records.chunk_by(|a, b| a.mapping_id == b.mapping_id) {
+            let stored = self.mapping(&of_mapping[0].mapping_id)?.expect("the index has used the mapping");
+            for record in of_mapping.chunk_by(|a, b| a.log == b.log).map(|of_log| of_log[0]) {
+                let log = logs[record.log.expect("an event has a log") as usize];
+                let payload = event_payload(log.topics(), &log.data.data);
+                _ = stored.mapping.read(record.source, &payload, time_ms, &mut counter);
+            }
+        }
+        Ok(counter.work)
+    }
 }
 
 impl CanonicalContext for Bindings<'_> {
