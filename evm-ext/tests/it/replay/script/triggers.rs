@@ -261,12 +261,13 @@ fn rounds(chain: &mut Recorder) {
     chain.send(OWNER, grantCall { operations: 0, ..grant(instances[1], owner) });
     chain.send(OWNER, retireCall { thing: instances[2] });
     chain.wait(2);
-    chain.block();
+    chain.blocks(2);
     drive(chain, forklift, &[2, 1].repeat(6));
+    chain.blocks(4);
     leave(chain, owner, U256::ZERO);
-    chain.wait(1);
+    chain.wait(2);
     chain.block();
-    chain.send(OTHER, resumeTriggerCall { triggerId: ids[1] }).value(ETHER).any();
+    chain.send(OTHER, resumeTriggerCall { triggerId: ids[1] }).value(ETHER);
     for seconds in [1, 1, 1, 1, 2, 1, 1, 1, 600, 1] {
         chain.wait(seconds);
     }
