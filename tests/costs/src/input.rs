@@ -120,11 +120,24 @@ impl Input {
 
     /// Returns an input that defines this one's mapping under another ID, and uses it.
     pub(crate) fn variant(&self, number: u32) -> Option<Self> {
+        let model = defineModelCall { iri: format!("urn:{number}"), ..self.first()? };
+        self.decoding(model, self.first()?, Bytes::new(), Mode::Transactions(1))
+    }
+
+    /// Returns an input at the same block that defines a model and a mapping for it, and decodes a payload.
+    pub(crate) fn decoding(
+        &self,
+        model: defineModelCall,
+        mapping: defineMappingCall,
+        payload: Bytes,
+        mode: Mode,
+    ) -> Option<Self> {
         let from = self.calls().find(|call| call.defined_id().is_some())?.from;
-        let model = Call::semantics(from, defineModelCall { iri: format!("urn:{number}"), ..self.first()? });
-        let mapping = Call::semantics(from, defineMappingCall { model: model.defined_id()?, ..self.first()? });
-        let call = normalizeCall { mappingId: mapping.defined_id()?, subject: B256::ZERO, payload: Bytes::new() };
-        Some(Self::new(&self.chain, self.block, [model, mapping, Call::semantics(from, call)].map(Step::Call).into()))
+        let model = Call::semantics(from, model);
+        let mapping = Call::semantics(from, defineMappingCall { model: model.defined_id()?, ..mapping });
+        let call = normalizeCall { mappingId: mapping.defined_id()?, subject: B256::ZERO, payload };
+        let calls = [model, mapping, Call { mode, ..Call::semantics(from, call) }];
+        Some(Self::new(&self.chain, self.block, calls.map(Step::Call).into()))
     }
 
     pub(crate) fn calls(&self) -> impl DoubleEndedIterator<Item = &Call> {

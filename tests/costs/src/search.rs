@@ -104,6 +104,8 @@ struct Worst {
     /// The CPU time of its mutations so far.
     tried_seconds: f64,
     has_mapping: bool,
+    /// The first input with this cost, and its CPU time. Starting over from it leads away from a local maximum.
+    origin: (Input, f64),
     input: Input,
 }
 
@@ -197,7 +199,9 @@ impl Search {
             }
             fs::write(worst_file(&self.directory, &key), bytes).expect("the directory is writable");
             let has_mapping = !input.niche().is_empty();
-            self.worst.insert(key, Worst { share, seconds, tried_seconds: 0.0, has_mapping, input: input.clone() });
+            let origin = self.worst.remove(&key).map_or_else(|| (input.clone(), seconds), |known| known.origin);
+            self.worst
+                .insert(key, Worst { share, seconds, tried_seconds: 0.0, has_mapping, origin, input: input.clone() });
         }
         // Variants are slow, so they only run when the largest mapping has doubled, and enough of them could exceed the limit.
         let variants = (1.25 / resident).ceil();
@@ -211,12 +215,19 @@ impl Search {
     /// Returns a mutation of one of the worst inputs, of a seed, or of the encoded input that libFuzzer has chosen.
     pub fn mutate(&mut self, bytes: &[u8], seed: u32) -> Option<Vec<u8>> {
         self.mutator.random = StdRng::seed_from_u64(seed.into());
-        let mut input = match self.mutator.random.random_range(0..4) {
-            0 => Input::decode(bytes),
-            1 => self.mutator.choose_seed(),
+        let has_payload = |input: &Input| matches!(input.steps.last(), Some(Step::Private { .. }));
+        let choice = self.mutator.random.random_range(0..16);
+        let mut input = match choice {
+            0 => self.mutator.choose_seed(has_payload),
+            1..4 => self.mutator.choose_seed(|_| true),
+            4..7 => Input::decode(bytes),
             _ => self.choose_worst(),
         }?;
-        self.mutator.mutate(&mut input);
+        let tunes = choice == 0 || self.mutator.random.random_bool(0.05);
+        match tunes.then(|| self.mutator.tune(&input)).flatten() {
+            Some(tuned) => input = tuned,
+            None => self.mutator.mutate(&mut input),
+        }
         Some(input.encode()).filter(|encoded| encoded.len() <= INPUT_BYTES_MAX)
     }
 
@@ -224,12 +235,16 @@ impl Search {
     fn choose_worst(&mut self) -> Option<Input> {
         let mut totals = BTreeMap::new();
         self.worst.iter().for_each(|(key, worst)| *totals.entry(key.0).or_insert(0f64) += worst.promise());
-        let weight = |(key, worst): &(&Key, &Worst)| {
-            let parts = if key.0 == Kind::Time { 6.0 } else { 1.0 };
-            parts * worst.promise() / totals[&key.0] / worst.seconds.max(QUICK_SECONDS_MAX / 10.0)
-        };
-        let (key, worst) = *Vec::from_iter(&self.worst).choose_weighted(&mut self.mutator.random, weight).ok()?;
+        let mut choices = Vec::new();
+        for (key, worst) in &self.worst {
+            let parts = if key.0 == Kind::Time { 6.0 } else { 1.0 } * worst.promise() / totals[&key.0];
+            for (input, seconds, share) in [(&worst.input, worst.seconds, 0.7), (&worst.origin.0, worst.origin.1, 0.3)]
+            {
+                choices.push((key, input, parts * share / seconds.max(QUICK_SECONDS_MAX / 10.0)));
+            }
+        }
+        let (key, input, _) = *choices.choose_weighted(&mut self.mutator.random, |choice| choice.2).ok()?;
         self.climbing = Some(key.clone());
-        Some(worst.input.clone())
+        Some(input.clone())
     }
 }

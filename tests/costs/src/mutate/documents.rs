@@ -37,7 +37,7 @@ impl Mutator {
         match choice {
             0 | 1 => self.grow_lists(&mut json, room),
             2 | 3 => self.grow_numbers(&mut json, &mut { room }),
-            4 if self.properties.len() > 1 => {
+            4 | 5 if self.properties.len() > 1 => {
                 let named = self.properties.iter().filter(|it| memmem::find(bytes, it.as_bytes()).is_some());
                 if let (Some(old), Some(new)) =
                     (named.choose(&mut self.random), self.properties.choose(&mut self.random))
@@ -57,7 +57,7 @@ impl Mutator {
             Value::Array(items) if !items.is_empty() => {
                 let item = self.pick(items);
                 let fitting = room / (item.to_string().len() + 1);
-                items.extend(vec![item; self.pick(&[1, 2, 30, 60, 120, 240, usize::MAX]).min(fitting)]);
+                items.extend(vec![item; self.pick(&[1, 1, 2, 2, 3, 7, 30, 120, usize::MAX]).min(fitting)]);
             }
             Value::Object(members) => {
                 let nested = Vec::from_iter(members.values_mut().filter(|it| it.is_array() || it.is_object()));

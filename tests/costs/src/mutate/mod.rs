@@ -1,6 +1,7 @@
 //! Changes inputs in ways that mostly keep them valid.
 mod documents;
 mod requests;
+mod tuning;
 mod values;
 
 pub(crate) use requests::methods;
@@ -58,14 +59,19 @@ impl Mutator {
         Self { random, mutate_bytes, seeds, global, local: Dictionary::default(), properties: Vec::new() }
     }
 
-    pub(crate) fn choose_seed(&mut self) -> Option<Input> {
-        self.seeds.choose(&mut self.random).cloned()
+    pub(crate) fn choose_seed(&mut self, is_wanted: impl Fn(&Input) -> bool) -> Option<Input> {
+        self.seeds.iter().filter(|seed| is_wanted(seed)).choose(&mut self.random).cloned()
     }
 
-    pub(crate) fn mutate(&mut self, input: &mut Input) {
+    /// Learns the values of the input that is mutated next.
+    fn focus(&mut self, input: &Input) {
         self.local = Dictionary::of(input.calls());
         let model = input.first::<defineModelCall>();
         self.properties = model.into_iter().flat_map(|it| it.properties).map(|it| it.iri).collect();
+    }
+
+    pub(crate) fn mutate(&mut self, input: &mut Input) {
+        self.focus(input);
         input.variants = 0;
         for _ in 0..self.pick(&[1, 1, 1, 2, 2, 4]) {
             let (count, has_calls) = (input.steps.len(), input.calls().next().is_some());
