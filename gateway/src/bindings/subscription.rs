@@ -198,7 +198,7 @@ impl Subscription {
 
     /// Starts a subscription. `connect` runs one connection until it fails and is called again after each transient
     /// failure.
-    pub(crate) fn start<F, R>(position: Option<StreamPosition>, mut connect: F) -> Self
+    pub(crate) fn start<F, R>(position: Option<StreamPosition>, known_endpoint: Option<u64>, mut connect: F) -> Self
     where
         F: FnMut(SubscriptionSink) -> R + Send + 'static,
         R: Future<Output = (SubscriptionSink, Failure)> + Send + 'static,
@@ -213,6 +213,7 @@ impl Subscription {
                 connection: ConnectionId::default(),
                 position,
                 had_session: false,
+                known_endpoint,
                 sparkplug: None,
                 loss: None,
             };
@@ -270,6 +271,8 @@ pub(crate) struct SubscriptionSink {
     pub(crate) position: Option<StreamPosition>,
     /// Whether an earlier connection has reached the broker, which then keeps a session or queue.
     pub(crate) had_session: bool,
+    /// The [`ConnectionId::endpoint`] at which an earlier subscription has left a session.
+    pub(crate) known_endpoint: Option<u64>,
     /// The Sparkplug state collected by earlier connections.
     pub(crate) sparkplug: Option<SparkplugHost>,
     /// A data loss warning to attach to the next message.
@@ -438,7 +441,7 @@ mod tests {
     #[tokio::test]
     async fn reconnects_until_permanent_failure() {
         let mut attempts = 0;
-        let mut subscription = Subscription::start(None, move |sink| {
+        let mut subscription = Subscription::start(None, None, move |sink| {
             attempts += 1;
             async move {
                 let last = attempts == 3;

@@ -262,11 +262,14 @@ impl Bindings {
         affordance: &str,
         gateway: &str,
     ) -> Result<Subscription, Failure> {
-        self.resume(thing, operation, affordance, gateway, None).await
+        self.resume(thing, operation, affordance, gateway, None, None).await
     }
 
     /// Subscribes like [`Self::subscribe`]. A RabbitMQ stream keeps no position for its consumers, so it continues
     /// at `position`, or with new messages if there is none.
+    ///
+    /// `known_endpoint` is the [`crate::ConnectionId::endpoint`] of an earlier subscription's last message. If that MQTT
+    /// broker no longer has the session, the first message warns of the loss.
     ///
     /// # Errors
     /// Returns a [`Failure`] if no form is usable.
@@ -277,6 +280,7 @@ impl Bindings {
         affordance: &'a str,
         gateway: &'a str,
         position: Option<StreamPosition>,
+        known_endpoint: Option<u64>,
     ) -> BoxFuture<'a, Result<Subscription, Failure>> {
         Box::pin(async move {
             if !operation.is_subscription() {
@@ -290,7 +294,7 @@ impl Bindings {
             let decompresses = compression::is_enabled(thing, operation, affordance);
             let (thing, affordance) = (thing.clone(), affordance.to_owned());
             let session = session_name(gateway, &thing, operation, &affordance);
-            Ok(Subscription::start(position, move |mut sink| {
+            Ok(Subscription::start(position, known_endpoint, move |mut sink| {
                 let (context, thing, affordance, session) =
                     (context.clone(), thing.clone(), affordance.clone(), session.clone());
                 async move {

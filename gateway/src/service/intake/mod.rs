@@ -140,6 +140,12 @@ impl Intake {
         state.offset.map(|offset| StreamPosition::After { endpoint: state.endpoint, offset }).or(since)
     }
 
+    /// Returns the endpoint of the last journaled message, unless its session has been abandoned since.
+    pub(super) fn known_endpoint(&self) -> Option<u64> {
+        let endpoint = self.redeliveries.state.endpoint;
+        (endpoint != 0 && !self.has_stale_backlog).then_some(endpoint)
+    }
+
     /// Stores the time of the first connection, at which a stream resumes until it has had a message.
     pub(super) async fn on_connected(&mut self, started_ms: u64) {
         let state = &mut self.redeliveries.state;

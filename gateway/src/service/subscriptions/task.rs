@@ -75,8 +75,8 @@ impl SubscriptionTask {
         let Self { bindings, thing, operation, feed, gateway, .. } = &self;
         let (mut throttle, mut intake) = (LogThrottle::default(), Intake::open(feed.clone(), self.to.clone()).await);
         loop {
-            let position = intake.resubscribe();
-            let messages = match bindings.resume(thing, *operation, &feed.affordance, gateway, position).await {
+            let (position, known) = (intake.resubscribe(), intake.known_endpoint());
+            let messages = match bindings.resume(thing, *operation, &feed.affordance, gateway, position, known).await {
                 Ok(messages) => messages,
                 Err(failure) => {
                     feed.complete_until_ms.store(u64::MAX, Ordering::Relaxed);

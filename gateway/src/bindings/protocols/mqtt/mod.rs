@@ -73,7 +73,8 @@ async fn run_subscription(call: Call<'_>, session: &str, sink: &mut Subscription
         let broker = Broker::of(call);
         let mut connection = broker.open(Some(&route.session(session)), limits::KEPT_BYTES_MAX).await?;
         sink.connection.is_resumed = connection.terms().is_session_present;
-        if std::mem::replace(&mut sink.had_session, true) && !sink.connection.is_resumed {
+        let had_session = std::mem::replace(&mut sink.had_session, true);
+        if (had_session || sink.known_endpoint == Some(sink.connection.endpoint)) && !sink.connection.is_resumed {
             sink.loss = Some(if broker.keeps_sessions() { SESSION_LOST_WARNING } else { CLEAN_SESSION_WARNING });
         }
         // Subscribe even in a resumed session, because the permission may have been revoked.

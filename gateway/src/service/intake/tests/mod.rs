@@ -1,6 +1,7 @@
 //! Tests of the intake with a real journal, and with Mosquitto.
 mod abandoned;
 mod dead_letters;
+mod lost_session;
 mod model;
 mod private;
 
