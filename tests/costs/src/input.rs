@@ -40,14 +40,20 @@ pub(crate) enum Step {
     Terms { code: Bytes, parameters: Bytes, start: u64, end: u64, series: Vec<Vec<(u32, i64)>> },
     /// A request to a node that has the whole replay chain.
     Rpc { method: String, params: Vec<Value> },
-    /// A request that executes the calls so far. Each override selects one of the slots that they have read, and flips
-    /// bits in it. With `sweeps`, further requests move the last override through the other slots.
-    Simulate {
-        method: String,
-        overrides: Vec<(usize, U256)>,
-        #[serde(default)]
-        sweeps: bool,
-    },
+    /// A request that executes the calls so far.
+    Simulate(Simulation),
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Simulation {
+    pub(crate) method: String,
+    /// Each override selects one of the slots that the calls have read, and flips bits in it.
+    pub(crate) overrides: Vec<(usize, U256)>,
+    /// Whether further requests move the last override through the other slots.
+    #[serde(default)]
+    pub(crate) sweeps: bool,
+    /// The sender of all calls instead of their own, because a request needs no signature.
+    pub(crate) from: Option<Address>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -175,9 +175,11 @@ impl Search {
         let is_worse =
             |key: &Key, value, seconds| self.worst.get(key).is_none_or(|it| it.yields_to(share(key, value), seconds));
         let (mut costs, mut seconds) = timed_run();
+        // Variants are slow, and their memory needs no confirmation.
+        costs.0.retain(|key, _| input.variants == 0 || key.0 == Kind::Resident);
         for repetition in 0.. {
             costs.0.retain(|key, value| is_worse(key, *value, seconds));
-            if costs.0.is_empty() || repetition == REPETITIONS {
+            if costs.0.is_empty() || repetition == REPETITIONS || input.variants > 0 {
                 break;
             }
             let again = timed_run();
@@ -203,9 +205,9 @@ impl Search {
             self.worst
                 .insert(key, Worst { share, seconds, tried_seconds: 0.0, has_mapping, origin, input: input.clone() });
         }
-        // Variants are slow, so they only run when the largest mapping has doubled, and enough of them could exceed the limit.
+        // Variants only run when the largest mapping has grown by half, and enough of them could exceed the limit.
         let variants = (1.25 / resident).ceil();
-        if resident > 2.0 * self.filled_with && variants <= VARIANTS_MAX {
+        if resident > 1.5 * self.filled_with && variants <= VARIANTS_MAX {
             self.filled_with = resident;
             self.run(&Input { variants: variants as u32, ..input }.encode());
         }
@@ -215,17 +217,18 @@ impl Search {
     /// Returns a mutation of one of the worst inputs, of a seed, or of the encoded input that libFuzzer has chosen.
     pub fn mutate(&mut self, bytes: &[u8], seed: u32) -> Option<Vec<u8>> {
         self.mutator.random = StdRng::seed_from_u64(seed.into());
-        let has_payload = |input: &Input| matches!(input.steps.last(), Some(Step::Private { .. }));
         let choice = self.mutator.random.random_range(0..16);
         let mut input = match choice {
-            0 => self.mutator.choose_seed(has_payload),
-            1..4 => self.mutator.choose_seed(|_| true),
+            0 => self.mutator.choose_seed(|seed| matches!(seed.steps.last(), Some(Step::Private { .. }))),
+            1 => self.mutator.choose_seed(|seed| matches!(seed.steps.last(), Some(Step::Simulate(_)))),
+            2..4 => self.mutator.choose_seed(|_| true),
             4..7 => Input::decode(bytes),
             _ => self.choose_worst(),
         }?;
         let tunes = choice == 0 || self.mutator.random.random_bool(0.05);
         match tunes.then(|| self.mutator.tune(&input)).flatten() {
             Some(tuned) => input = tuned,
+            None if choice == 1 => *input.steps.last_mut()? = self.mutator.simulation(),
             None => self.mutator.mutate(&mut input),
         }
         Some(input.encode()).filter(|encoded| encoded.len() <= INPUT_BYTES_MAX)

@@ -2,7 +2,7 @@
 use crate::{
     abi::Function,
     chain::{Chain, KEYS, OWNER},
-    input::{Call, Input, LOOP_GAS, Mode, Step},
+    input::{Call, Input, LOOP_GAS, Mode, Simulation, Step},
     run::{SIMULATIONS, run},
     samples::samples,
 };
@@ -53,7 +53,7 @@ pub(crate) fn recorded(chain: &Chain) -> eyre::Result<Vec<Input>> {
                     let is_first = seeded.insert(&function.name);
                     if (is_first && function.changes_state) || evaluation_gas(&receipt.logs) > 0 {
                         let method = SIMULATIONS[seeds.len() % SIMULATIONS.len()].into();
-                        let simulation = Step::Simulate { method, overrides: Vec::new(), sweeps: false };
+                        let simulation = Step::Simulate(Simulation { method, ..Simulation::default() });
                         let steps = [&seed.steps[..], &[simulation]].concat();
                         seeds.push(Input { steps, ..seed.clone() });
                     }

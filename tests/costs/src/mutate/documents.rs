@@ -1,6 +1,7 @@
 //! Changes payloads, mappings, descriptions and other documents, without knowing their grammars.
 use super::{Dictionary, Mutator, replaced, values::ITEMS_LEARNED_MAX};
 use alloy_dyn_abi::DynSolType;
+use alloy_primitives::Bytes;
 use memchr::memmem;
 use rand::{
     Rng,
@@ -37,18 +38,17 @@ impl Mutator {
         match choice {
             0 | 1 => self.grow_lists(&mut json, room),
             2 | 3 => self.grow_numbers(&mut json, &mut { room }),
-            4 | 5 if self.properties.len() > 1 => {
-                let named = self.properties.iter().filter(|it| memmem::find(bytes, it.as_bytes()).is_some());
-                if let (Some(old), Some(new)) =
-                    (named.choose(&mut self.random), self.properties.choose(&mut self.random))
-                {
-                    return replaced(bytes, format!("{old:?}").as_bytes(), format!("{new:?}").as_bytes()).into();
-                }
-                self.change_json("", &mut json, room);
-            }
+            4 if let Some(changed) = self.retarget(bytes) => return changed.into(),
             _ => self.change_json("", &mut json, room),
         }
         json.to_string().into_bytes()
+    }
+
+    /// Replaces a property that a document names with another one of the model, which may hold another kind of value.
+    pub(super) fn retarget(&mut self, bytes: &[u8]) -> Option<Bytes> {
+        let named = self.properties.iter().filter(|it| memmem::find(bytes, it.as_bytes()).is_some());
+        let (old, new) = (named.choose(&mut self.random)?, self.properties.choose(&mut self.random)?);
+        Some(replaced(bytes, format!("{old:?}").as_bytes(), format!("{new:?}").as_bytes()))
     }
 
     /// Repeats an item in each of the outermost lists, which share `room` bytes.

@@ -9,7 +9,7 @@ pub(crate) use requests::methods;
 use crate::{
     abi::{FUNCTIONS, Function},
     chain::{KEYS, OWNER},
-    input::{Call, GAS_LIMIT, Input, LOOP_GAS, Mode, Step},
+    input::{Call, GAS_LIMIT, Input, LOOP_GAS, Mode, Simulation, Step},
     run::SIMULATIONS,
 };
 use alloy_dyn_abi::DynSolValue;
@@ -121,10 +121,12 @@ impl Mutator {
         Step::Wait { seconds: self.number(26).to(), blocks: self.pick(&[0, 2, 8, 64]) }
     }
 
-    fn simulation(&mut self) -> Step {
+    pub(crate) fn simulation(&mut self) -> Step {
         let overrides =
             (0..self.pick(&[1, 1, 1, 2, 4])).map(|_| (self.random.random_range(0..1 << 16), self.bits())).collect();
-        Step::Simulate { method: self.pick(&SIMULATIONS).into(), overrides, sweeps: self.random.random() }
+        let from = KEYS.keys().choose(&mut self.random).copied().filter(|_| self.random.random());
+        let (method, sweeps) = (self.pick(&SIMULATIONS).into(), self.random.random_bool(0.7));
+        Step::Simulate(Simulation { method, overrides, sweeps, from })
     }
 
     /// Returns the bits to flip in a slot. They often cover a whole field, which makes a small number extreme.
@@ -138,7 +140,7 @@ impl Mutator {
         match step {
             Step::Call(call) => self.change_call(call),
             Step::Wait { .. } => *step = self.wait(),
-            Step::Simulate { .. } => *step = self.simulation(),
+            Step::Simulate(_) => *step = self.simulation(),
             Step::Private { payload, .. } => *payload = self.document(payload).into(),
             Step::Rpc { method, params } => self.change_request(method, params),
             Step::Terms { code, parameters, series, .. } => match (self.random.random_range(0..4), series.last_mut()) {

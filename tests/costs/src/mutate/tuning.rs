@@ -1,7 +1,7 @@
 //! Climbs on a mapping and its payload alone. Without blocks, a step is about a hundred times as quick.
 use super::Mutator;
 use crate::{
-    cost::Usage,
+    cost::{Usage, freed_by},
     input::{Call, GAS_LIMIT, Input, LOOP_GAS, Mode, Step},
 };
 use alloy_primitives::{B256, Bytes};
@@ -21,6 +21,8 @@ const CLIMB_TIME: Duration = Duration::from_millis(60);
 const WORK_MAX: u64 = 500_000;
 /// The gas that a call takes besides compiling and decoding.
 const CALL_GAS: u64 = 10_000;
+/// The fixed gas for defining a model and a mapping.
+const DEFINITION_GAS: u64 = 200_000;
 /// The factor within which two costs count as equal.
 const NOISE: f64 = 1.1;
 /// The bytes that a step may add without a gain. Such steps lead to combinations whose parts are each harmless.
@@ -57,6 +59,10 @@ impl Mutator {
         };
         self.focus(input);
         let (mut current, started) = ([mapping.program.clone(), payload], ThreadTime::now());
+        // The kind of the target decides which code runs, so each climb draws its own.
+        let retargeted =
+            self.retarget(&current[0]).filter(|program| Mapping::compile(&compiled, format, program).is_ok());
+        current[0] = retargeted.unwrap_or_else(|| current[0].clone());
         let mut highest = cost(&current).min(cost(&current));
         while started.elapsed() < CLIMB_TIME {
             let (mut next, index) = (current.clone(), usize::from(!seeks_memory && self.random.random_bool(0.3)));
@@ -78,16 +84,15 @@ impl Mutator {
     }
 }
 
-/// Returns the memory for compiling a mapping, or the time per gas for decoding with it.
+/// Returns the memory of a compiled mapping, or the time for decoding with it, per gas.
 fn cost(model: &SemanticModel, format: Format, [program, payload]: &[Bytes; 2], seeks_memory: bool) -> Option<f64> {
-    let (mapping, compiling) = Usage::of(|| Mapping::compile(model, format, program));
-    let (mapping, mut work) = (mapping.ok()?, Work(0));
+    let (mapping, mut work) = (Mapping::compile(model, format, program).ok()?, Work(0));
+    let gas = CALL_GAS + Rules::LATEST.work.compile_byte * program.len() as u64;
     if seeks_memory {
-        return Some(compiling.peak_bytes);
+        return Some(freed_by(|| drop(mapping)) / (DEFINITION_GAS + gas) as f64);
     }
     let (_, decoding) = Usage::of(|| mapping.read(B256::ZERO, payload, 0, &mut work));
-    let gas = CALL_GAS + Rules::LATEST.work.compile_byte * program.len() as u64 + work.0;
-    Some(decoding.ns / gas as f64)
+    Some(decoding.ns / (gas + work.0) as f64)
 }
 
 fn property(property: &ISemantics::Property) -> Option<Property> {

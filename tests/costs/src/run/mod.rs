@@ -114,7 +114,7 @@ fn try_run(chain: &Chain, input: &Input) -> eyre::Result<Outcome> {
             Step::Private { mapping, payload, trigger } => run.read_private(*mapping, payload, *trigger)?,
             Step::Terms { code, parameters, start, end, series } => run.bill(code, parameters, *start..*end, series),
             Step::Rpc { method, params } => run.request(method, &params.clone().into())?,
-            Step::Simulate { method, overrides, sweeps } => run.simulate(method, &calls, overrides, *sweeps)?,
+            Step::Simulate(simulation) => run.simulate(simulation.clone(), &calls)?,
         }
     }
     let scheduling = calls.iter().find_map(|call| Function::of(call.to, &call.data).filter(|it| it.takes_callback()));

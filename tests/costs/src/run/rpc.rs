@@ -3,7 +3,7 @@ use super::Run;
 use crate::{
     chain::Chain,
     cost::{Kind, MIB, Usage},
-    input::{Call, GAS_LIMIT, LOOP_GAS},
+    input::{Call, GAS_LIMIT, LOOP_GAS, Simulation},
 };
 use alloy_primitives::{Address, B256, U64, U256};
 use cpu_time::ProcessTime;
@@ -86,32 +86,22 @@ impl Run<'_> {
         Ok(())
     }
 
-    pub(super) fn simulate(
-        &mut self,
-        method: &str,
-        calls: &[&Call],
-        overrides: &[(usize, U256)],
-        sweeps: bool,
-    ) -> eyre::Result<()> {
-        let (mut slots, mut overrides, started) =
-            (self.state.reads.lock().clone(), overrides.to_vec(), ProcessTime::now());
+    pub(super) fn simulate(&mut self, mut simulation: Simulation, calls: &[&Call]) -> eyre::Result<()> {
+        let (mut slots, started) = (self.state.reads.lock().clone(), ProcessTime::now());
         slots.sort_unstable();
         slots.dedup();
-        for _ in 0..if sweeps { slots.len() } else { 1 } {
-            self.request(method, &self.simulation(method, calls, &slots, &overrides)?)?;
-            let Some((index, _)) = overrides.last_mut().filter(|_| started.elapsed() < SWEEP_TIME_MAX) else { break };
-            *index += 1;
+        for _ in 0..if simulation.sweeps { slots.len() } else { 1 } {
+            self.request(&simulation.method, &self.parameters(&simulation, calls, &slots)?)?;
+            match simulation.overrides.last_mut() {
+                Some((index, _)) if started.elapsed() < SWEEP_TIME_MAX => *index += 1,
+                _ => break,
+            }
         }
         Ok(())
     }
 
-    fn simulation(
-        &self,
-        method: &str,
-        calls: &[&Call],
-        slots: &[(Address, U256)],
-        overrides: &[(usize, U256)],
-    ) -> eyre::Result<Value> {
+    fn parameters(&self, simulation: &Simulation, calls: &[&Call], slots: &[(Address, U256)]) -> eyre::Result<Value> {
+        let Simulation { method, overrides, from, .. } = simulation;
         let mut state = json!({});
         for (index, bits) in overrides.iter().filter(|_| !slots.is_empty()) {
             let (address, slot) = slots[index % slots.len()];
@@ -120,9 +110,9 @@ impl Run<'_> {
         }
         // With little gas to spare, a request is only slow if it does work that the gas does not limit.
         let gas = U64::from(GAS_LIMIT.min(2 * self.gas + LOOP_GAS));
-        let object = |call: &&Call| json!({ "from": call.from, "to": call.to, "value": call.value, "input": call.data, "gas": gas });
+        let object = |call: &&Call| json!({ "from": from.unwrap_or(call.from), "to": call.to, "value": call.value, "input": call.data, "gas": gas });
         let (calls, block) = (Vec::from_iter(calls.iter().map(object)), U64::from(self.state.base.number()));
-        Ok(match method {
+        Ok(match method.as_str() {
             "eth_simulateV1" => {
                 json!([{ "blockStateCalls": [{ "stateOverrides": state, "calls": calls }, {}] }, block])
             }
