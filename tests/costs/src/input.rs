@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::SolCall;
 use memchr::memmem;
 use pervade_contracts::{
-    ISemantics::{defineMappingCall, defineModelCall, normalizeCall},
+    ISemantics::{Property, defineMappingCall, defineModelCall, normalizeCall},
     addresses::SEMANTICS_ADDRESS,
 };
 use serde::{Deserialize, Serialize};
@@ -126,7 +126,9 @@ impl Input {
 
     /// Returns an input that defines this one's mapping under another ID, and uses it.
     pub(crate) fn variant(&self, number: u32) -> Option<Self> {
-        let model = defineModelCall { iri: format!("urn:{number}"), ..self.first()? };
+        // A document may name the IRI of its model, but no document notices a further property.
+        let (mut model, iri) = (self.first::<defineModelCall>()?, format!("urn:{number}"));
+        model.properties.push(Property { property: keccak256(&iri), iri, ..model.properties.first()?.clone() });
         self.decoding(model, self.first()?, Bytes::new(), Mode::Transactions(1))
     }
 

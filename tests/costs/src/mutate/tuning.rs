@@ -15,8 +15,8 @@ use pervade_semantics::{Error, Format, Mapping, Meter, Property, SemanticModel};
 use rand::Rng;
 use std::{panic, sync::LazyLock, time::Duration};
 
-/// The CPU time of one climb.
-const CLIMB_TIME: Duration = Duration::from_millis(60);
+/// The CPU time without a gain after which a climb ends.
+const PATIENCE: Duration = Duration::from_millis(40);
 /// The work after which decoding stops, to keep the steps quick.
 const WORK_MAX: u64 = 500_000;
 /// The gas that a call takes besides compiling and decoding.
@@ -58,20 +58,20 @@ impl Mutator {
             cost.unwrap_or_default()
         };
         self.focus(input);
-        let (mut current, started) = ([mapping.program.clone(), payload], ThreadTime::now());
+        let (mut current, mut gained) = ([mapping.program.clone(), payload], ThreadTime::now());
         // The kind of the target decides which code runs, so each climb draws its own.
         let retargeted =
             self.retarget(&current[0]).filter(|program| Mapping::compile(&compiled, format, program).is_ok());
         current[0] = retargeted.unwrap_or_else(|| current[0].clone());
         let mut highest = cost(&current).min(cost(&current));
-        while started.elapsed() < CLIMB_TIME {
+        while gained.elapsed() < PATIENCE {
             let (mut next, index) = (current.clone(), usize::from(!seeks_memory && self.random.random_bool(0.3)));
             for _ in 0..self.pick(&[1, 1, 2]) {
                 next[index] = self.document(&next[index]).into();
             }
             let found = cost(&next);
             if found > highest * NOISE && cost(&next) > highest * NOISE {
-                (highest, current) = (found.min(cost(&next)), next);
+                (highest, current, gained) = (found.min(cost(&next)).max(highest * NOISE), next, ThreadTime::now());
             } else if found > highest / NOISE && next[index].len() <= current[index].len() + DRIFT_BYTES_MAX {
                 current = next;
             }
