@@ -86,7 +86,8 @@ pub const EXCLUSIVE_CONNECTION_AGE: Duration = Duration::from_secs(15);
 
 // --- Connections ----------------------------------------------------------------------------------------
 
-/// The number of slots for unauthenticated inbound connections that all IP addresses share.
+/// The number of slots for unauthenticated inbound connections that all IP addresses share. A further
+/// connection evicts one of them.
 pub const CONNECTIONS_PENDING_IN_MAX: usize = 128;
 /// The number of additional slots for each IP address of a trusted peer, for TCP and for QUIC.
 pub const CONNECTIONS_PENDING_RESERVED: usize = 4;

@@ -1,5 +1,11 @@
 //! The transport stack: TCP with Noise and Yamux, QUIC, DNS resolution and throttling.
-use crate::{NetworkConfig, NetworkError, limits, names::DnsTransport, throttle::Throttle};
+use crate::{
+    NetworkConfig, NetworkError,
+    gate::{AbortableTransport, LatestHandshake},
+    limits,
+    names::DnsTransport,
+    throttle::Throttle,
+};
 use libp2p::{
     PeerId, Transport as _,
     core::{
@@ -18,8 +24,14 @@ pub(crate) type Transport = Boxed<(PeerId, StreamMuxerBox)>;
 ///
 /// # Errors
 /// Returns [`NetworkError::Transport`] if Noise cannot be configured.
-pub(crate) fn transport(config: &NetworkConfig, key: &Keypair, throttle: Throttle) -> Result<Transport, NetworkError> {
-    Ok(DnsTransport::new(direct(config, key)?).map(move |(peer, muxer), _| (peer, throttle.wrap(peer, muxer))).boxed())
+pub(crate) fn transport(
+    config: &NetworkConfig,
+    key: &Keypair,
+    throttle: Throttle,
+    latest: LatestHandshake,
+) -> Result<Transport, NetworkError> {
+    let direct = AbortableTransport { inner: direct(config, key)?, latest }.boxed();
+    Ok(DnsTransport::new(direct).map(move |(peer, muxer), _| (peer, throttle.wrap(peer, muxer))).boxed())
 }
 
 /// Builds the TCP and QUIC transports for IP addresses.

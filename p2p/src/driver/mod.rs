@@ -103,7 +103,7 @@ pub fn start(
     }
     let throttle = Throttle::default();
     throttle.set_fast(protocols.gate.trusted.ids().collect());
-    let transport = transport(&config, &key, throttle.clone())?;
+    let transport = transport(&config, &key, throttle.clone(), protocols.gate.latest_handshake.clone())?;
     let settings = swarm::Config::with_tokio_executor()
         .with_dial_concurrency_factor(DIAL_CONCURRENCY)
         .with_idle_connection_timeout(limits::CONNECTION_IDLE_TIMEOUT)

@@ -3,21 +3,25 @@
 //! ```text
 //! pending ──► free slot reserved for its IP? ──────────────┬──► authenticated ──► peer ban ──► trusted? ──► accept
 //!                │ no                                      │                                      │ no
-//!                └─► shared slots: count, IP ban, IP rate ─┘     admission rule, peer limits ◄────┘
+//!                └─► shared slots: IP ban and IP limits ───┘     admission rule, peer limits ◄────┘
 //! ```
 //!
 //! Trusted peers do not count toward the limits for untrusted peers, and their IP addresses have handshake slots of
 //! their own, so untrusted peers can never displace them. In a closed network, so do the IP addresses at which the other
 //! accepted peers were last seen.
+//!
+//! If the shared slots are full, a new connection evicts a handshake of the group of addresses that holds the most.
+mod handshakes;
 mod trusted;
 
+pub(crate) use handshakes::{AbortableTransport, LatestHandshake};
 pub(crate) use trusted::ResolvedAddress;
 
 use crate::{Admission, MemberPeers, NetworkConfig, config::ip_of, limits, metrics::count_rejected, rate::RateLimiter};
+use handshakes::{HandshakeGuard, Source};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
-    multiaddr::Protocol,
     swarm::{
         ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent,
         ToSwarm, dummy,
@@ -26,16 +30,16 @@ use libp2p::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
-    net::{IpAddr, Ipv6Addr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
     task::{Context, Poll},
     time::{Duration, Instant},
 };
 use trusted::TrustedPeers;
 
-/// The sustained rate and the burst size of new connections from one IP address.
+/// The sustained rate and the burst size of new connections from one [`Source`].
 const PER_ADDRESS_PER_MINUTE: u32 = 120;
 const PER_ADDRESS_BURST: u32 = 60;
-/// The maximum number of shared handshake slots that one IP address may hold.
+/// The maximum number of shared handshake slots that one [`Source`] may hold.
 const PENDING_PER_ADDRESS_MAX: usize = 32;
 /// The number of peer bans at one IP address after which the address itself is banned for [`ADDRESS_BAN`].
 const BANS_PER_ADDRESS_MAX: u32 = 4;
@@ -67,13 +71,19 @@ struct GatedConnection {
     inbound: bool,
 }
 
-/// The kind of slot that an unauthenticated inbound connection holds. Addresses are keyed by [`network`].
+/// The kind of slot that an unauthenticated inbound connection holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HandshakeSlot {
-    /// A slot for the address of a trusted or allowed peer. TCP has its own, because the source of a QUIC packet can be forged.
-    Reserved { network: IpAddr, is_tcp: bool },
+    /// A slot for the address of a trusted or allowed peer.
+    Reserved(Source),
     /// A slot that any address can take.
-    Shared { network: Option<IpAddr> },
+    Shared(Source),
+}
+
+#[derive(Debug)]
+struct PendingHandshake {
+    slot: HandshakeSlot,
+    _guard: Option<HandshakeGuard>,
 }
 
 /// The connection policy, implemented as a libp2p behavior.
@@ -91,8 +101,9 @@ pub(crate) struct Gate {
     last_seen: BTreeMap<PeerId, IpAddr>,
     banned: BTreeMap<PeerId, Instant>,
     banned_addresses: BTreeMap<IpAddr, (u32, Instant)>,
-    rates: BTreeMap<IpAddr, RateLimiter>,
-    pending_in: BTreeMap<ConnectionId, HandshakeSlot>,
+    rates: BTreeMap<Source, RateLimiter>,
+    pub(crate) latest_handshake: LatestHandshake,
+    pending_in: BTreeMap<ConnectionId, PendingHandshake>,
     pending_out: BTreeSet<ConnectionId>,
     connections: BTreeMap<ConnectionId, GatedConnection>,
 }
@@ -111,6 +122,7 @@ impl Gate {
             banned: BTreeMap::new(),
             banned_addresses: BTreeMap::new(),
             rates: BTreeMap::new(),
+            latest_handshake: LatestHandshake::default(),
             pending_in: BTreeMap::new(),
             pending_out: BTreeSet::new(),
             connections: BTreeMap::new(),
@@ -218,44 +230,61 @@ impl Gate {
         self.banned_addresses.retain(|_, (count, until)| *count > 0 || *until > now);
     }
 
-    /// Finds a handshake slot for an inbound connection from `remote`.
-    fn admit_pending(&mut self, remote: &Multiaddr, now: Instant) -> Result<HandshakeSlot, ConnectionRejection> {
-        let network = ip_of(remote).map(network);
-        let is_tcp = remote.iter().any(|part| matches!(part, Protocol::Tcp(_)));
-        let is_known = |network: &IpAddr| {
-            self.trusted.has_peer_in(*network) || self.last_seen.values().any(|seen| seen == network)
-        };
-        let reserved = network.filter(is_known).map(|network| HandshakeSlot::Reserved { network, is_tcp });
-        match reserved.filter(|slot| self.holders(*slot) < limits::CONNECTIONS_PENDING_RESERVED) {
-            Some(slot) => Ok(slot),
-            None => self.admit_shared(network, now).map(|()| HandshakeSlot::Shared { network }),
+    /// Gives a handshake slot to an inbound connection from `remote`.
+    fn admit_pending(
+        &mut self,
+        connection: ConnectionId,
+        remote: &Multiaddr,
+        now: Instant,
+    ) -> Result<HandshakeSlot, ConnectionRejection> {
+        let (source, guard) = (Source::of(remote), self.latest_handshake.take());
+        let is_known = source.network.is_some_and(|network| {
+            self.trusted.has_peer_in(network) || self.last_seen.values().any(|seen| *seen == network)
+        });
+        let mut slot = HandshakeSlot::Reserved(source);
+        if !is_known || self.holders(slot) >= limits::CONNECTIONS_PENDING_RESERVED {
+            self.admit_shared(source, now)?;
+            slot = HandshakeSlot::Shared(source);
         }
+        self.pending_in.insert(connection, PendingHandshake { slot, _guard: guard });
+        self.evict_excess_handshake();
+        Ok(slot)
     }
 
     fn holders(&self, slot: HandshakeSlot) -> usize {
-        self.pending_in.values().filter(|held| **held == slot).count()
+        self.pending_in.values().filter(|held| held.slot == slot).count()
     }
 
-    fn admit_shared(&mut self, network: Option<IpAddr>, now: Instant) -> Result<(), ConnectionRejection> {
-        let shared = self.pending_in.values().filter(|slot| matches!(slot, HandshakeSlot::Shared { .. }));
-        if shared.count() >= limits::CONNECTIONS_PENDING_IN_MAX {
-            return Err(ConnectionRejection::Pending);
-        }
-        let Some(network) = network else { return Ok(()) };
-        if self.banned_addresses.get(&network).is_some_and(|(_, until)| *until > now) {
+    fn admit_shared(&mut self, source: Source, now: Instant) -> Result<(), ConnectionRejection> {
+        let ban = source.network.and_then(|network| self.banned_addresses.get(&network));
+        if ban.is_some_and(|(_, until)| *until > now) {
             return Err(ConnectionRejection::Banned);
         }
-        if self.holders(HandshakeSlot::Shared { network: Some(network) }) >= PENDING_PER_ADDRESS_MAX {
+        if self.holders(HandshakeSlot::Shared(source)) >= PENDING_PER_ADDRESS_MAX {
             return Err(ConnectionRejection::Pending);
         }
-        if self.rates.len() >= limits::BANS_MAX && !self.rates.contains_key(&network) {
+        if self.rates.len() >= limits::BANS_MAX && !self.rates.contains_key(&source) {
             self.rates.clear();
         }
         let rate = self
             .rates
-            .entry(network)
+            .entry(source)
             .or_insert_with(|| RateLimiter::new(PER_ADDRESS_PER_MINUTE, PER_ADDRESS_BURST, now));
         if rate.admit(now) { Ok(()) } else { Err(ConnectionRejection::AddressRate) }
+    }
+
+    fn evict_excess_handshake(&mut self) {
+        let shared = self.pending_in.iter().filter_map(|(connection, held)| match held.slot {
+            HandshakeSlot::Shared(source) => Some((*connection, source)),
+            HandshakeSlot::Reserved(_) => None,
+        });
+        let shared: Vec<_> = shared.collect();
+        if shared.len() > limits::CONNECTIONS_PENDING_IN_MAX
+            && let Some(evicted) = handshakes::next_eviction(shared)
+        {
+            self.pending_in.remove(&evicted);
+            count_rejected("evicted");
+        }
     }
 
     fn admit(
@@ -294,9 +323,14 @@ impl Gate {
 
 /// Returns the key for per-address limits: an IPv4 address, or the /64 prefix that an IPv6 host usually controls.
 fn network(address: IpAddr) -> IpAddr {
+    prefix(address, 32, 64)
+}
+
+/// Keeps only the first bits of an address.
+fn prefix(address: IpAddr, v4_bits: u32, v6_bits: u32) -> IpAddr {
     match address {
-        IpAddr::V4(_) => address,
-        IpAddr::V6(ip) => IpAddr::V6(Ipv6Addr::from_bits(ip.to_bits() & !u128::from(u64::MAX))),
+        IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() & !u32::MAX.checked_shr(v4_bits).unwrap_or(0)).into(),
+        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & !u128::MAX.checked_shr(v6_bits).unwrap_or(0)).into(),
     }
 }
 
@@ -331,9 +365,7 @@ impl NetworkBehaviour for Gate {
         _local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
-        let slot = self.admit_pending(remote, Instant::now()).map_err(deny)?;
-        self.pending_in.insert(connection, slot);
-        Ok(())
+        self.admit_pending(connection, remote, Instant::now()).map(drop).map_err(deny)
     }
 
     fn handle_established_inbound_connection(

@@ -1,5 +1,11 @@
 use super::*;
-use std::path::PathBuf;
+use std::{
+    path::PathBuf,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+/// Enough connections to renew every shared handshake slot twice.
+const FLOOD: usize = 2 * limits::CONNECTIONS_PENDING_IN_MAX;
 
 fn gate(max_peers: usize, max_peers_per_address: usize) -> Gate {
     let config = NetworkConfig { max_peers, max_peers_per_address, ..NetworkConfig::new(PathBuf::new()) };
@@ -14,11 +20,32 @@ fn tcp(last: u8) -> Multiaddr {
     format!("/ip4/192.0.2.{last}/tcp/1").parse().unwrap()
 }
 
-/// Starts an inbound handshake that never completes.
-fn pend(gate: &mut Gate, remote: &Multiaddr) -> Result<(), ConnectionRejection> {
-    let slot = gate.admit_pending(remote, Instant::now())?;
-    gate.pending_in.insert(ConnectionId::new_unchecked(gate.pending_in.len()), slot);
-    Ok(())
+fn source(last: u8) -> Source {
+    Source::of(&tcp(last))
+}
+
+/// Starts an inbound handshake that never completes, and returns whether its slot is a reserved one.
+fn pend(gate: &mut Gate, remote: &Multiaddr) -> Result<bool, ConnectionRejection> {
+    static NEXT_ID: AtomicUsize = AtomicUsize::new(0);
+    let connection = ConnectionId::new_unchecked(NEXT_ID.fetch_add(1, Ordering::Relaxed));
+    Ok(matches!(gate.admit_pending(connection, remote, Instant::now())?, HandshakeSlot::Reserved(_)))
+}
+
+/// Fills the shared slots from the addresses of `flood`, and lets `member` start a handshake. Returns how many further
+/// connections of the flood that handshake survives, up to [`FLOOD`].
+fn survived(member: &str, flood: impl Fn(u8, u8) -> String) -> usize {
+    let (mut gate, member): (_, Multiaddr) = (gate(10, 10), member.parse().unwrap());
+    let mut flood = (0..u16::MAX).map(u16::to_be_bytes).map(|[high, low]| flood(high, low).parse().unwrap());
+    for remote in flood.by_ref().take(limits::CONNECTIONS_PENDING_IN_MAX) {
+        let _ = pend(&mut gate, &remote);
+    }
+    assert_eq!(pend(&mut gate, &member), Ok(false));
+    let survives = |remote: &Multiaddr| {
+        let _ = pend(&mut gate, remote);
+        assert!(gate.pending() <= limits::CONNECTIONS_PENDING_IN_MAX);
+        gate.holders(HandshakeSlot::Shared(Source::of(&member))) == 1
+    };
+    flood.take(FLOOD).take_while(survives).count()
 }
 
 fn connect(gate: &mut Gate, peer: PeerId, address: Option<IpAddr>, inbound: bool) -> Result<(), ConnectionRejection> {
@@ -89,14 +116,14 @@ fn reserves_handshake_slots_for_addresses_of_trusted_peers() {
     for last in 0..200 {
         let _ = pend(&mut gate, &tcp(last));
     }
-    assert_eq!(pend(&mut gate, &tcp(200)), Err(ConnectionRejection::Pending));
+    assert_eq!(pend(&mut gate, &tcp(200)), Ok(false));
     for last in 201..=203 {
         // Forged QUIC packets take only the slots for QUIC.
         for remote in [format!("/ip4/192.0.2.{last}/udp/1/quic-v1").parse().unwrap(), tcp(last)] {
             for _ in 0..limits::CONNECTIONS_PENDING_RESERVED {
-                assert_eq!(pend(&mut gate, &remote), Ok(()), "{remote}");
+                assert_eq!(pend(&mut gate, &remote), Ok(true), "{remote}");
             }
-            assert_eq!(pend(&mut gate, &remote), Err(ConnectionRejection::Pending), "{remote}");
+            assert_eq!(pend(&mut gate, &remote), Ok(false), "{remote}");
         }
     }
 }
@@ -146,21 +173,48 @@ fn limits_connections_per_peer() {
 fn limits_pending_connections_by_address_rate_and_total() {
     let (mut gate, now) = (gate(100, 100), Instant::now());
     for _ in 0..PENDING_PER_ADDRESS_MAX {
-        assert_eq!(pend(&mut gate, &tcp(1)), Ok(()));
+        assert_eq!(pend(&mut gate, &tcp(1)), Ok(false));
     }
     assert_eq!(pend(&mut gate, &tcp(1)), Err(ConnectionRejection::Pending));
     for last in 2.. {
         if gate.pending_in.len() == limits::CONNECTIONS_PENDING_IN_MAX {
             break;
         }
-        assert_eq!(pend(&mut gate, &tcp(last)), Ok(()));
+        assert_eq!(pend(&mut gate, &tcp(last)), Ok(false));
     }
-    assert_eq!(pend(&mut gate, &tcp(200)), Err(ConnectionRejection::Pending));
+    assert_eq!(gate.holders(HandshakeSlot::Shared(source(1))), PENDING_PER_ADDRESS_MAX, "at the limit");
+    assert_eq!(pend(&mut gate, &tcp(200)), Ok(false));
+    assert_eq!(gate.holders(HandshakeSlot::Shared(source(1))), PENDING_PER_ADDRESS_MAX - 1);
+    assert_eq!(gate.pending(), limits::CONNECTIONS_PENDING_IN_MAX);
     gate.pending_in.clear();
     for _ in 0..PER_ADDRESS_BURST {
-        assert_eq!(gate.admit_shared(ip(250), now), Ok(()));
+        assert_eq!(gate.admit_shared(source(250), now), Ok(()));
     }
-    assert_eq!(gate.admit_shared(ip(250), now), Err(ConnectionRejection::AddressRate));
+    assert_eq!(gate.admit_shared(source(250), now), Err(ConnectionRejection::AddressRate));
+}
+
+#[test]
+fn flood_from_few_networks_evicts_only_its_own_handshakes() {
+    let member = "/ip4/10.0.0.200/tcp/1";
+    assert_eq!(survived(member, |_, low| format!("/ip4/10.0.0.{}/tcp/1", low % 100)), FLOOD);
+    assert_eq!(survived(member, |high, low| format!("/ip4/10.0.{}.{low}/tcp/1", high + 1)), FLOOD);
+    assert_eq!(survived(member, |high, low| format!("/ip4/10.1.{low}.{high}/tcp/1")), FLOOD);
+    let member = "/ip6/2001:db8::1/tcp/1";
+    assert_eq!(survived(member, |high, low| format!("/ip6/2001:db8:1:{high:x}{low:02x}::1/tcp/1")), FLOOD);
+    assert_eq!(survived(member, |high, low| format!("/ip6/2001:db9:{high:x}{low:02x}::1/tcp/1")), FLOOD);
+}
+
+#[test]
+fn forged_quic_packets_neither_evict_nor_block_a_tcp_handshake() {
+    let member = "/ip4/192.0.2.1/tcp/1";
+    assert_eq!(survived(member, |high, low| format!("/ip4/{high}.{low}.0.1/udp/1/quic-v1")), FLOOD);
+    assert_eq!(survived(member, |_, _| "/ip4/192.0.2.1/udp/1/quic-v1".into()), FLOOD);
+}
+
+#[test]
+fn flood_from_many_networks_must_renew_every_slot_to_evict_a_handshake() {
+    let count = survived("/ip4/192.0.2.1/tcp/1", |high, low| format!("/ip4/{high}.{low}.0.1/tcp/1"));
+    assert_eq!(count, limits::CONNECTIONS_PENDING_IN_MAX - 1);
 }
 
 #[test]
@@ -181,15 +235,15 @@ fn bans_address_after_many_peer_bans_unless_validator_shares_it() {
     let validator = PeerId::random();
     gate.trust(validator, &tcp(9));
     connect(&mut gate, validator, ip(2), true).unwrap();
-    for address in [ip(1), ip(2)] {
+    for last in [1, 2] {
         for _ in 0..BANS_PER_ADDRESS_MAX {
-            assert_eq!(gate.admit_shared(address, now), Ok(()));
-            gate.ban(PeerId::random(), address, Duration::from_secs(5), now);
+            assert_eq!(gate.admit_shared(source(last), now), Ok(()));
+            gate.ban(PeerId::random(), ip(last), Duration::from_secs(5), now);
         }
     }
-    assert_eq!(gate.admit_shared(ip(1), now), Err(ConnectionRejection::Banned));
-    assert_eq!(gate.admit_shared(ip(2), now), Ok(()));
-    assert_eq!(gate.admit_shared(ip(1), now + ADDRESS_BAN), Ok(()));
+    assert_eq!(gate.admit_shared(source(1), now), Err(ConnectionRejection::Banned));
+    assert_eq!(gate.admit_shared(source(2), now), Ok(()));
+    assert_eq!(gate.admit_shared(source(1), now + ADDRESS_BAN), Ok(()));
 }
 
 #[test]
@@ -226,9 +280,9 @@ fn member_node_has_reserved_handshake_slots_until_it_is_removed() {
     for last in (100..110).cycle().take(limits::CONNECTIONS_PENDING_IN_MAX) {
         pend(&mut gate, &tcp(last)).unwrap();
     }
-    assert_eq!(pend(&mut gate, &tcp(2)), Err(ConnectionRejection::Pending));
-    assert_eq!(pend(&mut gate, &tcp(1)), Ok(()));
+    assert_eq!(pend(&mut gate, &tcp(2)), Ok(false));
+    assert_eq!(pend(&mut gate, &tcp(1)), Ok(true));
     gate.members.current.clear();
     gate.forget_removed();
-    assert_eq!(pend(&mut gate, &tcp(1)), Err(ConnectionRejection::Pending));
+    assert_eq!(pend(&mut gate, &tcp(1)), Ok(false));
 }

@@ -1,4 +1,4 @@
-//! Tests who can connect: closed networks, and reserved handshake slots.
+//! Tests who can connect: closed networks, and handshake slots.
 use crate::node::{CHAIN_ID, GENESIS, TestNode, eventually, unreachable, within};
 use crate::raw_peer::{ProtocolsEvent, RawOutcome, RawPeer, frame, status};
 use libp2p::{futures::StreamExt, request_response::Event, swarm::SwarmEvent};
@@ -111,6 +111,21 @@ async fn silent_connections_do_not_lock_out_member_after_restart() {
     victim.wait_disconnected(member.id()).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_at_a_new_address_evicts_one_silent_connection() {
+    for address in [TestNode::tcp, TestNode::quic] {
+        let member = TestNode::start().await;
+        let mut victim = TestNode::with(|config| config.admission = closed([member.id()])).await;
+        let silent = take_shared_slots(&victim).await;
+        member.handle.add_peer(address(&victim)).await.unwrap();
+        victim.wait_connected(member.id()).await;
+        // Over QUIC, the member can overtake silent connections, one of which then takes the slot that it has left.
+        let (open, slots) = (count_open(silent), limits::CONNECTIONS_PENDING_IN_MAX);
+        assert!(open >= slots - 1, "it waited for silent ones to expire");
+        assert!(open < slots || address(&victim) == victim.quic(), "the evicted connection is still open");
+    }
+}
+
 /// Opens silent connections from other loopback addresses until the node has no shared handshake slots left.
 async fn take_shared_slots(victim: &TestNode) -> Vec<TcpStream> {
     let mut silent = Vec::new();
@@ -126,7 +141,10 @@ async fn take_shared_slots(victim: &TestNode) -> Vec<TcpStream> {
 
 /// Returns whether the node has closed only those silent connections for which it had no slot.
 fn still_hold_shared_slots(silent: Vec<TcpStream>) -> bool {
+    count_open(silent) == limits::CONNECTIONS_PENDING_IN_MAX
+}
+
+fn count_open(silent: Vec<TcpStream>) -> usize {
     let reads = silent.into_iter().map(|connection| connection.into_std().unwrap().peek(&mut [0]));
-    let open = reads.filter(|read| read.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock));
-    open.count() == limits::CONNECTIONS_PENDING_IN_MAX
+    reads.filter(|read| read.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock)).count()
 }
