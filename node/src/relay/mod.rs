@@ -4,17 +4,20 @@
 //! to the others. Delivery is best effort. Each kind has its own gossip topic, because responses are more urgent.
 //!
 //! ```text
-//!   link ─────┬──► validate against the state ──► store ──┬──► links of the other gateways
-//!   gossip ───┘                                           └──► gossip
+//!   link ────────────────────────┬──► validate ──► members' budget ──► store ──┬──► links of the other gateways
+//!   gossip ──► peers take turns ─┘                                             └──► gossip
 //! ```
+mod budget;
 mod early;
 mod store;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod wire;
 
 use crate::pacing::unix_ms;
-use alloy_primitives::{B256, Bytes, Signature, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
+use budget::{Budgets, Members};
 use early::EarlyResponses;
 use parking_lot::Mutex;
 use pervade_chainspec::ChainSpec;
@@ -32,13 +35,14 @@ use pervade_gateway::service::GatewayResponse;
 use pervade_link::{Hello, RelayMessage, Relayed};
 use pervade_p2p::{EventQueue, GossipVerdict, NetworkEvent, NetworkHandle, Topic};
 use pervade_rpc::{GatewayRelay, RelayedMessage, SignedStreamMessage};
-use pervade_storage::Storage;
+use pervade_storage::{Storage, StorageError};
 use std::sync::{
     Arc, OnceLock,
     atomic::{AtomicU64, Ordering},
 };
 use store::{MessageStore, VerifiedMessage};
 use tokio::sync::watch;
+use turns::Turns;
 
 /// The `IThings.Status` values of requests that await a response: `Pending` and `Queued`.
 const OPEN: [u8; 2] = [1, 2];
@@ -49,6 +53,7 @@ pub struct Relay {
     storage: Storage,
     network: OnceLock<NetworkHandle>,
     store: Mutex<MessageStore>,
+    budgets: Mutex<Budgets>,
     /// The cursor of the newest message, on which the links wait.
     cursor: watch::Sender<u64>,
     early: Mutex<EarlyResponses>,
@@ -73,6 +78,8 @@ enum RelayError {
     Unacceptable,
     #[error("the message is not signed by one of the gateways of its request or stream")]
     Forged,
+    #[error("the gateways of this member send too many messages for the owner's member")]
+    OverBudget,
     #[error("failed to read the state")]
     StateUnavailable,
 }
@@ -157,8 +164,8 @@ impl Validator {
 impl Relay {
     /// Creates an empty relay.
     pub fn new(spec: Arc<ChainSpec>, storage: Storage) -> Self {
-        let (network, store, cursor, early, promoted_at) = Default::default();
-        Self { spec, storage, network, store, cursor, early, promoted_at }
+        let (network, store, budgets, cursor, early, promoted_at) = Default::default();
+        Self { spec, storage, network, store, budgets, cursor, early, promoted_at }
     }
 
     /// Connects the relay to a topic. It then publishes local messages and receives those of peers until the network
@@ -168,9 +175,22 @@ impl Relay {
         let _ = self.network.set(network.clone());
         let relay = self.clone();
         tokio::spawn(async move {
-            while let Some(event) = queue.recv().await {
-                if let NetworkEvent::Message(message) = event {
-                    network.validate(message.token, relay.on_gossip(topic, &message.data));
+            let mut turns = Turns::new();
+            loop {
+                tokio::select! {
+                    // Emptying the network's queue first keeps one peer from filling it.
+                    biased;
+                    event = queue.recv() => match event {
+                        Some(NetworkEvent::Message(message)) => turns.push(message.peer, message.data.len(), message),
+                        Some(_) => {}
+                        None => return,
+                    },
+                    () = std::future::ready(()), if !turns.is_empty() => {
+                        if let Some(message) = turns.pop() {
+                            network.validate(message.token, relay.on_gossip(topic, &message.data));
+                        }
+                        tokio::task::yield_now().await;
+                    }
                 }
             }
         });
@@ -206,23 +226,32 @@ impl Relay {
                 validator.response(&response, request.ok_or(RelayError::NotOpen)?)?
             }
         };
+        let member_of = |account| self.member_of(account).map_err(|_| RelayError::StateUnavailable);
+        let members = Members { owner: member_of(verified.owner)?, sender: member_of(verified.sender)? };
         let mut store = self.store.lock();
-        let is_new = store.insert(verified, validator.now_ms);
+        // The clock is read under the lock, so that a budget never sees an interval twice.
+        let is_new = self.budgets.lock().store(&mut store, members, verified, unix_ms())?;
         if is_new {
             self.cursor.send_replace(store.cursor());
         }
         Ok(is_new)
     }
 
+    fn member_of(&self, account: Address) -> Result<Option<u32>, StorageError> {
+        let view = self.storage.latest_view();
+        Ok(governance::permissions_and_member(&self.spec, &view, account, view.number())?.1)
+    }
+
     /// Returns the request of a response. If it does not exist yet, the response waits for the next block.
-    fn request_of(&self, response: &GatewayResponse) -> Result<Option<RequestRecord>, pervade_storage::StorageError> {
+    fn request_of(&self, response: &GatewayResponse) -> Result<Option<RequestRecord>, StorageError> {
         // The lock keeps `on_block` from passing between the lookup and the insertion.
         let (mut early, view) = (self.early.lock(), self.storage.latest_view());
         let request = things::request(&self.spec, &view, view.number(), response.request)?;
         if request.is_none()
             && let Some(signer) = response.signer(self.spec.signing_domain())
         {
-            early.insert(signer, &governance::gateways(&self.spec, &view, view.number())?, response.clone());
+            let gateways = governance::gateways(&self.spec, &view, view.number())?;
+            early.insert(signer, self.member_of(signer)?, &gateways, response.clone());
         }
         Ok(request)
     }
@@ -233,6 +262,11 @@ impl GatewayRelay for Relay {
         let (topic, encoded) = match (self.receive(message), message) {
             (Err(error), _) => return tracing::debug!(%error, "rejected a message to other gateways"),
             // A gateway repeats its response for the peers that have connected since.
+            (Ok(false), RelayMessage::Response(encoded))
+                if !self.budgets.lock().admit_repeat(encoded.len(), unix_ms()) =>
+            {
+                return;
+            }
             (Ok(_), RelayMessage::Response(encoded)) => (Topic::Gateway, encoded.0.clone()),
             (Ok(true), RelayMessage::Stream(message)) => (Topic::Streams, wire::encode(message).into()),
             (Ok(false), RelayMessage::Stream(_)) => return,

@@ -1,8 +1,9 @@
 //! [`MessageStore`]: holds relayed messages until they expire, in bounded memory that is shared fairly.
 //!
 //! Each gateway has its own share for each owner that it serves, and only displaces its own messages from it. If the
-//! whole store is full, the owner that uses the most memory loses the oldest message of its gateway that uses the most.
-//! Creating many streams or gateway keys therefore gains an owner nothing.
+//! whole store is full, the [`Members`] that use the most memory lose the oldest message of their largest share.
+//! Creating many accounts, streams or gateway keys therefore gains a member nothing.
+use super::budget::Members;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_gateway::service::GatewayResponse;
 use pervade_link::{Hello, Relayed};
@@ -37,11 +38,24 @@ pub(super) struct VerifiedMessage {
 }
 
 impl VerifiedMessage {
-    fn bytes(&self) -> usize {
+    /// Returns the size of the body or of the encoded response.
+    pub(super) fn content_bytes(&self) -> usize {
         match &self.message {
-            Relayed::Stream(message) => message.body.len() + MESSAGE_OVERHEAD_BYTES,
-            Relayed::Response(encoded) => encoded.len() + RESPONSE_OVERHEAD_BYTES + size_of_val(&*self.gateways),
+            Relayed::Stream(message) => message.body.len(),
+            Relayed::Response(encoded) => encoded.len(),
         }
+    }
+
+    fn bytes(&self) -> usize {
+        let overhead = match &self.message {
+            Relayed::Stream(_) => MESSAGE_OVERHEAD_BYTES,
+            Relayed::Response(_) => RESPONSE_OVERHEAD_BYTES + size_of_val(&*self.gateways),
+        };
+        self.content_bytes() + overhead
+    }
+
+    fn accounts(&self) -> Accounts {
+        Accounts { owner: self.owner, sender: self.sender }
     }
 
     fn key(&self) -> (u64, B256) {
@@ -53,6 +67,12 @@ impl VerifiedMessage {
             && self.gateways.contains(&gateway.account)
             && (self.request.is_some() || gateway.serves(self.owner))
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Accounts {
+    owner: Address,
+    sender: Address,
 }
 
 /// A map together with the memory of the messages in it.
@@ -73,11 +93,10 @@ type SenderShare = Share<(u64, B256), u64>;
 
 #[derive(Default)]
 pub(super) struct MessageStore {
-    messages: BTreeMap<u64, VerifiedMessage>,
+    messages: BTreeMap<u64, (Members, VerifiedMessage)>,
     /// The expiry and the cursor of each message.
     expiries: BTreeSet<(u64, u64)>,
-    /// The messages by owner and sender.
-    owners: Share<Address, Share<Address, SenderShare>>,
+    shares: Share<Members, Share<Accounts, SenderShare>>,
     /// The cursor of the newest message.
     cursor: u64,
 }
@@ -88,38 +107,38 @@ impl MessageStore {
     }
 
     /// Stores a message. Returns `false` if it is a duplicate or was evicted at once.
-    pub(super) fn insert(&mut self, new: VerifiedMessage, now_ms: u64) -> bool {
+    pub(super) fn insert(&mut self, members: Members, new: VerifiedMessage, now_ms: u64) -> bool {
         while let Some(&(expires_ms, cursor)) = self.expiries.first()
             && expires_ms < now_ms
         {
             self.remove(cursor);
         }
-        let (owner, sender) = (new.owner, new.sender);
-        let of_owner = self.owners.items.entry(owner).or_default();
-        let of_sender = of_owner.items.entry(sender).or_default();
+        let accounts = new.accounts();
+        let of_members = self.shares.items.entry(members).or_default();
+        let of_sender = of_members.items.entry(accounts).or_default();
         if of_sender.items.contains_key(&new.key()) {
             return false;
         }
         self.cursor += 1;
         of_sender.items.insert(new.key(), self.cursor);
-        for bytes in [&mut of_sender.bytes, &mut of_owner.bytes, &mut self.owners.bytes] {
+        for bytes in [&mut of_sender.bytes, &mut of_members.bytes, &mut self.shares.bytes] {
             *bytes += new.bytes();
         }
         self.expiries.insert((new.expires_ms, self.cursor));
-        self.messages.insert(self.cursor, new);
-        while let Some(cursor) = self.next_eviction(owner, sender) {
+        self.messages.insert(self.cursor, (members, new));
+        while let Some(cursor) = self.next_eviction(members, accounts) {
             self.remove(cursor);
         }
         self.messages.contains_key(&self.cursor)
     }
 
-    /// Returns the message to evict after `sender` has added one, if a limit is exceeded.
-    fn next_eviction(&self, owner: Address, sender: Address) -> Option<u64> {
-        let own = self.owners.items.get(&owner).and_then(|of_owner| of_owner.items.get(&sender));
+    /// Returns the message to evict after a sender has added one, if a limit is exceeded.
+    fn next_eviction(&self, members: Members, accounts: Accounts) -> Option<u64> {
+        let own = self.shares.items.get(&members).and_then(|of_members| of_members.items.get(&accounts));
         let share = match own.filter(|own| own.bytes > SENDER_BYTES_MAX) {
             Some(own) => own,
-            None if self.owners.bytes > STORE_BYTES_MAX => {
-                let largest = self.owners.items.values().max_by_key(|of_owner| of_owner.bytes)?;
+            None if self.shares.bytes > STORE_BYTES_MAX => {
+                let largest = self.shares.items.values().max_by_key(|of_members| of_members.bytes)?;
                 largest.items.values().max_by_key(|of_sender| of_sender.bytes)?
             }
             None => return None,
@@ -128,26 +147,26 @@ impl MessageStore {
     }
 
     fn remove(&mut self, cursor: u64) {
-        let Some(removed) = self.messages.remove(&cursor) else { return };
+        let Some((members, removed)) = self.messages.remove(&cursor) else { return };
         self.expiries.remove(&(removed.expires_ms, cursor));
-        let Some(of_owner) = self.owners.items.get_mut(&removed.owner) else { return };
-        let Some(of_sender) = of_owner.items.get_mut(&removed.sender) else { return };
+        let Some(of_members) = self.shares.items.get_mut(&members) else { return };
+        let Some(of_sender) = of_members.items.get_mut(&removed.accounts()) else { return };
         of_sender.items.remove(&removed.key());
-        for bytes in [&mut of_sender.bytes, &mut of_owner.bytes, &mut self.owners.bytes] {
+        for bytes in [&mut of_sender.bytes, &mut of_members.bytes, &mut self.shares.bytes] {
             *bytes -= removed.bytes();
         }
         if of_sender.items.is_empty() {
-            of_owner.items.remove(&removed.sender);
+            of_members.items.remove(&removed.accounts());
         }
-        if of_owner.items.is_empty() {
-            self.owners.items.remove(&removed.owner);
+        if of_members.items.is_empty() {
+            self.shares.items.remove(&members);
         }
     }
 
     /// Returns a page of the messages for a gateway after `cursor`, and advances it.
     pub(super) fn read(&self, gateway: &Hello, cursor: &mut u64, now_ms: u64) -> Vec<Relayed> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
-        for (next, stored) in self.messages.range(*cursor + 1..) {
+        for (next, (_, stored)) in self.messages.range(*cursor + 1..) {
             if stored.expires_ms >= now_ms && stored.is_for(gateway) {
                 bytes += stored.bytes();
                 if bytes > PAGE_BYTES_MAX {
@@ -164,7 +183,8 @@ impl MessageStore {
     pub(super) fn responses(&self, requests: &BTreeSet<U256>) -> Vec<Bytes> {
         let stamp = |encoded: &Bytes| GatewayResponse::decode(encoded).map(|one| (one.attempt, one.observed_at_ms));
         let mut latest = BTreeMap::new();
-        for stored in self.messages.values().filter(|stored| stored.request.is_some_and(|id| requests.contains(&id))) {
+        let all = self.messages.values().map(|(_, stored)| stored);
+        for stored in all.filter(|stored| stored.request.is_some_and(|id| requests.contains(&id))) {
             if let Relayed::Response(encoded) = &stored.message {
                 let known = latest.entry((stored.request, stored.sender)).or_insert(encoded);
                 if stamp(encoded) > stamp(known) {

@@ -1,4 +1,5 @@
 use super::{
+    budget::{BURST_BYTES, BYTES_PER_MS},
     store::{MESSAGE_OVERHEAD_BYTES, PAGE_BYTES_MAX, SENDER_BYTES_MAX, STORE_BYTES_MAX},
     *,
 };
@@ -13,6 +14,8 @@ const READER: Address = Address::repeat_byte(0xff);
 const THING: B256 = B256::repeat_byte(0x71);
 /// The number of empty messages that fit in a sender's share.
 const SHARE: u64 = (SENDER_BYTES_MAX / MESSAGE_OVERHEAD_BYTES) as u64;
+/// The number of empty messages that a full budget covers.
+const BURST: usize = BURST_BYTES / MESSAGE_OVERHEAD_BYTES;
 
 fn key(number: u8) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::repeat_byte(number)).unwrap()
@@ -68,6 +71,16 @@ fn stored_response(sender: u8, response: &GatewayResponse) -> VerifiedMessage {
     VerifiedMessage { request, message, digest: response.digest(DOMAIN), expires_ms: u64::MAX, ..stored(1, sender, 0) }
 }
 
+fn members(owner: u32, sender: u32) -> Members {
+    Members { owner: Some(owner), sender: Some(sender) }
+}
+
+/// Stores a message without a budget. Each owner is a member, and its gateways belong to it.
+fn insert(store: &mut MessageStore, message: VerifiedMessage, now_ms: u64) -> bool {
+    let member = message.owner[0].into();
+    store.insert(members(member, member), message, now_ms)
+}
+
 /// Reads all pages of an owner's stream, and returns the sender and age of each message.
 fn read_all(store: &MessageStore, owner: u8, mut cursor: u64, now_ms: u64) -> Vec<(u8, u64)> {
     let mut all = Vec::new();
@@ -91,7 +104,7 @@ fn keeps_latest_response_and_ignores_duplicates() {
     for (sender, request, attempt, is_new) in
         [(1, 1, 1, true), (1, 1, 1, false), (1, 1, 3, true), (1, 1, 2, true), (2, 1, 1, true), (2, 2, 1, true)]
     {
-        assert_eq!(store.insert(stored_response(sender, &response(request, attempt, 0)), NOW_MS), is_new);
+        assert_eq!(insert(&mut store, stored_response(sender, &response(request, attempt, 0)), NOW_MS), is_new);
     }
     assert_eq!(store.responses(&[U256::ONE].into()), [3, 1].map(|attempt| response(1, attempt, 0).encode()));
 }
@@ -99,7 +112,10 @@ fn keeps_latest_response_and_ignores_duplicates() {
 #[test]
 fn messages_reach_only_the_other_gateways_that_they_name() {
     let mut store = MessageStore::default();
-    assert!(store.insert(stored(1, 1, 0), NOW_MS) && store.insert(stored_response(1, &response(1, 1, 0)), NOW_MS));
+    assert!(
+        insert(&mut store, stored(1, 1, 0), NOW_MS)
+            && insert(&mut store, stored_response(1, &response(1, 1, 0)), NOW_MS)
+    );
     let count = |account| store.read(&Hello { account, ..Hello::default() }, &mut 0, NOW_MS).len();
     assert_eq!([READER, Address::repeat_byte(1), Address::repeat_byte(2)].map(count), [2, 0, 0]);
 }
@@ -145,10 +161,10 @@ fn accepts_only_recent_messages_from_the_gateways_of_the_stream() {
 #[test]
 fn cursor_returns_each_message_once() {
     let mut store = MessageStore::default();
-    assert!(store.insert(stored(1, 1, 5), NOW_MS) && store.insert(stored(2, 1, 4), NOW_MS));
-    assert!(!store.insert(stored(1, 1, 5), NOW_MS), "a duplicate is ignored");
+    assert!(insert(&mut store, stored(1, 1, 5), NOW_MS) && insert(&mut store, stored(2, 1, 4), NOW_MS));
+    assert!(!insert(&mut store, stored(1, 1, 5), NOW_MS), "a duplicate is ignored");
     let cursor = store.cursor();
-    assert!(store.insert(stored(1, 2, 9), NOW_MS));
+    assert!(insert(&mut store, stored(1, 2, 9), NOW_MS));
     assert_eq!(read_all(&store, 1, 0, NOW_MS), [(1, 5), (2, 9)]);
     assert_eq!(read_all(&store, 1, cursor, NOW_MS), [(2, 9)]);
 }
@@ -156,22 +172,22 @@ fn cursor_returns_each_message_once() {
 #[test]
 fn messages_expire_and_are_freed() {
     let mut store = MessageStore::default();
-    store.insert(stored_response(1, &response(1, 1, 0)), NOW_MS);
-    store.insert(stored(1, 1, 1), NOW_MS);
+    insert(&mut store, stored_response(1, &response(1, 1, 0)), NOW_MS);
+    insert(&mut store, stored(1, 1, 1), NOW_MS);
     assert_eq!(read_all(&store, 1, 0, NOW_MS + RELAY_LIFETIME_MS - 1), [(1, 1)]);
     assert_eq!(read_all(&store, 1, 0, NOW_MS + RELAY_LIFETIME_MS), []);
-    store.insert(stored(1, 2, 0), NOW_MS + RELAY_LIFETIME_MS);
+    insert(&mut store, stored(1, 2, 0), NOW_MS + RELAY_LIFETIME_MS);
     assert_eq!(read_all(&store, 1, 0, NOW_MS), [(2, 0)]);
 }
 
 #[test]
 fn flooding_gateway_displaces_only_its_own_oldest_messages() {
     let mut store = MessageStore::default();
-    store.insert(stored(1, 1, 50_000), NOW_MS);
-    (1..=SHARE).rev().for_each(|age| assert!(store.insert(stored(1, 2, age), NOW_MS)));
+    insert(&mut store, stored(1, 1, 50_000), NOW_MS);
+    (1..=SHARE).rev().for_each(|age| assert!(insert(&mut store, stored(1, 2, age), NOW_MS)));
     assert_eq!(read_all(&store, 1, 0, NOW_MS).len() as u64, SHARE + 1, "nothing is evicted at the limit");
-    assert!(store.insert(stored(1, 2, 0), NOW_MS));
-    assert!(!store.insert(stored(1, 2, SHARE), NOW_MS), "a replay of the evicted message displaces nothing");
+    assert!(insert(&mut store, stored(1, 2, 0), NOW_MS));
+    assert!(!insert(&mut store, stored(1, 2, SHARE), NOW_MS), "a replay of the evicted message displaces nothing");
     let expected: Vec<_> = [(1, 50_000)].into_iter().chain((0..SHARE).rev().map(|age| (2, age))).collect();
     assert_eq!(read_all(&store, 1, 0, NOW_MS), expected);
 }
@@ -179,12 +195,61 @@ fn flooding_gateway_displaces_only_its_own_oldest_messages() {
 #[test]
 fn owner_with_many_gateway_keys_cannot_crowd_out_another() {
     let mut store = MessageStore::default();
-    (0..SHARE).for_each(|age| assert!(store.insert(stored(1, 1, age), NOW_MS)));
+    (0..SHARE).for_each(|age| assert!(insert(&mut store, stored(1, 1, age), NOW_MS)));
     for sender in 0..200 {
         for age in 0..100 {
-            store.insert(stored(2, sender, age), NOW_MS);
+            insert(&mut store, stored(2, sender, age), NOW_MS);
         }
     }
     let [honest, hostile] = [1, 2].map(|owner| read_all(&store, owner, 0, NOW_MS).len());
     assert_eq!((honest as u64, honest + hostile), (SHARE, STORE_BYTES_MAX / MESSAGE_OVERHEAD_BYTES));
+}
+
+#[test]
+fn member_with_many_owner_accounts_cannot_crowd_out_another() {
+    let mut store = MessageStore::default();
+    (0..SHARE).for_each(|age| assert!(store.insert(members(1, 1), stored(1, 1, age), NOW_MS)));
+    for owner in 2..202 {
+        for age in 0..100 {
+            store.insert(members(2, 2), stored(owner, 2, age), NOW_MS);
+        }
+    }
+    assert_eq!(read_all(&store, 1, 0, NOW_MS).len() as u64, SHARE);
+}
+
+#[test]
+fn flood_is_forwarded_only_within_the_budget_of_its_members() {
+    let (mut budgets, mut store, mut age) = (Budgets::default(), MessageStore::default(), 0);
+    let mut forwarded = |members, now_ms| {
+        let is_forwarded = |index: &usize| {
+            age += 1;
+            // The flood uses many owner accounts and gateway keys.
+            budgets.store(&mut store, members, stored(*index as u8, (*index / 256) as u8, age), now_ms) == Ok(true)
+        };
+        (0..3 * BURST).filter(is_forwarded).count()
+    };
+    assert_eq!(forwarded(members(2, 2), NOW_MS), BURST);
+    assert_eq!(forwarded(members(2, 2), NOW_MS), 0);
+    assert_eq!(forwarded(members(2, 2), NOW_MS + 1_000), 1_000 * BYTES_PER_MS / MESSAGE_OVERHEAD_BYTES);
+    assert_eq!(forwarded(members(1, 2), NOW_MS), BURST, "a hostile gateway in another member's quorum");
+    assert_eq!(forwarded(members(2, 1), NOW_MS), BURST, "a hostile owner that names another member's gateway");
+    assert_eq!(forwarded(members(1, 1), NOW_MS), BURST);
+}
+
+#[test]
+fn large_messages_use_more_of_the_budget() {
+    let (mut budgets, mut store) = (Budgets::default(), MessageStore::default());
+    let large = |request| stored_response(1, &response(request, 1, 20_000));
+    let stored = (0..1_000).filter(|request| budgets.store(&mut store, members(1, 1), large(*request), NOW_MS).is_ok());
+    assert_eq!(stored.count(), BURST_BYTES.div_ceil(large(0).content_bytes() + MESSAGE_OVERHEAD_BYTES));
+}
+
+#[test]
+fn replays_are_limited_and_do_not_use_the_budget_of_their_signer() {
+    let (mut budgets, mut store) = (Budgets::default(), MessageStore::default());
+    for count in 0..2 * BURST {
+        assert_eq!(budgets.store(&mut store, members(1, 1), stored(1, 1, 1), NOW_MS), Ok(count == 0));
+        assert_eq!(budgets.admit_repeat(0, NOW_MS), count < BURST);
+    }
+    assert_eq!(budgets.store(&mut store, members(1, 1), stored(1, 1, 0), NOW_MS), Ok(true));
 }
