@@ -232,7 +232,7 @@ impl Reporter {
                 }
                 let logs = partner.take(head)?;
                 self.advance_to(head, time)?;
-                if time >= self.trigger.active_since {
+                if let Some(partner) = self.partner.as_ref().filter(|_| time >= self.trigger.active_since) {
                     for firing in partner.evaluate(head, &mut mappings, &mut self.evaluator, &logs, time)? {
                         self.push(time, firing);
                     }
