@@ -109,7 +109,7 @@ pub use ipc::bind_private;
 pub use limits::RpcLimits;
 pub use local::LocalCalls;
 pub use pervade_rpc_types::{ChainTimeAhead, JoinStatus, ProtocolStatus, RelayedMessage, SignedStreamMessage};
-pub use private::{Mappings, MessageDates, ReaderCache};
+pub use private::{Mappings, MessageDates, ReaderCache, Replay};
 pub use private_admin::{PrivateProgress, PrivateStreams};
 pub use protocol::protocol_status;
 pub use roles::{ApiKey, Role, Roles};

@@ -18,6 +18,7 @@ mod history;
 mod names;
 mod readers;
 mod readings;
+mod replays;
 mod rollups;
 mod scan;
 mod selection;
@@ -29,7 +30,8 @@ pub(crate) use gaps::TombstoneCache;
 pub(crate) use history::{CommittedMessage, PrivateHistory};
 pub use readers::ReaderCache;
 pub use readings::{Mappings, MessageDates};
-pub(crate) use scan::{Scan, ScanCursor, Visit};
+pub use replays::Replay;
+pub(crate) use scan::{Scan, ScanCursor, TIME_MAX as SCAN_TIME_MAX, Visit};
 pub(crate) use selection::Selection;
 pub(crate) use subscription::PrivateSubscription;
 

@@ -1,21 +1,19 @@
 //! Applies the chain's mappings to private messages: to date them for a batch, and to read them for a query.
-use super::{PrivateView, gaps::gap};
+use super::{
+    PrivateView,
+    gaps::gap,
+    replays::{Backlogs, Replay},
+};
 use crate::RpcError;
 use alloy_primitives::{B256, Bytes};
 use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
-use pervade_private_streams::{
-    DeviceMessage, DeviceQuery, Message, MessageFault, Page, Position, Readings, SignedId, Span, Store, StoredMessage,
-};
+use pervade_private_streams::{DeviceMessage, Message, MessageFault, Readings, Span, StoredMessage};
 use pervade_rpc_types::{GapReason, TrustLevel};
 use pervade_semantics::MappingCache;
 use pervade_storage::{ObservationOrigin, ObservationRecord, StateView, StorageError};
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
-/// The number of messages that the search for the original of a replay reads at once.
-const REPLAY_READ_MESSAGES: usize = 1_024;
-/// The number of such pages that one call keeps.
-const BACKLOGS_MAX: usize = 4;
 /// The size of the cache of one call.
 const MAPPINGS_BYTES_MAX: usize = 16 << 20;
 
@@ -47,81 +45,15 @@ impl MessageDates {
     }
 }
 
-/// The possible originals of all messages that a device has in a batch, by batch and device. The search for replays would
-/// otherwise read a backlog again for each of its messages.
-#[derive(Debug, Default)]
-struct Backlogs(BTreeMap<(u64, B256), Arc<Page>>);
-
-impl Backlogs {
-    /// Returns the possible originals of a message and its neighbors, unless they exceed a page.
-    fn around(
-        &mut self,
-        store: &Store,
-        stream: B256,
-        at: Position,
-    ) -> Result<Option<Arc<Page>>, pervade_private_streams::Error> {
-        let key = (at.batch, at.device);
-        if !self.0.contains_key(&key) {
-            if self.0.len() >= BACKLOGS_MAX {
-                self.0.clear();
-            }
-            let query = DeviceQuery {
-                batches: at.batch..=at.batch,
-                limit: REPLAY_READ_MESSAGES,
-                ..DeviceQuery::new(at.device)
-            };
-            let own = store.device_messages(stream, &query)?.messages;
-            let Some(span) = own.iter().map(|it| it.span).reduce(Span::join) else { return Ok(None) };
-            let query = DeviceQuery { times_ms: span.times_ms(), batches: 0..=at.batch, ..query };
-            self.0.insert(key, Arc::new(store.device_messages(stream, &query)?));
-        }
-        Ok(self.0.get(&key).filter(|page| !page.has_more).cloned())
-    }
-}
-
 /// The mappings and backlogs that one call has loaded most recently.
 #[derive(Debug, Default)]
-pub struct Mappings(MappingCache<Option<Decoder>, MAPPINGS_BYTES_MAX>, Backlogs);
+pub struct Mappings(MappingCache<Option<Decoder>, MAPPINGS_BYTES_MAX>, pub(super) Backlogs);
 
 impl Mappings {
     /// Returns the event times of a message whose mapping has just been loaded.
     fn date(&self, message: &Message) -> Span {
         let decoder = self.get(message).filter(|decoder| decoder.reads_timestamps());
         message.date(|time| decoder?.decode(B256::ZERO, time, &message.payload).ok())
-    }
-
-    /// Returns whether a valid message with the same identity was committed earlier. A copy has the same event times.
-    ///
-    /// # Errors
-    /// Returns an error if the state or the store cannot be read.
-    pub fn is_replay<E: From<StorageError> + From<pervade_private_streams::Error>>(
-        &mut self,
-        state: &mut PrivateState<'_, StateView>,
-        domain: SigningDomain,
-        store: &Store,
-        stream: B256,
-        stored: &StoredMessage,
-        id: SignedId,
-    ) -> Result<bool, E> {
-        let (at, times_ms) = (stored.position, stored.span.times_ms());
-        // Nothing in its own batch precedes a device's first message, so that batch need not be read again.
-        let batches = 0..=at.batch.saturating_sub(u64::from(at.index == 0));
-        let mut query = DeviceQuery { times_ms, batches, limit: REPLAY_READ_MESSAGES, ..DeviceQuery::new(at.device) };
-        let mut backlog = if at.index > 0 { self.1.around(store, stream, at)? } else { None };
-        loop {
-            let page = match backlog.take() {
-                Some(page) => page,
-                None => Arc::new(store.device_messages(stream, &query)?),
-            };
-            let before = page.messages.iter().filter(|it| it.position < at && it.span.overlaps(&query.times_ms));
-            for earlier in before.filter(|it| it.message.claimed_id() == stored.message.claimed_id()) {
-                if self.read(state, domain, earlier)?.is_ok_and(|readings| readings.signed == Some(id)) {
-                    return Ok(true);
-                }
-            }
-            let Some(last) = page.messages.last().filter(|_| page.has_more) else { return Ok(false) };
-            query.after = Some(last.cursor());
-        }
     }
 
     /// Returns the readings of a message on the chain `domain`, or the reason why it has none. It may be a replay.
@@ -181,14 +113,13 @@ impl PrivateView<'_> {
             Readings::default()
         });
         let trust_level = if readings.is_from_device() { TrustLevel::Device } else { TrustLevel::Gateway };
-        let Readings { observations, signed, possible_duplicate, .. } = readings;
         let (domain, store) = (self.api.spec().signing_domain(), self.store());
-        if let Some(id) = signed
-            && self.mappings.is_replay::<RpcError>(&mut self.state, domain, store, stream, stored, id)?
-        {
+        let replay = self.mappings.replay::<RpcError>(&mut self.state, domain, store, stream, stored, &readings)?;
+        if replay == Replay::Certain {
             return Ok(Vec::new());
         }
-        let records = observations.into_iter().map(|observation| ObservationRecord {
+        let possible_duplicate = readings.possible_duplicate || replay == Replay::Possible;
+        let records = readings.observations.into_iter().map(|observation| ObservationRecord {
             origin: ObservationOrigin::Observed,
             transaction: 0,
             log: None,

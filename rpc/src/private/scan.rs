@@ -14,7 +14,7 @@ use std::{
 /// The default limit on the work of a scan. Visiting a message takes one step.
 pub(super) const STEPS_MAX: usize = 1 << 16;
 /// The time after which a scan ends, because some mappings and batches take much longer than others.
-pub(super) const TIME_MAX: Duration = Duration::from_secs(1);
+pub(crate) const TIME_MAX: Duration = Duration::from_secs(1);
 /// The number of batch numbers that are looked up together.
 pub(super) const WINDOW_BATCHES: usize = 256;
 /// The number of steps that such a lookup takes.

@@ -259,6 +259,12 @@ pub(super) fn describe(
 impl Store {
     /// Returns a page of the messages of a device. It reads one compressed page per batch in the result.
     pub fn device_messages(&self, stream: B256, query: &DeviceQuery) -> Result<Page, Error> {
+        self.some_device_messages(stream, query, usize::MAX)
+    }
+
+    /// Like [`Self::device_messages`], but gives up after `reads_max` compressed pages. The result then
+    /// [has more](Page::has_more), and can lack any message, so no query can resume from it.
+    pub fn some_device_messages(&self, stream: B256, query: &DeviceQuery, reads_max: usize) -> Result<Page, Error> {
         let Some(stream) = self.stream(stream) else { return Ok(Page::default()) };
         let Some((number, device)) = stream.device(query.device)? else { return Ok(Page::default()) };
         let (order, (from_ms, to_ms)) = (query.order, query.times_ms.clone().into_inner());
@@ -269,12 +275,18 @@ impl Store {
         };
         let after = query.after.map(|after| order.rank_cursor(after));
         let filter = Filter { device: Some(number), times_ms, batches: query.batches.clone() };
-        let mut found = Smallest::new(query.limit.min(PAGE_MESSAGES_MAX));
+        let (mut found, mut reads) = (Smallest::new(query.limit.min(PAGE_MESSAGES_MAX)), 0);
         stream.search(
             &filter,
             &mut found,
             |times_ms, batches| [order.first_rank(times_ms), order.first_rank(batches), 0],
             |found, source, part| {
+                if reads == reads_max {
+                    // No key precedes this one, so the search ends.
+                    found.cutoff = Some([0; 3]);
+                    return Ok(());
+                }
+                reads += 1;
                 let part = Part::open(source, part.offset)?;
                 let erasure = stream.state.read().tombstones.of(&part.label.commitment);
                 let mut messages = part.row(number)?.map(|row| row.messages.list).unwrap_or_default();

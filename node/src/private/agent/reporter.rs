@@ -21,7 +21,7 @@ use pervade_contracts::{
 use pervade_evm_ext::private::{Decoder, Evaluator, PrivateMessage, PrivateTrigger};
 use pervade_private_streams::{DeviceQuery, Order, Position, Scope, Store, StoredMessage};
 use pervade_readings::Readings;
-use pervade_rpc::{Mappings, PrivateProgress};
+use pervade_rpc::{Mappings, PrivateProgress, Replay};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::RangeInclusive,
@@ -61,6 +61,7 @@ struct Decoded {
     model: B256,
     block_time: u64,
     readings: Readings,
+    replay: Replay,
     /// The result of [`Evaluator::subjects`]. It is empty if the reporter has evaluated the trigger's whole history.
     subjects: BTreeMap<B256, bool>,
 }
@@ -293,6 +294,7 @@ impl Reporter {
                 }
                 let is_in_doubt = self.lacks_history(decoded.device)
                     && decoded.subjects.keys().any(|subject| !self.known.contains(&[decoded.device, *subject]));
+                let is_in_doubt = is_in_doubt || decoded.replay == Replay::Possible;
                 for firing in self.evaluate(head, &decoded)? {
                     let may_repeat = is_in_doubt && firing.kind == FiringKind::Triggered;
                     let notice = may_repeat.then(|| Firing { kind: FiringKind::Undecided, ..firing.clone() });
@@ -316,16 +318,13 @@ impl Reporter {
     ) -> Result<Option<Decoded>> {
         let domain = head.spec.signing_domain();
         let Ok(readings) = mappings.read(&mut head.state, domain, stored)? else { return Ok(None) };
-        let is_new = match readings.signed {
-            Some(id) => !mappings.is_replay::<PrivateError>(&mut head.state, domain, store, stream, stored, id)?,
-            None => stored.key.is_none(),
-        };
-        if !is_new {
+        let replay = mappings.replay::<PrivateError>(&mut head.state, domain, store, stream, stored, &readings)?;
+        if replay == Replay::Certain || (readings.signed.is_none() && stored.key.is_some()) {
             return Ok(None);
         }
         let (device, mapping, block_time) = (stored.position.device, stored.message.mapping, stored.block_time);
         let model = mappings.load(&mut head.state, mapping)?.map(Decoder::model).unwrap_or_default();
-        let mut decoded = Decoded { device, mapping, model, block_time, readings, subjects: BTreeMap::new() };
+        let mut decoded = Decoded { device, mapping, model, block_time, readings, replay, subjects: BTreeMap::new() };
         if self.has_erasures || self.feeds.values().any(|feed| feed.earlier.is_some()) {
             decoded.subjects = head.state.subjects(&self.evaluator, decoded.message())?;
         }

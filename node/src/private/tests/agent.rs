@@ -319,6 +319,19 @@ fn forgeries_replays_bad_payloads_and_death_certificates_do_not_end_a_silence() 
 }
 
 #[test]
+fn reporter_checks_sixteen_forgeries_of_a_message_and_then_warns_of_a_repetition() {
+    let (triggered, undecided) = (FiringKind::Triggered, FiringKind::Undecided);
+    for (forgeries, expected) in [(16, vec![triggered]), (17, vec![undecided, triggered])] {
+        let network = with_signing_device();
+        let ((_, owner, mut reader), time) = (open(&network, TriggerKind::Threshold), network.time.get());
+        (0..forgeries).for_each(|_| commit_signed(&network, &owner.node, DEVICE_KEY + 1, time, |_| ()));
+        commit_signed(&network, &owner.node, DEVICE_KEY, time, |_| ());
+        reader.act(&network, &[&owner.node]);
+        assert_eq!(Vec::from_iter(reader.reported.iter().map(|(kind, _)| *kind)), expected);
+    }
+}
+
+#[test]
 fn replacement_of_a_lost_definition_must_keep_the_keys_of_stored_devices() {
     let network = with_signing_device();
     let owner = network.owner();

@@ -104,3 +104,15 @@ fn a_store_has_exactly_the_messages_that_it_may_read_and_that_are_not_erased() {
 fn slow_many_random_grants_and_erasures_match_the_model() {
     (0..100).for_each(|_| run(rand::random()));
 }
+
+#[test]
+fn search_gives_up_after_its_reads_even_if_they_find_nothing() {
+    let directory = directory();
+    let store = Store::open(directory.path()).unwrap();
+    for batch in 1..=3 {
+        commit(&store, batch, vec![message(0, NOON_MS - 1, "1"), message(0, NOON_MS + 1, "2")]);
+    }
+    let query = DeviceQuery { times_ms: NOON_MS..=NOON_MS, ..DeviceQuery::new(tag(0)) };
+    let pages = [3, 2].map(|reads_max| store.some_device_messages(fleet().stream(), &query, reads_max).unwrap());
+    assert_eq!(pages.map(|page| (page.messages.len(), page.has_more)), [(0, false), (0, true)]);
+}

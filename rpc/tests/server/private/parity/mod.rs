@@ -4,6 +4,7 @@ mod alarms;
 mod meters;
 mod model;
 mod mutations;
+mod replays;
 mod twins;
 
 use super::*;
