@@ -1,8 +1,11 @@
 //! [`Reserve`]: fetches what bills lack from an owner that has reached `--private.owner-quota`.
 //!
-//! The reserve is as large as the quota. The parties of an agreement may take more of it only while they have taken less
-//! than remains free, so an owner that floods one agreement leaves room for those with other members. What exceeds
-//! their share counts as withheld. Flooding therefore gets an owner nothing that withholding would not.
+//! The reserve is as large as the quota. An agreement may take a fixed part of it, its *allowance*, and what exceeds that
+//! counts as withheld. A flood therefore neither stalls the ruling on its own agreement, nor takes the room of others.
+//!
+//! Two members can flood many agreements, so they may take more only while they have taken less than remains free. That
+//! leaves room for other members. If an agreement lacks room within its allowance, the node waits as with a full disk,
+//! because a ruling must not depend on what other agreements have taken.
 use super::{
     Result,
     backlog::QUICK_RETRIES,
@@ -17,6 +20,9 @@ use std::{
     ops::Range,
     time::{Duration, Instant},
 };
+
+/// The number of allowances in a reserve.
+const ALLOWANCES: u64 = 4;
 
 /// The part of a stream that the bills of one period can read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +72,10 @@ struct Running {
 #[derive(Default)]
 pub(super) struct Reserve {
     free_bytes: u64,
+    allowance_bytes: u64,
     shares: BTreeMap<Parties, Share>,
+    /// The bytes that each agreement has taken since the node started.
+    taken: BTreeMap<u64, u64>,
     searches: BTreeMap<BilledStream, Search>,
     running: Option<Running>,
     turns: u64,
@@ -89,7 +98,9 @@ impl Reserve {
     /// Notes the size of the owner's streams. What an erasure frees returns to the shares.
     pub(super) fn set_usage(&mut self, bytes: u64, quota_bytes: u64) {
         let used = bytes.saturating_sub(quota_bytes);
-        self.free_bytes = quota_bytes.saturating_sub(used);
+        (self.free_bytes, self.allowance_bytes) = (quota_bytes.saturating_sub(used), quota_bytes / ALLOWANCES);
+        self.taken.values_mut().for_each(|bytes| *bytes = used.min(*bytes));
+        self.taken.retain(|_, bytes| *bytes > 0);
         self.shares.values_mut().for_each(|share| share.bytes = share.bytes.min(used));
     }
 
@@ -102,22 +113,29 @@ impl Reserve {
         self.shares.get(&search.evidence.parties).copied().unwrap_or_default()
     }
 
-    fn has_room(&self, search: &Search) -> bool {
-        self.share(search).bytes < self.free_bytes
+    /// Returns what is left of an agreement's allowance, in bytes.
+    fn allowance(&self, billed: BilledStream) -> u64 {
+        self.allowance_bytes.saturating_sub(self.taken.get(&billed.agreement).copied().unwrap_or_default())
+    }
+
+    /// Returns the bytes that a search may still take. Each of them also shrinks what remains free.
+    fn room(&self, billed: BilledStream, search: &Search) -> u64 {
+        self.free_bytes.saturating_sub(self.share(search).bytes).div_ceil(2).min(self.allowance(billed))
     }
 
     /// Returns whether the node has tried for `time`, and has asked for each batch as often as it would below the quota,
-    /// or has no room for more.
+    /// or has used up the agreement's allowance.
     pub(super) fn has_tried(&self, billed: BilledStream, time: Duration, now: Instant) -> bool {
         self.searches.get(&billed).is_some_and(|search| {
             now.saturating_duration_since(search.since) >= time
-                && (search.sweeps > QUICK_RETRIES || !self.has_room(search))
+                && (search.sweeps > QUICK_RETRIES || self.allowance(billed) == 0)
         })
     }
 
     /// Returns the search that can continue now. Parties take turns, and so do the agreements of the same parties.
     pub(super) fn next_in_turn(&self) -> Option<BilledStream> {
-        let ready = self.searches.iter().filter(|(_, search)| search.next.is_some() && self.has_room(search));
+        let ready =
+            self.searches.iter().filter(|(billed, search)| search.next.is_some() && self.room(**billed, search) > 0);
         let next = ready.min_by_key(|(_, search)| (self.share(search).last_turn, search.last_turn));
         next.map(|(billed, _)| *billed).filter(|_| self.running.is_none())
     }
@@ -130,13 +148,14 @@ impl Reserve {
         stream: &FollowedStream,
     ) -> Result<Option<Job>> {
         let Some(billed) = self.next_in_turn().filter(|billed| billed.stream == id) else { return Ok(None) };
+        let room = self.searches.get(&billed).map_or(0, |search| self.room(billed, search));
         let Some(search) = self.searches.get_mut(&billed) else { return Ok(None) };
         let parties = search.evidence.parties;
         self.turns += 1;
         let share = self.shares.entry(parties).or_default();
         (search.last_turn, share.last_turn) = (self.turns, self.turns);
-        // A job exceeds the share by at most one batch.
-        let batches_max = (self.free_bytes - share.bytes) / 2 / ENCODED_BYTES_MAX as u64;
+        // A job exceeds the room by at most one batch.
+        let batches_max = room / ENCODED_BYTES_MAX as u64;
         let job = stream.next_evidence_job(context, &search.evidence, &mut search.next, batches_max.max(1));
         let job = job.inspect_err(|_| search.next = None)?;
         search.sweeps = search.sweeps.saturating_add(search.next.is_none().into());
@@ -145,11 +164,12 @@ impl Reserve {
         Ok(job)
     }
 
-    /// Charges the parties for what their job has stored.
+    /// Charges the agreement and its parties for what their job has stored.
     pub(super) fn on_fetched(&mut self, fetched: &Fetched, store: &Store) {
         let Some(Running { billed, parties, stream_bytes }) = self.running.take() else { return };
         let growth = store.statistics(billed.stream).bytes.saturating_sub(stream_bytes);
         self.shares.entry(parties).or_default().bytes += growth;
+        *self.taken.entry(billed.agreement).or_default() += growth;
         // A batch can lack more devices than one request may name.
         if let Wanted::Batches { scope: Scope::Devices(devices), .. } = &fetched.job.wanted
             && devices.len() == SCOPE_DEVICES_MAX

@@ -253,7 +253,7 @@ impl Case<'_> {
                     agreement = agreement.id,
                     %stream,
                     "an agreement's readings need the reserve beyond --private.owner-quota; raise it, because those \
-                     that do not fit count as withheld"
+                     that do not fit delay a ruling or count as withheld"
                 );
             }
         }

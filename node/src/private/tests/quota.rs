@@ -128,20 +128,42 @@ fn batch_that_is_withheld_beyond_the_quota_takes_as_many_requests_as_below_it() 
 }
 
 #[test]
-fn flood_takes_half_of_the_reserve_counts_as_withheld_and_leaves_other_members_their_evidence() {
+fn flood_takes_a_quarter_of_the_reserve_counts_as_withheld_and_leaves_other_members_their_evidence() {
     let full = Full::new();
     (0..10).for_each(|_| full.commit_large("flooded"));
     full.network.commit(&full.owner, &[("a", 1)]);
-    // An account without a member gets the owner no second share.
     for (agreement, partner) in [(1, OWNER), (2, 0)] {
         full.request(agreement, partner, "flooded", full.network.head());
         full.sync();
         let taken = full.reader.service.store.statistics(full.network.stream).bytes - QUOTA_BYTES;
-        assert!(taken.abs_diff(QUOTA_BYTES / 2) < LARGE_BYTES, "{taken}");
+        assert!(taken.abs_diff(agreement * QUOTA_BYTES / 4) < LARGE_BYTES, "{taken}");
         assert_eq!(full.has_tried(agreement), [false, true]);
     }
+    // An account without a member gets the owner no second share.
+    full.request(4, 0, "a", full.network.head());
+    full.sync();
+    assert!(full.values("a").is_empty());
     full.request(3, AUDITOR, "a", full.network.head());
     assert_eq!(full.has_tried(3), [false; 2]);
     full.sync();
     assert_eq!(full.values("a"), [1]);
+}
+
+#[test]
+fn floods_never_make_the_evidence_of_another_agreement_count_as_withheld() {
+    let full = Full::new();
+    (0..10).for_each(|_| full.commit_large("flooded"));
+    full.network.commit(&full.owner, &[("a", 1), ("b", 2)]);
+    let dispute = |agreement, device| {
+        full.request(agreement, AUDITOR, device, full.network.head());
+        full.sync();
+        full.has_tried(agreement)
+    };
+    assert_eq!(dispute(1, "flooded"), [false, true]);
+    assert_eq!((dispute(2, "a"), full.values("a")), ([false; 2], vec![1]));
+    // A second flood exhausts the share of the parties, so the arbiter waits.
+    assert_eq!(dispute(3, "flooded"), [false, true]);
+    for _ in 0..=QUICK_RETRIES {
+        assert_eq!((dispute(4, "b"), full.values("b")), ([false; 2], vec![]));
+    }
 }
