@@ -106,6 +106,9 @@ pub struct EventPage {
     /// The member that owns that stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for_owner: Option<u32>,
+    /// The member whose private messages took the most time, if the page ends because its time is up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_owner: Option<u32>,
     /// The streams of `exceptStreams` whose batches the node waits for, each with the last block that it can serve.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schemars", schemars(with = "Vec<(crate::schema::Hash, crate::schema::Quantity)>"))]

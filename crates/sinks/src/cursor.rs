@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 /// cannot grow the cursor beyond the size of a request, which would stop every member's events.
 const DELAYED_STREAMS_MAX: usize = 1_024;
 
-/// Private readings that have a position of their own, because one of their batches was missing.
+/// Private readings that have a position of their own, because one of their batches was missing or slow to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Backlog {
     /// The member that owns them.
@@ -32,7 +32,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Leaves a stream behind at the current position.
+    /// Leaves a stream or an owner behind at the current position.
     pub(crate) fn delay(&mut self, backlog: Backlog) {
         let is_full = self.delayed.keys().filter(|known| known.owner == backlog.owner).count() >= DELAYED_STREAMS_MAX;
         self.delayed.insert(if is_full { backlog.of_owner() } else { backlog }, self.next);

@@ -72,6 +72,8 @@ pub struct Batch {
     pub delayed: BTreeMap<Backlog, EventId>,
     /// The stream whose batch at `next` the node has not received yet.
     pub waiting_for: Option<Backlog>,
+    /// The member whose private messages have used up the node's time for this batch.
+    pub slow_owner: Option<u32>,
     /// The delayed streams that still lack a batch, each with the last block that the node can serve.
     pub stalled: BTreeMap<B256, u64>,
     /// The periods of the private messages that were rejected.
@@ -88,6 +90,7 @@ impl Batch {
             head: next.block,
             delayed,
             waiting_for: None,
+            slow_owner: None,
             stalled: BTreeMap::new(),
             rejected: Vec::new(),
         }
@@ -145,7 +148,8 @@ impl Feed {
     }
 
     /// Returns the next batches from a cursor on, and moves the cursor past them. Unlike [`Self::read`], it passes the
-    /// private readings of a stream whose data is missing, and returns them once they have arrived.
+    /// private readings of a stream whose data is missing, and returns them once they have arrived. It also passes
+    /// those of an owner whose messages are slow to read, and returns one page of them per call.
     ///
     /// # Errors
     /// See [`Self::read`]. The cursor is then unchanged.
@@ -154,14 +158,17 @@ impl Feed {
         let except_owners = cursor.delayed.keys().filter(|it| it.stream.is_none()).map(|it| it.owner).collect();
         let filter = EventFilter { except_owners, except_streams: streams.clone(), ..self.filter.clone() };
         let main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
-        let (mut end, waiting_for) = (main.end(), main.waiting_for);
+        let slow = main.slow_owner.map(|owner| Backlog { owner, stream: None });
+        let (mut end, left_behind) = (main.end(), main.waiting_for.or(slow));
         // A node that is behind may still have readings whose erasure has been delivered.
         let is_current = main.head.saturating_add(1) >= end.next.block;
         let mut turns = Vec::from_iter(cursor.delayed.clone());
         turns.retain(|(backlog, from)| is_current && end.can_move(*backlog, *from, &main.stalled));
         turns.sort_by_key(|(backlog, _)| Some(*backlog) <= self.last_turn);
+        let (mut slow_owners, mut turns) = (BTreeSet::from_iter(main.slow_owner), turns.into_iter());
         let mut batches = vec![main];
-        for (backlog, from) in turns.into_iter().take(BACKLOG_READS_MAX) {
+        for _ in 0..BACKLOG_READS_MAX {
+            let Some((backlog, from)) = turns.find(|(backlog, _)| !slow_owners.contains(&backlog.owner)) else { break };
             self.last_turn = Some(backlog);
             let filter = EventFilter {
                 kinds: vec![EventKind::Reading],
@@ -172,6 +179,7 @@ impl Feed {
                 ..self.filter.clone()
             };
             let mut late = self.read_with(filter, from).await?;
+            slow_owners.extend(late.slow_owner);
             if late.next > from || late.waiting_for.is_none() {
                 end.catch_up(backlog, late.next);
             }
@@ -181,7 +189,7 @@ impl Feed {
             late.events.retain(|event| event.id < end.next);
             batches.push(Batch { next: end.next, delayed: end.delayed.clone(), ..late });
         }
-        if let Some(backlog) = waiting_for {
+        if let Some(backlog) = left_behind {
             end.delay(backlog);
             batches.push(Batch::empty(batches[0].genesis_hash, end.clone()));
         }
@@ -239,6 +247,7 @@ impl Feed {
             delayed: BTreeMap::new(),
             rejected: page.rejected,
             waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
+            slow_owner: page.slow_owner,
             stalled: page.stalled.iter().map(|(stream, block)| (*stream, block.to::<u64>())).collect(),
         })
     }

@@ -125,13 +125,15 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
             to_block: Some(last),
             from_time_ms: filter.from_time_ms.map(|time| time.to()),
             to_time_ms: filter.to_time_ms.map(|time| time.to()),
+            allows_postdated_gap: false,
         };
         let numbered = storage.numbered_observations(&filter, limit)?;
         (public, last) = (numbered.found, numbered.last_block);
     }
     let logs::Logs { events: mut logged, commitments } = logs::read(api, filter, &candidates, limit, &mut last)?;
-    let found = view.as_mut().map(|view| private::read(view, filter, &commitments, from, limit)).transpose()?;
-    let PrivateEvents { readings: private, gaps, end: private_end, waiting_for } = found.unwrap_or_default();
+    let found = view.as_mut().map(|view| private::read(api, view, filter, &commitments, from, limit)).transpose()?;
+    let PrivateEvents { readings: private, gaps, end: private_end, waiting_for, slow_owner } =
+        found.unwrap_or_default();
     logged.extend(gaps.into_iter().map(|(block, gap)| (block, 1, gap)));
     logged.sort_by_key(|(block, _, log)| (*block, log.log));
 
@@ -175,7 +177,7 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
     if let Some((view, stream)) = view.as_mut().zip(page.waiting_for) {
         page.waiting_for_owner = Some(view.stream(stream)?.member);
     }
-    (page.next_block, page.next_event) = (U64::from(end.block), end);
+    (page.next_block, page.next_event, page.slow_owner) = (U64::from(end.block), end, slow_owner);
     Ok(page)
 }
 

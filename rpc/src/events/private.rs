@@ -3,13 +3,17 @@ use super::{BYTES_PER_EVENT, logs::Commitment};
 use crate::{
     RpcError,
     api::Api,
-    private::{PrivateView, Scan, ScanCursor, Selection, Visit, latest_state},
+    private::{PrivateView, SCAN_TIME_MAX, Scan, ScanCursor, Selection, Visit, latest_state},
 };
 use alloy_primitives::{B256, U64};
 use pervade_private_streams::Position;
 use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
 use pervade_storage::ObservationRecord;
-use std::{sync::Arc, time::Instant};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// A private reading and its position.
 pub(super) struct PrivateReading {
@@ -29,6 +33,8 @@ pub(super) struct PrivateEvents {
     pub(super) end: Option<EventId>,
     /// The stream whose batch at that position is still being fetched.
     pub(super) waiting_for: Option<B256>,
+    /// The member whose messages took the most time, if the page's time is up at that position.
+    pub(super) slow_owner: Option<u32>,
 }
 
 /// Opens the store if a filter asks for private readings, explicitly or by naming a private stream.
@@ -73,7 +79,10 @@ fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Res
 }
 
 /// Reads the batches of commitments from the position `from` on. It stops with the message that reaches `limit`.
+///
+/// An owner decides what its messages cost, so the page also has a time limit, and names the owner that has used it up.
 pub(super) fn read(
+    api: &Api,
     view: &mut PrivateView<'_>,
     filter: &EventFilter,
     commitments: &[Commitment],
@@ -81,6 +90,7 @@ pub(super) fn read(
     limit: usize,
 ) -> Result<PrivateEvents, RpcError> {
     let (mut events, mut weight, mut deadline) = (PrivateEvents::default(), 0, None);
+    let mut times = BTreeMap::<u32, Duration>::new();
     let [from_time_ms, to_time_ms] = [filter.from_time_ms, filter.to_time_ms].map(|time| time.map(|time| time.to()));
     for &Commitment { id, transaction_hash, stream, batch } in commitments {
         if id < (EventId { private: None, ..from }) {
@@ -97,7 +107,8 @@ pub(super) fn read(
             (events.end, events.waiting_for) = (Some(id.max(from)), is_waiting.then_some(stream));
             break;
         }
-        scan.deadline = *deadline.get_or_insert(scan.deadline);
+        let started = Instant::now();
+        scan.deadline = *deadline.get_or_insert(started + api.limits.call_time_max.min(SCAN_TIME_MAX));
         if view.is_missing(stream, batch) {
             let [batch, first_time_ms, last_time_ms] = [batch, header.firstMs, header.lastMs].map(U64::from);
             let detail = EventDetail::Gap { stream, batch, first_time_ms, last_time_ms };
@@ -128,10 +139,14 @@ pub(super) fn read(
             }
             Ok(Visit::Continue)
         })?;
+        *times.entry(view.stream(stream)?.member).or_default() += started.elapsed();
         if let Some(paused) = paused {
             events.end = Some(id_of(paused.position, 0));
             break;
         }
+    }
+    if events.end.is_some() && events.waiting_for.is_none() && weight < limit {
+        events.slow_owner = times.into_iter().max_by_key(|(_, time)| *time).map(|(owner, _)| owner);
     }
     Ok(events)
 }

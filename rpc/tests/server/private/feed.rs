@@ -3,7 +3,7 @@ use super::*;
 use crate::observations::record;
 use alloy_primitives::U64;
 use pervade_rpc_types::{EventFilter, EventKind};
-use pervade_sinks::{Cursor, Event, EventId, ExportFormat, Feed, ReadingWriter};
+use pervade_sinks::{Backlog, Cursor, Event, EventId, ExportFormat, Feed, ReadingWriter};
 use pervade_storage::{ObservationOrigin, ObservationRecord};
 
 /// Reads until the feed stops, and returns the events of each page.
@@ -178,6 +178,29 @@ async fn withheld_batch_delays_no_public_reading_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn slow_owner_gets_one_page_between_two_pages_of_other_events() {
+    // Each private message uses up the time of a page.
+    let config = crate::harness::limited(|limits| limits.call_time_max = std::time::Duration::ZERO);
+    let mut fixture = Fixture::start_with(OWNER, true, config).await;
+    fixture.commit(&[(1, 0, 1), (1, 0, 2), (1, 0, 3), (1, 0, 4)]).await;
+    add_public(&fixture);
+    let filter = EventFilter { kinds: vec![EventKind::Reading], private: true, ..Default::default() };
+    let (mut feed, mut cursor, mut ids) = (Feed::new(fixture.local(), filter), Cursor::default(), Vec::new());
+    for expected in [(0, 2), (1, 4), (1, 6), (1, 8), (1, 8)] {
+        let batches = feed.advance(&mut cursor).await.unwrap();
+        ids.extend(batches.iter().flat_map(|batch| &batch.events).map(|event| event.id));
+        let (private, public): (Vec<EventId>, Vec<_>) = ids.iter().partition(|id| id.private.is_some());
+        assert_eq!(((public.len(), private.len()), cursor.delayed.is_empty()), (expected, expected.1 == 8));
+        assert!(private.is_sorted_by(|one, next| one < next));
+    }
+    // Further backlogs get the owner no more pages. The second has no batches, so one page would remove it.
+    let backlogs =
+        [fixture.stream, B256::repeat_byte(u8::MAX)].map(|stream| Backlog { owner: OWNER, stream: Some(stream) });
+    cursor.delayed.extend(backlogs.map(|backlog| (backlog, EventId::start_of(1))));
+    assert_eq!((feed.advance(&mut cursor).await.unwrap().len(), cursor.delayed.len()), (2, 2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn missing_streams_delay_no_other_within_the_quota_of_their_owner() {
     let (mut fixture, mut streams) = (Fixture::start(OWNER).await, Vec::new());
     for _ in 0..10 {
@@ -206,7 +229,7 @@ async fn missing_streams_delay_no_other_within_the_quota_of_their_owner() {
     for (further, steps) in [(1_015, [(0..9, 1), (1..9, 2), (0..0, 10)]), (1_016, [(0..9, 0), (8..9, 8), (0..0, 10)])] {
         let (mut cursor, mut ids) = (Cursor::default(), BTreeSet::new());
         let lost = Vec::from_iter((0..further).map(|index: usize| keccak256(index.to_be_bytes())));
-        let backlogs = lost.iter().map(|stream| pervade_sinks::Backlog { owner: OWNER, stream: Some(*stream) });
+        let backlogs = lost.iter().map(|stream| Backlog { owner: OWNER, stream: Some(*stream) });
         cursor.delayed.extend(backlogs.map(|backlog| (backlog, EventId::start_of(1))));
         for (waiting, delivered) in steps {
             let waiting = Vec::from_iter(streams[waiting].iter().map(Definition::stream).chain(lost.clone()));
