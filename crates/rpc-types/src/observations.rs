@@ -97,7 +97,7 @@ pub enum GapReason {
     NotReader,
     /// The messages have been erased.
     Erased,
-    /// The search for the latest values has stopped at its limit.
+    /// The search for the latest values has stopped at its limit, or a pruned block has postdated observations.
     NotSearched,
     /// The mapping of a message rejects its payload, is not defined, or takes more work than the gas allows.
     Undecodable,

@@ -225,7 +225,8 @@ impl HistoryArguments {
         storage.wait_until_indexed(last, OBSERVATION_WAIT_MAX);
         let indexed = storage.next_unindexed_block().ok_or(RpcError::NotIndexed)?.saturating_sub(1);
         super::check_lag(storage, indexed, last)?;
-        Ok(filter)
+        // Any account can postdate a match of a filter that accepts all sources, which must not fail the query.
+        Ok(ObservationFilter { allows_postdated_gap: filter.sources.is_empty() && filter.fleets.is_empty(), ..filter })
     }
 
     fn cursor<T>(&self, decode: fn(&[u8]) -> Option<T>) -> Result<Option<T>, RpcError> {

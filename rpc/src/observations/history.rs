@@ -87,6 +87,16 @@ impl PublicHistory<'_> {
         Ok(gaps)
     }
 
+    /// Returns the part of the filter's times in which pruned blocks can have postdated matches.
+    fn postdated(&self) -> Option<HistoryGap> {
+        let (filter, retained) = (&self.filter, self.searched.retained?);
+        let from_ms = retained.usual_time_ms.max(filter.from_time_ms.unwrap_or(0));
+        let to_ms = retained.time_ms.min(filter.to_time_ms.unwrap_or(u64::MAX));
+        let [from_time_ms, to_time_ms] = [from_ms, to_ms].map(U64::from);
+        let gap = HistoryGap { reason: GapReason::NotSearched, device: None, from_time_ms, to_time_ms };
+        (filter.allows_postdated_gap && filter.from_block? < retained.block && from_ms < to_ms).then_some(gap)
+    }
+
     fn page(&mut self, ObservationPage { found, next, searched }: ObservationPage) -> Page<Found> {
         self.searched = searched;
         let items = found.into_iter().map(|observation| Found { observation, message: None }).collect();
@@ -143,7 +153,8 @@ impl History for PublicHistory<'_> {
         let SearchedBlocks { first, last, retained } = self.searched;
         let retained = retained
             .map(|from| RetainedHistory { from_block: U64::from(from.block), from_time_ms: U64::from(from.time_ms) });
-        let gaps = Some(self.skipped()?).filter(|gaps| !gaps.is_empty());
+        let gaps =
+            Some(Vec::from_iter(self.skipped()?.into_iter().chain(self.postdated()))).filter(|it| !it.is_empty());
         Ok(Coverage { from_block: U64::from(first), to_block: U64::from(last), retained, gaps })
     }
 }

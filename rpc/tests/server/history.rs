@@ -6,6 +6,7 @@ use super::{
 };
 use alloy_primitives::{B256, I256, U64};
 use pervade_rpc::limits::OBSERVATION_LAG_BLOCKS_MAX;
+use pervade_rpc_types::{GapReason, HistoryGap};
 use pervade_storage::{BlockObservations, HistoryMode, ObservationOrigin, ObservationRecord, StorageOptions};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -189,6 +190,42 @@ async fn pruned_history_is_an_error_in_every_method() {
         }
     }
     assert_eq!(node.error("pervade_getAssetHistory", json!([DEVICE])).await.0, 4444);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pruned_postdated_reading_fails_only_the_queries_that_name_its_source() {
+    let spec = (*TestNode::start().await.spec).clone();
+    let options = StorageOptions { history: HistoryMode::Window { blocks: 1 }, ..StorageOptions::default() };
+    let node = TestNode::start_on(spec, options, config(), |_| ()).await;
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let far_ms = now_ms + 24 * HOUR_MS;
+    let postdated = ObservationRecord { source: OTHER, fleet: None, ..reading(far_ms, 150) };
+    index(&node, vec![vec![postdated], vec![reading(now_ms + HOUR_MS, 250)]]).await;
+    for _ in 0..256 {
+        node.storage.put_observations(node.mine().block.number(), &BlockObservations::default()).unwrap();
+    }
+    assert_eq!(node.storage.prune_blocks(1).unwrap(), 2);
+    let usual_ms = node.storage.header(2).unwrap().unwrap().timestamp * 1_000 + 60_001;
+    let query = async |mut filter: Value, from_ms: u64| {
+        filter["fromTimeMs"] = json!(U64::from(from_ms));
+        node.response("pervade_getObservations", json!([filter])).await
+    };
+    let gaps = |page: &Value| {
+        let gaps = serde_json::from_value::<Option<Vec<HistoryGap>>>(page["gaps"].clone()).unwrap().unwrap_or_default();
+        Vec::from_iter(gaps.iter().map(|gap| (gap.reason, gap.from_time_ms.to::<u64>(), gap.to_time_ms.to::<u64>())))
+    };
+    let gap = vec![(GapReason::NotSearched, usual_ms, far_ms + 1)];
+    for (filter, expected) in [
+        (json!({"subject": DEVICE}), gap.clone()),
+        (json!({"property": TEMPERATURE}), gap),
+        (json!({"subject": DEVICE, "fromBlock": "0x2"}), Vec::new()),
+        (json!({"subject": DEVICE, "source": DEVICE}), Vec::new()),
+    ] {
+        let page = &query(filter, usual_ms).await["result"];
+        assert_eq!((values(page), gaps(page)), (vec![json!(2.5)], expected));
+    }
+    assert_eq!(query(json!({"subject": DEVICE}), usual_ms - 1).await["error"]["code"], 4444);
+    assert_eq!(query(json!({"source": OTHER}), usual_ms).await["error"]["code"], 4444);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,8 @@
 //!
 //! A pruned block can hold an observation that is dated after the first retained block. Usually the difference is less
 //! than [`LEAD_MS_MAX`]. The exceptions are *postdated*, and are recorded by name, so that a wrong clock or a hostile
-//! account does not affect the queries for other sources.
+//! account does not affect the queries for other sources. Any account can report on any subject, so a query that
+//! accepts all sources can [allow a gap](ObservationFilter::allows_postdated_gap) instead of failing.
 use super::{ObservationFilter, ObservationRecord};
 use crate::{
     Storage, StorageError,
@@ -26,6 +27,8 @@ pub struct RetainedHistory {
     pub block: u64,
     /// The event time from which all observations that match the filter are retained, in Unix milliseconds.
     pub time_ms: u64,
+    /// The same without the postdated observations, so that no account can move it.
+    pub usual_time_ms: u64,
 }
 
 /// A set of observations whose postdated ones are recorded together.
@@ -153,8 +156,9 @@ impl Storage {
                     let block_ms = header.timestamp.saturating_mul(1_000);
                     let postdated_ms = latest_pruned_ms(&store.database, filter, block, block_ms)?;
                     let postdated_ms = if postdated_ms > last_ms { 0 } else { postdated_ms };
-                    let time_ms = block_ms.saturating_add(LEAD_MS_MAX).max(postdated_ms).saturating_add(1);
-                    return Ok(Some(RetainedHistory { block, time_ms }));
+                    let usual_time_ms = block_ms.saturating_add(LEAD_MS_MAX).saturating_add(1);
+                    let time_ms = usual_time_ms.max(postdated_ms.saturating_add(1));
+                    return Ok(Some(RetainedHistory { block, time_ms, usual_time_ms }));
                 }
                 // The block was pruned just now.
                 None if self.first_indexed_block() > block => {}

@@ -123,9 +123,12 @@ impl<'a> Search<'a> {
         let retained = self.storage.retained_history(self.filter)?;
         if let (Some(retained), Some(from_block)) = (retained, self.filter.from_block)
             && from_block < retained.block
-            && self.times_ms.start < retained.time_ms
         {
-            return Err(StorageError::ObservationsPruned { first: retained.block, first_time_ms: retained.time_ms });
+            let first_time_ms =
+                if self.filter.allows_postdated_gap { retained.usual_time_ms } else { retained.time_ms };
+            if self.times_ms.start < first_time_ms {
+                return Err(StorageError::ObservationsPruned { first: retained.block, first_time_ms });
+            }
         }
         Ok(SearchedBlocks { first: *self.blocks.start(), last: *self.blocks.end(), retained })
     }
