@@ -10,8 +10,10 @@ pub enum Role {
     Read,
     /// Submits transactions, connects as a gateway, and signs with the accounts of a development node.
     Send,
-    /// For operators: re-executes blocks, dumps raw data and reports the positions of sinks, which delay pruning.
+    /// For operators: re-executes blocks and dumps raw data.
     Debug,
+    /// For sinks: reports their positions, on which pruning and alerts depend. It is never implied.
+    Sink,
     /// For the archiver: copies blocks and bills, and reports which blocks the node may prune. It is never implied.
     Archive,
     /// Reads the private streams that the node holds, and submits their definitions and batches. It is never implied.
@@ -19,16 +21,13 @@ pub enum Role {
 }
 
 impl Role {
-    const ALL: [Self; 5] = [Self::Read, Self::Send, Self::Debug, Self::Archive, Self::Private];
+    const ALL: [Self; 6] = [Self::Read, Self::Send, Self::Debug, Self::Sink, Self::Archive, Self::Private];
 
     /// Returns the role that a method requires.
     pub(crate) fn of_method(method: &str) -> Self {
         match method.split_once('_') {
-            Some(
-                ("debug" | "trace" | "ots" | "erigon" | "testing" | "evm", _)
-                | ("hardhat", "mine")
-                | ("pervade", "submitSinkStatus"),
-            ) => Self::Debug,
+            Some(("debug" | "trace" | "ots" | "erigon" | "testing" | "evm", _) | ("hardhat", "mine")) => Self::Debug,
+            Some(("pervade", "submitSinkStatus")) => Self::Sink,
             Some(("pervade", "submitArchiveStatus" | "getArchiveBlocks" | "getArchiveBills")) => Self::Archive,
             Some(("pervade", name)) if name.starts_with("private") || name.contains("Private") => Self::Private,
             Some(("pervade", "signingDomain")) => Self::Read,
@@ -43,6 +42,7 @@ impl Role {
             Self::Read => "read",
             Self::Send => "send",
             Self::Debug => "debug",
+            Self::Sink => "sink",
             Self::Archive => "archive",
             Self::Private => "private",
         }
@@ -71,7 +71,7 @@ impl Roles {
     /// The roles of a client of an open server.
     pub const IMPLIED: Self = Self::new(Role::Read.bit() | Role::Send.bit() | Role::Debug.bit());
     /// The set of all roles.
-    pub const ALL: Self = Self::new(Self::IMPLIED.bits | Role::Archive.bit() | Role::Private.bit());
+    pub const ALL: Self = Self::new(Self::IMPLIED.bits | Role::Sink.bit() | Role::Archive.bit() | Role::Private.bit());
 
     const fn new(bits: u8) -> Self {
         Self { bits, devices: [None; DEVICES_MAX], period: None }
@@ -135,7 +135,7 @@ impl FromStr for Roles {
             let role = Role::ALL.into_iter().find(|role| role.name() == name);
             roles.bits |= role
                 .ok_or(
-                    "list one or more of the roles read, send, debug, archive and private after the key: KEY read,send",
+                    "list one or more of the roles read, send, debug, sink, archive and private after the key: KEY read,send",
                 )?
                 .bit();
         }
@@ -193,7 +193,7 @@ mod tests {
             "personal_sign",
         ];
         assert_eq!(sending, expected);
-        assert_eq!(Role::of_method("pervade_submitSinkStatus"), Role::Debug);
+        assert_eq!(Role::of_method("pervade_submitSinkStatus"), Role::Sink);
     }
 
     #[test]
@@ -221,10 +221,10 @@ mod tests {
     }
 
     #[test]
-    fn private_and_archive_roles_are_never_implied() {
-        assert!(!Roles::IMPLIED.contains(Role::Private) && !Roles::IMPLIED.contains(Role::Archive));
+    fn private_sink_and_archive_roles_are_never_implied() {
+        assert!(![Role::Private, Role::Sink, Role::Archive].into_iter().any(|role| Roles::IMPLIED.contains(role)));
         assert_eq!("read,send,debug".parse(), Ok(Roles::IMPLIED));
-        assert_eq!("private,archive,read,send,debug".parse(), Ok(Roles::ALL));
+        assert_eq!("private,sink,archive,read,send,debug".parse(), Ok(Roles::ALL));
         for method in ["pervade_submitPrivateBatch", "pervade_getPrivateDefinition", "pervade_privateStatus"] {
             assert_eq!(Role::of_method(method), Role::Private);
         }

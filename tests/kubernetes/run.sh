@@ -130,7 +130,7 @@ echo '== A private reading passes the gateway, the validator, the second node an
 pervade member second-node second --host acme-second-p2p --port 30304 --dir acme "${admin[@]}"
 sink_key=$(openssl rand -hex 24)
 archiver_key=$(openssl rand -hex 24)
-printf '%s\n' "$sink_key read,debug,private" "$archiver_key read,archive,private" >> second/api-keys.txt
+printf '%s\n' "$sink_key read,sink,private" "$archiver_key read,archive,private" >> second/api-keys.txt
 kubectl create secret generic acme-second --from-file=second
 kubectl create secret generic acme-gateway --from-file=acme/{gateway.json,gateway-password.txt,gateway.toml} \
   --from-literal=rpc-url="http://acme-validator:8545/$key,http://acme-second:8546/$key"

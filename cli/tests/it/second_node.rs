@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use std::{fs, path::Path};
 
 const FLAGS: &str = "--metrics 127.0.0.1:0 --rpc.auth=false";
+const SINK_KEY: &str = "key-of-the-erp-sink";
 
 /// A running node, and its URL with the API key.
 struct Node {
@@ -44,6 +45,8 @@ impl Node {
         let [port] = free_ports();
         let output = self.as_admin(dir, &format!("member second-node b --host 127.0.0.1 --port {port} --dir a"));
         assert!(output.contains("the gateway runs in the first node") && !dir.join("b/validator.json").exists());
+        let keys = dir.join("b").join(pervade_cli::testnet::API_KEYS_FILE);
+        fs::write(&keys, format!("{}{SINK_KEY} read,sink\n", fs::read_to_string(&keys).unwrap())).unwrap();
         Self::start(&dir.join("b"), &format!("--config node.toml {flags}"))
     }
 
@@ -61,7 +64,9 @@ fn slow_node_from_a_snapshot_fetches_the_blocks_that_a_sink_needs() {
     first.process.wait_until("it has some blocks", || has_block(&first, "0x8"));
     let second = first.second(root.path(), "--syncmode snap");
     assert!(!has_block(&second, "0x2"));
-    second.call("pervade_submitSinkStatus", json!([{"name": "erp", "nextBlock": "0x2", "forget": false}]));
+    let report = json!([{"name": "erp", "nextBlock": "0x2", "forget": false}]);
+    let request = json!({"jsonrpc": "2.0", "id": 1, "method": "pervade_submitSinkStatus", "params": report});
+    http(second.port, &format!("POST /{SINK_KEY}"), &request.to_string());
     let has_events =
         || second.call("pervade_getEvents", json!([{"kinds": ["reading"], "fromBlock": "0x2"}])).contains("nextEvent");
     second.process.wait_until("the sink can continue", || has_block(&second, "0x2") && has_events());

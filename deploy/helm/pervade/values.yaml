@@ -54,7 +54,8 @@ gateway:
   devicePorts: []
   size: 8Gi
 
-# Sinks by name. The Secret has rpc-url, sink-url and the files that `args` names. For example:
+# Sinks by name. The Secret has rpc-url, whose API key needs the roles read and sink. It also has sink-url and the
+# files that `args` names. For example:
 #   erp:
 #     secret: acme-erp
 #     args: [--secret, signing-secret, --cursor, /var/lib/pervade/cursor]
