@@ -3,12 +3,12 @@ use crate::remote::Remote;
 use alloy_primitives::{Address, B256, Bytes, U64};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, fleet};
 use pervade_node::NodeError;
 use pervade_rpc_types::{CustomerDevice, RegisteredThing, ThingPage, ThingSummary};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of blocks per log query.
 const LOG_BLOCKS_MAX: u64 = 100_000;
@@ -23,7 +23,7 @@ pub(super) struct Log {
 
 /// Returns whether a URI has a placeholder and therefore identifies a fleet.
 pub(super) fn is_fleet(id: &str) -> bool {
-    pervade_contracts::fleet::split_placeholder(id).is_some()
+    fleet::split_placeholder(id).is_some()
 }
 
 /// Checks that `id` can name a device of the private fleet `fleet_id`. The owner's node computes a tag for any text, so
@@ -32,12 +32,27 @@ pub(super) fn is_fleet(id: &str) -> bool {
 /// # Errors
 /// Returns the reason if it cannot.
 pub(crate) fn check_device_id(fleet_id: &str, id: &str) -> Result<(), String> {
-    match pervade_contracts::fleet::split_placeholder(fleet_id) {
-        Some((stem, ..)) if !id.starts_with(stem) || is_fleet(id) => {
-            Err(format!("{id} is not the full ID of a device, which starts with {stem}"))
-        }
-        _ => Ok(()),
+    let Some((stem, ..)) = fleet::split_placeholder(fleet_id) else { return Ok(()) };
+    // A value can contain the text that follows its placeholder, so every way of dividing the ID is followed.
+    let (mut pattern, mut rests) = (fleet_id, BTreeSet::from([id]));
+    while let Some((literal, _, after)) = fleet::split_placeholder(pattern) {
+        let starts = rests.into_iter().filter_map(|rest| rest.strip_prefix(literal));
+        let splits = starts.flat_map(|start| (1..=start.len()).filter_map(move |end| start.split_at_checked(end)));
+        (pattern, rests) = (after, splits.filter(|(value, _)| is_encoded_value(value)).map(|(_, rest)| rest).collect());
     }
+    if rests.contains(pattern) {
+        return Ok(());
+    }
+    Err(format!(
+        "{id} is not the full ID of a device, which starts with {stem} and has the form {fleet_id} with percent-encoded values"
+    ))
+}
+
+/// Returns whether a valid value of a placeholder appears as `text` in an ID.
+fn is_encoded_value(text: &str) -> bool {
+    // An ID encodes the characters that have a meaning in a query.
+    let value = url::form_urlencoded::parse(text.as_bytes()).next().unwrap_or_default().0;
+    fleet::instance_id("{{V}}", &[("V", &*value)]).is_ok_and(|encoded| encoded == text)
 }
 
 /// Returns a registered thing, or `None` if it does not exist.
@@ -148,4 +163,29 @@ pub(super) async fn grants(
     }
     grants.retain(|_, (operations, _)| *operations != 0);
     Ok(grants)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn device_id_must_have_the_whole_form_of_the_fleet_id() {
+        let fleet_id = "urn:x:{{SITE}}:pump-{{N}}.eu";
+        for id in ["urn:x:a:pump-1.eu", "urn:x:a:pump-:pump-1.eu.eu", "urn:x:a%2Fb:pump-%26%20%C3%A4.eu"] {
+            assert_eq!(check_device_id(fleet_id, id), Ok(()));
+        }
+        let mistyped = [
+            "a:pump-1",
+            "a:pmup-1.eu",
+            "a:pump-.eu",
+            ":pump-1.eu",
+            "a/b:pump-1.eu",
+            "a%2fb:pump-1.eu",
+            "%23:pump-1.eu",
+        ];
+        for rest in mistyped.into_iter().chain(["{{SITE}}:pump-1.eu"]) {
+            assert!(check_device_id(fleet_id, &format!("urn:x:{rest}")).is_err(), "{rest}");
+        }
+    }
 }

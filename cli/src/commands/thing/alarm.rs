@@ -1,5 +1,5 @@
 //! `pervade thing alarm`: deploys and arms `contracts/examples/Alarm.sol`, without a Solidity compiler.
-use super::{Operation, grant, names, print_field};
+use super::{Operation, enrollment::PrivateFleet, grant, names, print_field};
 use crate::{
     account::{Account, AccountArgs},
     commands::{amount::amount, register_abi},
@@ -72,10 +72,7 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), NodeError> {
     let registered = registered.ok_or_else(|| invalid("this account does not own it; pass the owner's --key"))?;
     // The chain has no entry for a device of a private fleet, so the grant is on the fleet.
     let (private_fleet, device) = match &args.fleet {
-        Some(fleet_id) => {
-            names::check_device_id(fleet_id, &args.thing).map_err(|reason| invalid(&reason))?;
-            (Some(thing), tag(&account, thing, &registered, &args.thing).await?)
-        }
+        Some(_) => (Some(thing), tag(&account, thing, &registered, &args.thing).await?),
         None => (registered.fleet.filter(|_| registered.private), thing),
     };
     let properties = numeric_properties(&account, thing, &registered).await?;
@@ -105,12 +102,28 @@ fn invalid(reason: &str) -> NodeError {
 }
 
 /// Returns the tag that a device of a private fleet has or will have.
+///
+/// Every ID has a tag, so this refuses an ID that the fleet would not accept, and warns of one that has not reported.
 async fn tag(account: &Account, fleet: B256, registered: &RegisteredThing, id: &str) -> Result<B256, NodeError> {
     if !registered.private_fleet {
         return Err(NodeError::Argument { name: "--fleet", reason: "it is not a private fleet; leave it out".into() });
     }
-    let tag: Option<B256> = account.node.call("pervade_getPrivateTag", json!([fleet, id])).await?;
-    tag.ok_or_else(|| invalid("the node does not have its fleet's definition yet; retry later"))
+    let node = &account.node;
+    let no_definition = || invalid("the node does not have its fleet's definition yet; retry later");
+    let fleet_id = names::id_of(node, fleet).await?.ok_or_else(no_definition)?;
+    names::check_device_id(&fleet_id, id).map_err(|reason| invalid(&reason))?;
+    let tag: Option<B256> = node.call("pervade_getPrivateTag", json!([fleet, id])).await?;
+    let tag = tag.ok_or_else(no_definition)?;
+    if names::id_of(node, tag).await?.is_some() {
+        return Ok(tag);
+    }
+    // The enrollment rule is next to the fleet's secret, which must not travel over plain HTTP.
+    if node.is_confidential() && !PrivateFleet::load(node, fleet).await?.would_admit(id, tag) {
+        return Err(invalid(&format!("{id} is not enrolled; check the ID, or run `pervade fleet enroll` first")));
+    }
+    let advice = "the alarm never fires if the ID is mistyped, or if you register the device's key later";
+    print_field("warning", &format!("the node has no message of {id}; {advice}"));
+    Ok(tag)
 }
 
 /// Returns the numeric properties of the models that a thing's mappings use. There is at least one.

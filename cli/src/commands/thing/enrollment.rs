@@ -62,6 +62,16 @@ impl PrivateFleet {
         Ok(())
     }
 
+    /// Returns whether the node would accept the first message of the device with this ID and tag.
+    pub(super) fn would_admit(&self, id: &str, tag: B256) -> bool {
+        // The definition knows only some keys, but the node's tag depends on the others too.
+        let defined = self.definition.device(id);
+        let has_key = defined.key.is_some() || defined.tag != tag;
+        self.rule.as_ref().is_none_or(|rule| {
+            has_key || rule.devices.contains(id) || (id.starts_with(&rule.prefix) && self.status.admitted < rule.limit)
+        })
+    }
+
     /// Prints the quota and the waiting devices.
     pub(super) fn show(&self) {
         let Some(rule) = &self.rule else { return };
@@ -69,5 +79,26 @@ impl PrivateFleet {
         for id in self.status.waiting.iter().filter(|id| !rule.devices.contains(*id)) {
             print_field("waiting", &id.escape_debug().to_string());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::Address;
+
+    #[test]
+    fn new_device_needs_a_key_an_enrollment_or_quota() {
+        let definition = Definition::generate(Address::ZERO, "urn:{{N}}".into(), "{}".into(), true);
+        let mut fleet = PrivateFleet { definition, rule: None, status: PrivateStreamStatus::default() };
+        let admitted = |fleet: &PrivateFleet| {
+            ["urn:a", "urn:b1", "urn:c"].map(|id| fleet.would_admit(id, fleet.definition.device(id).tag))
+        };
+        assert_eq!(admitted(&fleet), [true; 3]);
+        fleet.rule = Some(Enrollment { devices: ["urn:a".to_owned()].into(), limit: 1, prefix: "urn:b".into() });
+        assert_eq!(admitted(&fleet), [true, true, false]);
+        fleet.status.admitted = 1;
+        assert_eq!(admitted(&fleet), [true, false, false]);
+        assert!(fleet.would_admit("urn:c", B256::repeat_byte(1)), "its key is in a page");
     }
 }
