@@ -19,9 +19,12 @@ use pervade_rpc_types::{
     BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, HistoryGap,
     ObservationPage, ProofBundle, SinkProblem,
 };
-use pervade_sinks::{EventId, ExportFormat, Feed, ReadingFilter, ReadingWriter, SinkError, format_time};
+use pervade_sinks::{
+    Body, Event, EventId, ExportFormat, Feed, NodeClient, ReadingFilter, ReadingWriter, SinkError, format_time,
+};
 use serde_json::json;
 use std::{
+    collections::BTreeSet,
     fs::File,
     io::{self, Write},
     path::{Path, PathBuf},
@@ -210,7 +213,8 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
              `pervade thing history` and `pervade readings prove` include those"
         );
     }
-    let (mut feed, mut count, progress) = (Feed::new(node, filter), 0, progress_bar(earliest, head));
+    let (start, mut unseen) = (next, BTreeSet::from_iter(filter.subject.iter().chain(&filter.property).copied()));
+    let (mut feed, mut count, progress) = (Feed::new(node.clone(), filter.clone()), 0, progress_bar(earliest, head));
     let mut advanced = Instant::now();
     loop {
         let batch = feed.read(next).await.map_err(read_error)?;
@@ -227,15 +231,59 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
         if disputed > 0 {
             progress.suspend(|| eprintln!("warning: {disputed} disputed private batches are missing"));
         }
+        for event in &batch.events {
+            if let Body::Reading(reading) = &event.body {
+                unseen.remove(&reading.subject);
+                unseen.remove(&reading.field.property);
+            }
+        }
         writer.write(&batch.events).map_err(NodeError::file("write", &args.file))?;
         (count, next) = (count + batch.events.len() - disputed, batch.next);
         progress.set_message(format!("{count} readings"));
         progress.set_position(next.block.saturating_sub(earliest));
         if next.block > head {
             progress.finish_and_clear();
-            return Ok(count);
+            break;
         }
     }
+    // Any text is a valid name, so only the readings outside the export can tell a mistake from a quiet period.
+    let all = EventFilter {
+        subject: Vec::new(),
+        property: Vec::new(),
+        from_time_ms: None,
+        to_time_ms: None,
+        ..filter.clone()
+    };
+    let subjects = args.filter.subject.iter().zip(&filter.subject).filter(|(_, hash)| unseen.contains(*hash));
+    let subjects = subjects.map(|(name, hash)| ("subject", name, EventFilter { subject: vec![*hash], ..all.clone() }));
+    let properties = args.filter.property.iter().zip(&filter.property).filter(|(_, hash)| unseen.contains(*hash));
+    let properties =
+        properties.map(|(iri, hash)| ("property", iri, EventFilter { property: vec![*hash], ..all.clone() }));
+    for (setting, name, only) in subjects.chain(properties) {
+        if has_no_readings(node.clone(), only, start, head).await? {
+            let reason = format!("the selected things have no reading with {name} in any period; check the full name");
+            return Err(NodeError::Setting { setting, reason });
+        }
+    }
+    Ok(count)
+}
+
+/// Returns whether no reading from `next` to the block `head` matches. A missing private batch counts as a match.
+async fn has_no_readings(
+    node: Arc<dyn NodeClient>,
+    filter: EventFilter,
+    mut next: EventId,
+    head: u64,
+) -> Result<bool, NodeError> {
+    let mut feed = Feed::new(node, filter);
+    while next.block <= head {
+        let batch = feed.read(next).await.map_err(read_error)?;
+        if batch.next == next || batch.events.iter().any(Event::is_reading) {
+            return Ok(false);
+        }
+        next = batch.next;
+    }
+    Ok(true)
 }
 
 /// Prints the periods for which the node cannot serve the private things of an export.

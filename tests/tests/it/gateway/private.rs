@@ -161,6 +161,33 @@ async fn fleet_whose_definition_changed_after_the_backup_can_be_redefined() -> e
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn alarms_and_exports_point_out_mistyped_names() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    let add = format!("fleet add urn:x:{{{{N}}}}:eu --private --admit 1 --mqtt BROKER/x/{{{{N}}}} {mapping}");
+    let fleet = printed_id(&testbed.run(&add)?, "fleet")?;
+    let alarm = |id: &str| testbed.run(&format!("thing alarm {id} --fleet {fleet} level --above 8"));
+    assert!(alarm("urn:x:a:ue").unwrap_err().to_string().contains("has the form urn:x:{{N}}:eu"));
+    assert!(alarm("urn:x:a:eu")?.contains("has no message of urn:x:a:eu"));
+
+    testbed.publish("x/a", json!({ "v": 1 }).to_string()).await?;
+    let export = |flags: &str| testbed.run(&format!("readings export - --format jsonl --thing {fleet} {flags}"));
+    wait_until("the reading", async || Ok(!export("--retained")?.is_empty())).await?;
+    assert!(!alarm("urn:x:a:eu")?.contains("has no message"));
+    assert!(alarm("urn:x:b:eu").unwrap_err().to_string().contains("is not enrolled"));
+
+    let reading: Value = serde_json::from_str(&export("--retained")?)?;
+    let property = format!("--property {}", reading["propertyId"].as_str().unwrap_or_default());
+    assert_eq!(export(&property)?.lines().count(), 1);
+    assert_eq!(export(&format!("{property} --to 2001-01-01"))?, "", "a quiet period is no error");
+    for flags in ["--subject urn:typo".to_owned(), format!("{property} --property urn:typo")] {
+        assert!(export(&flags).unwrap_err().to_string().contains("no reading with urn:typo"), "{flags}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn private_devices_get_an_alarm_before_their_first_reading() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
