@@ -30,7 +30,7 @@ pub(crate) struct Input {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// Consecutive calls share a block.
+    /// Consecutive calls share a block, except for the one before a simulation.
     Call(Call),
     /// A block without user transactions after some seconds, and up to `blocks` more, each as soon as it is due.
     Wait { seconds: u64, blocks: u64 },
@@ -47,7 +47,7 @@ pub(crate) enum Step {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Simulation {
     pub(crate) method: String,
-    /// Each override selects one of the slots that the calls have read, and flips bits in it.
+    /// Each override selects one of the slots that were read from the last call on, and flips bits in it.
     pub(crate) overrides: Vec<(usize, U256)>,
     /// Whether further requests move the last override through the other slots.
     #[serde(default)]
@@ -122,6 +122,13 @@ impl Input {
         let properties = self.first::<defineModelCall>().map(|model| model.properties).unwrap_or_default();
         let target = properties.iter().find(|it| memmem::find(&mapping.program, it.iri.as_bytes()).is_some());
         format!(" {:?}{}", mapping.format, target.map(|it| format!(" to {:?}", it.kind)).unwrap_or_default())
+    }
+
+    /// Returns an input that inverts, in turn, each slot that this one's simulated call reads.
+    pub(crate) fn sweep(&self) -> Option<Self> {
+        let (Step::Simulate(_), steps) = self.steps.split_last()? else { return None };
+        let sweep = Simulation { method: "eth_call".into(), overrides: vec![(0, U256::MAX)], sweeps: true, from: None };
+        Some(Self::new(&self.chain, self.block, [steps, &[Step::Simulate(sweep)]].concat()))
     }
 
     /// Returns an input that defines this one's mapping under another ID, and uses it.

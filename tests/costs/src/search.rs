@@ -130,6 +130,8 @@ pub struct Search {
     directory: PathBuf,
     chains: BTreeMap<&'static str, Chain>,
     mutator: Mutator,
+    /// The sweeps of the seeds that have yet to run. Chance alone would take long to try each slot of each seed.
+    sweeps: Vec<Input>,
     ecrecover: f64,
     worst: BTreeMap<Key, Worst>,
     /// The cost whose worst input was mutated last.
@@ -145,12 +147,15 @@ impl Search {
     /// Returns an error if the directory cannot be read.
     pub fn open(directory: &Path, mutate_bytes: ByteMutator) -> eyre::Result<Self> {
         let chains = open_chains(directory)?;
-        let mutator = Mutator::new(Input::read_all(&directory.join("seeds"))?, mutate_bytes);
+        let seeds = Input::read_all(&directory.join("seeds"))?;
+        let sweeps = seeds.iter().filter_map(Input::sweep).collect();
+        let mutator = Mutator::new(seeds, mutate_bytes);
         let ecrecover = ecrecover_time(&chains[CHAINS[0]]);
         let mut search = Self {
             directory: directory.into(),
             chains,
             mutator,
+            sweeps,
             ecrecover,
             worst: BTreeMap::new(),
             climbing: None,
@@ -215,7 +220,11 @@ impl Search {
     }
 
     /// Returns a mutation of one of the worst inputs, of a seed, or of the encoded input that libFuzzer has chosen.
+    /// The first mutations are the sweeps of the seeds.
     pub fn mutate(&mut self, bytes: &[u8], seed: u32) -> Option<Vec<u8>> {
+        if let Some(sweep) = self.sweeps.pop() {
+            return Some(sweep.encode()).filter(|encoded| encoded.len() <= INPUT_BYTES_MAX);
+        }
         self.mutator.random = StdRng::seed_from_u64(seed.into());
         let choice = self.mutator.random.random_range(0..16);
         let mut input = match choice {

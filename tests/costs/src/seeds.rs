@@ -3,7 +3,7 @@ use crate::{
     abi::Function,
     chain::{Chain, KEYS, OWNER},
     input::{Call, Input, LOOP_GAS, Mode, Simulation, Step},
-    run::{SIMULATIONS, run},
+    run::{Events, SIMULATIONS, events, run},
     samples::samples,
 };
 use alloy_consensus::Transaction as _;
@@ -41,15 +41,14 @@ pub(crate) fn recorded(chain: &Chain) -> eyre::Result<Vec<Input>> {
             let Some(function) = Function::of(to, &call.data) else { continue };
             definitions.extend(call.defined_id().map(|id| (id, call.clone())));
             let needed = with_definitions(&call, &definitions);
-            let events = BTreeSet::from_iter(receipt.logs.iter().map(|log| log.topics().first().copied()));
+            let events = events(&receipt.logs);
             let mapping = needed.iter().rev().nth(1).and_then(Call::defined_id).filter(|_| to == SEMANTICS_ADDRESS);
             let is_affordable = gas <= SEED_GAS_MAX || !seeded.contains(&function.name);
-            if is_affordable && seen.insert((&function.name, mapping, events, gas.ilog2())) {
+            if is_affordable && seen.insert((&function.name, mapping, events.clone(), gas.ilog2())) {
                 let input =
                     |calls: Vec<Call>| Input::new(chain.name, number - 1, calls.into_iter().map(Step::Call).collect());
-                let mut candidates =
-                    [needed, [&earlier[..], std::slice::from_ref(&call)].concat()].map(input).into_iter();
-                if let Some(mut seed) = candidates.find(|it| run(chain, it).succeeded.contains(&function.name)) {
+                let candidates = [needed, [&earlier[..], std::slice::from_ref(&call)].concat()].map(input);
+                if let Some(mut seed) = reproducing(chain, candidates, &function.name, &events) {
                     let is_first = seeded.insert(&function.name);
                     if (is_first && function.changes_state) || evaluation_gas(&receipt.logs) > 0 {
                         let method = SIMULATIONS[seeds.len() % SIMULATIONS.len()].into();
@@ -65,6 +64,22 @@ pub(crate) fn recorded(chain: &Chain) -> eyre::Result<Vec<Input>> {
         }
     }
     Ok(seeds)
+}
+
+/// Returns the first candidate whose last call emits the recorded events, or else the first in which the function
+/// succeeds. Success alone says little, because a batch also succeeds if all of its messages are rejected.
+pub(crate) fn reproducing(chain: &Chain, candidates: [Input; 2], function: &str, events: &Events) -> Option<Input> {
+    let mut fallback = None;
+    for candidate in candidates {
+        let outcome = run(chain, &candidate);
+        if outcome.succeeded.contains(function) {
+            if outcome.events == *events {
+                return Some(candidate);
+            }
+            fallback = fallback.or(Some(candidate));
+        }
+    }
+    fallback
 }
 
 /// Returns a call after the definitions of the mappings and models that it names, so that they can be mutated too.

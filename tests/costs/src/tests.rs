@@ -3,7 +3,7 @@ use crate::{
     abi::FUNCTIONS,
     chain::{Chain, OWNER},
     cost::Kind,
-    input::{Call, Input, Step},
+    input::{Call, Input, Simulation, Step},
     mutate::Mutator,
     replicas::Replicas,
     run::run,
@@ -12,7 +12,11 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::{ISemantics::normalizeCall, IThings::fundCall, addresses::THINGS_ADDRESS};
+use pervade_contracts::{
+    ISemantics::normalizeCall,
+    IThings::{fundCall, withdrawCall},
+    addresses::THINGS_ADDRESS,
+};
 use pervade_semantics::{Format, Mapping, SemanticModel, WorkCounter};
 use std::collections::BTreeSet;
 
@@ -111,5 +115,42 @@ fn work_of_the_index_is_counted_and_variants_define_distinct_mappings() {
             variant.first::<normalizeCall>().unwrap().mappingId
         }));
         assert_eq!(ids.len(), 3);
+    });
+}
+
+#[test]
+fn seed_is_the_candidate_that_emits_the_recorded_events() {
+    on_new_chain(|chain| {
+        let define = seeds::written(chain).unwrap()[0].calls().next().unwrap().clone();
+        // A repeated definition succeeds without an event.
+        let [once, twice] = [1, 2].map(|count| input(vec![define.clone(); count]));
+        let chosen = |events| {
+            let seed = seeds::reproducing(chain, [twice.clone(), once.clone()], "semantics.defineModel", &events);
+            seed.unwrap().steps.len()
+        };
+        assert_eq!(chosen(run(chain, &once).events), 1);
+        assert_eq!(chosen(BTreeSet::from([None])), 2);
+    });
+}
+
+#[test]
+fn simulated_call_sees_the_earlier_calls_and_a_sweep_changes_what_they_wrote() {
+    on_new_chain(|chain| {
+        let things = |data| Call::new(*OWNER, THINGS_ADDRESS, data);
+        let succeeds = |withdrawn: u8, bits: u8| {
+            let fund = Call { value: U256::ONE, ..things(fundCall { account: *OWNER }.abi_encode()) };
+            let mut seed =
+                input([fund, things(withdrawCall { to: *OWNER, value: U256::from(withdrawn) }.abi_encode())]);
+            // Another account's funds let the precompile pay more than the owner has.
+            let other = Call { value: U256::from(9), ..things(fundCall { account: [1; 20].into() }.abi_encode()) };
+            seed.steps.insert(0, Step::Call(other));
+            seed.steps.push(Step::Simulate(Simulation::default()));
+            let mut sweep = seed.sweep().unwrap();
+            let Some(Step::Simulate(simulation)) = sweep.steps.last_mut() else { panic!("no simulation") };
+            simulation.overrides[0].1 = U256::from(bits);
+            run(chain, &sweep).succeeded.contains("eth_call")
+        };
+        // The owner has 1 wei, or 3 once the second bit of the balance is flipped.
+        assert_eq!([succeeds(1, 0), succeeds(3, 0), succeeds(3, 2)], [true, false, true]);
     });
 }

@@ -1,5 +1,5 @@
 //! Executes and indexes one block of a run.
-use super::{BLOCK_GAS, Bindings, OTHER_CALL, RUN_GAS_MAX, Run, state::Fork};
+use super::{BLOCK_GAS, Bindings, OTHER_CALL, RUN_GAS_MAX, Run, events, state::Fork};
 use crate::{
     abi::Function,
     chain::KEYS,
@@ -44,6 +44,10 @@ struct Included {
 impl Run<'_> {
     pub(super) fn block(&mut self, calls: &[&Call]) -> eyre::Result<()> {
         let (spec, before, header) = (&*self.chain.spec, self.state.clone(), self.header.clone());
+        if !calls.is_empty() {
+            self.earlier.clone_from(&before.changes);
+            self.state.reads.lock().clear();
+        }
         let mut executor = self.phases.add(|| BlockExecutor::new(spec, &header, true, BlockState::new(&before)))?;
         self.phases.add(|| executor.start(&header))?;
         // These belong to the chain's own clock and queues.
@@ -102,6 +106,7 @@ impl Run<'_> {
         if repetition.is_some() && self.looping.insert(call.from) {
             builder.delegate_to_looper(call.from)?;
         }
+        self.outcome.events.clear();
         for _ in 0..count {
             let included = match &repetition {
                 _ if self.gas >= RUN_GAS_MAX => None,
@@ -110,6 +115,7 @@ impl Run<'_> {
             };
             let Some(Included { usage, mut gas, trigger_gas, mut is_success }) = included else { break };
             self.gas += gas;
+            self.outcome.events = events(&builder.executor.receipts().last().expect("a receipt").logs);
             if repetition.is_some() {
                 let (used, successes) = <(u64, u64)>::abi_decode(builder.executor.last_output()).unwrap_or((gas, 0));
                 (gas, is_success) = (gas.min(used + trigger_gas + SETUP_GAS), successes > 0);

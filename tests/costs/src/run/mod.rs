@@ -14,12 +14,12 @@ use crate::{
     input::{Call, Input, Step},
 };
 use alloy_consensus::{Header, crypto::secp256k1::sign_message};
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256, Log, U256};
 use alloy_sol_types::SolValue;
 use parking_lot::Mutex;
 use pervade_evm_ext::things::next_due_time;
 use pervade_precompiles::semantics::clear_mapping_cache;
-use pervade_storage::RecoveredBlock;
+use pervade_storage::{RecoveredBlock, StateChanges};
 use state::Fork;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,11 +32,20 @@ const BLOCK_GAS: u64 = 100_000;
 /// The subject of a call that is in no ABI.
 const OTHER_CALL: &str = "other call";
 
+/// The first topics of some logs.
+pub(crate) type Events = BTreeSet<Option<B256>>;
+
+pub(crate) fn events(logs: &[Log]) -> Events {
+    logs.iter().map(|log| log.topics().first().copied()).collect()
+}
+
 #[derive(Default)]
 pub(crate) struct Outcome {
     pub(crate) costs: Costs,
     /// The functions, RPC methods and kinds of work off chain that have succeeded.
     pub(crate) succeeded: BTreeSet<String>,
+    /// The events of the last call.
+    pub(crate) events: Events,
     /// The blocks, without their roots.
     pub(crate) blocks: Vec<RecoveredBlock>,
 }
@@ -44,6 +53,8 @@ pub(crate) struct Outcome {
 struct Run<'a> {
     chain: &'a Chain,
     state: Fork<'a>,
+    /// The changes before the latest block with calls.
+    earlier: StateChanges,
     /// The header of the next block.
     header: Header,
     /// The sort of the input's mapping. Each sort has its own worst input, so that none crowds out the others.
@@ -92,6 +103,7 @@ fn try_run(chain: &Chain, input: &Input) -> eyre::Result<Outcome> {
     let mut run = Run {
         chain,
         state: Fork { base, cache: &chain.cache, changes: Default::default(), reads: &reads },
+        earlier: StateChanges::default(),
         header: Header { number, parent_hash: parent.hash, ..chain.block(number).header().clone() },
         niche: input.niche(),
         looping: BTreeSet::new(),
@@ -105,6 +117,10 @@ fn try_run(chain: &Chain, input: &Input) -> eyre::Result<Outcome> {
     while let Some(step) = steps.next() {
         match step {
             Step::Call(call) => {
+                // A block of its own shows which state a simulated call starts from, and which slots it reads.
+                if sent < calls.len() && matches!(steps.peek(), Some(Step::Simulate(_))) {
+                    run.block(&calls[std::mem::replace(&mut sent, calls.len())..])?;
+                }
                 calls.push(call);
                 if !matches!(steps.peek(), Some(Step::Call(_))) {
                     run.block(&calls[std::mem::replace(&mut sent, calls.len())..])?;

@@ -23,7 +23,7 @@ pub(crate) const SIMULATIONS: [&str; 4] = ["eth_call", "eth_estimateGas", "eth_s
 /// The deadline of a call. It is shorter than a node's default, to keep the search fast.
 const CALL_TIME_MAX: Duration = Duration::from_millis(500);
 /// The CPU time after which a sweep sends no further request.
-const SWEEP_TIME_MAX: Duration = Duration::from_millis(100);
+const SWEEP_TIME_MAX: Duration = Duration::from_millis(500);
 
 pub(crate) struct Server {
     handle: RpcHandle,
@@ -103,9 +103,19 @@ impl Run<'_> {
     fn parameters(&self, simulation: &Simulation, calls: &[&Call], slots: &[(Address, U256)]) -> eyre::Result<Value> {
         let Simulation { method, overrides, from, .. } = simulation;
         let mut state = json!({});
+        // The other methods execute only the last call, so they get the effects of the earlier ones as overrides.
+        let earlier = (method != "eth_simulateV1").then_some(&self.earlier.accounts);
+        for (address, change) in earlier.into_iter().flatten() {
+            let account = &mut state[address.to_string()];
+            account["balance"] = json!(change.after.map_or(U256::ZERO, |it| it.balance));
+            for (slot, value) in &change.storage {
+                account["stateDiff"][B256::from(*slot).to_string()] = json!(B256::from(*value));
+            }
+        }
         for (index, bits) in overrides.iter().filter(|_| !slots.is_empty()) {
             let (address, slot) = slots[index % slots.len()];
-            let value = B256::from(self.state.base.storage(&address, &slot)? ^ *bits);
+            let written = earlier.and_then(|accounts| accounts.get(&address)?.storage.get(&slot).copied());
+            let value = B256::from(written.map_or_else(|| self.state.base.storage(&address, &slot), Ok)? ^ *bits);
             state[address.to_string()]["stateDiff"][B256::from(slot).to_string()] = json!(value);
         }
         // With little gas to spare, a request is only slow if it does work that the gas does not limit.

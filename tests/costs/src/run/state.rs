@@ -43,7 +43,7 @@ pub(super) struct Fork<'a> {
     pub(super) base: StateView,
     pub(super) cache: &'a StateCache,
     pub(super) changes: StateChanges,
-    /// The slots of precompiles that were read from the base, in order.
+    /// The slots of precompiles that were read since the start of the latest block with calls.
     pub(super) reads: &'a Mutex<Vec<(Address, U256)>>,
 }
 
@@ -84,11 +84,11 @@ impl StateReader for Fork<'_> {
     }
 
     fn storage(&self, address: &Address, slot: &U256) -> Result<U256> {
-        if let Some(value) = self.changes.accounts.get(address).and_then(|change| change.storage.get(slot)) {
-            return Ok(*value);
-        }
         if PRECOMPILE_ADDRESSES.contains(address) {
             self.reads.lock().push((*address, *slot));
+        }
+        if let Some(value) = self.changes.accounts.get(address).and_then(|change| change.storage.get(slot)) {
+            return Ok(*value);
         }
         cached(&self.cache.slots, (self.base.number(), *address, *slot), || self.base.storage(address, slot))
     }
