@@ -190,7 +190,7 @@ impl Round<'_> {
             self.act(subject, Priority::Outcome, &abi::reportFiringsCall { triggerId: id, from, to, firings });
             return Ok(false);
         }
-        let mut reporter = match known.filter(|it| it.trigger.active_since == trigger.active_since) {
+        let mut reporter = match known.filter(|it| !it.is_outdated(&self.service.store, &trigger)) {
             Some(reporter) => reporter,
             None => Reporter::new(&mut self.head, &self.service.store, trigger.clone())?,
         };

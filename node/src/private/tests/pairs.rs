@@ -4,14 +4,15 @@ use super::{
     network::{FEE, Network, OWNER, START, key},
 };
 use crate::private::agent::Agent;
-use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
-    IPrivateStreams::{Reporting, createPrivateTriggerCall},
+    IPrivateStreams::{Reporting, createPrivateTriggerCall, eraseCall},
     ISemantics,
     IThings::{self, FiringKind, Trigger, TriggerKind, TrustLevel},
     fleet::instance_name,
+    private::day_of,
 };
 
 /// Returns a network whose mapping takes `t` as the latitude, and `age` as the longitude.
@@ -106,6 +107,73 @@ fn silent_device_of_a_fleet_meets_the_other_thing_once_per_visit_across_restarts
         }
         assert_eq!(owner.reported, expected, "public fleet: {is_fleet_public}");
     }
+}
+
+/// The private fleet's containers `a` and `b` are parked at the latitudes 1 and 2, and a forklift is public.
+struct Yard {
+    network: Network,
+    owner: Party,
+    consumer: Address,
+    forklift: B256,
+}
+
+impl Yard {
+    fn new() -> Self {
+        let network = with_positions();
+        let (owner, consumer) = (Party::new(network.owner()), network.deploy_forwarder(OWNER));
+        let [forklifts, forklift] = public_fleet(&network, "forklift");
+        for thing in [network.stream, forklifts] {
+            network.send(OWNER, &IThings::grantCall { thing, consumer, operations: 8, expiry: u64::MAX });
+        }
+        let base = Trigger::new(TriggerKind::Colocated, [1; 4], 100_000, FEE);
+        let create = createPrivateTriggerCall {
+            trigger: Trigger { thing: network.stream, otherThing: forklift, radiusMeters: 50, duration: 100, ..base },
+            reporting: Reporting { device: B256::ZERO, otherDevice: B256::ZERO, reporter: 0 },
+        };
+        network.transact(OWNER, consumer, U256::ONE << 70, create.abi_encode());
+        network.commit(&owner.node, &[("a", 1), ("b", 2)]);
+        Self { network, owner, consumer, forklift }
+    }
+
+    /// Returns the kinds that have been reported since the last call, after the next round.
+    fn drive_to(&mut self, latitude: i32) -> Vec<FiringKind> {
+        self.network.wait(1);
+        publish(&self.network, self.forklift, latitude);
+        self.network.wait(200);
+        self.owner.act(&self.network, &[]);
+        self.owner.reported.drain(..).map(|(kind, _)| kind).collect()
+    }
+}
+
+#[test]
+fn erased_position_causes_no_meeting_and_the_next_one_may_be_a_repetition() {
+    let mut yard = Yard::new();
+    assert_eq!(yard.drive_to(1), [FiringKind::Triggered]);
+    let (stream, device, day) = (yard.network.stream, yard.network.tag("b"), day_of(START));
+    yard.network.send(OWNER, &eraseCall { stream, device, firstDay: day, lastDay: day });
+    assert_eq!(yard.drive_to(2), []);
+    assert_eq!(yard.drive_to(1), [FiringKind::Triggered]);
+
+    let mut yard = Yard::new();
+    assert_eq!(yard.drive_to(2), [FiringKind::Triggered]);
+    let (stream, device) = (yard.network.stream, yard.network.tag("b"));
+    yard.network.send(OWNER, &eraseCall { stream, device, firstDay: day, lastDay: day });
+    assert_eq!(yard.drive_to(1), [FiringKind::Undecided, FiringKind::Triggered]);
+}
+
+#[test]
+fn resumed_trigger_says_once_that_it_has_lost_its_state() {
+    let mut yard = Yard::new();
+    let (thing, consumer) = (yard.network.stream, yard.consumer);
+    yard.network.send(OWNER, &IThings::grantCall { thing, consumer, operations: 0, expiry: 0 });
+    assert_eq!(yard.drive_to(3), []);
+    yard.network.send(OWNER, &IThings::grantCall { thing, consumer, operations: 8, expiry: u64::MAX });
+    yard.network.send(OWNER, &IThings::resumeTriggerCall { triggerId: U256::ONE });
+    assert_eq!(yard.drive_to(3), [FiringKind::Skipped]);
+
+    yard.owner.agent = Agent::new(yard.owner.node.service.clone());
+    yard.network.commit(&yard.owner.node, &[("a", 1)]);
+    assert_eq!(yard.drive_to(1), [FiringKind::Triggered]);
 }
 
 #[test]

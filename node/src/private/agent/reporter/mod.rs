@@ -92,6 +92,8 @@ pub(super) struct Reporter {
     doubted: Option<B256>,
     /// Whether messages may have been erased between their first evaluation and the restart.
     has_erasures: bool,
+    /// The number of tombstones that the feeds had at the start.
+    tombstones: u64,
     /// The devices and subjects whose state is known although a part of their history is missing.
     known: BTreeSet<[B256; 2]>,
     /// The position of the latest firing.
@@ -114,6 +116,10 @@ fn first_batch(head: &mut Head<'_>, stream: B256, time: u64, block: u64) -> Resu
         if batch.blockTime < time || batch.blockNumber < block { first = batch.number + 1 } else { end = batch.number }
     }
     Ok(first)
+}
+
+fn count_tombstones(store: &Store, feeds: &BTreeMap<B256, Feed>) -> u64 {
+    feeds.keys().map(|stream| store.recorded_tombstones(*stream)).sum()
 }
 
 impl Reporter {
@@ -148,8 +154,13 @@ impl Reporter {
             feeds.insert(stream, Feed { scope, next, earlier });
         }
         let evaluator = evaluator(head, &trigger, since)?;
-        Ok(Self {
-            has_erasures: trigger.cursor > 0 && feeds.keys().any(|stream| store.recorded_tombstones(*stream) > 0),
+        let tombstones = count_tombstones(store, &feeds);
+        // The chain does not record when a suspension began, so the state from before it cannot be restored.
+        let has_lost_state = config.kind != TriggerKind::Published
+            && head.storage.header(trigger.created_block)?.is_none_or(|it| it.timestamp < trigger.active_since);
+        let mut reporter = Self {
+            has_erasures: trigger.cursor > 0 && tombstones > 0,
+            tombstones,
             trigger,
             last_round: 0,
             open: None,
@@ -162,7 +173,18 @@ impl Reporter {
             position: 0,
             horizon: since,
             unreported: VecDeque::new(),
-        })
+        };
+        if has_lost_state {
+            reporter.push(reporter.trigger.active_since, Evaluator::skipped(1));
+        }
+        Ok(reporter)
+    }
+
+    /// Returns whether it must be replaced, because the trigger was resumed or its trails may have erased positions.
+    pub(super) fn is_outdated(&self, store: &Store, trigger: &PrivateTrigger) -> bool {
+        self.trigger.active_since != trigger.active_since
+            || (trigger.config.kind == TriggerKind::Colocated
+                && count_tombstones(store, &self.feeds) != self.tombstones)
     }
 
     /// Returns whether it has paused within a batch, which it keeps in memory.
@@ -218,7 +240,7 @@ impl Reporter {
                 self.advance_to(head, time)?;
                 if let Some(partner) = self.partner.as_ref().filter(|_| time >= self.trigger.active_since) {
                     for firing in partner.evaluate(head, &mut mappings, &mut self.evaluator, &logs, time)? {
-                        self.push(time, firing);
+                        self.push_indirect(time, firing);
                     }
                 }
                 continue;
@@ -242,7 +264,7 @@ impl Reporter {
     fn advance_to(&mut self, head: &mut Head<'_>, horizon: u64) -> Result<()> {
         self.horizon = horizon;
         for (time, firing) in head.state.expire_timers(&mut self.evaluator, horizon)? {
-            self.push(time, firing);
+            self.push_indirect(time, firing);
         }
         Ok(())
     }
@@ -386,6 +408,16 @@ impl Reporter {
 
     fn push(&mut self, time: u64, firing: Firing) {
         self.push_all(time, [firing]);
+    }
+
+    /// Adds a firing that no private message has caused. After an erasure, a pair's first one may repeat a meeting.
+    fn push_indirect(&mut self, time: u64, firing: Firing) {
+        let may_repeat = self.has_erasures
+            && firing.kind == FiringKind::Triggered
+            && matches!(self.trigger.config.kind, TriggerKind::Colocated | TriggerKind::Encountered)
+            && self.known.insert([firing.thing, firing.subject]);
+        let notice = may_repeat.then(|| Firing { kind: FiringKind::Undecided, ..firing.clone() });
+        self.push_all(time, notice.into_iter().chain([firing]));
     }
 
     /// Adds calls that share one position, so that the positions of later firings are the same on every node.
