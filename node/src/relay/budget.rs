@@ -13,13 +13,19 @@ use std::collections::BTreeMap;
 pub(super) const BURST_BYTES: usize = 4 << 20;
 /// The rate at which a budget refills, which allows 500 small messages per second.
 pub(super) const BYTES_PER_MS: usize = 2 << 10;
+/// The repeats of one share get this fraction of a budget.
+const SHARE_REPEATS_DIVISOR: usize = 2;
+/// The number of budgets that the repeats of all shares get together.
+const ALL_REPEATS_BUDGETS: usize = 2;
+/// The minimum time between two warnings about the dropped messages of a share.
+const WARNING_PERIOD_MS: u64 = 60_000;
 
 // A member has up to four shares, because its owners and gateways can also be accounts without a member. Together with
 // the repeats, they must not get an honest node penalized by its peers.
 const _: () = {
     let allowed = pervade_p2p::limits::GOSSIP_MESSAGES_PER_SECOND_MAX as usize;
-    assert!(5 * BYTES_PER_MS * 1_000 / MESSAGE_OVERHEAD_BYTES < allowed);
-    assert!(5 * BURST_BYTES / MESSAGE_OVERHEAD_BYTES < 2 * allowed);
+    assert!((4 + ALL_REPEATS_BUDGETS) * BYTES_PER_MS * 1_000 / MESSAGE_OVERHEAD_BYTES < allowed);
+    assert!((4 + ALL_REPEATS_BUDGETS) * BURST_BYTES / MESSAGE_OVERHEAD_BYTES < 2 * allowed);
 };
 
 /// The members whose budget and memory a message uses. Accounts without a member count as one member.
@@ -48,16 +54,26 @@ impl Budget {
         self.used_bytes < BURST_BYTES
     }
 
-    fn charge(&mut self, bytes: usize) {
-        self.used_bytes += bytes + MESSAGE_OVERHEAD_BYTES;
+    fn charge(&mut self, cost: usize) {
+        self.used_bytes += cost;
     }
+}
+
+/// The budgets of one pair of members.
+#[derive(Default)]
+struct Share {
+    messages: Budget,
+    /// The budget for publishing known responses again. Any client can replay one, so `messages` is not charged.
+    repeats: Budget,
+    /// The time before which dropped messages are not logged again.
+    quiet_until_ms: u64,
 }
 
 /// The budgets of all pairs of members, whose number the chain limits.
 #[derive(Default)]
 pub(super) struct Budgets {
-    shares: BTreeMap<Members, Budget>,
-    /// The budget for publishing known responses again. Any client can replay one, so its members are not charged.
+    shares: BTreeMap<Members, Share>,
+    /// The budget for the repeats of all shares, without which one client could replay at the sum of their rates.
     repeats: Budget,
 }
 
@@ -70,22 +86,32 @@ impl Budgets {
         message: VerifiedMessage,
         now_ms: u64,
     ) -> Result<bool, RelayError> {
-        let (budget, bytes) = (self.shares.entry(members).or_default(), message.content_bytes());
-        if !budget.has_room(now_ms) {
+        let (share, bytes) = (self.shares.entry(members).or_default(), message.content_bytes());
+        if !share.messages.has_room(now_ms) {
+            if now_ms >= share.quiet_until_ms {
+                share.quiet_until_ms = now_ms.saturating_add(WARNING_PERIOD_MS);
+                tracing::warn!(
+                    owner_member = members.owner,
+                    gateway_member = members.sender,
+                    "dropping messages between gateways, because their share of the relay is used up"
+                );
+            }
             return Err(RelayError::OverBudget);
         }
         let is_new = store.insert(members, message, now_ms);
         if is_new {
-            budget.charge(bytes);
+            share.messages.charge(bytes + MESSAGE_OVERHEAD_BYTES);
         }
         Ok(is_new)
     }
 
     /// Returns whether a known response of this size may be published again, and charges for it if so.
-    pub(super) fn admit_repeat(&mut self, bytes: usize, now_ms: u64) -> bool {
-        let has_room = self.repeats.has_room(now_ms);
+    pub(super) fn admit_repeat(&mut self, members: Members, bytes: usize, now_ms: u64) -> bool {
+        let (own, cost) = (&mut self.shares.entry(members).or_default().repeats, bytes + MESSAGE_OVERHEAD_BYTES);
+        let has_room = own.has_room(now_ms) && self.repeats.has_room(now_ms);
         if has_room {
-            self.repeats.charge(bytes);
+            own.charge(cost * SHARE_REPEATS_DIVISOR);
+            self.repeats.charge(cost / ALL_REPEATS_BUDGETS);
         }
         has_room
     }

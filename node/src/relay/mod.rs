@@ -202,14 +202,14 @@ impl Relay {
             _ => Some(RelayMessage::Response(Bytes::copy_from_slice(encoded))),
         };
         match message.ok_or(RelayError::Malformed).and_then(|message| self.receive(&message)) {
-            Ok(true) => GossipVerdict::Accept,
-            Ok(false) => GossipVerdict::Ignore,
+            Ok((true, _)) => GossipVerdict::Accept,
+            Ok((false, _)) => GossipVerdict::Ignore,
             Err(error) => error.verdict(),
         }
     }
 
-    /// Validates and stores a message. Returns whether it is new.
-    fn receive(&self, message: &RelayMessage) -> Result<bool, RelayError> {
+    /// Validates and stores a message. Returns whether it is new, and its members.
+    fn receive(&self, message: &RelayMessage) -> Result<(bool, Members), RelayError> {
         let block_ms = self.storage.head().header().timestamp.saturating_mul(1_000);
         let validator = Validator { domain: self.spec.signing_domain(), now_ms: unix_ms(), block_ms };
         let verified = match message {
@@ -234,7 +234,7 @@ impl Relay {
         if is_new {
             self.cursor.send_replace(store.cursor());
         }
-        Ok(is_new)
+        Ok((is_new, members))
     }
 
     fn member_of(&self, account: Address) -> Result<Option<u32>, StorageError> {
@@ -262,14 +262,14 @@ impl GatewayRelay for Relay {
         let (topic, encoded) = match (self.receive(message), message) {
             (Err(error), _) => return tracing::debug!(%error, "rejected a message to other gateways"),
             // A gateway repeats its response for the peers that have connected since.
-            (Ok(false), RelayMessage::Response(encoded))
-                if !self.budgets.lock().admit_repeat(encoded.len(), unix_ms()) =>
+            (Ok((false, members)), RelayMessage::Response(encoded))
+                if !self.budgets.lock().admit_repeat(members, encoded.len(), unix_ms()) =>
             {
                 return;
             }
             (Ok(_), RelayMessage::Response(encoded)) => (Topic::Gateway, encoded.0.clone()),
-            (Ok(true), RelayMessage::Stream(message)) => (Topic::Streams, wire::encode(message).into()),
-            (Ok(false), RelayMessage::Stream(_)) => return,
+            (Ok((true, _)), RelayMessage::Stream(message)) => (Topic::Streams, wire::encode(message).into()),
+            (Ok((false, _)), RelayMessage::Stream(_)) => return,
         };
         // If the queue is full, the message is lost like any other gossip, and the gateway sends a new one.
         if let Some(Err(error)) = self.network.get().map(|network| network.try_publish(topic, encoded)) {

@@ -249,7 +249,15 @@ fn replays_are_limited_and_do_not_use_the_budget_of_their_signer() {
     let (mut budgets, mut store) = (Budgets::default(), MessageStore::default());
     for count in 0..2 * BURST {
         assert_eq!(budgets.store(&mut store, members(1, 1), stored(1, 1, 1), NOW_MS), Ok(count == 0));
-        assert_eq!(budgets.admit_repeat(0, NOW_MS), count < BURST);
+        assert_eq!(budgets.admit_repeat(members(1, 1), 0, NOW_MS), count < BURST / 2);
     }
     assert_eq!(budgets.store(&mut store, members(1, 1), stored(1, 1, 0), NOW_MS), Ok(true));
+}
+
+#[test]
+fn repeats_of_one_share_leave_room_for_others_within_a_total() {
+    let mut budgets = Budgets::default();
+    let admitted = [1, 2, 3, 4, 5]
+        .map(|owner| (0..3 * BURST).filter(|_| budgets.admit_repeat(members(owner, 1), 0, NOW_MS)).count());
+    assert_eq!(admitted, [BURST / 2, BURST / 2, BURST / 2, BURST / 2, 0]);
 }
