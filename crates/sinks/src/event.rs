@@ -111,10 +111,11 @@ impl Event {
     }
 
     /// Returns the key whose events must stay in order: the thing's ID if it has one, or else its identifier, the
-    /// contract, the requester, the trigger or the agreement.
+    /// contract, the requester, the trigger or the agreement. Other events can pass delayed private readings and gaps
+    /// that have the same key.
     pub(crate) fn key(&self) -> String {
         match (&self.source, &self.body) {
-            // The events of a private stream share a key, so that an erasure cannot overtake the readings that it covers.
+            // The events of a private stream share a key, so that an erasure follows the delivered readings that it covers.
             (Some(source), Body::Reading(Reading { batch: Some(_), field, .. })) => {
                 field.fleet.unwrap_or(source.thing).to_string()
             }
