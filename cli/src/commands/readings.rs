@@ -227,6 +227,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
             tokio::time::sleep(BATCH_POLL_PERIOD).await;
         }
         progress.suspend(|| batch.rejected.iter().for_each(warn_of));
+        progress.suspend(|| batch.skipped.iter().for_each(warn_of_skipped));
         let disputed = batch.events.iter().filter(|event| !event.is_reading()).count();
         if disputed > 0 {
             progress.suspend(|| eprintln!("warning: {disputed} disputed private batches are missing"));
@@ -311,6 +312,11 @@ fn warn_of(gap: &HistoryGap) {
     let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time| format_time(time.to()));
     let device = gap.device.map_or("private devices".to_owned(), |device| device.to_string());
     eprintln!("warning: readings of {device} from {from} to {to} are {}", gap.reason.describe());
+}
+
+fn warn_of_skipped(gap: &HistoryGap) {
+    let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time| format_time(time.to()));
+    eprintln!("warning: readings of contract events from {from} to {to} are missing, because they used too little gas");
 }
 
 /// Writes the bundles, and returns what they cover, if anything.

@@ -196,6 +196,7 @@ impl Archiver {
             let before = cursor.clone();
             for batch in feed.advance(&mut cursor).await? {
                 next.private_gaps += batch.rejected.len();
+                next.has_skipped_events |= !batch.skipped.is_empty();
                 for event in batch.events {
                     let row = Row::of(&event);
                     days.extend(row.map(|row| row.day()));

@@ -44,6 +44,9 @@ pub struct Manifest {
     pub(crate) private: bool,
     /// The number of disputed private batches, and of periods with rejected private messages.
     pub(crate) private_gaps: usize,
+    /// Whether the node's index has skipped contract events of these blocks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_skipped_events: bool,
     /// In the first segment, the validators that decided the first block.
     pub(crate) validators: Vec<ValidatorConfig>,
     /// The changes by block. The first segment has all since genesis.

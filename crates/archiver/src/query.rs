@@ -146,6 +146,9 @@ pub async fn export(
     if query.private && gaps + delayed_streams > 0 {
         tracing::warn!(gaps, delayed_streams, "the archive lacks disputed, rejected or delayed private messages");
     }
+    if archive.manifests().iter().any(|manifest| manifest.has_skipped_events) {
+        tracing::warn!("the archive lacks the readings of contract events that used too little gas");
+    }
     let (mut writer, mut count) = (ReadingWriter::new(output, format)?, 0);
     writer.write(&[])?;
     let write = |events: &[Event]| {

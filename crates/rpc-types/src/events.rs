@@ -116,6 +116,9 @@ pub struct EventPage {
     /// The periods of the private messages on this page that were rejected, and so have no readings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected: Vec<HistoryGap>,
+    /// The periods of the blocks that start on this page, and in which the index skipped contract events that may match.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<HistoryGap>,
     /// The latest block whose events the node can return.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub head: U64,

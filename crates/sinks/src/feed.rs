@@ -78,6 +78,8 @@ pub struct Batch {
     pub stalled: BTreeMap<B256, u64>,
     /// The periods of the private messages that were rejected.
     pub rejected: Vec<HistoryGap>,
+    /// The periods in which the node's index skipped contract events, because their transactions used too little gas.
+    pub skipped: Vec<HistoryGap>,
 }
 
 impl Batch {
@@ -93,6 +95,7 @@ impl Batch {
             slow_owner: None,
             stalled: BTreeMap::new(),
             rejected: Vec::new(),
+            skipped: Vec::new(),
         }
     }
 
@@ -246,6 +249,7 @@ impl Feed {
             head: page.head.to(),
             delayed: BTreeMap::new(),
             rejected: page.rejected,
+            skipped: page.skipped,
             waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
             slow_owner: page.slow_owner,
             stalled: page.stalled.iter().map(|(stream, block)| (*stream, block.to::<u64>())).collect(),

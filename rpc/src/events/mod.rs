@@ -8,6 +8,7 @@ use crate::{
     RpcError,
     api::{Api, Json, Module, heavy, json},
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
+    observations::skipped_gaps,
     params::Arguments,
     private::PrivateView,
 };
@@ -115,7 +116,9 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
     let candidates = logs::candidates(storage, filter, view.is_some(), first, &mut last)?;
     let mut public = Vec::new();
-    if filter.kinds.contains(&EventKind::Reading) && filter.only_owner.is_none() && filter.only_stream.is_none() {
+    let has_public_readings =
+        filter.kinds.contains(&EventKind::Reading) && filter.only_owner.is_none() && filter.only_stream.is_none();
+    if has_public_readings {
         let filter = ObservationFilter {
             subjects: filter.subject.clone(),
             sources: filter.source.clone(),
@@ -172,6 +175,10 @@ fn page(api: &Api, filter: &EventFilter, has_private_role: bool) -> Result<Event
         page.blocks.push(BlockEvents { number: U64::from(number), timestamp: U64::from(header.timestamp), ..events });
     }
     page.rejected = view.as_mut().map(PrivateView::take_rejected).unwrap_or_default();
+    if has_public_readings {
+        let [first, after] = [from, end].map(|id| id.block.saturating_add((id > EventId::start_of(id.block)).into()));
+        page.skipped = skipped_gaps(storage, &filter.source, &filter.fleet, first..=after.saturating_sub(1))?;
+    }
     page.device_ids = device_ids.into_iter().collect();
     page.waiting_for = waiting_for.filter(|_| private_end == Some(end));
     if let Some((view, stream)) = view.as_mut().zip(page.waiting_for) {

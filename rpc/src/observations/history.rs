@@ -1,13 +1,13 @@
 //! [`History`]: the searches that a store provides to the history methods, and those of the observation index.
 use super::EntryBuilder;
 use crate::{RpcError, api::Api, private::CommittedMessage};
-use alloy_primitives::{Bytes, U64};
+use alloy_primitives::{B256, Bytes, U64};
 use pervade_rpc_types::{GapReason, HistoryGap, ObservationEntry, RetainedHistory};
 use pervade_storage::{
     AggregateQuery, Direction, IndexedObservation, OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor,
-    ObservationFilter, ObservationOrder, ObservationPage, ObservationQuery, SearchedBlocks, StorageError,
+    ObservationFilter, ObservationOrder, ObservationPage, ObservationQuery, SearchedBlocks, Storage, StorageError,
 };
-use std::num::NonZeroU64;
+use std::{num::NonZeroU64, ops::RangeInclusive};
 
 /// An observation from either store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +58,26 @@ pub(crate) trait History {
     fn coverage(&mut self) -> Result<Coverage, RpcError>;
 }
 
+/// Returns the periods of `blocks` in which the index skipped logs or calls that may match these sources and fleets.
+/// Their subjects, properties and event times are unknown, and they have no fleet.
+pub(crate) fn skipped_gaps(
+    storage: &Storage,
+    sources: &[B256],
+    fleets: &[B256],
+    blocks: RangeInclusive<u64>,
+) -> Result<Vec<HistoryGap>, StorageError> {
+    let any = (sources.is_empty() && fleets.is_empty()).then_some(None);
+    let mut gaps = Vec::new();
+    for device in sources.iter().copied().map(Some).chain(any) {
+        if let Some(period) = storage.skipped_period(device, blocks.clone())? {
+            let seconds = [*period.start(), period.end().saturating_add(1)];
+            let [from_time_ms, to_time_ms] = seconds.map(|time| U64::from(time.saturating_mul(1_000)));
+            gaps.push(HistoryGap { reason: GapReason::Undecodable, device, from_time_ms, to_time_ms });
+        }
+    }
+    Ok(gaps)
+}
+
 /// The history in the observation index.
 pub(super) struct PublicHistory<'a> {
     pub(super) api: &'a Api,
@@ -69,22 +89,6 @@ pub(super) struct PublicHistory<'a> {
 impl PublicHistory<'_> {
     fn query(&self, limit: usize) -> ObservationQuery {
         ObservationQuery { cursor: self.cursor, ..ObservationQuery::new(self.filter.clone(), limit) }
-    }
-
-    /// Returns the periods of the searched blocks in which the index skipped logs or calls that may match the filter.
-    /// Their subjects, properties and event times are unknown, and they have no fleet.
-    fn skipped(&self) -> Result<Vec<HistoryGap>, StorageError> {
-        let ObservationFilter { sources, fleets, .. } = &self.filter;
-        let any = (sources.is_empty() && fleets.is_empty()).then_some(None);
-        let mut gaps = Vec::new();
-        for device in sources.iter().copied().map(Some).chain(any) {
-            if let Some(period) = self.api.storage().skipped_period(device, self.searched.first..=self.searched.last)? {
-                let seconds = [*period.start(), period.end().saturating_add(1)];
-                let [from_time_ms, to_time_ms] = seconds.map(|time| U64::from(time.saturating_mul(1_000)));
-                gaps.push(HistoryGap { reason: GapReason::Undecodable, device, from_time_ms, to_time_ms });
-            }
-        }
-        Ok(gaps)
     }
 
     /// Returns the part of the filter's times in which pruned blocks can have postdated matches.
@@ -153,8 +157,8 @@ impl History for PublicHistory<'_> {
         let SearchedBlocks { first, last, retained } = self.searched;
         let retained = retained
             .map(|from| RetainedHistory { from_block: U64::from(from.block), from_time_ms: U64::from(from.time_ms) });
-        let gaps =
-            Some(Vec::from_iter(self.skipped()?.into_iter().chain(self.postdated()))).filter(|it| !it.is_empty());
+        let skipped = skipped_gaps(self.api.storage(), &self.filter.sources, &self.filter.fleets, first..=last)?;
+        let gaps = Some(Vec::from_iter(skipped.into_iter().chain(self.postdated()))).filter(|it| !it.is_empty());
         Ok(Coverage { from_block: U64::from(first), to_block: U64::from(last), retained, gaps })
     }
 }

@@ -9,7 +9,7 @@ mod series;
 
 pub(crate) use arguments::{HistoryArguments, subscription_filter};
 pub(crate) use entry::EntryBuilder;
-pub(crate) use history::{Coverage, Found, History, Page, Search};
+pub(crate) use history::{Coverage, Found, History, Page, Search, skipped_gaps};
 
 use crate::{
     RpcError,

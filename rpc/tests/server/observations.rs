@@ -5,6 +5,7 @@ use alloy_consensus::TxReceipt;
 use alloy_primitives::{Address, B256, Bytes, Log, LogData, U256, address, keccak256};
 use jsonrpsee::{core::client::SubscriptionClientT, rpc_params};
 use pervade_rpc::ObservedBlock;
+use pervade_rpc_types::EventId;
 use pervade_storage::{BlockObservations, ObservationOrigin, ObservationRecord};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -148,6 +149,26 @@ async fn query_reports_the_skipped_events_that_it_could_have_matched() {
         (json!({"fleet": BOX}), Value::Null),
     ] {
         assert_eq!(node.call("pervade_getObservations", json!([filter])).await["gaps"], gaps, "{filter}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_reports_skipped_events_on_the_page_with_the_start_of_their_block() {
+    let (node, contract) = (observed().await, B256::repeat_byte(0xc0));
+    node.storage.put_skipped(2, 2, [contract].into()).unwrap();
+    let within = EventId::of_log(2, 0, 1);
+    for (mut filter, is_reported) in [
+        (json!({}), true),
+        (json!({"source": [contract], "fromBlock": "0x2", "toBlock": "0x2"}), true),
+        (json!({"toBlock": "0x1"}), false),
+        (json!({"fromBlock": "0x3"}), false),
+        (json!({"fromEvent": within}), false),
+        (json!({"source": [BOX]}), false),
+        (json!({"kinds": ["firing"]}), false),
+    ] {
+        filter.as_object_mut().unwrap().entry("kinds").or_insert(json!(["reading"]));
+        let page = node.call("pervade_getEvents", json!([filter])).await;
+        assert_eq!(page["skipped"][0]["fromTimeMs"] == "0x7d0", is_reported, "{filter}");
     }
 }
 
