@@ -190,7 +190,7 @@ fn read_error(error: SinkError) -> NodeError {
 
 async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, NodeError> {
     let node = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
-    let extent = Feed::extent(&*node).await.map_err(sink_error)?;
+    let extent = Feed::current_extent(&*node).await.map_err(sink_error)?;
     let named = args.filter.resolve(&*node).await.map_err(sink_error)?;
     let named_private = named.private;
     let filter = EventFilter {
@@ -323,7 +323,7 @@ fn warn_of_skipped(gap: &HistoryGap) {
 async fn prove(args: &ProveArgs, file: &File) -> Result<String, NodeError> {
     let remote = Remote::new(&args.period.remote.rpc);
     let client = remote.client(PAGE_TIMEOUT)?;
-    let extent = Feed::extent(&client).await.map_err(sink_error)?;
+    let extent = Feed::current_extent(&client).await.map_err(sink_error)?;
     let (thing, subject) = (args.thing.iter().cloned().collect(), args.subject.iter().cloned().collect());
     let filter = ReadingFilter { thing, subject, owner: args.owner, property: Vec::new() };
     let filter = filter.resolve(&client).await.map_err(sink_error)?;

@@ -77,7 +77,7 @@ impl Archiver {
     /// # Errors
     /// Returns the first error. The next call continues after the last complete segment.
     pub async fn catch_up(&mut self, interval: Duration) -> Result<()> {
-        let (head, started) = (Feed::extent(&*self.node).await?.head.to(), unix_seconds());
+        let (head, started) = (Feed::current_extent(&*self.node).await?.head.to(), unix_seconds());
         let mut next = self.resume().await?;
         if self.problem.is_some() {
             next = self.archive.discard_attempts(Manifest { private: self.is_private, ..next }).await?;

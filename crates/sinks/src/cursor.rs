@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 /// The maximum number of one member's streams that wait separately. Its other streams then wait together, so that it
 /// cannot grow the cursor beyond the size of a request, which would stop every member's events.
-const DELAYED_STREAMS_MAX: usize = 1_024;
+pub(crate) const DELAYED_STREAMS_MAX: usize = 1_024;
 
 /// Private readings that have a position of their own, because one of their batches was missing or slow to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,8 +34,21 @@ pub struct Cursor {
 impl Cursor {
     /// Leaves a stream or an owner behind at the current position.
     pub(crate) fn delay(&mut self, backlog: Backlog) {
-        let is_full = self.delayed.keys().filter(|known| known.owner == backlog.owner).count() >= DELAYED_STREAMS_MAX;
-        self.delayed.insert(if is_full { backlog.of_owner() } else { backlog }, self.next);
+        let backlog = if self.is_full(backlog.owner) { backlog.of_owner() } else { backlog };
+        self.delayed.insert(backlog, self.next);
+    }
+
+    /// Leaves a stream behind at the position of its owner's backlog, which can then go on. Returns whether it did.
+    pub(crate) fn split_off(&mut self, stream: Backlog) -> bool {
+        let from = self.delayed.get(&stream.of_owner()).copied();
+        let from = from.filter(|_| !self.is_full(stream.owner) && !self.delayed.contains_key(&stream));
+        self.delayed.extend(from.map(|from| (stream, from)));
+        from.is_some()
+    }
+
+    fn is_full(&self, owner: u32) -> bool {
+        self.delayed.keys().filter(|known| known.owner == owner && known.stream.is_some()).count()
+            >= DELAYED_STREAMS_MAX
     }
 
     /// Returns whether reading a backlog can change the cursor, given the last blocks of the streams that are stalled.

@@ -5,7 +5,7 @@ use crate::{
     event::{Body, PrivateBatch, Reading, RecordKind, Source, format_day},
     format_time,
 };
-use alloy_primitives::{B256, map::B256Map};
+use alloy_primitives::{B256, U64, map::B256Map};
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
@@ -19,6 +19,7 @@ use serde_json::{Value, json, value::RawValue};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 /// The maximum number of things in one `pervade_getThingIds` call.
@@ -27,6 +28,10 @@ const THING_IDS_MAX: usize = 1_024;
 const SOURCES_CACHED_MAX: usize = 1 << 18;
 /// The maximum number of backlogs that are read between two pages of the other events.
 const BACKLOG_READS_MAX: usize = 8;
+/// The time between two checks of an observation index that is behind.
+const INDEX_POLL_PERIOD: Duration = Duration::from_millis(200);
+/// The time without progress after which an observation index counts as stopped.
+const INDEX_STALL_MAX: Duration = Duration::from_secs(30);
 
 /// A connection to a node's JSON-RPC API, over a socket or within the process.
 #[async_trait]
@@ -141,6 +146,14 @@ impl Feed {
         Box::pin(async move { Ok(call(node, "pervade_getEvents", json!([{}])).await?) })
     }
 
+    /// Waits until the node has indexed the chain's current head, and then returns [`Self::extent`].
+    ///
+    /// # Errors
+    /// Also returns an error if the index is behind and makes no progress.
+    pub fn current_extent(node: &dyn NodeClient) -> BoxFuture<'_, Result<EventPage, SinkError>> {
+        Box::pin(wait_for_index(node, INDEX_STALL_MAX))
+    }
+
     /// Returns the next events from `from` on. The batch is empty if there are none yet, or if the node still
     /// lacks the next private batch.
     ///
@@ -186,11 +199,15 @@ impl Feed {
             if late.next > from || late.waiting_for.is_none() {
                 end.catch_up(backlog, late.next);
             }
-            if end.delayed.get(&backlog) == Some(&from) {
-                continue;
+            let missing = late.waiting_for;
+            if end.delayed.get(&backlog) != Some(&from) {
+                late.events.retain(|event| event.id < end.next);
+                batches.push(Batch { next: end.next, delayed: end.delayed.clone(), ..late });
             }
-            late.events.retain(|event| event.id < end.next);
-            batches.push(Batch { next: end.next, delayed: end.delayed.clone(), ..late });
+            // This needs a batch of its own, because a batch changes at most one backlog.
+            if missing.is_some_and(|stream| backlog.stream.is_none() && end.split_off(stream)) {
+                batches.push(Batch::empty(batches[0].genesis_hash, end.clone()));
+            }
         }
         if let Some(backlog) = left_behind {
             end.delay(backlog);
@@ -341,6 +358,98 @@ impl Feed {
             time_ms,
             source: log.thing.and_then(|thing| self.sources.get(&thing).cloned()),
             body: Body::Record(kind, members.as_object_mut().map(std::mem::take).unwrap_or_default()),
+        }
+    }
+}
+
+async fn wait_for_index(node: &dyn NodeClient, stall_max: Duration) -> Result<EventPage, SinkError> {
+    let head: U64 = call(node, "eth_blockNumber", json!([])).await?;
+    let (mut indexed, mut advanced) = (None, Instant::now());
+    loop {
+        let extent = Feed::extent(node).await?;
+        if extent.head >= head {
+            return Ok(extent);
+        }
+        if indexed < Some(extent.head) {
+            (indexed, advanced) = (Some(extent.head), Instant::now());
+        } else if advanced.elapsed() >= stall_max {
+            let detail = format!(
+                "the observation index has stopped at block {} of {head}; check `pervade status` and the node's log",
+                extent.head
+            );
+            return Err(SinkError::new(SinkProblem::Node, detail));
+        }
+        tokio::time::sleep(INDEX_POLL_PERIOD).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cursor::DELAYED_STREAMS_MAX;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    /// A node whose chain ends with block 9, and whose pages come from a function.
+    struct MockNode<F>(F);
+
+    #[async_trait]
+    impl<F: Fn(&EventFilter) -> EventPage + Send + Sync> NodeClient for MockNode<F> {
+        async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+            let result = match method {
+                "eth_blockNumber" => json!("0x9"),
+                _ => json!(self.0(&serde_json::from_value(params[0].clone()).unwrap())),
+            };
+            Ok(RawValue::from_string(result.to_string()).unwrap())
+        }
+    }
+
+    #[tokio::test]
+    async fn current_extent_waits_for_the_index_unless_it_has_stopped() {
+        for last in [9, 8] {
+            let next = AtomicU64::new(7);
+            let node = MockNode(|_: &EventFilter| EventPage {
+                head: U64::from(next.fetch_add(1, Ordering::Relaxed).min(last)),
+                ..EventPage::default()
+            });
+            match wait_for_index(&node, Duration::ZERO).await {
+                Ok(extent) => assert_eq!((last, extent.head.to::<u64>()), (9, 9)),
+                Err(error) => assert!(last == 8 && error.detail.contains("stopped at block 8 of 9"), "{error}"),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn missing_batch_of_a_delayed_owner_holds_up_only_its_stream_within_the_quota() {
+        const STREAM: B256 = B256::repeat_byte(7);
+        let node = Arc::new(MockNode(|filter: &EventFilter| {
+            let waits = filter.only_owner.is_some()
+                && filter.only_stream.is_none_or(|only| only == STREAM)
+                && !filter.except_streams.contains(&STREAM);
+            EventPage {
+                head: U64::from(9),
+                next_event: EventId::start_of(if waits { 5 } else { 10 }),
+                waiting_for: waits.then_some(STREAM),
+                waiting_for_owner: waits.then_some(1),
+                ..EventPage::default()
+            }
+        }));
+        let [owner, stream] = [None, Some(STREAM)].map(|stream| Backlog { owner: 1, stream });
+        let (next, missing) = (EventId::start_of(10), Some(EventId::start_of(5)));
+        for (first, others) in [(3, 0), (5, 0), (3, DELAYED_STREAMS_MAX - 1), (3, DELAYED_STREAMS_MAX)] {
+            let mut cursor = Cursor { next, delayed: BTreeMap::from([(owner, EventId::start_of(first))]) };
+            let names = (0..others).map(|index| B256::left_padding_from(&index.to_be_bytes()));
+            cursor.delayed.extend(names.map(|name| (Backlog { owner: 1, stream: Some(name) }, next)));
+            let (mut feed, mut saved) = (Feed::new(node.clone(), EventFilter::default()), cursor.clone());
+            for _ in 0..2 {
+                for batch in feed.advance(&mut cursor).await.unwrap() {
+                    let changed = batch.delayed.iter().filter(|(it, from)| saved.delayed.get(it) != Some(from));
+                    assert!(changed.count() <= 1);
+                    saved = batch.end();
+                }
+                assert_eq!(saved, cursor);
+            }
+            let expected = if others < DELAYED_STREAMS_MAX { [None, missing] } else { [missing, None] };
+            assert_eq!([owner, stream].map(|backlog| cursor.delayed.get(&backlog).copied()), expected);
         }
     }
 }

@@ -121,7 +121,7 @@ impl Sink {
     pub fn catch_up(mut self, node: Arc<dyn NodeClient>) -> BoxFuture<'static, Result<(), SinkError>> {
         Box::pin(async move {
             self.is_registered = self.config.name.is_some();
-            let head = Feed::extent(&*node).await?.head.to();
+            let head = Feed::current_extent(&*node).await?.head.to();
             self.session(&node, Some(head)).await
         })
     }
