@@ -1,7 +1,8 @@
 //! One member fills the blocks of four validators with the most costly inputs, while another publishes readings.
 //!
 //! The delay of a reading lasts from sending it to one validator until a query on another returns it. The baseline is the
-//! same delay on a network whose blocks are full of transfers.
+//! same delay on a network whose blocks are full of transfers. A machine that cannot admit that many transfers in one
+//! block period needs a longer period for the baseline.
 mod attacks;
 #[path = "../../../costs/src/looper.rs"]
 mod looper;
@@ -34,6 +35,11 @@ const MEMORY_MIB_MAX: f64 = 700.0;
 const DELAY_RATIO_MAX: f64 = 3.0;
 /// The percentiles of the delay that are compared.
 const PERCENTILES: [usize; 2] = [50, 99];
+/// The block period of the attack and of the first attempt at a baseline, in milliseconds.
+const BLOCK_PERIOD_MS: u64 = 200;
+/// The mean gas from which blocks count as full.
+const FULL_GAS: u64 = GAS_LIMIT_DEFAULT / 10 * 9;
+const BASELINE_ATTEMPTS_MAX: usize = 10;
 const READING_PERIOD: Duration = Duration::from_millis(250);
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 /// The time after which a transaction or a reading counts as lost.
@@ -60,12 +66,14 @@ enum Load {
 }
 
 struct Measured {
+    load: Load,
+    period_ms: u64,
     readings: usize,
     /// The [`PERCENTILES`] of the delay, in seconds.
     delays: [f64; 2],
     peak_mib: f64,
     blocks: u64,
-    gas: u64,
+    gas_per_block: u64,
 }
 
 /// Runs the baseline and the attack, and prints their results.
@@ -73,23 +81,44 @@ struct Measured {
 /// # Errors
 /// Returns an error if a reading is lost, a validator fails, or the memory or the delay exceeds its bound.
 pub async fn hostile_member(options: &HostileMemberOptions) -> eyre::Result<()> {
-    let (baseline, attack) = (measure(options, Load::Transfers).await?, measure(options, Load::Attacks).await?);
-    let rows = [("transfers", &baseline), ("attacks", &attack)].map(|(name, it)| {
-        let counts = [it.blocks, it.gas / it.blocks.max(1), it.readings as u64, it.peak_mib as u64];
-        let delays = it.delays.map(|seconds| format!("{seconds:.2}"));
-        [name.to_owned()].into_iter().chain(counts.map(|count| count.to_string())).chain(delays).collect()
-    });
-    println!("{}", table(&["load", "blocks", "gas per block", "readings", "peak MiB", "p50, s", "p99, s"], &rows));
+    let (mut runs, mut period_ms) = (Vec::new(), BLOCK_PERIOD_MS);
+    let baseline = loop {
+        ensure!(runs.len() < BASELINE_ATTEMPTS_MAX, "transfers do not fill the blocks:\n{}", report(&runs));
+        let run = measure(options, Load::Transfers, period_ms).await?;
+        let (gas, delays) = (run.gas_per_block.max(1), run.delays);
+        runs.push(run);
+        if gas >= FULL_GAS {
+            break delays;
+        }
+        // A period that is longer than necessary would inflate the baseline, so this approaches it from below.
+        period_ms = (period_ms * GAS_LIMIT_DEFAULT / gas * 3 / 4).clamp(period_ms * 9 / 8, period_ms * 4);
+    };
+    runs.push(measure(options, Load::Attacks, BLOCK_PERIOD_MS).await?);
+    println!("{}", report(&runs));
+    let attack = &runs[runs.len() - 1];
     ensure!(attack.peak_mib < MEMORY_MIB_MAX, "a validator took more than {MEMORY_MIB_MAX} MiB");
-    for (delay, ordinary) in attack.delays.into_iter().zip(baseline.delays) {
+    for (delay, ordinary) in attack.delays.into_iter().zip(baseline) {
         ensure!(delay <= DELAY_RATIO_MAX * ordinary, "the delay is {:.1} times the baseline", delay / ordinary);
     }
     Ok(())
 }
 
-async fn measure(options: &HostileMemberOptions, load: Load) -> eyre::Result<Measured> {
+fn report(runs: &[Measured]) -> String {
+    let row = |it: &Measured| {
+        let counts = [it.period_ms, it.blocks, it.gas_per_block, it.readings as u64, it.peak_mib as u64];
+        let (name, delays) = (format!("{:?}", it.load), it.delays.map(|seconds| format!("{seconds:.2}")));
+        [name].into_iter().chain(counts.map(|count| count.to_string())).chain(delays).collect()
+    };
+    let columns = ["load", "period, ms", "blocks", "gas per block", "readings", "peak MiB", "p50, s", "p99, s"];
+    table(&columns, &Vec::from_iter(runs.iter().map(row)))
+}
+
+async fn measure(options: &HostileMemberOptions, load: Load, period_ms: u64) -> eyre::Result<Measured> {
     let directory = tempfile::tempdir()?;
-    let mut cluster = LocalCluster::create_with(directory.path(), 4, 200, |plan| plan.member_accounts = true)?;
+    let mut cluster = LocalCluster::create_with(directory.path(), 4, period_ms, |plan| {
+        plan.member_accounts = true;
+        plan.empty_block_period_ms = plan.empty_block_period_ms.max(period_ms);
+    })?;
     cluster.start_all().await?;
     let sender = |account, node| Sender::new(account, cluster.node(node).rpc.url());
     let (mut honest, rpc) = (sender(0, 0), &cluster.node(2).rpc);
@@ -131,11 +160,13 @@ async fn measure(options: &HostileMemberOptions, load: Load) -> eyre::Result<Mea
     }
     let readings = delays.len();
     Ok(Measured {
+        load,
+        period_ms,
         readings,
         delays: PERCENTILES.map(|it| delays[readings * it / 100]),
         peak_mib,
         blocks: last - first,
-        gas,
+        gas_per_block: gas / (last - first).max(1),
     })
 }
 
