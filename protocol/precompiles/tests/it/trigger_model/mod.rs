@@ -81,9 +81,14 @@ fn assert_split_is_irrelevant(trigger: &Trigger, outcomes: [&Outcome; 2]) -> boo
     if counts_messages || has_rounds || matches!(trigger.kind, Kind::Silence | Kind::Every) {
         return false;
     }
-    let [a, b] = outcomes.map(|outcome| {
-        outcome.calls.iter().map(|call| &call.firing).filter(|firing| has_reading(firing)).collect::<Vec<_>>()
+    // A trigger that ends without funds discards its queue. `Ended` counts the firings in it, but not the notices.
+    let may_lack_notices = outcomes.iter().any(|outcome| {
+        let last = outcome.calls.iter().rev().take(2).map(|call| call.firing.kind);
+        last.eq([FiringKind::Ended, FiringKind::Suspended])
     });
+    let is_compared = |firing: &&Firing| if may_lack_notices { firing.number != 0 } else { has_reading(firing) };
+    let [a, b] =
+        outcomes.map(|outcome| outcome.calls.iter().map(|call| &call.firing).filter(is_compared).collect::<Vec<_>>());
     let dropped = outcomes.map(|outcome| outcome.calls.iter().map(|call| call.firing.dropped as usize).sum::<usize>());
     if dropped == [0, 0] {
         assert_eq!(a, b, "{trigger:?}");
