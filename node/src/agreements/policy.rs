@@ -33,6 +33,13 @@ pub(super) struct Summary {
     pub(super) is_held: bool,
 }
 
+impl Summary {
+    /// Returns whether no reading can make a party replace this statement, given the hash of the other party's.
+    pub(super) fn awaits_answer(self, others: B256) -> bool {
+        !self.is_held && others.is_zero()
+    }
+}
+
 /// An open period, as one party's agent sees it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OpenPeriod {
@@ -117,6 +124,16 @@ mod tests {
         assert!(OpenPeriod { others: stated.computed.hash, ..stated }.should_state());
         assert!(OpenPeriod { has_all_neighbors: true, ..unequal }.should_state());
         assert!(!OpenPeriod { has_all_neighbors: true, own: Some(stated.computed), ..unequal }.should_state());
+    }
+
+    #[test]
+    fn a_statement_awaits_an_answer_exactly_if_no_bill_would_replace_it() {
+        for (is_held, others) in [(false, 0), (false, 1), (false, 3), (true, 0), (true, 1), (true, 3)] {
+            let (own, others) = (summary(2, is_held), B256::with_last_byte(others));
+            let stated = OpenPeriod { has_all_neighbors: true, own: Some(own), others, ..ENDED };
+            let replaces = |is_held| OpenPeriod { computed: summary(1, is_held), ..stated }.should_state();
+            assert_eq!(own.awaits_answer(others), !replaces(false) && !replaces(true), "{stated:?}");
+        }
     }
 
     #[test]

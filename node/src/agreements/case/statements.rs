@@ -95,7 +95,8 @@ impl Case<'_> {
         let sources = sources.chain(agreement.successors.iter().map(|it| &it.event.next));
         self.plan.watched = sources.map(|source| source.thing).collect();
         self.plan.watch_from = self.now + 1;
-        for (index, speaker) in parties.iter().enumerate() {
+        let mut is_exposed = false;
+        for speaker in parties {
             let other = if speaker.account == offer.supplier { offer.customer } else { offer.supplier };
             let others = agreements.view(&statementOfCall { id, party: other })?.statement;
             let vote = agreements.view(&statementOfCall { id, party: speaker.account })?;
@@ -105,6 +106,9 @@ impl Case<'_> {
             if own.is_some() {
                 self.plan.watch_from = self.now + response.div_ceil(RECHECKS_PER_RESPONSE_TIME);
             }
+            if own.is_some_and(|own| own.awaits_answer(others)) {
+                continue;
+            }
             let should_state = |it: &Computed| {
                 let computed = Summary { hash: it.statement.statement_hash(), is_held: it.statement.isHeld };
                 let (is_complete, has_all_neighbors) = (it.statement.isComplete, it.has_all_neighbors);
@@ -113,6 +117,7 @@ impl Case<'_> {
                     .should_state()
             };
             let computed = self.compute(record, &should_state, false)?;
+            self.plan.has_unread = self.task.memory.billing.is_stale;
             if let [item] = &annex.items[..]
                 && let [source, ..] = &item.sources[..]
                 && agreement.successors.is_empty()
@@ -123,14 +128,14 @@ impl Case<'_> {
                 let device = device_of(source);
                 self.plan.delivery = Delivery::of(offer.termsHash, &item.parameters).map(|it| (device, it));
             }
-            if index == 0 && own.is_some() && computed.statement.isHeld {
+            // A node can speak for both parties, but the amount is held only once.
+            if own.is_some() && computed.statement.isHeld && !std::mem::replace(&mut is_exposed, true) {
                 self.plan.exposure.hold(Risk::Readings, offer, &computed.statement);
             }
             if should_state(&computed) {
                 self.state(*speaker, Stage::Open, computed)?;
             }
         }
-        self.plan.has_unread = self.task.memory.billing.is_stale;
         Ok(())
     }
 

@@ -40,17 +40,44 @@ async fn wait_for_metric(node: &RunningNode, name: &str, expected: f64) -> eyre:
     .await
 }
 
+async fn start_pruning_node(root: &Path) -> eyre::Result<(RunningNode, Market)> {
+    let (broker, config) = prepare(root)?;
+    fs::write(root.join("gateway.toml"), config)?;
+    let options = NodeOptions::dev(&root.join("data")).arg("--gateway").arg(root.join("gateway.toml"));
+    let settings = ["--gcmode=full", "--history.blocks=16", "--history.chain=16", "--metrics=127.0.0.1:0", CALL_TIME];
+    let node = RunningNode::start(&settings.iter().fold(options, |options, it| options.arg(it))).await?;
+    let member = |index| Member::of_development_node(root, &node, index);
+    let market = Market::new(broker, [member(0)?, member(1)?, member(2)?, member(3)?]).await?;
+    Ok((node, market))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readings_cause_no_bills_while_a_statement_awaits_its_answer() -> eyre::Result<()> {
+    Steps::in_directory(async |root, _| {
+        let (node, market) = start_pruning_node(root).await?;
+        let (truck, rows) = (market.device(&market.north, Private).await?, readings());
+        let (trip, later) = rows.split_at(rows.len() - 8);
+        truck.report(trip).await?;
+        // The customer has no agent.
+        let offer = with(truck.shipment("2000.00"), json!({ "responseTime": "1s" }));
+        let deal = Deal::agree([&market.north, &market.south], offer).await?;
+        deal.wait_for(|it: &Stated| !it.statement.isHeld).await?;
+        let evaluations = metric(&node, "pervade_agreements_evaluations_total").await?;
+        for row in later.chunks(1) {
+            truck.report(row).await?;
+        }
+        // One turn may have started before the statement's block.
+        let more = metric(&node, "pervade_agreements_evaluations_total").await? - evaluations;
+        ensure!(more <= 1.0, "the readings have caused {more} evaluations");
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<()> {
     Steps::in_directory(async |root, _| {
-        let (broker, config) = prepare(root)?;
-        fs::write(root.join("gateway.toml"), config)?;
-        let options = NodeOptions::dev(&root.join("data")).arg("--gateway").arg(root.join("gateway.toml"));
-        let settings =
-            ["--gcmode=full", "--history.blocks=16", "--history.chain=16", "--metrics=127.0.0.1:0", CALL_TIME];
-        let node = RunningNode::start(&settings.iter().fold(options, |options, it| options.arg(it))).await?;
-        let member = |index| Member::of_development_node(root, &node, index);
-        let market = Market::new(broker, [member(0)?, member(1)?, member(2)?, member(3)?]).await?;
+        let (node, market) = start_pruning_node(root).await?;
 
         // This period ends while the chain is idle, and its counter has no reading after the end.
         let (mut meter, rows) = (market.device(&market.north, Private).await?, readings());
