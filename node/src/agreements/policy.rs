@@ -26,6 +26,26 @@ pub(super) fn retry_seconds(phase: Phase, failures: u32, interval: Duration) -> 
     if phase == Phase::Offered { seconds } else { seconds.min(interval.as_secs().max(1)) }
 }
 
+/// The time for the first attempt to bill a period.
+const FIRST_TIME_LIMIT: Duration = Duration::from_secs(2);
+/// The factor by which each timeout raises the limit.
+const TIME_LIMIT_FACTOR: u32 = 8;
+/// The readings that one busy core bills in a second.
+const READINGS_PER_SECOND: u64 = 25_000;
+/// The most attempts that an offer's size lets the agent skip. The next one fits a month of the largest offer.
+const SKIPPED_ATTEMPTS_MAX: u32 = 4;
+
+/// Returns the time for an attempt to bill a period, after a number of timeouts.
+pub(super) const fn time_limit(timeouts: u32) -> Duration {
+    FIRST_TIME_LIMIT.saturating_mul(TIME_LIMIT_FACTOR.saturating_pow(timeouts))
+}
+
+/// Returns the number of attempts that would be too short for a period with so many readings.
+pub(super) fn expected_timeouts(readings: u64) -> u32 {
+    let suffices = |timeouts: &u32| readings <= time_limit(*timeouts).as_secs() * READINGS_PER_SECOND;
+    (0..SKIPPED_ATTEMPTS_MAX).find(suffices).unwrap_or(SKIPPED_ATTEMPTS_MAX)
+}
+
 /// What the decision needs to know of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Summary {
@@ -134,6 +154,12 @@ mod tests {
             let replaces = |is_held| OpenPeriod { computed: summary(1, is_held), ..stated }.should_state();
             assert_eq!(own.awaits_answer(others), !replaces(false) && !replaces(true), "{stated:?}");
         }
+    }
+
+    #[test]
+    fn a_large_offer_skips_the_attempts_that_are_too_short() {
+        let seconds = |readings| time_limit(expected_timeouts(readings)).as_secs();
+        assert_eq!([0, 50_000, 50_001, 400_001, u64::MAX].map(seconds), [2, 2, 16, 128, 8_192]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use crate::{
     agreements::{
         Result,
         context::Speaker,
-        policy::{OpenPeriod, Summary, has_waited_for_batches},
+        policy::{OpenPeriod, Summary, expected_timeouts, has_waited_for_batches, time_limit},
         risks::Risk,
     },
     private::Evidence,
@@ -20,8 +20,6 @@ use pervade_contracts::agreements::{
 use pervade_rpc::{Agreement, AgreementError, Evaluation, EvaluationOptions, PeriodRecord};
 use std::time::{Duration, Instant};
 
-/// The time for the first attempt to bill a period. After a timeout, the next attempt gets eight times as much.
-const FIRST_TIME_LIMIT: Duration = Duration::from_secs(2);
 /// The most times per response time that new readings make the agent bill a period that it has already stated.
 const RECHECKS_PER_RESPONSE_TIME: u64 = 600;
 
@@ -267,7 +265,13 @@ impl Case<'_> {
 
     fn evaluate(&mut self, agreement: &Agreement, options: EvaluationOptions) -> Result<Evaluation> {
         let (timeouts, started) = (&mut self.task.memory.billing.timeouts, Instant::now());
-        let deadline = started.checked_add(FIRST_TIME_LIMIT.saturating_mul(8_u32.saturating_pow(*timeouts)));
+        // A timeout discards its work, so a large fleet moves to its lane at once.
+        let expected = expected_timeouts(agreement.offer.maxReadings);
+        if *timeouts < expected {
+            *timeouts = expected;
+            return Err(AgreementError::Timeout);
+        }
+        let deadline = started.checked_add(time_limit(*timeouts));
         counter!("pervade_agreements_evaluations_total").increment(1);
         let result = self.context.agreements.evaluate(agreement, EvaluationOptions { deadline, ..options });
         // The last call of the terms can run past the deadline without an error.

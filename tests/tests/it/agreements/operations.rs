@@ -83,7 +83,9 @@ async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<
         let (mut meter, rows) = (market.device(&market.north, Private).await?, readings());
         meter.start = now() + 8 - 4 * HOUR as u64;
         let cover = json!({ "sumInsured": "100.00", "strike": "20", "exit": "40", "unit": "mm" });
-        let flood = with(meter.offer("index-insurance", &["rain"], cover), json!({ "responseTime": "1s" }));
+        // With so many readings, the agent bills it in a slow lane.
+        let settings = json!({ "responseTime": "1s", "maxReadings": 60_000 });
+        let flood = with(meter.offer("index-insurance", &["rain"], cover), settings);
         meter.report(&rows[..52]).await?;
         Deal::agree(market.honest(), flood).await?.expect(&[10_000], Decider::Parties).await?;
 
