@@ -16,6 +16,13 @@ pub(crate) enum Subject {
     Retention { stream: B256 },
 }
 
+impl Subject {
+    /// Returns whether the transaction is a step of an agreement.
+    pub(super) const fn is_agreement(self) -> bool {
+        matches!(self, Self::Statement { .. } | Self::Ruling { .. } | Self::Stage { .. })
+    }
+}
+
 /// A call that the agent wants to make.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Action {

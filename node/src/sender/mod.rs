@@ -24,6 +24,8 @@ use tokio::sync::Mutex;
 
 /// The maximum number of transactions in the pool. Others may share the account, and the pool limits each sender.
 const PENDING_MAX: usize = 16;
+/// The same for the steps of agreements, of which thousands can be due at once. No more of them can enter one block.
+const STEPS_PENDING_MAX: usize = 256;
 /// The pause after the first failure of an action. It doubles with each further one, up to the retry interval.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// The margins of a transaction. A call costs much more than estimated if the other party's statement comes first,
@@ -106,7 +108,7 @@ impl Sender {
         for action in actions {
             let now = Instant::now();
             let attempts = self.attempts.get(&action.subject);
-            if self.pending.len() >= PENDING_MAX {
+            if self.pending.len() >= pending_max(action.subject) {
                 break;
             } else if self.pending.contains_key(&action.subject) || attempts.is_some_and(|last| now < last.next) {
                 continue;
@@ -195,12 +197,14 @@ fn capped(fees: Fees) -> Fees {
     }
 }
 
+/// Returns the number of pending transactions at which a further one waits.
+const fn pending_max(subject: Subject) -> usize {
+    if subject.is_agreement() { STEPS_PENDING_MAX } else { PENDING_MAX }
+}
+
 /// Returns the balance in wei below which a transaction is not sent.
 fn reserve_for(subject: Subject, fees: Fees) -> u128 {
-    match subject {
-        Subject::Statement { .. } | Subject::Ruling { .. } | Subject::Stage { .. } => 0,
-        _ => fees.max_fee_per_gas.saturating_mul(u128::from(STATEMENT_RESERVE_GAS)),
-    }
+    if subject.is_agreement() { 0 } else { fees.max_fee_per_gas.saturating_mul(u128::from(STATEMENT_RESERVE_GAS)) }
 }
 
 /// An in-process connection to the node.
