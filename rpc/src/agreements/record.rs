@@ -21,7 +21,9 @@ use pervade_semantics::MappingCache;
 use pervade_storage::{Receipt, StateReader, StateView};
 use std::{sync::Arc, time::Duration};
 
-/// The size of each cache. That of the offers is enough for 20,000 shipments.
+/// The size of the cache of offers, which is enough for 35,000 shipments. A miss reads the receipts of a whole block.
+const OFFERS_BYTES_MAX: usize = 64 << 20;
+/// The size of each other cache.
 const CACHE_BYTES_MAX: usize = 32 << 20;
 /// The gas of a view of the chain's own contracts, which does not depend on the operator's limits for clients.
 const VIEW_GAS_MAX: u64 = 16_000_000;
@@ -32,7 +34,7 @@ type Cache<T> = Mutex<MappingCache<T, CACHE_BYTES_MAX>>;
 /// Values that never change. Each key includes the hash of a whole offer or of a block.
 #[derive(Default)]
 pub(crate) struct AgreementCache {
-    offers: Cache<Arc<Offer>>,
+    offers: Mutex<MappingCache<Arc<Offer>, OFFERS_BYTES_MAX>>,
     /// An invalid annex has the reason instead, so that it is not inflated again.
     annexes: Cache<Result<Arc<Annex>, String>>,
     pub(super) bills: Cache<Arc<PeriodBills>>,
