@@ -10,7 +10,7 @@ use pervade_storage::{LogFilter, Receipt, Storage};
 use std::{ops::RangeInclusive, sync::Arc};
 
 /// The number of blocks that one search in the index returns.
-const PAGE_BLOCKS: usize = 1_024;
+pub(super) const PAGE_BLOCKS: usize = 1_024;
 /// The most values of one topic that narrow a search. With more, it is faster to read the blocks.
 pub(super) const ALTERNATIVES_MAX: usize = 64;
 /// The most blocks that [`recent`] reads. Each payee of a period can record its payment in another one.

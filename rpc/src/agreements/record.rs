@@ -2,10 +2,10 @@
 use super::{
     blooms::VerifiedBlooms,
     error::{AgreementError, Deadline, Result, internal, invalid},
-    logs::{Logged, Lookup, events_in, filter_for, receipts},
+    logs::{Logged, Lookup, PAGE_BLOCKS, decode, events_in, filter_for, receipts},
     public::LEAD_SECONDS_MAX,
 };
-use crate::{AgreementRecord, RpcError, api::Api, block_id::BlockId, browse::events};
+use crate::{AgreementRecord, RpcError, api::Api, block_id::BlockId};
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_sol_types::{SolCall, SolEvent, SolValue};
@@ -18,7 +18,7 @@ use pervade_contracts::agreements::{
 };
 use pervade_evm_ext::{BlockOverrides, CallEnvironment, CallOutcome, CallRequest, StateOverrides};
 use pervade_semantics::MappingCache;
-use pervade_storage::{Receipt, StateReader, StateView};
+use pervade_storage::{LogFilter, Receipt, StateReader, StateView};
 use std::{sync::Arc, time::Duration};
 
 /// The size of the cache of offers, which is enough for 35,000 shipments. A miss reads the receipts of a whole block.
@@ -94,10 +94,29 @@ pub(super) fn terms(api: &Api, offer: &Offer) -> Result<Terms> {
     Ok(Terms::new(view.code(&offer.termsHash)?))
 }
 
-/// Returns the agreements of a customer in the retained blocks, newest first.
-pub(super) fn ids_of_customer(api: &Api, account: Address) -> Result<Vec<u64>> {
-    let offered = events::<Offered>(api, AGREEMENTS_ADDRESS, &[None, None, Some(account.into_word())])?;
-    Ok(offered.iter().map(|event| event.id).collect())
+/// Returns the retained offers that have the same customer as one, and some of its time, newest first.
+pub(super) fn overlapping_ids(head: &Head<'_>, offer: &Offer, deadline: Deadline) -> Result<Vec<u64>> {
+    let (storage, customer, mut ids) = (head.api.storage(), offer.customer.into_word(), Vec::new());
+    let topics = vec![vec![Offered::SIGNATURE_HASH], Vec::new(), Vec::new(), vec![customer]];
+    let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics };
+    let overlaps = |other: &Offered| {
+        let (own, other) = (&offer.timing.boundaries, &other.offer.timing.boundaries);
+        own.first() < other.last() && other.first() < own.last()
+    };
+    // Unlike a forward search, this one is not disturbed by pruning.
+    let mut next = Some(head.header.number);
+    while let Some(last) = next {
+        deadline.check()?;
+        let (blocks, rest) = storage.newest_blocks_with_logs(&filter, 0, last, PAGE_BLOCKS)?;
+        next = rest.or_else(|| blocks.get(PAGE_BLOCKS - 1)?.checked_sub(1));
+        for number in blocks {
+            deadline.check()?;
+            let all = receipts(storage, number)?;
+            let logs = all.iter().flat_map(|it| &it.logs).filter(|log| log.topics().get(3) == Some(&customer));
+            ids.extend(logs.rev().filter_map(decode::<Offered>).filter(overlaps).map(|it| it.id));
+        }
+    }
+    Ok(ids)
 }
 
 /// An agreement as of one block.

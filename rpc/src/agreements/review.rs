@@ -5,7 +5,7 @@ use super::{
     error::{AgreementError, Deadline, Result},
     logs::header,
     names::currency_of,
-    record::{Head, contract, ids_of_customer, terms},
+    record::{Head, contract, overlapping_ids, terms},
     registry::Registry,
     retention,
 };
@@ -112,7 +112,7 @@ fn concurrent(registry: &Registry<'_>, offer: &Offer, own: Option<&Agreement>) -
     // The rehearsal needs the other half of the call's time.
     let (head, deadline) = (Head::new(api)?, Deadline(Instant::now().checked_add(api.limits.call_time_max / 2)));
     let (mut found, mut bytes) = (Vec::new(), 0);
-    for id in ids_of_customer(api, offer.customer)?.into_iter().filter(|id| own.is_none_or(|it| it.id != *id)) {
+    for id in overlapping_ids(&head, offer, deadline)?.into_iter().filter(|id| own.is_none_or(|it| it.id != *id)) {
         deadline.check()?;
         let mut other = Agreement::without_history(&head, id)?;
         let has_ended = other.state.phase == Phase::Ended;

@@ -59,7 +59,7 @@ fn logs(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
 }
 
 /// Returns all retained events of a contract that have these indexed arguments, newest first.
-pub(crate) fn events<E: SolEvent>(api: &Api, address: Address, indexed: &[Option<B256>]) -> Result<Vec<E>, RpcError> {
+pub(super) fn events<E: SolEvent>(api: &Api, address: Address, indexed: &[Option<B256>]) -> Result<Vec<E>, RpcError> {
     let topics = [Some(E::SIGNATURE_HASH)].iter().chain(indexed).map(|topic| Vec::from_iter(*topic)).collect();
     let query = LogQuery::over_all(LogFilter { addresses: vec![address], topics });
     let (mut found, mut cursor, started) = (Vec::new(), None, Instant::now());

@@ -4,7 +4,7 @@
 mod logs;
 mod things;
 
-pub(crate) use logs::{events, walk};
+pub(crate) use logs::walk;
 pub(crate) use things::{instances, owners_of, things_of_gateway, title};
 
 use crate::api::Module;

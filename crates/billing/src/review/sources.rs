@@ -277,7 +277,7 @@ fn paid_twice(review: &mut Review<'_>) -> Result<(), OfferError> {
         review.findings.add(
             "already-paid",
             customer,
-            "The node could not search all of the customer's agreements. Try again.",
+            "The node could not search all of the customer's agreements. Try again, or raise --rpc.evmtimeout.",
         );
         return Ok(());
     };
