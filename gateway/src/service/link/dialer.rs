@@ -114,7 +114,7 @@ impl NodeConnector for NodeDialer {
             let dialed = tokio::time::timeout(NODE_CONNECT_TIMEOUT, Box::pin(self.dial(url))).await;
             match dialed.unwrap_or_else(|_| Err("the connection timed out".into())) {
                 Ok(socket) => {
-                    tracing::info!(node, "connected to node");
+                    tracing::info!(node, "starting the handshake with a node");
                     let (local, remote) = channel(GATEWAY_QUEUE_MAX);
                     let (closing, has_other) = (remote.sender.clone(), self.nodes.len() > 1);
                     tokio::spawn(async move {
