@@ -178,7 +178,8 @@ pub enum JournalError {
     },
     /// The journal belongs to a chain whose rules this program does not have.
     #[error(
-        "the journal in {} has no FORMAT file, so it is from release 0.2.0 or older; {NEW_CHAIN_ADVICE}",
+        "the journal in {} has no FORMAT file, so it is from release 0.2.0 or older; let that release publish its \
+         backlog before you choose a new --journal-dir; {NEW_CHAIN_ADVICE}",
         .0.display()
     )]
     Outdated(PathBuf),

@@ -16,7 +16,10 @@ pub struct LinkRules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LinkRulesError {
     /// The gateway names no rules.
-    #[error("the gateway is from release 0.2.0 or older; run the node's release, with an empty journal directory")]
+    #[error(
+        "the gateway is from release 0.2.0 or older; let it publish its backlog to the old chain, and then run the \
+         node's release with a new --journal-dir"
+    )]
     OutdatedGateway,
     /// The node names no rules.
     #[error("the node is from release 0.2.0 or older; {NEW_CHAIN_ADVICE}")]
@@ -78,5 +81,6 @@ mod tests {
         old.as_object_mut().unwrap().remove("rules").unwrap();
         let hello: Hello = serde_json::from_str(&old.to_string()).unwrap();
         assert_eq!(LinkRules::new(Rules::LATEST).check_gateway(&hello.rules), Err(LinkRulesError::OutdatedGateway));
+        assert!(LinkRulesError::OutdatedGateway.to_string().contains("publish its backlog"));
     }
 }

@@ -38,6 +38,7 @@ fn journal_of_an_earlier_release_is_refused_with_advice() {
             let expected = JournalError::Outdated(directory.to_owned());
             assert_refused(directory, &expected);
             assert!(expected.to_string().ends_with(NEW_CHAIN_ADVICE));
+            assert!(expected.to_string().contains("publish its backlog"));
         }
     }
 }
