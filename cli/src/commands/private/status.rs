@@ -71,7 +71,7 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
         print_field(
             "problem",
             "this node has no definition; start another node of the owner, or restore a newer backup. If there is neither, \
-             add the stream again with --redefine",
+             add the stream again with --redefine. If the stream is newer than the backup, retire it instead",
         );
     }
     print_field("batches", &describe_batches(status));

@@ -330,7 +330,8 @@ async fn check_definitions(
         if stream_on_chain(node, stream).await?.is_some_and(|known| known.owner == owner && !known.isRetired) {
             return Err(node.error(format!(
                 "the node has not received the definition of your stream {stream} yet. Try again later. If it is lost, \
-                 add that stream again with --redefine, or retire it with `pervade thing remove`"
+                 add that stream again with --redefine. If the stream is newer than the backup, retire it instead with \
+                 `pervade thing remove` once its agreements have ended"
             )));
         }
     }
