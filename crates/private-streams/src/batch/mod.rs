@@ -3,6 +3,8 @@ mod chain;
 mod messages;
 #[cfg(test)]
 pub(crate) mod tests;
+#[cfg(test)]
+mod vectors;
 mod verify;
 mod wire;
 

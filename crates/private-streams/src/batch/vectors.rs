@@ -1,8 +1,10 @@
 //! Checks the test vectors in the specification of private streams, which an independent implementation has computed.
+use super::{Leaf, trie_leaves};
+use crate::Span;
 use alloy_primitives::{Address, B256, keccak256};
 use pervade_contracts::private::{self, MessageRef};
 
-const PAGE: &str = include_str!("../../../docs/specification/private-streams.md");
+const PAGE: &str = include_str!("../../../../docs/specification/private-streams.md");
 const SECRET: B256 = B256::repeat_byte(0x11);
 const TEMPLATE: &str = "urn:example:truck:{{N}}";
 
@@ -25,7 +27,7 @@ fn tag(device: u8) -> B256 {
     private::instance_tag(stream(), private::device_salt(SECRET, &id), &id)
 }
 
-fn leaves(device: u8) -> Vec<B256> {
+fn leaves(device: u8) -> Vec<Leaf> {
     let payload = format!(r#"{{"t":{device}}}"#);
     let leaf = |index: u8| {
         let message = MessageRef {
@@ -35,14 +37,18 @@ fn leaves(device: u8) -> Vec<B256> {
             payload: payload.as_bytes(),
             signature: if index == 2 { &[0x55; 65] } else { &[] },
         };
-        private::leaf(keccak256([device, index]), message)
+        let span = Span { first_ms: message.time_ms - 60_000, last_ms: message.time_ms };
+        Leaf { index, span, hash: private::leaf(keccak256([device, index]), message) }
     };
     (0..=device % 3).map(leaf).collect()
 }
 
 /// Returns the trie key and value of a device.
 fn entry(device: u8) -> (B256, B256) {
-    (private::trie_key(tag(device), Address::repeat_byte(0x33), 7), private::device_value(&leaves(device)))
+    (
+        private::trie_key(tag(device), Address::repeat_byte(0x33), 7),
+        private::device_value(&trie_leaves(&leaves(device))),
+    )
 }
 
 #[test]
@@ -52,8 +58,8 @@ fn hashes_match_the_specification() {
     assert_listed("Definition hash", private::definition_hash(SECRET, TEMPLATE, b"{}"));
     assert_listed("Salt of device 2", private::device_salt(SECRET, "urn:example:truck:2"));
     assert_listed("Tag of device 2", tag(2));
-    for (index, leaf) in leaves(2).into_iter().enumerate() {
-        assert_listed(&format!("Leaf {index} of device 2"), leaf);
+    for Leaf { index, hash, .. } in leaves(2) {
+        assert_listed(&format!("Leaf {index} of device 2"), hash);
     }
     assert_listed("Key of device 2", entry(2).0);
     assert_listed("Value of device 2", entry(2).1);
