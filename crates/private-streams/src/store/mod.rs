@@ -252,7 +252,7 @@ impl Store {
     /// the same gateway and sequence number are discarded. Call it for every commitment before fetching the batch.
     pub fn promote(&self, stream: B256, commitment: &Commitment) -> Result<bool, Error> {
         let Some(files) = self.stream(stream) else { return Ok(false) };
-        let header = &commitment.header;
+        let (header, _promoter) = (&commitment.header, files.promoter.lock());
         files.staging.discard(|staged| staged.competes_with(header) && staged != header)?;
         if let Some(staged) = files.staging.read(header)? {
             let contents = Contents::decode(stream, &staged).at(&files.directory)?;

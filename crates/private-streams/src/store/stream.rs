@@ -33,6 +33,8 @@ pub struct StreamStore {
     pub tuning: Tuning,
     /// Held during an erasure, which replaces files.
     pub eraser: Mutex<()>,
+    /// Held during a promotion, so that threads which need the same batch verify its signatures only once.
+    pub promoter: Mutex<()>,
     pub writer: Mutex<()>,
     pub staging: Staging,
     pub state: RwLock<State>,
@@ -109,8 +111,8 @@ impl StreamStore {
         let tombstones = Tombstones::open(directory.join(TOMBSTONES_FILE))?;
         let count = segments.len();
         let state = RwLock::new(State { devices, tombstones, segments, any, whole, memos: Mutex::default() });
-        let (eraser, writer, coverage) = Default::default();
-        let stream = Self { directory, tuning, eraser, writer, staging, state, coverage };
+        let (eraser, promoter, writer, coverage) = Default::default();
+        let stream = Self { directory, tuning, eraser, promoter, writer, staging, state, coverage };
 
         stream.seal(0..count.saturating_sub(1))?;
         // A crash can come between storing a batch and discarding its staged copy.

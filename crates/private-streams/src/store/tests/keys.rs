@@ -4,7 +4,12 @@ use alloy_primitives::hex;
 use pervade_client::{Key, MessageNumber, P256Key, SigningDomain};
 use pervade_semantics::{DecodedPayload, SignedPart};
 use sha2::{Digest, Sha256};
-use std::{ops::Range, time::Instant};
+use std::{
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering},
+    thread,
+    time::{Duration, Instant},
+};
 
 const DOMAIN: SigningDomain = SigningDomain { chain_id: 7, genesis_hash: B256::ZERO };
 const MAPPING: B256 = B256::repeat_byte(9);
@@ -94,6 +99,26 @@ fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
     let bytes = store.export_held(stream, 1, &Scope::Whole).unwrap().unwrap();
     reader.import_any(stream, &commitment, &Scope::Whole, &bytes).unwrap();
     assert_eq!(verdicts(&reader, elsewhere), [(false, false); 4]);
+}
+
+#[test]
+fn threads_that_promote_the_same_batch_verify_it_once() {
+    static VERIFICATIONS: AtomicUsize = AtomicUsize::new(0);
+    let directory = directory();
+    let store = Store::open(directory.path()).unwrap();
+    store.verify_on_arrival(DOMAIN, || {
+        VERIFICATIONS.fetch_add(1, Ordering::Relaxed);
+        thread::sleep(Duration::from_millis(100));
+        |_: &Message, _, _| None
+    });
+    let definition = store.enroll_keys(fleet(), &rows(0..1, 1)).unwrap().definition;
+    let commitment = commitment(1, store.stage(&definition, GATEWAY, 1, vec![signed(0, 1)], date).unwrap());
+    thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| assert!(store.promote(definition.stream(), &commitment).unwrap()));
+        }
+    });
+    assert_eq!(VERIFICATIONS.load(Ordering::Relaxed), 1);
 }
 
 #[test]
