@@ -22,6 +22,8 @@ use std::time::{Duration, Instant};
 
 /// The most times per response time that new readings make the agent bill a period that it has already stated.
 const RECHECKS_PER_RESPONSE_TIME: u64 = 600;
+/// The time for which new readings do not make it bill a period again while its statement waits for a block.
+const SENDING_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Everything but the readings on which the bills of a period depend.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,14 +41,14 @@ struct Computed {
     statement: Statement,
     basis: Bytes,
     has_all_neighbors: bool,
-    /// Whether the readings are verified and the bills are stored, so that it can be stated.
-    is_stored: bool,
+    /// The time since which the readings are verified and the bills are stored, so that it can be stated.
+    stored_at: Option<Instant>,
 }
 
 impl From<&Evaluation> for Computed {
     fn from(evaluation: &Evaluation) -> Self {
         let (statement, basis) = (evaluation.statement.clone(), evaluation.basis.clone());
-        Self { statement, basis, has_all_neighbors: evaluation.has_all_neighbors, is_stored: false }
+        Self { statement, basis, has_all_neighbors: evaluation.has_all_neighbors, stored_at: None }
     }
 }
 
@@ -190,9 +192,11 @@ impl Case<'_> {
         if billing.conditions != conditions {
             *billing = Billing { conditions, timeouts: billing.timeouts, ..Billing::default() };
         }
-        let known = billing.computed.take().filter(|_| closed_block > 0 || !billing.is_stale);
+        let is_sending =
+            |it: &Computed| it.stored_at.is_some_and(|time| time.elapsed() < SENDING_TIME_MAX) && should_state(it);
+        let known = billing.computed.take().filter(|it| closed_block > 0 || !billing.is_stale || is_sending(it));
         let is_preview = closed_block == 0 && known.is_none();
-        if let Some(known) = known.filter(|known| known.is_stored || !should_state(known)) {
+        if let Some(known) = known.filter(|known| known.stored_at.is_some() || !should_state(known)) {
             return Ok(billing.computed.insert(known).clone());
         }
         billing.is_stale &= billing.snapshot.is_some();
@@ -231,7 +235,7 @@ impl Case<'_> {
                 evaluation.drop_inputs();
             }
             self.context.agreements.store(&snapshot, &evaluation)?;
-            computed.is_stored = true;
+            computed.stored_at = Some(Instant::now());
         }
         Ok(self.task.memory.billing.computed.insert(computed).clone())
     }

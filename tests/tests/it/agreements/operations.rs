@@ -40,15 +40,34 @@ async fn wait_for_metric(node: &RunningNode, name: &str, expected: f64) -> eyre:
     .await
 }
 
-async fn start_pruning_node(root: &Path) -> eyre::Result<(RunningNode, Market)> {
+/// Runs `work` while a development node makes blocks, whatever its period.
+async fn while_mining<T>(node: &RunningNode, work: impl Future<Output = eyre::Result<T>>) -> eyre::Result<T> {
+    let mine = async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            node.rpc.call("evm_mine", json!([])).await?;
+        }
+    };
+    tokio::select! {
+        result = work => result,
+        result = mine => result,
+    }
+}
+
+async fn start_node(root: &Path, settings: &[&str]) -> eyre::Result<(RunningNode, Market)> {
     let (broker, config) = prepare(root)?;
     fs::write(root.join("gateway.toml"), config)?;
     let options = NodeOptions::dev(&root.join("data")).arg("--gateway").arg(root.join("gateway.toml"));
-    let settings = ["--gcmode=full", "--history.blocks=16", "--history.chain=16", "--metrics=127.0.0.1:0", CALL_TIME];
+    let options = options.arg("--metrics=127.0.0.1:0").arg(CALL_TIME);
     let node = RunningNode::start(&settings.iter().fold(options, |options, it| options.arg(it))).await?;
     let member = |index| Member::of_development_node(root, &node, index);
-    let market = Market::new(broker, [member(0)?, member(1)?, member(2)?, member(3)?]).await?;
+    let market = Box::pin(Market::new(broker, [member(0)?, member(1)?, member(2)?, member(3)?]));
+    let market = while_mining(&node, market).await?;
     Ok((node, market))
+}
+
+async fn start_pruning_node(root: &Path) -> eyre::Result<(RunningNode, Market)> {
+    start_node(root, &["--gcmode=full", "--history.blocks=16", "--history.chain=16"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,6 +89,27 @@ async fn readings_cause_no_bills_while_a_statement_awaits_its_answer() -> eyre::
         let more = metric(&node, "pervade_agreements_evaluations_total").await? - evaluations;
         ensure!(more <= 1.0, "the readings have caused {more} evaluations");
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_period_is_billed_once_while_its_statement_waits_for_a_block() -> eyre::Result<()> {
+    Steps::in_directory(async |root, _| {
+        let (node, market) = start_node(root, &["--dev.period=1h"]).await?;
+        let agree = async {
+            let truck = market.device(&market.north, Private).await?;
+            truck.report(&readings()).await?;
+            // The time limit of the slow lane rules out a second attempt.
+            Deal::agree(market.honest(), with(truck.shipment("2000.00"), json!({ "maxReadings": 60_000 }))).await
+        };
+        let deal = while_mining(&node, Box::pin(agree)).await?;
+        wait_for_metric(&node, "pervade_agreements_evaluations_total", 1.0).await?;
+        // The agent looks for new readings once a second.
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let evaluations = metric(&node, "pervade_agreements_evaluations_total").await?;
+        ensure!(evaluations == 1.0, "the agent has billed the period {evaluations} times");
+        while_mining(&node, deal.expect(&[FREIGHT], Decider::Parties)).await
     })
     .await
 }
