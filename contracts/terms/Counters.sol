@@ -59,15 +59,31 @@ library Counters {
     /// @notice Returns the readings whose plausible increases cover the most time. The result can be `series` itself.
     function accepted(Counter memory counter, Reading[] memory series) internal pure returns (Reading[] memory) {
         if (series.length < 2) return new Reading[](0);
-        Reading previous = series[0];
-        for (uint256 i = 1; i < series.length; i++) {
-            Reading reading = series[i];
-            if (!_follows(counter, previous, reading) || _arriveTogether(previous, reading)) {
+        for (uint256 i = _skipOrdinary(counter, series, 1); i < series.length; i = _skipOrdinary(counter, series, i + 1)) {
+            if (!_follows(counter, series[i - 1], series[i]) || _arriveTogether(series[i - 1], series[i])) {
                 return _choose(counter, _withoutDropouts(counter, _withoutBursts(counter, series)));
             }
-            previous = reading;
         }
         return series;
+    }
+
+    /// @dev Returns the index of the first reading from `i` on that needs the other rules. Most readings pass this cheaper and stricter test.
+    function _skipOrdinary(Counter memory counter, Reading[] memory series, uint256 i) private pure returns (uint256) {
+        (int256 value, int256 time) = (series[i - 1].value(), series[i - 1].time());
+        (int256 maxPerHour, int256 maxStep) = (counter.maxPerHour, counter.maxStepSeconds);
+        int256 ceiling = counter.modulus == 0 ? type(int256).max : counter.modulus;
+        if (value < 0 || limit(counter, maxStep) >= ceiling) return i;
+        unchecked {
+            for (; i < series.length; i++) {
+                Reading reading = series[i];
+                (int256 increase, int256 step) = (reading.value() - value, reading.time() - time);
+                if (step <= BURST_STEP_SECONDS || step > maxStep || increase < 0 || increase * 1 hours > maxPerHour * step) break;
+                value += increase;
+                time += step;
+                if (value >= ceiling || reading.has(Readings.NEW_DEVICE)) break;
+            }
+        }
+        return i;
     }
 
     function _follows(Counter memory counter, Reading from, Reading to) private pure returns (bool) {

@@ -84,8 +84,9 @@ library Usages {
                 continue;
             }
             if (first.time() > known) _addUnknown(usage, tally, known, Math.min(first.time(), usage.to));
-            known = second.time();
-            _addSpan(usage, tally, first, second);
+            if (_addSpan(usage, tally, first, second)) i = _addRun(usage, tally, i);
+            previous = usage.readings[i];
+            known = previous.time();
         }
         _addUnknown(usage, tally, known, usage.to);
         return (tally.cost.plus(Range(tally.exact, tally.exact, tally.exact)), tally.quantity);
@@ -147,11 +148,12 @@ library Usages {
         }
     }
 
-    function _addSpan(Usage memory usage, Tally memory tally, Reading first, Reading second) private pure {
+    /// @dev Returns whether the whole span has one known price, which continues after it.
+    function _addSpan(Usage memory usage, Tally memory tally, Reading first, Reading second) private pure returns (bool) {
         (int256 from, int256 to) = (first.time(), second.time());
         // An increase within one second belongs to the window that owns that second.
         if (from == to) from--;
-        if (from >= usage.to || usage.from >= usage.to) return;
+        if (from >= usage.to || usage.from >= usage.to) return false;
         int256 increase = usage.counter.distance(first, second);
         Window memory window = tally.tariff[_seek(tally, Math.max(from, usage.from))];
         if (second.has(Counters.AFTER_FALL)) _addExtremes(tally, Math.min(to, usage.to), usage.counter.limit(to - from) - increase, true);
@@ -159,11 +161,27 @@ library Usages {
         if (!isCut && to <= window.end && window.low == window.high) {
             tally.quantity += increase;
             tally.exact += increase * window.low;
-            return;
+            return to < window.end;
         }
         bool isGap = first.hasGapUntil(second, usage.counter.maxStepSeconds) || first.has(Readings.CONFLICT);
         if (isGap) _addExtremes(tally, Math.min(to, usage.to), _addForced(usage, tally, from, to, increase), isCut);
         _spread(usage, tally, from, to, increase, isGap);
+        return false;
+    }
+
+    /// @dev Adds at once the following spans that rise at that same price, and returns the index of their last reading.
+    function _addRun(Usage memory usage, Tally memory tally, uint256 start) private pure returns (uint256 i) {
+        (Reading[] memory readings, Window memory window) = (usage.readings, tally.tariff[tally.window]);
+        (Reading last, int256 end) = (readings[start], Math.min(window.end, usage.to));
+        for (i = start + 1; i < readings.length; i++) {
+            Reading next = readings[i];
+            if (next.has(Counters.AFTER_JUMP | Counters.AFTER_FALL) || next.time() > end || next.value() < last.value()) break;
+            last = next;
+        }
+        int256 increase = last.value() - readings[start].value();
+        tally.quantity += increase;
+        tally.exact += increase * window.low;
+        return i - 1;
     }
 
     /// @dev Gives each window of a gap the part of the increase that the rest of the gap has no room for. Returns what remains.

@@ -86,6 +86,21 @@ contract CountersTest is Fixture {
         _expect(_cost("[0, 7]", "[30, -5, 10]"), 210 - 5 * 201, 210, 210 + 10 * 201);
     }
 
+    function test_RisingReadingsAreAddedOnlyUpToARolloverANewPriceOrTheEnd() external pure {
+        Window[] memory tariff = new Window[](2);
+        (tariff[0], tariff[1]) = (Window(START + 5 hours, 1, 1), Window(START + 9 hours, 1_000, 1_000));
+        Reading[] memory series = _hourly("[970, 980, 990, 5, 10, 30, 31, 33, 37, 45]");
+        (Range memory cost, int256 quantity) = Usages.between(_meter(1_000), series, START, START + 8 hours).cost(tariff);
+        _expect(cost, 60 + 7 * 1_000);
+        vm.assertEq(quantity, 67, "quantity");
+    }
+
+    function test_OneFaultAmongOrdinaryReadingsIsFound() external pure {
+        require(_meter(1_000).accepted(_hourly("[700, 800, 901, 999]")).length == 4, "the limit allows for a truncated second");
+        string[4] memory faults = ["[700, 800, 902]", "[800, 900, 1000]", "[700, 800, 799]", "[-2, 0, 10]"];
+        for (uint256 i = 0; i < faults.length; i++) require(_meter(1_000).accepted(_hourly(faults[i])).length == 2, faults[i]);
+    }
+
     function test_AWeeklyTariffSkipsTheMissingHourInMarch() external pure {
         // Summer time starts on Sunday, March 29, 2026 at 01:00 UTC.
         int256 change = 1_774_746_000;
