@@ -53,6 +53,9 @@ pub(super) fn propose(actor: &Actor<'_>, request: &SuccessorRequest) -> Result<A
     let (api, item, source) = (actor.api, request.item, u16::try_from(request.source).unwrap_or(u16::MAX));
     let (old, mut to) = (predecessor(actor, item, source, time)?, request.to.clone());
     to.property = to.property.or(property_of(api, &old)?.map(|property| property.iri));
+    // Otherwise a source for one channel of a device would change to the device's own readings.
+    to.subject =
+        to.subject.or((![B256::ZERO, device_of(&old)].contains(&old.subject)).then(|| old.subject.to_string()));
     let next = resolve_source(api, actor.has_private_role, &to)?;
     let property = same_property(api, &old, &next)?;
     let value = |field: &str, text: &str| {

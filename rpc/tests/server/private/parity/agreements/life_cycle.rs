@@ -103,6 +103,21 @@ async fn successor_counts_once_both_parties_approve_it() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn successor_keeps_the_channel_of_its_source_unless_it_names_another() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    market.change_item = |item| item.sources[0].subject = B256::repeat_byte(7);
+    let id = market.agree(PUBLIC, &[SIGNING], |_| ()).await;
+    market.wait_until(61);
+    for subject in [None, Some("urn:example:channel")] {
+        let to =
+            json!({"device": market.fixture.twins(1)[PUBLIC], "mapping": market.fixture.mapping, "subject": subject});
+        let successor = json!({"from": "2100-01-01T01:25:00+01:00", "to": to});
+        let label = market.take(&signer(), json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
+        assert_eq!(label.contains("its property is"), subject.is_some(), "{label}");
+    }
+}
+
 /// Takes an open and a confidential agreement through a held amount to a recorded payment.
 async fn paid_agreements() -> Market {
     let mut market = Market::new(OWNER, FUTURE).await;
