@@ -136,5 +136,5 @@ pub(super) const LAYOUTS: &[Layout] = &[
         ..PLAIN
     },
     Layout { commands: &["device publish"], topics: &[("Signature", "thing generation cose")], ..PLAIN },
-    Layout { commands: &["agreement replace"], topics: &[("Source", "item source property mapping")], ..PLAIN },
+    Layout { commands: &["agreement replace"], topics: &[("Source", "item source property subject mapping")], ..PLAIN },
 ];

@@ -127,13 +127,11 @@ async fn an_exchanged_meter_is_billed_and_proved() {
     market.refuses("supplier", "agreement invoice 1", "no period is settled");
 
     let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
-    for role in ["supplier", "customer"] {
-        market.prints(
-            role,
-            &format!("agreement replace 1 urn:example:new --from {time} --last 810000 --first 17 -y"),
-            "done",
-        );
-    }
+    let replace = format!("agreement replace 1 urn:example:new --from {time} --last 810000 --first 17 -y");
+    market.refuses("customer", "agreement replace 1 -y", "no replacement awaits your approval");
+    market.prints("supplier", &replace, "done");
+    market.refuses("customer", "agreement replace 1 --item 2 -y", "<DEVICE>");
+    market.prints("customer", "agreement replace 1 -y", "the old counter ends at 810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
     market.prints("supplier", "agreement paid 1 --yes", "done");
     market.refuses("supplier", "agreement paid 1 --yes", "no period is settled and unpaid");

@@ -85,26 +85,29 @@ pub struct ReplaceArgs {
     /// The agreement and the account.
     #[command(flatten)]
     pub step: StepArgs,
-    /// ID of the new device, or of the same one if it has a new key or mapping
-    #[arg(value_name = "DEVICE")]
-    pub device: String,
-    /// Time of the change, such as 2026-10-01T12:00:00Z. Both approvals must have the same arguments
-    #[arg(long, value_name = "TIME")]
-    pub from: String,
+    /// ID of the new device, or of the same one if it has a new key or mapping. Leave it out to approve the others' proposals
+    #[arg(value_name = "DEVICE", requires = "from")]
+    pub device: Option<String>,
+    /// Time of the change, such as 2026-10-01T12:00:00Z
+    #[arg(long, value_name = "TIME", requires = "device")]
+    pub from: Option<String>,
     /// Number of the item
-    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1")]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1", requires = "device")]
     pub item: u32,
     /// Number of the item's source
-    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1")]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1", requires = "device")]
     pub source: u32,
     /// Property of the new device [default: that of the source]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", requires = "device")]
     pub property: Option<String>,
+    /// Subject of the readings, such as a channel of the new device [default: that of the source]
+    #[arg(long, value_name = "NAME", requires = "device")]
+    pub subject: Option<String>,
     /// ID of the mapping [default: the one that the device uses]
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", requires = "device")]
     pub mapping: Option<B256>,
     /// Last value of the old counter, in the unit of its readings
-    #[arg(long, value_name = "VALUE", requires = "first")]
+    #[arg(long, value_name = "VALUE", requires_all = ["first", "device"])]
     pub last: Option<String>,
     /// First value of the new counter
     #[arg(long, value_name = "VALUE", requires = "last")]
@@ -193,17 +196,35 @@ pub(super) async fn withdraw(args: &PartyArgs) -> Result<(), NodeError> {
 }
 
 pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), NodeError> {
-    let (device, property) = (Some(args.device.clone()), args.property.clone());
+    let Some(from) = args.from.clone() else { return approve_successors(&args.step).await };
+    let (device, property, subject) = (args.device.clone(), args.property.clone(), args.subject.clone());
     let successor = SuccessorRequest {
         item: args.item,
         source: args.source,
-        from: args.from.clone(),
-        to: OfferSource { device, property, mapping: args.mapping, ..Default::default() },
+        from,
+        to: OfferSource { device, property, subject, mapping: args.mapping, ..Default::default() },
         last_value: args.last.clone(),
         first_value: args.first.clone(),
     };
     let action = ActionRequest { successor: Some(successor), ..args.step.request(ActionKind::Succeed) };
     take(&Account::open(&args.step.party.account).await?, action, args.step.yes).await
+}
+
+/// Approves the successors that others have proposed. The account's node need not know their devices yet.
+async fn approve_successors(StepArgs { party, yes }: &StepArgs) -> Result<(), NodeError> {
+    let account = Account::open(&party.account).await?;
+    let mut proposals = details(&account.node, party.agreement, Some(account.address())).await?.actions;
+    proposals.retain(|it| it.kind == ActionKind::Succeed && !it.transactions.is_empty());
+    if proposals.is_empty() {
+        let reason = "no replacement awaits your approval; to propose one, name the device and --from".into();
+        return Err(NodeError::Call { reason });
+    }
+    for proposal in proposals.iter().rev() {
+        sign(&account, &proposal.transactions, *yes).await?;
+        Report::default().field("done", &proposal.label).print();
+    }
+    print_next_step(&account.node, party.agreement).await;
+    Ok(())
 }
 
 pub(super) async fn agent(args: &AgentArgs) -> Result<(), NodeError> {
