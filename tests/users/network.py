@@ -130,8 +130,8 @@ class Network:
                                             for node in range(validators)))
         self.send(0, [(self.gateway_account, b"", 10**21)])
 
-    def start_gateway(self, subscriptions, round_trip_ms=0, tenant_gas=None):
-        owner, port = ACCOUNTS[0].address, self.rpc_port
+    def start_gateway(self, subscriptions, round_trip_ms=0, tenant_gas=None, node=0):
+        owner, port = ACCOUNTS[0].address, self.rpc_port + node
         budget = f'[[tenant]]\naccount = "{owner}"\ngas = {tenant_gas}\n' if tenant_gas else ""
         self.write("gateway.toml", f'{budget}[[allow]]\nscheme = "mqtt"\nhost = "broker.example"\nport = {self.mqtt}\n'
                    f'path = "/**"\ntenants = ["{owner}"]\noperations = ["subscribe", "read", "write"]\n'
@@ -139,8 +139,9 @@ class Network:
         if round_trip_ms:
             link = Link(port)
             link.delay, port = round_trip_ms / 2_000, link.port
-        line = (f"gateway --rpc http://127.0.0.1:{port}/{self.api_keys[0]} --config gateway.toml --key gateway.json "
-                f"--password password --journal-dir journal --metrics 127.0.0.1:{self.metrics_ports[-1]}")
+        line = (f"gateway --rpc http://127.0.0.1:{port}/{self.api_keys[node]} --config gateway.toml "
+                f"--key gateway.json --password password --journal-dir journal "
+                f"--metrics 127.0.0.1:{self.metrics_ports[-1]}")
         self.gateway = Process(self.scope, "gateway", [self.binary, *line.split()])
         self.until("the subscriptions",
                    lambda: json.loads(request(self.metrics_ports[-1], "/status"))["subscriptions"] >= subscriptions)

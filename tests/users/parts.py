@@ -99,10 +99,10 @@ def month(start, devices=10_000, days=30, readings=96):
     return billing(start, devices, days, readings)
 
 
-def shipments_under_way(network, devices, minutes):
+def shipments_under_way(network, devices, minutes, gateway_node=0):
     """Returns public trucks that have each had an agreement for some minutes, and have sent one message."""
     trucks, began = Trucks(network, devices).add_public("--no-latest"), int(time.time()) - 60 * minutes
-    network.start_gateway(1, tenant_gas=AMPLE_GAS)
+    network.start_gateway(1, tenant_gas=AMPLE_GAS, node=gateway_node)
     agreements_of(network, trucks).ship(trucks.all, began, began + 4 * 3_600)
     network.publish([trucks.report(it, began) for it in trucks.all])
     network.drain()
@@ -164,14 +164,18 @@ def shipment(start):
 
 
 def watching(start, devices=1_000, seconds=60):
-    # Members 2 and 3 are no parties, but their validators do the same work otherwise.
-    network = start(4)
-    trucks = shipments_under_way(network, devices, 1 + seconds // 60)
-    messages, party, other = recent_reports(trucks, devices * seconds // 60), network.nodes[1], network.nodes[3]
-    before = cpu_seconds(party) - cpu_seconds(other)
-    network.publish(messages, devices / 60)
-    spent = cpu_seconds(party) - cpu_seconds(other) - before
-    yield f"{devices:,} open public agreements: % of a core at a party", 100 * spent / seconds
+    # Member 2 serves the gateway. Member 3 is no party either, so its validator shows the cost of everything else.
+    network, minutes = start(4), 60
+    trucks = shipments_under_way(network, devices, minutes + 1, gateway_node=2)
+    network.publish(recent_reports(trucks, devices * minutes))
+    network.drain()
+    time.sleep(5)
+    now, before = time.time(), list(map(cpu_seconds, network.nodes))
+    count = devices * seconds // 60
+    network.publish([trucks.report(it % devices, now + 60 * it / devices) for it in range(count)], devices / 60)
+    supplier, customer, _, other = (cpu_seconds(it) - old for it, old in zip(network.nodes, before))
+    yield f"{devices:,} open public agreements: % of a core at the supplier", 100 * (supplier - other) / seconds
+    yield "the same: at the customer", 100 * (customer - other) / seconds
 
 
 def control(start, devices=3_000, seconds=20, rate=1_000):
