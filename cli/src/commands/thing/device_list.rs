@@ -5,7 +5,7 @@ use super::{fleet::stem, meter_keys::MeterKey, names, print_field, private::prin
 use crate::{account::Account, commands::mapping::definitions::id_of_file};
 use alloy_primitives::{B256, keccak256};
 use csv::StringRecord;
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IPrivateStreams::updateDefinitionCall, IThings, Rules, fleet};
 use pervade_node::NodeError;
@@ -15,10 +15,12 @@ use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::File,
+    io::{BufRead, BufReader},
     path::Path,
 };
 
 const KEY_COLUMN: &str = "key";
+const BAR: &str = "{wide_bar} {percent}%";
 
 /// A valid row.
 struct ListedDevice {
@@ -48,6 +50,21 @@ fn invalid(reason: impl ToString) -> NodeError {
     NodeError::Argument { name: "--csv", reason: reason.to_string() }
 }
 
+/// Splits one line. Each line is a row of its own, so that a stray quote cannot swallow the following ones.
+fn cells(line: &[u8]) -> Result<StringRecord, String> {
+    let text = str::from_utf8(line).map_err(|_| "the row must be UTF-8 text")?.trim_start_matches('\u{feff}');
+    let mut record = match text.matches('"').count() {
+        // Creating a reader takes far longer than this.
+        0 => StringRecord::from_iter(text.split(',')),
+        quotes if quotes.is_multiple_of(2) => {
+            csv::Reader::from_reader(text.as_bytes()).headers().map_err(|error| error.to_string())?.clone()
+        }
+        _ => return Err("a quote must be closed on the same line".into()),
+    };
+    record.trim();
+    Ok(record)
+}
+
 /// Enrolls all valid rows, and fails afterward if there were others.
 pub(super) async fn enroll(
     account: &Account,
@@ -57,8 +74,9 @@ pub(super) async fn enroll(
 ) -> Result<(), NodeError> {
     let input = File::open(file).map_err(NodeError::file("read", file))?;
     let bytes = input.metadata().map_err(NodeError::file("read", file))?.len();
-    let mut reader = csv::ReaderBuilder::new().trim(csv::Trim::All).from_reader(input);
-    let header = reader.headers().map_err(invalid)?.clone();
+    let mut lines = BufReader::new(input).split(b'\n').map(|line| line.map_err(NodeError::file("read", file)));
+    let header = lines.next().transpose()?.unwrap_or_default();
+    let header = cells(&header).map_err(|reason| invalid(format!("line 1: {reason}")))?;
     let column = |name: &str| {
         let found = header.iter().position(|known| known == name);
         found.ok_or_else(|| invalid(format!("the first line must name the columns, and lacks `{name}`")))
@@ -72,26 +90,30 @@ pub(super) async fn enroll(
         key_column: if fleet.private { Some(column(KEY_COLUMN)?) } else { column(KEY_COLUMN).ok() },
         meter_mapping: meter_mapping.map(id_of_file).transpose()?,
         seen: BTreeSet::new(),
-        bar: ProgressBar::new(bytes),
+        bar: ProgressBar::new(bytes).with_style(ProgressStyle::with_template(BAR).map_err(invalid)?),
         added: 0,
         rejected: 0,
     };
     let group_max = if fleet.private { PAGE_KEYS_MAX } else { Rules::LATEST.limits.enroll_instances_max };
-    let (mut record, mut group, mut rows) = (StringRecord::new(), Vec::new(), 0_usize);
-    loop {
-        let result = reader.read_record(&mut record);
-        let line = record.position().map_or(0, csv::Position::line);
-        match result.map(|has_row| has_row.then(|| import.device(line, &record))) {
-            Ok(None) => break,
-            Ok(Some(Ok(device))) => group.push(device),
-            Ok(Some(Err(reason))) => import.reject(line, &reason),
-            Err(error) if error.is_io_error() => return Err(invalid(error)),
-            Err(_) => import.reject(line, &format!("the row must have {} cells of UTF-8 text", header.len())),
+    let (mut group, mut rows, mut position) = (Vec::new(), 0_usize, 0);
+    for (text, line) in lines.zip(2..) {
+        let text = text?;
+        position += text.len() as u64 + 1;
+        if text.trim_ascii().is_empty() {
+            continue;
+        }
+        let device = cells(&text).and_then(|record| match record.len() == header.len() {
+            true => import.device(line, &record),
+            false => Err(format!("the row must have {} cells", header.len())),
+        });
+        match device {
+            Ok(device) => group.push(device),
+            Err(reason) => import.reject(line, &reason),
         }
         rows += 1;
         if group.len() == group_max {
             import.send(&std::mem::take(&mut group)).await?;
-            import.bar.set_position(reader.position().byte());
+            import.bar.set_position(position);
         }
     }
     import.send(&group).await?;

@@ -32,6 +32,11 @@ async fn bad_rows_are_named_a_repetition_resumes_and_the_devices_sign() -> eyre:
         for expected in ["2 enrolled", "line 3: a device key", "line 4: the row", "line 5: an earlier row", "3 of 5"] {
             assert!(error.contains(expected), "{error}");
         }
+        let quoted = format!("\"0\",{}", &rows[0][2..]);
+        let error = enroll(format!("\n\"{}{quoted}2\n", rows[1]).replace('\n', "\r\n")).unwrap_err().to_string();
+        for expected in ["0 enrolled, 1 unchanged", "line 3: a quote", "line 5: the row", "2 of 3"] {
+            assert!(error.contains(expected), "{error}");
+        }
         assert!(enroll(rows.concat())?.contains(&format!("{} enrolled, 2 unchanged", count - 2)));
         // A new description keeps the keys.
         testbed.run(&format!("{add} --replace"))?;
