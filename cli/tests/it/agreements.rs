@@ -141,6 +141,39 @@ async fn an_exchanged_meter_is_billed_and_proved() {
     market.prints("customer", &format!("verify bill.json {anchor}"), "8.50 EUR");
 }
 
+#[test]
+fn a_third_owner_consents_once_to_a_private_meter_with_two_registers() {
+    let mut market = Market::open();
+    write_keystore(&market.dir.path().join("owner"), &mnemonic_accounts(1).unwrap()[0], "").unwrap();
+    let (mut mapping, offer): (Value, _) = (serde_json::from_str(MAPPING).unwrap(), &mut market.offer);
+    for list in [&mut mapping["observations"], &mut offer["parameters"]["registers"]] {
+        *list = json!([list[0], list[0]]);
+    }
+    mapping["observations"][1]["property"] = json!("urn:pervade:meter/ExportedEnergy");
+    offer["sources"] = json!([offer["sources"][0], {"device": "urn:example:old", "property": "ExportedEnergy"}]);
+    offer["arbiter"] = offer["referee"].clone();
+    fs::write(market.dir.path().join("mapping.json"), mapping.to_string()).unwrap();
+    for name in ["old", "new"] {
+        market.prints("owner", &format!("thing add urn:example:{name} --webhook --private --mapping mapping.json"), "");
+    }
+    market.prints("supplier", &format!("agreement offer offer.json {RISKS} --yes"), "agreement  1");
+    for role in ["customer", "referee", "owner"] {
+        market.prints(role, &format!("agreement accept 1 {RISKS},unverified-assumption --yes"), "accepted");
+    }
+
+    let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
+    for source in [1, 2] {
+        let values = format!("--source {source} --from {time} --last 5 --first 0 -y");
+        market.prints("supplier", &format!("agreement replace 1 urn:example:new {values}"), "done");
+    }
+    for (role, approvals) in [("customer", 2), ("owner", 1), ("supplier", 1)] {
+        market.prints(role, "agreement replace 1 -y", &format!("approvals: {approvals}"));
+    }
+    for role in ["customer", "owner", "referee"] {
+        market.refuses(role, "agreement replace 1 -y", "no replacement awaits your approval");
+    }
+}
+
 #[tokio::test]
 async fn the_referee_divides_what_a_silent_meter_leaves_open() {
     let mut market = Market::open();

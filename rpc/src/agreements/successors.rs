@@ -75,21 +75,31 @@ pub(super) fn propose(actor: &Actor<'_>, request: &SuccessorRequest) -> Result<A
     )
 }
 
-/// Returns the approvals that others have asked the account for.
+/// Returns the approvals that others have asked the account for. A later one hides those for the same source and time.
 pub(super) fn pending(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
     let Actor { api, agreement, account, .. } = *actor;
-    let approvals = recent::<SuccessorApproved>(api, agreement.id, None)?;
-    let own = approvals.iter().filter(|it| it.account == account).map(|it| &it.successor);
+    let (offer, approvals) = (&agreement.offer, recent::<SuccessorApproved>(api, agreement.id, None)?);
     let key = |successor: &Successor| keccak256(successor.abi_encode());
-    let mut done = BTreeSet::from_iter(own.chain(agreement.successors.iter().map(|it| &it.event)).map(key));
+    let device = |successor: &Successor| (successor.next.thing, successor.next.device);
+    let approved = BTreeSet::from_iter(approvals.iter().map(|it| (key(&it.successor), it.account)));
+    let (in_force, shared): (BTreeSet<_>, BTreeSet<_>) =
+        agreement.successors.iter().map(|it| (key(&it.event), device(&it.event))).unzip();
+    // The owner consents only once for a device. Its other successors then need one more call from a party.
+    let is_ready = |it: &Successor| {
+        let voters = [offer.supplier, offer.customer, offer.referee].into_iter();
+        shared.contains(&device(it)) && voters.filter(|voter| approved.contains(&(key(it), *voter))).count() >= 2
+    };
     let open = agreement.periods.iter().position(|period| period.state.stage == Stage::Open);
     let earliest = open.map_or(u64::MAX, |index| agreement.period(index as u16).start);
-    let proposed =
-        approvals.iter().rev().map(|it| &it.successor).filter(|it| it.time > earliest && done.insert(key(it)));
-    let mut actions = Vec::new();
+    let (mut places, mut consented, mut actions) = (BTreeSet::new(), shared.clone(), Vec::new());
+    let proposed = approvals.iter().rev().map(|it| &it.successor).filter(|it| {
+        (it.time > earliest && places.insert((it.item, it.source, it.time)) && !in_force.contains(&key(it)))
+            && (!approved.contains(&(key(it), account)) || is_ready(it))
+    });
     for successor in proposed.take(PENDING_MAX) {
-        let is_awaited = actor.is_party() || private_owner(api, successor.next.thing)? == Some(account);
-        if is_awaited || account == agreement.offer.referee {
+        let is_owner = private_owner(api, successor.next.thing)? == Some(account);
+        let is_awaited = actor.is_party() || (is_owner && consented.insert(device(successor)));
+        if is_awaited || account == offer.referee {
             actions.push(AgreementAction { is_awaited, ..approve(actor, successor.clone())? });
         }
     }

@@ -16,8 +16,8 @@ use alloy_primitives::Address;
 use clap::Args;
 use pervade_node::NodeError;
 use pervade_rpc_types::{
-    AgreementBill, AgreementDetails, AgreementFilter, AgreementPage, AgreementPeriod, AgreementQuery, AgreementStatus,
-    BillQuery, PeriodStage,
+    ActionKind, AgreementBill, AgreementDetails, AgreementFilter, AgreementPage, AgreementPeriod, AgreementQuery,
+    AgreementStatus, BillQuery, PeriodStage,
 };
 use std::{
     num::NonZeroU64,
@@ -132,7 +132,10 @@ pub(super) async fn list(args: &ListArgs) -> Result<(), NodeError> {
     loop {
         let page: AgreementPage = request(&node, "pervade_getAgreements", &filter).await?;
         rows.extend(page.agreements.into_iter().map(|it| {
-            let steps = it.waits_for.iter().map(|step| format!(", please {}", words(step)));
+            let steps = it.waits_for.iter().map(|step| match step {
+                ActionKind::Succeed => ", please approve a replacement".into(),
+                step => format!(", please {}", words(step)),
+            });
             let status = [words(it.status)].into_iter().chain(steps).collect();
             let [due, held] = [&it.due, &it.held].map(|amount| money(amount.as_ref(), &it.currency));
             [it.id.to_string(), status, name(&it.supplier), name(&it.customer), due, held, it.title]

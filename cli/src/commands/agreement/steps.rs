@@ -213,16 +213,15 @@ pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), NodeError> {
 /// Approves the successors that others have proposed. The account's node need not know their devices yet.
 async fn approve_successors(StepArgs { party, yes }: &StepArgs) -> Result<(), NodeError> {
     let account = Account::open(&party.account).await?;
-    let mut proposals = details(&account.node, party.agreement, Some(account.address())).await?.actions;
-    proposals.retain(|it| it.kind == ActionKind::Succeed && !it.transactions.is_empty());
-    if proposals.is_empty() {
+    let actions = details(&account.node, party.agreement, Some(account.address())).await?.actions;
+    let proposals = actions.into_iter().rev().filter(|it| it.kind == ActionKind::Succeed);
+    let transactions = Vec::from_iter(proposals.flat_map(|it| it.transactions));
+    if transactions.is_empty() {
         let reason = "no replacement awaits your approval; to propose one, name the device and --from".into();
         return Err(NodeError::Call { reason });
     }
-    for proposal in proposals.iter().rev() {
-        sign(&account, &proposal.transactions, *yes).await?;
-        Report::default().field("done", &proposal.label).print();
-    }
+    sign(&account, &transactions, *yes).await?;
+    Report::default().field("done", &format!("approvals: {}", transactions.len())).print();
     print_next_step(&account.node, party.agreement).await;
     Ok(())
 }

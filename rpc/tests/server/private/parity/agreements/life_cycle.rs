@@ -115,6 +115,9 @@ async fn successor_keeps_the_channel_of_its_source_unless_it_names_another() {
         let successor = json!({"from": "2100-01-01T01:25:00+01:00", "to": to});
         let label = market.take(&signer(), json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
         assert_eq!(label.contains("its property is"), subject.is_some(), "{label}");
+        let mut actions = market.details(id, &reader_key()).await.actions;
+        actions.retain(|it| it.kind == ActionKind::Succeed && !it.transactions.is_empty());
+        assert_eq!(Vec::from_iter(actions.iter().map(|it| &it.label)), [&label], "only the latest proposal is shown");
     }
 }
 
