@@ -103,7 +103,7 @@ def shipments_under_way(network, devices, minutes, gateway_node=0):
     """Returns public trucks that have each had an agreement for some minutes, and have sent one message."""
     trucks, began = Trucks(network, devices).add_public("--no-latest"), int(time.time()) - 60 * minutes
     network.start_gateway(1, tenant_gas=AMPLE_GAS, node=gateway_node)
-    agreements_of(network, trucks).ship(trucks.all, began, began + 4 * 3_600)
+    agreements_of(network, trucks).ship(trucks.all, began, began + 60 * minutes + 4 * 3_600)
     network.publish([trucks.report(it, began) for it in trucks.all])
     network.drain()
     # An agent examines each new agreement.
@@ -165,9 +165,10 @@ def shipment(start):
 
 def watching(start, devices=1_000, seconds=60):
     # Member 2 serves the gateway. Member 3 is no party either, so its validator shows the cost of everything else.
-    network, minutes = start(4), 60
-    trucks = shipments_under_way(network, devices, minutes + 1, gateway_node=2)
-    network.publish(recent_reports(trucks, devices * minutes))
+    network = start(4)
+    # The cost of release 0.2.0 grows with the age of an agreement, even without readings.
+    trucks = shipments_under_way(network, devices, 3 * DAY // 60, gateway_node=2)
+    network.publish(recent_reports(trucks, devices))
     network.drain()
     time.sleep(5)
     now, before = time.time(), list(map(cpu_seconds, network.nodes))
