@@ -13,7 +13,7 @@ use eyre::{ContextCompat, ensure};
 use pervade_contracts::agreements::{
     Decider,
     IAgreements::{Advanced, Ruled, Stated},
-    Stage,
+    Phase, Stage,
 };
 use pervade_tests::{
     cluster::LocalCluster,
@@ -40,12 +40,18 @@ async fn wait_for_metric(node: &RunningNode, name: &str, expected: f64) -> eyre:
     .await
 }
 
-/// Runs `work` while a development node makes blocks, whatever its period.
+async fn has_pending(node: &RunningNode) -> eyre::Result<bool> {
+    Ok(node.rpc.call("txpool_status", json!([])).await?["pending"] != "0x0")
+}
+
+/// Runs `work` while a development node includes its transactions, whatever its period.
 async fn while_mining<T>(node: &RunningNode, work: impl Future<Output = eyre::Result<T>>) -> eyre::Result<T> {
     let mine = async {
         loop {
             tokio::time::sleep(Duration::from_millis(100)).await;
-            node.rpc.call("evm_mine", json!([])).await?;
+            if has_pending(node).await? {
+                node.rpc.call("evm_mine", json!([])).await?;
+            }
         }
     };
     tokio::select! {
@@ -97,19 +103,36 @@ async fn readings_cause_no_bills_while_a_statement_awaits_its_answer() -> eyre::
 async fn a_period_is_billed_once_while_its_statement_waits_for_a_block() -> eyre::Result<()> {
     Steps::in_directory(async |root, _| {
         let (node, market) = start_node(root, &["--dev.period=1h"]).await?;
-        let agree = async {
+        let offer = async {
             let truck = market.device(&market.north, Private).await?;
             truck.report(&readings()).await?;
-            // The time limit of the slow lane rules out a second attempt.
-            Deal::agree(market.honest(), with(truck.shipment("2000.00"), json!({ "maxReadings": 60_000 }))).await
+            Deal::offer_changed(market.honest(), truck.shipment("2000.00"), |_| {}).await
         };
-        let deal = while_mining(&node, Box::pin(agree)).await?;
-        wait_for_metric(&node, "pervade_agreements_evaluations_total", 1.0).await?;
-        // The agent looks for new readings once a second.
-        tokio::time::sleep(Duration::from_secs(3)).await;
-        let evaluations = metric(&node, "pervade_agreements_evaluations_total").await?;
-        ensure!(evaluations == 1.0, "the agent has billed the period {evaluations} times");
-        while_mining(&node, deal.expect(&[FREIGHT], Decider::Parties)).await
+        let deal = while_mining(&node, Box::pin(offer)).await?;
+        // Quick blocks take the chain's time ahead, and the agent would wait for that time.
+        let head = node.rpc.call("eth_getBlockByNumber", json!(["latest", false])).await?;
+        let lead = parse_quantity(&head["timestamp"])?.to::<u64>().saturating_sub(now());
+        tokio::time::sleep(Duration::from_secs(lead)).await;
+        // No block follows the one with the acceptance.
+        let mine = eventually(async || {
+            let state = deal.state().await?;
+            if state.phase == Phase::Offered && has_pending(&node).await? {
+                node.rpc.call("evm_mine", json!([])).await?;
+            }
+            ensure!(state.phase == Phase::Active, "the agreement is not in force");
+            Ok(())
+        });
+        tokio::try_join!(deal.accept_unread(), mine)?;
+        let evaluations = eventually(async || {
+            ensure!(has_pending(&node).await?, "the agent has sent no statement");
+            metric(&node, "pervade_agreements_evaluations_total").await
+        })
+        .await?;
+        // The first turn may have missed readings, so another one follows within a second.
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        let more = metric(&node, "pervade_agreements_evaluations_total").await? - evaluations;
+        ensure!(more == 0.0, "the agent has billed the period {more} more times");
+        while_mining(&node, deal.wait_for(|it: &Stated| !it.statement.isHeld)).await.map(drop)
     })
     .await
 }
