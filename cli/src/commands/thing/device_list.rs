@@ -53,6 +53,9 @@ fn invalid(reason: impl ToString) -> NodeError {
 /// Splits one line. Each line is a row of its own, so that a stray quote cannot swallow the following ones.
 fn cells(line: &[u8]) -> Result<StringRecord, String> {
     let text = str::from_utf8(line).map_err(|_| "the row must be UTF-8 text")?.trim_start_matches('\u{feff}');
+    if text.trim_end().contains('\r') {
+        return Err("each line must end with LF or CRLF".into());
+    }
     let mut record = match text.matches('"').count() {
         // Creating a reader takes far longer than this.
         0 => StringRecord::from_iter(text.split(',')),

@@ -37,6 +37,7 @@ async fn bad_rows_are_named_a_repetition_resumes_and_the_devices_sign() -> eyre:
         for expected in ["0 enrolled, 1 unchanged", "line 3: a quote", "line 5: the row", "2 of 3"] {
             assert!(error.contains(expected), "{error}");
         }
+        assert!(enroll(rows[..2].concat().replace('\n', "\r")).unwrap_err().to_string().contains("LF or CRLF"));
         assert!(enroll(rows.concat())?.contains(&format!("{} enrolled, 2 unchanged", count - 2)));
         // A new description keeps the keys.
         testbed.run(&format!("{add} --replace"))?;
