@@ -131,6 +131,9 @@ async fn an_exchanged_meter_is_billed_and_proved() {
     market.refuses("customer", "agreement replace 1 -y", "no replacement awaits your approval");
     market.prints("supplier", &replace, "done");
     market.refuses("customer", "agreement replace 1 --item 2 -y", "<DEVICE>");
+    // Moving last must not hide the supplier's proposal from the referee.
+    market.prints("customer", &replace.replace("810000", "809000"), "done");
+    market.refuses("referee", "agreement replace 1 -y", "a source has several proposals");
     market.prints("customer", "agreement replace 1 -y", "the old counter ends at 810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
     market.prints("supplier", "agreement paid 1 --yes", "done");

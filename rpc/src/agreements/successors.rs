@@ -75,7 +75,8 @@ pub(super) fn propose(actor: &Actor<'_>, request: &SuccessorRequest) -> Result<A
     )
 }
 
-/// Returns the approvals that others have asked the account for. A later one hides those for the same source and time.
+/// Returns the approvals that others have asked the account for. An account's later approval for the same source and
+/// time hides its earlier one, but never another account's.
 pub(super) fn pending(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
     let Actor { api, agreement, account, .. } = *actor;
     let (offer, approvals) = (&agreement.offer, recent::<SuccessorApproved>(api, agreement.id, None)?);
@@ -91,11 +92,11 @@ pub(super) fn pending(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
     };
     let open = agreement.periods.iter().position(|period| period.state.stage == Stage::Open);
     let earliest = open.map_or(u64::MAX, |index| agreement.period(index as u16).start);
-    let (mut places, mut consented, mut actions) = (BTreeSet::new(), shared.clone(), Vec::new());
-    let proposed = approvals.iter().rev().map(|it| &it.successor).filter(|it| {
-        (it.time > earliest && places.insert((it.item, it.source, it.time)) && !in_force.contains(&key(it)))
-            && (!approved.contains(&(key(it), account)) || is_ready(it))
-    });
+    let (mut places, mut listed, mut consented, mut actions) = (BTreeSet::new(), in_force, shared.clone(), Vec::new());
+    let latest = approvals.iter().rev().map(|it| (it.account, &it.successor));
+    let latest = latest.filter(|(by, it)| it.time > earliest && places.insert((*by, it.item, it.source, it.time)));
+    let proposed = latest.map(|(_, it)| it).filter(|it| listed.insert(key(it)));
+    let proposed = proposed.filter(|it| !approved.contains(&(key(it), account)) || is_ready(it));
     for successor in proposed.take(PENDING_MAX) {
         let is_owner = private_owner(api, successor.next.thing)? == Some(account);
         let is_awaited = actor.is_party() || (is_owner && consented.insert(device(successor)));

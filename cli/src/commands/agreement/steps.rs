@@ -10,13 +10,16 @@ use crate::{
     commands::private::confirm,
 };
 use alloy_primitives::{Address, B256, utils::format_ether};
+use alloy_sol_types::SolCall;
 use clap::Args;
+use pervade_contracts::agreements::IAgreements::succeedCall;
 use pervade_node::NodeError;
 use pervade_rpc_types::{
     ActionKind, ActionRequest, AgreementAction, AgreementPeriod, OfferSource, PeriodStage, PreparedTransaction,
     SuccessorRequest,
 };
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// An agreement, and an account that has a role in it.
 #[derive(Debug, Args)]
@@ -218,6 +221,15 @@ async fn approve_successors(StepArgs { party, yes }: &StepArgs) -> Result<(), No
     let transactions = Vec::from_iter(proposals.flat_map(|it| it.transactions));
     if transactions.is_empty() {
         let reason = "no replacement awaits your approval; to propose one, name the device and --from".into();
+        return Err(NodeError::Call { reason });
+    }
+    let mut sources = BTreeSet::new();
+    let mut calls = transactions.iter().filter_map(|it| succeedCall::abi_decode(&it.data).ok());
+    if !calls.all(|call| sources.insert((call.successor.item, call.successor.source))) {
+        for it in &transactions {
+            Report::default().field("proposed", &it.description).print();
+        }
+        let reason = "a source has several proposals; choose one by naming its device, --from and values".into();
         return Err(NodeError::Call { reason });
     }
     sign(&account, &transactions, *yes).await?;
