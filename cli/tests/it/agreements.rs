@@ -71,6 +71,16 @@ impl Market {
         assert!(!output.status.success() && error.contains(expected), "{line}: {}{error}", text(&output.stdout));
     }
 
+    /// Returns the command that approves the replacements which await a role now.
+    #[track_caller]
+    fn approval(&self, role: &str) -> String {
+        let output = self.run(role, "agreement replace 1 -y");
+        assert!(!output.status.success() && text(&output.stderr).contains("--yes needs --proposal"), "{output:?}");
+        let listed = text(&output.stdout);
+        let ids = listed.lines().filter_map(|line| line.strip_prefix("proposal"));
+        ids.fold("agreement replace 1 -y".into(), |line, id| format!("{line} --proposal {}", id.trim()))
+    }
+
     /// Adds a meter of the referee, which sends rows of the day's hour and the register in Wh.
     async fn meter(&self, name: &str, rows: impl Iterator<Item = [u64; 2]>) {
         let added =
@@ -129,12 +139,17 @@ async fn an_exchanged_meter_is_billed_and_proved() {
     let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
     let replace = format!("agreement replace 1 urn:example:new --from {time} --last 810000 --first 17 -y");
     market.refuses("customer", "agreement replace 1 -y", "no replacement awaits your approval");
+    // The supplier changes its proposal after the customer has read it.
+    market.prints("supplier", &replace.replace("810000", "809500"), "done");
+    let outdated = market.approval("customer");
     market.prints("supplier", &replace, "done");
+    market.refuses("customer", &outdated, "does not await your approval");
+    let approval = market.approval("customer");
     market.refuses("customer", "agreement replace 1 --item 2 -y", "<DEVICE>");
     // Moving last must not hide the supplier's proposal from the referee.
     market.prints("customer", &replace.replace("810000", "809000"), "done");
     market.refuses("referee", "agreement replace 1 -y", "a source has several proposals");
-    market.prints("customer", "agreement replace 1 -y", "the old counter ends at 810000");
+    market.prints("referee", &approval, "the old counter ends at 810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
     market.prints("supplier", "agreement paid 1 --yes", "done");
     market.refuses("supplier", "agreement paid 1 --yes", "no period is settled and unpaid");
@@ -170,7 +185,7 @@ fn a_third_owner_consents_once_to_a_private_meter_with_two_registers() {
         market.prints("supplier", &format!("agreement replace 1 urn:example:new {values}"), "done");
     }
     for (role, approvals) in [("customer", 2), ("owner", 1), ("supplier", 1)] {
-        market.prints(role, "agreement replace 1 -y", &format!("approvals: {approvals}"));
+        market.prints(role, &market.approval(role), &format!("approvals: {approvals}"));
     }
     for role in ["customer", "owner", "referee"] {
         market.refuses(role, "agreement replace 1 -y", "no replacement awaits your approval");

@@ -9,7 +9,7 @@ use crate::{
     account::{Account, AccountArgs},
     commands::private::confirm,
 };
-use alloy_primitives::{Address, B256, utils::format_ether};
+use alloy_primitives::{Address, B256, keccak256, utils::format_ether};
 use alloy_sol_types::SolCall;
 use clap::Args;
 use pervade_contracts::agreements::IAgreements::succeedCall;
@@ -91,6 +91,9 @@ pub struct ReplaceArgs {
     /// ID of the new device, or of the same one if it has a new key or mapping. Leave it out to approve the others' proposals
     #[arg(value_name = "DEVICE", requires = "from")]
     pub device: Option<String>,
+    /// ID of a proposal to approve. Repeat it for several. Without a device, --yes needs it
+    #[arg(long = "proposal", value_name = "ID", conflicts_with = "device")]
+    pub proposals: Vec<B256>,
     /// Time of the change, such as 2026-10-01T12:00:00Z
     #[arg(long, value_name = "TIME", requires = "device")]
     pub from: Option<String>,
@@ -199,7 +202,7 @@ pub(super) async fn withdraw(args: &PartyArgs) -> Result<(), NodeError> {
 }
 
 pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), NodeError> {
-    let Some(from) = args.from.clone() else { return approve_successors(&args.step).await };
+    let Some(from) = args.from.clone() else { return approve_successors(&args.step, &args.proposals).await };
     let (device, property, subject) = (args.device.clone(), args.property.clone(), args.subject.clone());
     let successor = SuccessorRequest {
         item: args.item,
@@ -213,24 +216,36 @@ pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), NodeError> {
     take(&Account::open(&args.step.party.account).await?, action, args.step.yes).await
 }
 
-/// Approves the successors that others have proposed. The account's node need not know their devices yet.
-async fn approve_successors(StepArgs { party, yes }: &StepArgs) -> Result<(), NodeError> {
+/// Approves the `chosen` proposals of the others, or all of them if the user confirms them at the prompt. The account's
+/// node need not know their devices yet.
+async fn approve_successors(StepArgs { party, yes }: &StepArgs, chosen: &[B256]) -> Result<(), NodeError> {
     let account = Account::open(&party.account).await?;
     let actions = details(&account.node, party.agreement, Some(account.address())).await?.actions;
     let proposals = actions.into_iter().rev().filter(|it| it.kind == ActionKind::Succeed);
-    let transactions = Vec::from_iter(proposals.flat_map(|it| it.transactions));
+    let mut transactions = Vec::from_iter(proposals.flat_map(|it| it.transactions));
+    let id_of = |it: &PreparedTransaction| keccak256(&it.data);
+    transactions.retain(|it| chosen.is_empty() || chosen.contains(&id_of(it)));
+    if let Some(id) = chosen.iter().find(|id| !transactions.iter().any(|it| id_of(it) == **id)) {
+        let reason = format!("proposal {id} does not await your approval; omit --proposal to see those that do");
+        return Err(NodeError::Call { reason });
+    }
     if transactions.is_empty() {
         let reason = "no replacement awaits your approval; to propose one, name the device and --from".into();
         return Err(NodeError::Call { reason });
     }
+    let refuse = |reason: &str| {
+        for it in &transactions {
+            Report::default().field("proposal", &id_of(it).to_string()).field("sign", &it.description).print();
+        }
+        Err(NodeError::Call { reason: reason.into() })
+    };
     let mut sources = BTreeSet::new();
     let mut calls = transactions.iter().filter_map(|it| succeedCall::abi_decode(&it.data).ok());
     if !calls.all(|call| sources.insert((call.successor.item, call.successor.source))) {
-        for it in &transactions {
-            Report::default().field("proposed", &it.description).print();
-        }
-        let reason = "a source has several proposals; choose one by naming its device, --from and values".into();
-        return Err(NodeError::Call { reason });
+        return refuse("a source has several proposals; choose one with --proposal ID");
+    }
+    if *yes && chosen.is_empty() {
+        return refuse("a proposal can change at any time, so --yes needs --proposal ID for each one above");
     }
     sign(&account, &transactions, *yes).await?;
     Report::default().field("done", &format!("approvals: {}", transactions.len())).print();
