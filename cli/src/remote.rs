@@ -18,6 +18,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const REVERTED: i32 = 3;
 /// The JSON-RPC error code of a call whose client lacks a role.
 const MISSING_ROLE: i32 = 4100;
+/// The JSON-RPC error codes of a method that is disabled, and of one that the node's configuration rules out.
+const UNAVAILABLE: [i32; 2] = [-32601, -32602];
 
 /// Returns the command that helps with a precompile error. The node's message already explains the error itself.
 ///
@@ -150,6 +152,22 @@ impl Remote {
     /// Returns [`NodeError::Remote`] if the request times out, or if the response is an error, too large or malformed.
     pub async fn call<T: DeserializeOwned>(&self, method: &'static str, params: Value) -> Result<T, NodeError> {
         self.call_within(method, params, REQUEST_TIMEOUT).await
+    }
+
+    /// Like [`Self::call`], but returns `None` if the node does not offer the method to this client.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails for another reason, such as a timeout.
+    pub async fn call_if_offered<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        params: Value,
+    ) -> Result<Option<T>, NodeError> {
+        let result = self.client(REQUEST_TIMEOUT)?.call_raw(method, &params).await;
+        match result.and_then(|result| rpc::decode_result(method, &result)) {
+            Err(ClientError::Rpc { code, .. }) if code == MISSING_ROLE || UNAVAILABLE.contains(&code) => Ok(None),
+            result => result.map(Some).map_err(|error| self.error(describe_error(&error, false))),
+        }
     }
 
     /// Calls a method with a custom timeout.

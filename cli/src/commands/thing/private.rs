@@ -92,7 +92,7 @@ impl Registration {
     /// that is meant to be private.
     pub(super) async fn prepare(account: &Account, args: &AddArgs, draft: &str) -> Result<Option<Self>, NodeError> {
         if !args.private.private {
-            return check_not_private(account, &args.id).await.map(|()| None);
+            return check_not_private(&account.node, &args.id).await.map(|()| None);
         }
         if args.min_trust == Some(TrustLevel::Quorum) {
             return Err(invalid(
@@ -389,10 +389,12 @@ fn salvage(definition: &mut Definition, versions: &[Definition]) -> Result<(), I
 }
 
 /// Stops a repeated command that lacks `--private` from publishing a private stream's ID, description and messages.
-async fn check_not_private(account: &Account, id: &str) -> Result<(), NodeError> {
+async fn check_not_private(node: &Remote, id: &str) -> Result<(), NodeError> {
     // Only a client with the role `private` can find out, and only from a node that has the definition.
-    for stored in definitions(&account.node, id).await.unwrap_or_default() {
-        if stream_on_chain(&account.node, stored.stream).await?.is_some_and(|stream| !stream.isRetired) {
+    let found: Option<Vec<PrivateDefinition>> =
+        node.call_if_offered("pervade_findPrivateDefinitions", json!([id])).await?;
+    for stored in found.unwrap_or_default() {
+        if stream_on_chain(node, stored.stream).await?.is_some_and(|stream| !stream.isRetired) {
             let reason = "is required, because this ID belongs to a private stream. To make it public, retire the \
                           stream first with `pervade thing remove`";
             return Err(invalid("private", reason));
@@ -473,6 +475,12 @@ mod tests {
         let forms = json!([{ "href": "mqtt://mq.example:1883/depot/van" }, { "href": "mqtt://broker/temperature" }]);
         let draft = json!({ "properties": { "state": { "forms": forms } } }).to_string();
         check_public_documents(&args, &draft).map_err(|error| error.to_string())
+    }
+
+    #[tokio::test]
+    async fn an_id_does_not_count_as_public_if_the_lookup_fails() {
+        // Nothing listens on port 1.
+        check_not_private(&Remote::new("http://127.0.0.1:1"), "urn:example:van").await.unwrap_err();
     }
 
     #[test]
