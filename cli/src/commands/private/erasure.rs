@@ -2,7 +2,7 @@
 use super::{access::StreamAccess, confirm, format_time, now, print_field};
 use crate::{
     account::{Account, AccountArgs},
-    commands::time::parse_time,
+    commands::{names, time::parse_time},
 };
 use alloy_primitives::U256;
 use alloy_sol_types::{SolCall, SolEvent};
@@ -91,6 +91,12 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), NodeError> {
     let warning = "a broker may hold copies for an earlier topic or gateway of the stream, which are published if it \
                    returns there; delete those sessions or queues at the broker";
     print_field("warning", warning);
+    if args.device.is_some() && names::id_of(&account.node, call.device).await?.is_none() {
+        print_field(
+            "warning",
+            &format!("the node has no message of {scope}; if the ID is mistyped, nothing is erased"),
+        );
+    }
     confirm("Erase them? This cannot be undone.", args.yes)?;
     let receipt = account.transact(THINGS_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
     let erased = json!(IPrivateStreams::Erased::SIGNATURE_HASH);

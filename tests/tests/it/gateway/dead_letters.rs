@@ -78,6 +78,7 @@ async fn private_letters_stay_private_and_are_erased_with_their_device() -> eyre
 
     let received_ms = now_ms();
     assert!(testbed.run("private erase urn:x:{{N}} --device urn:x:marked-b --yes")?.contains("may hold copies"));
+    assert!(testbed.run("private erase urn:x:{{N}} --device urn:x:makred-b --yes")?.contains("nothing is erased"));
     explained(&testbed, "urn:x:{{N}}", |output| output.contains("2 kept")).await?;
     testbed.restart().await?;
     wait_until("the node", async || {
