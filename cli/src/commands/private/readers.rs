@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IPrivateStreams;
 use pervade_node::NodeError;
-use pervade_rpc_types::PrivateStreamStatus;
+use pervade_rpc_types::{PrivateReader, PrivateStreamStatus};
 use std::ops::Range;
 
 /// The subcommands of `pervade private reader`.
@@ -104,7 +104,8 @@ async fn change(
 ) -> Result<(), NodeError> {
     let account = Account::open(&args.account).await?;
     let stream = StreamAccess::find(&account.node, &args.stream).await?;
-    let member = Members::read(&account.node).await?.id(&args.member)?;
+    let members = Members::read(&account.node).await?;
+    let member = members.id(&args.member)?;
     let device = stream.device(&account.node, args.device.as_deref()).await?;
     let span = set_reader(&account, stream.identifier, member, device, new_span).await?;
     let scope = args.device.as_deref().unwrap_or("the whole stream");
@@ -112,7 +113,16 @@ async fn change(
         true => print_field("removed", &format!("{}'s access to {scope}", args.member)),
         false => print_field("reader", &describe(&args.member, scope, &span)),
     }
-    Ok(())
+    if span.end == u64::MAX {
+        return Ok(());
+    }
+    // The member's other spans, including those of agreements, go on.
+    let mut status = StreamAccess::find(&account.node, &args.stream).await?.status;
+    let is_changed = |it: &PrivateReader| {
+        it.device.unwrap_or_default() == device && (it.from_time.to::<u64>()..it.to_time.to()) == span
+    };
+    status.readers.retain(|it| it.member == member && !is_changed(it));
+    print_readers(&account.node, &status, &members).await
 }
 
 /// Replaces the span for which a member may read a device, or the whole stream if `device` is zero. Returns the new span.

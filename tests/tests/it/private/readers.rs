@@ -51,6 +51,9 @@ pub async fn audit(scene: &Scene) -> eyre::Result<()> {
     scene.wait_for_history(&scene.north, device).await?;
     let (stream, id, until) = (scene.north_fleet.stream, &device.id, now() + 1);
     scene.north.run(&format!("private reader add {stream} auditor --device {id} --from start --until {until}")).await?;
+    scene.north.run(&format!("private reader add {stream} auditor --from 2099-01-01")).await?;
+    let removed = scene.north.run(&format!("private reader remove {stream} auditor")).await?;
+    ensure!(removed.contains(&format!("auditor may read {id}")) && !removed.contains("retailer"), "{removed}");
     scene.wait_for_history(auditor, device).await?;
     let messages = device.sent().len();
     *scene.audited.lock() = messages;
@@ -94,7 +97,7 @@ pub async fn order_erasure(scene: &Scene) -> eyre::Result<()> {
     let erase = format!("private erase {} --device {}", scene.north_source.id, device.id);
     north.fails(&erase, "--yes").await?;
     let output = north.run(&format!("{erase} --yes")).await?;
-    ensure!(output.contains("pending"), "{output}");
+    ensure!(output.contains("pending") && !output.contains("nothing is erased"), "{output}");
     north.wait_for_output("private status", |text| text.contains(&format!("erasure 1 of {}", device.id))).await?;
     scene.wait_for_history(north, device).await?;
     let audited = device.sent()[..*scene.audited.lock()].to_vec();
