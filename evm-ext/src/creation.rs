@@ -7,6 +7,7 @@
 //! creation.
 use crate::{
     context::PervadeContext,
+    delegation::is_delegated,
     precompiles::{StateHost, state_error},
     state::StateError,
 };
@@ -60,7 +61,7 @@ fn actor<R: StateReader>(context: &PervadeContext<R>) -> Address {
 
 /// Runs an unmetered step of the Governance precompile on the state between transactions. Returns `None` if this is not
 /// a Pervade chain.
-fn govern<R: StateReader, T>(
+pub(crate) fn govern<R: StateReader, T>(
     context: &mut PervadeContext<R>,
     body: impl FnOnce(&mut Frame<'_>) -> Result<T, PrecompileError>,
 ) -> Result<Option<T>, StateError> {
@@ -92,14 +93,12 @@ fn responsible_account<R: StateReader>(
     context: &mut PervadeContext<R>,
     address: Address,
 ) -> Result<Option<Address>, StateError> {
-    if let Some(account) = context.journaled_state.inner.state.get(&address) {
-        if account.is_created() {
-            return Ok(Some(creator_of_new(context, address)));
-        }
-        // Anyone can delegate a new account to any code (EIP-7702), without the permission to deploy.
-        if account.info.code.as_ref().is_some_and(|code| code.eip7702_address().is_some()) {
-            return Ok(Some(address));
-        }
+    if context.journaled_state.inner.state.get(&address).is_some_and(|account| account.is_created()) {
+        return Ok(Some(creator_of_new(context, address)));
+    }
+    // Anyone can delegate a new account to any code (EIP-7702), without the permission to deploy.
+    if is_delegated(context, address) {
+        return Ok(Some(address));
     }
     let is_attributed = govern(context, |frame| governance::is_attributed(frame, address))?;
     Ok((is_attributed == Some(true)).then_some(address))

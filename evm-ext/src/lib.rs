@@ -43,6 +43,7 @@ pub mod canonical;
 mod code_cache;
 mod context;
 mod creation;
+mod delegation;
 mod environment;
 mod error;
 mod evm;

@@ -3,6 +3,7 @@ use super::{journal_host::JournalHost, state_error};
 use crate::{
     call::Exceeded,
     context::PervadeContext,
+    delegation,
     queries::governance::fork_time_in,
     state::{BlockState, StateError},
     version::active_rules,
@@ -160,6 +161,9 @@ impl<R: StateReader> PrecompileProvider<PervadeContext<R>> for Precompiles {
         context.journaled_state.database.limits.tick(inputs.gas_limit).map_err(Exceeded::message)?;
         if self.moved.is_empty() && self.own.by_address.is_empty() {
             return self.ethereum.run(context, inputs);
+        }
+        if let Some(refusal) = delegation::refusal(context, inputs).map_err(|error| context.chain.fail(error))? {
+            return Ok(Some(refusal));
         }
         let mut address = inputs.bytecode_address;
         // If several precompiles were moved to the same address, the last one wins.

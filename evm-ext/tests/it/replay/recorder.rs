@@ -7,7 +7,8 @@ use crate::replay::{
     script::{Actor, Random, VALIDATORS},
     sweep,
 };
-use alloy_consensus::{SignableTransaction, TxEip1559};
+use alloy_consensus::{SignableTransaction, TxEip1559, TxEip7702};
+use alloy_eips::eip7702::{Authorization, SignedAuthorization};
 use alloy_primitives::{Address, Bytes, Selector, TxKind, U256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
@@ -33,6 +34,7 @@ pub(crate) struct Call {
     pub(crate) input: Vec<u8>,
     pub(crate) value: U256,
     pub(crate) gas: u64,
+    authorization: Option<SignedAuthorization>,
     /// The name that the transaction's effects must have, if any.
     expected: Option<&'static str>,
     origin: &'static Location<'static>,
@@ -129,7 +131,8 @@ impl Recorder {
     #[track_caller]
     pub(crate) fn transact(&mut self, from: Actor, to: TxKind, input: Vec<u8>) -> &mut Call {
         let origin = Location::caller();
-        self.waiting.push(Call { from, to, input, value: U256::ZERO, gas: GAS_LIMIT, expected: Some("ok"), origin });
+        let (value, expected) = (U256::ZERO, Some("ok"));
+        self.waiting.push(Call { from, to, input, value, gas: GAS_LIMIT, authorization: None, expected, origin });
         self.waiting.last_mut().unwrap()
     }
 
@@ -166,6 +169,17 @@ impl Recorder {
         self.transact(from, TxKind::Create, crate::replay::script::init_code(code));
         self.block();
         contract
+    }
+
+    /// Ends the block, and starts the next with a call of `account` that delegates it to the code at `address`.
+    #[track_caller]
+    pub(crate) fn delegate(&mut self, from: Actor, account: Actor, address: Address) -> &mut Call {
+        self.block();
+        let unsigned = Authorization { chain_id: U256::ZERO, address, nonce: self.nonce(account.sender()) };
+        let signature = account.signer().sign_hash_sync(&unsigned.signature_hash()).unwrap();
+        let call = self.transact(from, account.sender().into(), Vec::new());
+        call.authorization = Some(unsigned.into_signed(signature));
+        call
     }
 
     fn nonce(&self, account: Address) -> u64 {
@@ -241,8 +255,22 @@ impl Recorder {
                 input: Bytes::copy_from_slice(&call.input),
                 ..TxEip1559::default()
             };
-            let signature = signer.sign_hash_sync(&unsigned.signature_hash()).unwrap();
-            let transaction: Transaction = unsigned.into_signed(signature).into();
+            let transaction: Transaction = if let Some(authorization) = call.authorization.clone() {
+                let unsigned = TxEip7702 {
+                    chain_id: unsigned.chain_id,
+                    nonce: unsigned.nonce,
+                    gas_limit: unsigned.gas_limit,
+                    max_fee_per_gas: unsigned.max_fee_per_gas,
+                    to: call.to.into_to().unwrap(),
+                    authorization_list: vec![authorization],
+                    ..TxEip7702::default()
+                };
+                let signature = signer.sign_hash_sync(&unsigned.signature_hash()).unwrap();
+                unsigned.into_signed(signature).into()
+            } else {
+                let signature = signer.sign_hash_sync(&unsigned.signature_hash()).unwrap();
+                unsigned.into_signed(signature).into()
+            };
             ProposalTransaction { hash: *transaction.tx_hash(), transaction: Arc::new(transaction), sender }
         };
         Candidates(calls.iter().map(sign).collect::<Vec<_>>().into_iter())

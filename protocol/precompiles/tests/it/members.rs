@@ -12,7 +12,7 @@ use pervade_contracts::{
     IPrecompile::{self, Limit},
     JoinMember, Rules, SigningDomain, digest,
 };
-use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness};
+use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, forwarder};
 use pervade_precompiles::governance::member_nodes;
 
 /// The only validator, which is also the admin of the member `founder`.
@@ -247,6 +247,31 @@ fn only_the_admin_manages_keys_and_a_revoked_account_loses_its_permissions() {
         assert_reverts(&mut harness, ACME, &add_node, &IPrecompile::NotAuthorized { caller: ACME });
         send(&mut harness, account, &IGovernance::revokeAccountCall { account: ACME }).unwrap();
         assert_eq!((permissions(&mut harness, ACME), member(&mut harness, 2).accounts), (0, vec![account]));
+    }
+}
+
+#[test]
+fn a_revoked_or_expelled_account_cannot_act_through_delegated_code() {
+    const STATICCALL: u8 = 0xfa;
+    let (account, outsider, wallet) = (key(0).address(), key(1).address(), Address::repeat_byte(0xc0));
+    let (code, delegation) = (forwarder(GOVERNANCE_ADDRESS, STATICCALL), [&hex!("ef0100"), &wallet[..]].concat());
+    for rule in [PermissionRule::On, PermissionRule::Off] {
+        let contracts = [(wallet, &code[..]), (account, &delegation[..]), (outsider, &delegation[..])];
+        let mut harness = Harness::with_code(chain(rule, 0b101), &[], &contracts);
+        let acts = |harness: &mut Harness, caller| {
+            let result = harness.send(VALIDATOR, caller, U256::ZERO, &IGovernance::memberCountCall {});
+            result.map_err(|failure| assert!(failure.is(&IPrecompile::NotAuthorized { caller }))).is_ok()
+        };
+        send(&mut harness, ACME, &add(&key(0), "acme")).unwrap();
+        assert!(acts(&mut harness, account));
+        send(&mut harness, ACME, &IGovernance::revokeAccountCall { account }).unwrap();
+        assert!(!acts(&mut harness, account));
+        send(&mut harness, ACME, &IGovernance::addAccountCall { account, consent: Bytes::new() }).unwrap();
+        assert!(acts(&mut harness, account));
+        govern(&mut harness, Action::ExpelMember, expulsion("acme"));
+        assert!(!acts(&mut harness, account));
+        // A customer without a member can still use a wallet whose gas a member pays.
+        assert!(acts(&mut harness, outsider));
     }
 }
 

@@ -144,7 +144,14 @@ fn quotas(chain: &mut Recorder) {
     publish(chain, 1);
     chain.wait(3_600);
     chain.send(OWNER, IThings::resumeTriggerCall { triggerId: id }).gives("NotAuthorized");
+    chain.delegate(OWNER, ADMIN, first.address()).gives("NotAuthorized");
+    chain.transact(OWNER, ADMIN.address().into(), Vec::new()).gives("NotAuthorized");
+    // An account without a member needs no permission for its delegated code.
+    chain.delegate(OWNER, account(99), unused_address(0));
     enact(chain, admit("acme", ADMIN.address(), 15, Vec::new()));
+    chain.delegate(OWNER, ADMIN, unused_address(0));
+    // The delegation has changed the admin's nonce.
+    chain.block();
     let retry = IThings::retryCallbackWithGasCall { requestId: request_id, callbackGas: 200_000 };
     chain.send(OWNER, retry.clone()).gives("NotAuthorized");
     chain.send(ADMIN, retry).gives("StatusChanged");
