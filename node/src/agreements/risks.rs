@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 /// The reason why an agreement needs a person, from the least to the most urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Risk {
+    Silence,
     Held,
     Readings,
     Arbiter,
@@ -13,7 +14,8 @@ pub(super) enum Risk {
 }
 
 /// The label of each risk in the metric, and the remedy.
-const REASONS: [(&str, &str); 4] = [
+const REASONS: [(&str, &str); 5] = [
+    ("silence", "repair the silent meter, or run `pervade agreement replace`; see `pervade explain --agreement`"),
     ("held", "agree on shares with `pervade agreement settle`, or ask the referee, before the ruling time ends"),
     ("readings", "deliver the missing readings before the waiting time ends; see `pervade explain --agreement`"),
     ("arbiter", "ask the arbiter to check its node, and keep this one connected"),

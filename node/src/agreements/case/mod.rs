@@ -35,6 +35,8 @@ const FAILURES_REPORTED: u32 = 5;
 const ENDED_FAILURES_MAX: u32 = 100;
 /// The bytes of items in one member's pending offers at which the node fetches no more of them.
 const OFFERED_BYTES_MAX: u64 = 64 << 20;
+/// The most time that a bill may leave to the next one before the operator is told. A meter that reports daily leaves less.
+const DEFERRED_SECONDS_MAX: u64 = 2 * 86_400;
 /// The number of blocks by which each attempt extends a backfill. Headers alone show how far it must go.
 const BACKFILL_STEP_BLOCKS: u64 = 16_384;
 
@@ -281,6 +283,11 @@ impl Case<'_> {
         let Some(period) = agreement.periods.get(usize::from(index)).filter(|_| index < agreement.state.periods) else {
             return Ok(());
         };
+        // A silent meter's bill holds nothing, but the last one would hold the most that it can count in all that time.
+        let deferred_seconds = agreement.period(index).start.saturating_sub(agreement.state.billedUntil);
+        if is_party && deferred_seconds > DEFERRED_SECONDS_MAX {
+            self.plan.exposure.raise(Risk::Silence);
+        }
         let is_disputed = period.state.stage == Stage::Disputed;
         let arbiters = if is_disputed { arbiters } else { Vec::new() };
         if is_party || !arbiters.is_empty() {

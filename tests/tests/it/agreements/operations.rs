@@ -12,7 +12,7 @@ use alloy_primitives::{Bytes, U256};
 use eyre::{ContextCompat, ensure};
 use pervade_contracts::agreements::{
     Decider,
-    IAgreements::{Advanced, Ruled, Stated},
+    IAgreements::{Advanced, Ruled, Settled, Stated},
     Phase, Stage,
 };
 use pervade_tests::{
@@ -178,6 +178,28 @@ async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<
             Ok(())
         })
         .await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bill_that_ends_days_after_a_meters_last_reading_raises_an_alert() -> eyre::Result<()> {
+    Steps::in_directory(async |root, _| {
+        let (node, market) = start_node(root, &[]).await?;
+        // The readings cover the first four hours, and the second period has just begun.
+        for (hours, alerts) in [(50, 0.0), (56, 1.0)] {
+            let mut meter = market.device(&market.north, Private).await?;
+            meter.start = now() - (hours + 1) * HOUR as u64;
+            meter.report(&readings()).await?;
+            let registers = json!([{ "counter": { "maxPerHour": "43" }, "prices": [{ "value": "0.30" }] }]);
+            let file = meter.offer("metered", &["energy"], json!({ "registers": registers }));
+            let file = with(file, json!({ "period": format!("{hours}h"), "periods": 2, "responseTime": "1s" }));
+            Deal::agree(market.honest(), file).await?.wait_for(|_: &Settled| true).await?;
+            // The agent updates its metrics every second.
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            wait_for_metric(&node, r#"pervade_agreements_at_risk{reason="silence"}"#, alerts).await?;
+        }
+        Ok(())
     })
     .await
 }
