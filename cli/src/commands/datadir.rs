@@ -60,7 +60,7 @@ pub struct PruneArgs {
     /// and their 256 ancestors are never deleted. This command ignores --history.chain
     #[arg(long, value_name = "N")]
     pub keep_blocks: Option<u64>,
-    /// Also delete the blocks that open agreements need. The node cannot bill them or rule on them without these
+    /// Also delete the blocks that agreements need. The node cannot bill, invoice or rule on them without these
     #[arg(long, requires = "keep_blocks")]
     pub ignore_agreements: bool,
     /// Also delete the blocks that the archive lacks. The archiver then needs another node that has them
@@ -215,8 +215,8 @@ fn check_agreements(needed: Option<u64>, head: u64, kept: u64) -> Result<(), Nod
         return Ok(());
     }
     let reason = format!(
-        "open agreements or offers need the latest {least} blocks; keep that many, or pass --ignore-agreements if \
-         another node settles them"
+        "open or recently ended agreements need the latest {least} blocks; keep that many, or pass \
+         --ignore-agreements if another node settles them"
     );
     Err(NodeError::Setting { setting: "keep-blocks", reason })
 }

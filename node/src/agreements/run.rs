@@ -214,9 +214,14 @@ impl AgreementAgent {
             })?;
         }
         if self.agenda.is_complete() {
-            records.set_needed_block(self.agenda.plans().map(|plan| plan.first_block).min())?;
+            let open = self.agenda.plans().map(|plan| plan.first_block);
+            records.set_needed_block(open.chain(self.invoice_block()).min())?;
         }
         Ok(())
+    }
+
+    fn invoice_block(&self) -> Option<u64> {
+        self.context.records.invoice_block(self.context.ledger.storage().head().header().timestamp)
     }
 
     /// Updates the metrics and the hold on pruning, and starts a backfill if an agreement needs one.
@@ -224,7 +229,8 @@ impl AgreementAgent {
         let Context { ledger, private, wanted_block, .. } = &*self.context;
         gauge!("pervade_agreements_open").set(self.agenda.plans().len() as f64);
         self.gauges.record(self.agenda.plans().map(|plan| &plan.exposure));
-        ledger.storage().hold_evidence_blocks(self.agenda.first_block(), self.setup.held_blocks_max);
+        let needed = self.agenda.first_block().min(self.invoice_block().unwrap_or(u64::MAX));
+        ledger.storage().hold_evidence_blocks(needed, self.setup.held_blocks_max);
         // Two backfills at once would take each other's segments for forgeries.
         let first = ledger.storage().first_block();
         let is_running = self.backfill.as_ref().is_some_and(|task| !task.is_finished())

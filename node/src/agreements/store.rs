@@ -3,7 +3,7 @@ use super::leases::{self, Fate, Lease, Purpose, RULING_SECONDS};
 use crate::{NodeError, datadir::DataDir};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use pervade_contracts::agreements::Phase;
+use pervade_contracts::{agreements::Phase, private::day_of};
 use pervade_rpc::{AgreementHost, AgreementRecord};
 use std::{
     collections::BTreeMap,
@@ -19,8 +19,12 @@ const LEASES: &str = "leases";
 const DRAFTS_BYTES_MAX: u64 = 512 << 20;
 /// The disk space of a draft besides its items: a directory, a lease and the rest of a block.
 const DRAFT_OVERHEAD_BYTES: u64 = 12 << 10;
-/// The file with the number of the oldest block that an open agreement needs. It is empty or absent if none is open.
+/// The file with the number of the oldest block that an agreement needs. It is empty or absent if none does.
 const NEEDED_BLOCK: &str = "needed-block";
+/// The file with the blocks that the invoices of ended agreements need.
+const INVOICE_BLOCKS: &str = "invoice-blocks";
+/// The number of whole UTC days after an agreement's end for which a party's node keeps its blocks.
+const INVOICE_DAYS: u32 = 30;
 /// The most expired leases that are handled at once.
 const EXPIRED_LEASES_MAX: usize = 256;
 
@@ -50,12 +54,18 @@ pub(crate) struct RecordStore {
     writer: Mutex<()>,
     /// A copy of the stored leases. Lock it before `writer`.
     leases: Mutex<BTreeMap<B256, Lease>>,
+    /// For each recent UTC day, the oldest block of the agreements that ended then. Lock it before `writer`.
+    invoice_blocks: Mutex<BTreeMap<u32, u64>>,
 }
 
 impl RecordStore {
     pub(super) fn open(directory: PathBuf, agent: Option<Address>, retained_blocks: Option<u64>) -> io::Result<Self> {
         let leases = leases::read_all(&directory.join(LEASES))?.into();
-        Ok(Self { directory, agent, retained_blocks, writer: Mutex::default(), leases })
+        let invoice_blocks = match fs::read(directory.join(INVOICE_BLOCKS)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Mutex::default(),
+            bytes => Mutex::new(serde_json::from_slice(&bytes?)?),
+        };
+        Ok(Self { directory, agent, retained_blocks, writer: Mutex::default(), leases, invoice_blocks })
     }
 
     fn path(&self, offer: B256, record: AgreementRecord) -> PathBuf {
@@ -135,6 +145,23 @@ impl RecordStore {
             self.set_lease(leases, offer, next)?;
         }
         Ok(())
+    }
+
+    /// Notes that an agreement whose evidence starts in `block` has ended by the Unix second `time`.
+    pub(super) fn keep_for_invoices(&self, block: u64, time: u64) -> io::Result<()> {
+        let (mut known, today) = (self.invoice_blocks.lock(), day_of(time));
+        if known.get(&today).is_none_or(|oldest| block < *oldest) {
+            let mut blocks = known.clone().split_off(&today.saturating_sub(INVOICE_DAYS));
+            blocks.insert(today, block);
+            self.write(&self.directory.join(INVOICE_BLOCKS), &serde_json::to_vec(&blocks)?)?;
+            *known = blocks;
+        }
+        Ok(())
+    }
+
+    /// Returns the oldest block that ended agreements still need at the Unix second `time`.
+    pub(super) fn invoice_block(&self, time: u64) -> Option<u64> {
+        self.invoice_blocks.lock().range(day_of(time).saturating_sub(INVOICE_DAYS)..).map(|(_, block)| *block).min()
     }
 
     /// Sets the result of [`needed_block`].
@@ -218,6 +245,19 @@ mod tests {
             RecordStore::open(datadir.agreements(), None, None).unwrap().set_needed_block(block).unwrap();
             assert_eq!(needed_block(&datadir).unwrap(), block);
         }
+    }
+
+    #[test]
+    fn an_ended_agreement_keeps_its_blocks_for_30_days_across_restarts() {
+        const DAY: u64 = 86_400;
+        let directory = tempfile::tempdir().unwrap();
+        let open = || RecordStore::open(directory.path().to_owned(), None, None).unwrap();
+        assert_eq!(open().invoice_block(0), None);
+        for (block, day) in [(8, 100), (7, 100), (9, 100), (20, 130)] {
+            open().keep_for_invoices(block, day * DAY).unwrap();
+        }
+        let blocks = [131 * DAY - 1, 131 * DAY, 161 * DAY].map(|time| open().invoice_block(time));
+        assert_eq!(blocks, [Some(7), Some(20), None]);
     }
 
     #[test]

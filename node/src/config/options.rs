@@ -61,7 +61,7 @@ section! {
         /// Number of blocks beyond --history.chain that are kept for sinks that have not delivered them [default:
         /// 1000000]
         sinks: u64 ["history.sinks", "PERVADE_HISTORY_SINKS", "N"] = 1_000_000;
-        /// Number of blocks beyond --history.chain that are kept for open agreements [default: 40000000]
+        /// Number of blocks beyond --history.chain that are kept for agreements [default: 40000000]
         agreements: u64 ["history.agreements", "PERVADE_HISTORY_AGREEMENTS", "N"] = 40_000_000;
     }
     optional {

@@ -43,7 +43,8 @@ pub enum AgreementError {
     },
     /// The node has pruned blocks that it needs, or has not backfilled them yet.
     #[error(
-        "this needs blocks before {first_block}, which this node lacks; wait for its backfill, or use another node"
+        "this needs blocks before {first_block}, which this node lacks; use another node, or wait for a backfill, \
+         which needs --backfill if the agreement has ended"
     )]
     NoHistory {
         /// The oldest block that the node has.

@@ -141,8 +141,8 @@ impl Task {
     }
 }
 
-fn lease_error(error: std::io::Error) -> AgreementError {
-    AgreementError::Invalid(format!("failed to update agreements/leases in the data directory: {error}"))
+fn store_error(error: std::io::Error) -> AgreementError {
+    AgreementError::Invalid(format!("failed to update agreements/ in the data directory: {error}"))
 }
 
 /// An agreement during a turn.
@@ -170,7 +170,7 @@ impl Case<'_> {
         let proposer = if offer.proposer == offer.supplier { pair.supplier } else { pair.customer };
         context.offered_bytes.lock().remove(&(proposer, agreement.id));
         if is_own || (is_party && is_in_force) {
-            context.records.keep(agreement.hash).map_err(lease_error)?;
+            context.records.keep(agreement.hash).map_err(store_error)?;
         }
         if !is_in_force {
             return self.examine_offer(proposer, is_party);
@@ -183,6 +183,9 @@ impl Case<'_> {
                 tracing::warn!(agreement = agreement.id, %problem, "an agreement can outlast the node's blocks");
             }
             self.examine_periods(is_party)?;
+        }
+        if phase == Phase::Ended && is_party {
+            context.records.keep_for_invoices(self.plan.first_block, agreement.time).map_err(store_error)?;
         }
         self.plan.is_over = phase == Phase::Ended;
         if offer.is_public() {
@@ -218,7 +221,7 @@ impl Case<'_> {
             _ if context.serves(offer.supplier)? || context.serves(offer.customer)? => return Ok(false),
             _ => Lease { purpose: Purpose::Ruling, expiry: self.now + RULING_SECONDS },
         };
-        context.records.lease(*hash, lease).map(|()| true).map_err(lease_error)
+        context.records.lease(*hash, lease).map(|()| true).map_err(store_error)
     }
 
     fn fetch_wanted(&self) -> Result<()> {

@@ -172,6 +172,11 @@ async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<
         truck.report(&rows[11..]).await?;
         deal.expect(&[FREIGHT], Decider::Parties).await?;
         wait_for_metric(&node, "pervade_agreements_open", 0.0).await?;
+        for _ in 0..350 {
+            node.rpc.call("evm_mine", json!([])).await?;
+        }
+        ensure!(has_first_block().await?, "the node has left no time for the invoice");
+        node.rpc.call("evm_increaseTime", json!([31 * 24 * HOUR])).await?;
         eventually(async || {
             node.rpc.call("evm_mine", json!([])).await?;
             ensure!(!has_first_block().await?, "pruning has not resumed");
