@@ -5,10 +5,16 @@ use alloy_signer_local::PrivateKeySigner;
 use serde_json::json;
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
-use tokio::{sync::Mutex, time::interval};
+use tokio::{
+    sync::Mutex,
+    time::{interval, timeout},
+};
 
 /// The recipient of all transfers.
 const RECEIVER: Address = Address::repeat_byte(9);
@@ -29,6 +35,7 @@ struct LoadState {
     done: Mutex<Vec<Duration>>,
     acknowledged: Mutex<Vec<B256>>,
     rejected: Mutex<u64>,
+    is_stopping: AtomicBool,
 }
 
 /// The distribution of the time from submission to the receipt on the observed node.
@@ -67,8 +74,10 @@ impl Load {
 
     /// Stops sending, waits up to `wait` for the transactions in flight, and returns the results.
     pub async fn finish(mut self, wait: Duration) -> LoadReport {
-        self.tasks[0].abort();
+        // The node may include the transaction of an interrupted request, which would then not count as acknowledged.
+        self.shared.is_stopping.store(true, Ordering::Relaxed);
         let started_at = Instant::now();
+        drop(timeout(wait, &mut self.tasks[0]).await);
         while started_at.elapsed() < wait && !self.shared.waiting.lock().await.is_empty() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -115,7 +124,7 @@ async fn send(shared: Arc<LoadState>, to: Vec<String>, per_second: u32) {
         senders.spawn(async move {
             let (mut nonce, mut turn) = (0, index);
             let mut tick = interval(Duration::from_secs(1) / per_account);
-            loop {
+            while !shared.is_stopping.load(Ordering::Relaxed) {
                 tick.tick().await;
                 let node = &nodes[turn % nodes.len()];
                 turn += 1;
