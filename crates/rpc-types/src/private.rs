@@ -147,7 +147,7 @@ pub struct PrivateReader {
     pub to_time: U64,
 }
 
-/// An erasure that waits for an open trigger, or for a transaction that completes it.
+/// An erasure that waits for an open agreement, or for a transaction that completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]

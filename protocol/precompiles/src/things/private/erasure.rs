@@ -33,7 +33,7 @@ pub struct PendingErasure {
     pub first_day: u32,
     /// The last UTC day.
     pub last_day: u32,
-    /// Whether an open trigger or agreement still covers it. Otherwise, `completeErasure` succeeds.
+    /// Whether an open agreement still covers it. Otherwise, `completeErasure` succeeds.
     pub is_held: bool,
 }
 
