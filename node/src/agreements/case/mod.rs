@@ -185,7 +185,11 @@ impl Case<'_> {
             self.examine_periods(is_party)?;
         }
         if phase == Phase::Ended && is_party {
-            context.records.keep_for_invoices(self.plan.first_block, agreement.time).map_err(store_error)?;
+            // A payment note causes another turn, which must not renew the time.
+            let last = agreement.periods.iter().filter_map(|period| Some(period.settled.as_ref()?.block)).max();
+            if let Some(end) = context.ledger.storage().header(last.unwrap_or(agreement.block))? {
+                context.records.keep_for_invoices(self.plan.first_block, end.timestamp).map_err(store_error)?;
+            }
         }
         self.plan.is_over = phase == Phase::Ended;
         if offer.is_public() {

@@ -176,7 +176,11 @@ async fn a_development_node_settles_and_prunes_only_afterward() -> eyre::Result<
             node.rpc.call("evm_mine", json!([])).await?;
         }
         ensure!(has_first_block().await?, "the node has left no time for the invoice");
-        node.rpc.call("evm_increaseTime", json!([31 * 24 * HOUR])).await?;
+        node.rpc.call("evm_increaseTime", json!([20 * 24 * HOUR])).await?;
+        deal.act(market.honest()[0], json!({ "kind": "recordPayment" })).await?;
+        // The note gives the agreement another turn.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        node.rpc.call("evm_increaseTime", json!([11 * 24 * HOUR])).await?;
         eventually(async || {
             node.rpc.call("evm_mine", json!([])).await?;
             ensure!(!has_first_block().await?, "pruning has not resumed");
