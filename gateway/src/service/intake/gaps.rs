@@ -3,6 +3,8 @@
 //! Gateways match each other's messages by time, so the estimate errs on the early side. A message can have waited
 //! since the start of a gap: a period in which the gateway was down, disconnected, paused, overloaded or out of journal
 //! space, or in which the connection was silent and may have stalled.
+//!
+//! A backlog has arrived once the source has had enough time for it, or has been silent for longer than a stall.
 
 /// The longest delay that does not count as a gap, in milliseconds.
 pub(super) const DELAY_MS_MAX: u64 = 2_000;
@@ -21,6 +23,9 @@ struct Gap {
     start_ms: u64,
     /// The time by which the backlog has arrived, or `None` if it has not started to.
     caught_up_ms: Option<u64>,
+    /// The remaining silence that may be a stall within the backlog. Each silence uses some of it, so that the messages
+    /// of a periodic source do not count as a backlog for long.
+    stall_ms: u64,
 }
 
 /// The gaps of one subscription. All times are in Unix milliseconds.
@@ -42,7 +47,7 @@ pub(crate) struct Gaps {
 impl Gaps {
     /// Starts with a gap since `complete_until_ms`, which is 0 if the subscription has never had a message.
     pub(crate) fn new(complete_until_ms: u64, now_ms: u64) -> Self {
-        let gap = Some(Gap { start_ms: complete_until_ms, caught_up_ms: None });
+        let gap = Some(Gap { start_ms: complete_until_ms, caught_up_ms: None, stall_ms: STALL_MS_MAX });
         Self { gap, received_ms: 0, running_ms: now_ms, interrupted_ms: now_ms, disconnected_ms: now_ms, session_ms: 0 }
     }
 
@@ -55,13 +60,25 @@ impl Gaps {
     /// Returns whether the source had delivered its backlog by the last event. Unlike the end of a gap, this does not depend
     /// on the backlog's age, which can be weeks.
     pub(super) fn is_drained(&self) -> bool {
-        self.running_ms.saturating_sub(self.received_ms.max(self.interrupted_ms)) > DELAY_MS_MAX
+        self.silence_ms(self.running_ms) > DELAY_MS_MAX
             || self.running_ms.saturating_sub(self.interrupted_ms) > DRAIN_MS_MAX
+    }
+
+    /// Returns the time for which the source could have delivered a message, but has not.
+    fn silence_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.received_ms.max(self.interrupted_ms))
     }
 
     /// Records that the gateway cannot take messages at the moment.
     pub(crate) fn on_interruption(&mut self, now_ms: u64) {
-        self.gap = Some(Gap { start_ms: self.complete_until_ms(), caught_up_ms: None });
+        // A short interruption leaves a short backlog.
+        self.interrupt(now_ms.saturating_sub(self.running_ms), now_ms);
+    }
+
+    /// Opens or extends the gap, and allows its backlog to stall for another `stall_ms`.
+    fn interrupt(&mut self, stall_ms: u64, now_ms: u64) {
+        let stall_ms = self.gap.map_or(0, |gap| gap.stall_ms).saturating_add(stall_ms).min(STALL_MS_MAX);
+        self.gap = Some(Gap { start_ms: self.complete_until_ms(), caught_up_ms: None, stall_ms });
         (self.interrupted_ms, self.running_ms) = (now_ms, now_ms);
     }
 
@@ -75,7 +92,7 @@ impl Gaps {
 
     /// Records that the subscription has no connection.
     pub(super) fn on_disconnected(&mut self, now_ms: u64) {
-        self.on_interruption(now_ms);
+        self.interrupt(STALL_MS_MAX, now_ms);
         self.disconnected_ms = now_ms;
     }
 
@@ -83,7 +100,7 @@ impl Gaps {
     pub(super) fn on_new_session(&mut self, arrived_ms: u64) {
         self.session_ms = self.disconnected_ms.min(arrived_ms);
         let start_ms = self.complete_until_ms();
-        self.gap = self.gap.map(|gap| Gap { start_ms, ..gap });
+        self.gap = self.gap.map(|gap| Gap { start_ms, stall_ms: 0, ..gap });
     }
 
     /// Records that the subscription is connected and that no message is waiting. It must be called more often than
@@ -91,9 +108,9 @@ impl Gaps {
     pub(crate) fn on_idle(&mut self, now_ms: u64) {
         if now_ms.saturating_sub(self.running_ms) > DELAY_MS_MAX {
             self.on_interruption(now_ms);
-        } else if now_ms.saturating_sub(self.received_ms.max(self.interrupted_ms)) >= DELAY_MS_MAX {
-            self.gap = None;
         }
+        let silence_ms = self.silence_ms(now_ms);
+        self.gap.take_if(|gap| silence_ms >= gap.stall_ms.max(DELAY_MS_MAX));
         self.running_ms = now_ms;
     }
 
@@ -106,8 +123,11 @@ impl Gaps {
         if is_late || self.gap.is_none() && arrived_ms.saturating_sub(self.received_ms) > DELAY_MS_MAX {
             self.on_interruption(now_ms);
         }
-        let earliest_ms = self.complete_until_ms().min(arrived_ms);
+        let (earliest_ms, silence_ms) = (self.complete_until_ms().min(arrived_ms), self.silence_ms(arrived_ms));
         if let Some(gap) = &mut self.gap {
+            if silence_ms >= DELAY_MS_MAX {
+                gap.stall_ms = gap.stall_ms.saturating_sub(silence_ms);
+            }
             let length_ms = if gap.start_ms == 0 { STALL_MS_MAX } else { now_ms.saturating_sub(gap.start_ms) };
             gap.caught_up_ms.get_or_insert(now_ms.saturating_add(length_ms.saturating_mul(CATCH_UP_FACTOR)));
         }
@@ -125,6 +145,13 @@ mod tests {
     /// Receives a message every 100 ms and returns the earliest time of the last one.
     fn stream(gaps: &mut Gaps, from: u64, to: u64) -> u64 {
         (from..=to).step_by(100).map(|now| gaps.on_message(now, now)).last().unwrap()
+    }
+
+    /// Receives nothing for `silence_ms`, and returns the earliest time of the message that follows.
+    fn after_silence(gaps: &mut Gaps, from: u64, silence_ms: u64) -> u64 {
+        let to = from + silence_ms;
+        (from.max(gaps.running_ms)..to).step_by(1_000).chain([to]).for_each(|now| gaps.on_idle(now));
+        gaps.on_message(to, to)
     }
 
     /// Returns a subscription that has caught up and last had a message at `START`.
@@ -147,13 +174,55 @@ mod tests {
     }
 
     #[test]
-    fn silence_ends_a_backlog_but_may_itself_be_a_stall() {
-        let mut gaps = Gaps::new(1, START);
-        assert_eq!(stream(&mut gaps, START, START + 1_000), 1);
-        (2..=10).for_each(|seconds| gaps.on_idle(START + seconds * 1_000));
-        assert_eq!(stream(&mut gaps, START + 10_500, START + 11_000), START + 1_000 - DELAY_MS_MAX);
+    fn silence_of_a_live_source_may_be_a_stall() {
+        let mut gaps = live();
+        assert_eq!(after_silence(&mut gaps, START, 10_000), START - DELAY_MS_MAX);
+        assert_eq!(stream(&mut gaps, START + 10_000, START + 11_000), START - DELAY_MS_MAX);
         (12..=500).for_each(|seconds| gaps.on_idle(START + seconds * 1_000));
         assert_eq!(gaps.complete_until_ms(), START + 500_000 - STALL_MS_MAX - DELAY_MS_MAX);
+    }
+
+    #[test]
+    fn backlog_keeps_its_date_across_a_stall() {
+        // The stall comes before the backlog, early in it, or late in it.
+        for received_ms in [0, 9_000, 2 * STALL_MS_MAX] {
+            for (silence_ms, is_stall) in [(DELAY_MS_MAX, true), (STALL_MS_MAX - 1, true), (STALL_MS_MAX, false)] {
+                let (mut gaps, silent_at) = (Gaps::new(1, START), START + received_ms);
+                (START + 100..=silent_at).step_by(100).for_each(|now| assert_eq!(gaps.on_message(now, now), 1));
+                let expected = if is_stall { 1 } else { silent_at - DELAY_MS_MAX };
+                assert_eq!(after_silence(&mut gaps, silent_at, silence_ms), expected, "{received_ms}, {silence_ms}");
+            }
+        }
+    }
+
+    #[test]
+    fn backlog_after_a_disconnect_or_pause_keeps_its_date_across_a_stall() {
+        let (mut disconnected, mut paused) = (live(), live());
+        disconnected.on_disconnected(START + 1_000);
+        for (gaps, resumed) in [(&mut disconnected, START + 1_000), (&mut paused, START + 30_000)] {
+            stream(gaps, resumed, resumed + 1_000);
+            assert_eq!(after_silence(gaps, resumed + 1_000, 4_000), START - DELAY_MS_MAX);
+        }
+    }
+
+    #[test]
+    fn pauses_of_a_periodic_source_add_up_to_the_end_of_its_backlog() {
+        let (mut gaps, period_ms) = (Gaps::new(1, START), STALL_MS_MAX / 6);
+        gaps.on_message(START, START);
+        for index in 0..20 {
+            let silent_at = START + index * period_ms;
+            let expected = if index < 5 { 1 } else { silent_at - DELAY_MS_MAX };
+            assert_eq!(after_silence(&mut gaps, silent_at, period_ms), expected, "{index}");
+        }
+    }
+
+    #[test]
+    fn slow_disk_does_not_widen_the_windows_of_a_periodic_source() {
+        let mut gaps = live();
+        for silent_at in (START..START + 200_000).step_by(10_000) {
+            assert_eq!(after_silence(&mut gaps, silent_at, 10_000), silent_at - DELAY_MS_MAX);
+            gaps.on_unacknowledged(ACKNOWLEDGMENT_MS_MAX + 1, silent_at + 11_001);
+        }
     }
 
     #[test]
@@ -186,5 +255,7 @@ mod tests {
         let mut gaps = Gaps::new(0, START);
         gaps.on_new_session(START + 500);
         assert_eq!(gaps.on_message(START + 500, START + 500), START);
+        assert_eq!(after_silence(&mut gaps, START + 500, 5_000), START);
+        assert_eq!(after_silence(&mut gaps, START + 5_500, 5_000), START + 5_500 - DELAY_MS_MAX);
     }
 }

@@ -1,4 +1,4 @@
-//! A quorum whose gateways lack CPU for minutes. Their windows come from the intake's own estimate.
+//! Gateways and brokers that lack CPU. The gateways' windows come from the intake's own estimate.
 use super::{
     checker::{assert_exact, flagged},
     gateway::Gateway,
@@ -68,6 +68,37 @@ fn gateways_that_fall_behind_their_broker_unevenly_agree_on_the_backlog() {
             subscription.tick(gateway, writes, world.now_ms);
         }
     });
+    assert_exact(&world);
+    assert_eq!(flagged(&world), 0);
+}
+
+#[test]
+fn standby_does_not_repeat_a_backlog_that_stalls() {
+    let mut world = World::new(0, 2, false);
+    world.tick_ms = 100;
+    let start_ms = world.now_ms;
+    let mut standby = Subscription {
+        at_broker: VecDeque::new(),
+        unsynced: VecDeque::new(),
+        gaps: Gaps::new(start_ms - 1_000, start_ms),
+    };
+    world.run_with(90_000, |world| {
+        let (now_ms, elapsed_ms) = (world.now_ms, world.now_ms - start_ms);
+        if elapsed_ms < 10_000 {
+            world.send_next(elapsed_ms as usize / 100 % DEVICES, |_| true);
+        }
+        // The standby connects after 30 seconds. Its broker delivers a part of the backlog, and then pauses.
+        let gateway = &mut world.gateways[1];
+        standby.at_broker.append(&mut gateway.queue);
+        let is_delivering = matches!(elapsed_ms, 30_000..31_000 | 38_000..);
+        let withheld = if is_delivering { VecDeque::new() } else { std::mem::take(&mut standby.at_broker) };
+        if elapsed_ms < 30_000 {
+            standby.gaps.on_interruption(now_ms);
+        }
+        standby.tick(gateway, 5, now_ms);
+        standby.at_broker.extend(withheld);
+    });
+    assert!(standby.at_broker.is_empty() && standby.unsynced.is_empty());
     assert_exact(&world);
     assert_eq!(flagged(&world), 0);
 }
