@@ -3,6 +3,7 @@
 //! A call is logged before it runs, so a client cannot avoid the line by disconnecting. No line has a credential, a
 //! path, a header or a result. Beyond the limits, refusals are only counted. Served calls are still written, but are
 //! no longer remembered.
+use crate::limits::OBSERVATION_VALUES_MAX;
 use alloy_primitives::{B256, keccak256};
 use metrics::counter;
 use parking_lot::Mutex;
@@ -24,8 +25,8 @@ const ANONYMOUS_LINES_MAX: usize = 60;
 const CLIENT_LINES_MAX: usize = 600;
 /// The maximum number of remembered lines per period for all clients together.
 const LINES_MAX: usize = 10_000;
-/// The maximum number of hashes that are quoted from the arguments of a call.
-const HASHES_MAX: usize = 8;
+/// The maximum number of hashes that are quoted from the arguments of a call. It covers the four lists of a filter.
+const HASHES_MAX: usize = 4 * OBSERVATION_VALUES_MAX;
 /// The maximum number of characters that are quoted from a token's subject or from the arguments of an admin call.
 const TEXT_CHARS_MAX: usize = 256;
 
@@ -62,13 +63,25 @@ pub(crate) fn shorten(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }
 
-/// Lists the first hashes in the arguments of a query. They identify its streams, devices and properties.
+/// Lists the distinct hashes in the arguments of a query. They identify its streams, devices and properties.
 fn hashes(method: &str, params: &str) -> String {
     // Other methods carry secrets and messages.
     if !method.starts_with("pervade_get") && !["pervade_subscribe", "pervade_explain"].contains(&method) {
         return String::new();
     }
-    Vec::from_iter(params.split('"').filter(|text| text.parse::<B256>().is_ok()).take(HASHES_MAX)).join(",")
+    // The methods accept a hash as a string, which may have escapes, or as a list of bytes.
+    let strings = params.split('"').filter_map(|text| parse_hash('"', text, '"'));
+    let lists = params.split(['[', ']']).filter_map(|text| parse_hash('[', text, ']'));
+    let mut found = BTreeSet::new();
+    let is_complete =
+        strings.chain(lists).all(|hash| found.contains(&hash) || found.len() < HASHES_MAX && found.insert(hash));
+    let marker = (!is_complete).then(|| "truncated".to_owned());
+    Vec::from_iter(found.iter().map(B256::to_string).chain(marker)).join(",")
+}
+
+/// Parses the JSON between two delimiters as a hash.
+fn parse_hash(open: char, text: &str, close: char) -> Option<B256> {
+    (text.len() >= B256::len_bytes()).then(|| serde_json::from_str(&format!("{open}{text}{close}")).ok()).flatten()
 }
 
 /// The access log of a node. Clones share its limits.
@@ -201,8 +214,23 @@ mod tests {
     fn quotes_a_bounded_part_of_queries_only() {
         let all = Vec::from_iter((0..=HASHES_MAX).map(|number| line(number).to_string()));
         let params = serde_json::json!([{"id": "urn:meter", "source": all}]).to_string();
-        assert_eq!(hashes("pervade_getObservations", &params), all[..HASHES_MAX].join(","));
+        assert_eq!(hashes("pervade_getObservations", &params), all[..HASHES_MAX].join(",") + ",truncated");
+        let largest = serde_json::json!([{"source": all[..HASHES_MAX]}]).to_string();
+        assert_eq!(hashes("pervade_getObservations", &largest), all[..HASHES_MAX].join(","));
         assert_eq!(hashes("pervade_putPrivateDefinition", &params), "");
         assert_eq!(shorten(&"é".repeat(TEXT_CHARS_MAX + 1)), "é".repeat(TEXT_CHARS_MAX));
+    }
+
+    #[test]
+    fn quotes_a_hash_in_each_form_that_a_method_accepts() {
+        let (hash, other) = (B256::repeat_byte(0xab), line(1));
+        let escaped = String::from_iter(hash.to_string().bytes().map(|byte| format!("\\u{byte:04x}")));
+        let forms = [format!("\"{hash}\""), format!("\"{hash:X}\""), format!("\"{escaped}\""), format!("{:?}", hash.0)];
+        for form in forms {
+            assert_eq!(serde_json::from_str::<B256>(&form).unwrap(), hash);
+            let repeats = format!("\"{other}\",").repeat(HASHES_MAX);
+            let params = format!("[{{\"source\": [{repeats} {form}]}}]");
+            assert_eq!(hashes("pervade_getObservations", &params), format!("{other},{hash}"));
+        }
     }
 }
