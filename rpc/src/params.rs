@@ -182,6 +182,10 @@ pub(crate) fn decode_hex(text: &str) -> Result<Vec<u8>, &'static str> {
     if digits.len() % 2 == 1 {
         return Err("hex string of odd length");
     }
+    // `hex::decode` would remove a second prefix.
+    if matches!(digits.as_bytes(), [_, b'x' | b'X', ..]) {
+        return Err("invalid hex string");
+    }
     hex::decode(digits).map_err(|_| "invalid hex string")
 }
 
@@ -264,6 +268,12 @@ mod tests {
         for invalid in ["\"00000000000000000000000000000000000000ff\"", "\"0x00ff\"", "\"0xzz\"", "{}", "5"] {
             assert!(parse::<Fixed<20>>(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn byte_strings_have_one_prefix() {
+        assert_eq!(["0x01", "0X01"].map(decode_hex), [Ok(vec![1]), Ok(vec![1])]);
+        assert_eq!(["0x0x01", "0x0X01"].map(decode_hex), [Err("invalid hex string"), Err("invalid hex string")]);
     }
 
     #[test]
