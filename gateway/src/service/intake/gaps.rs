@@ -109,8 +109,9 @@ impl Gaps {
         if now_ms.saturating_sub(self.running_ms) > DELAY_MS_MAX {
             self.on_interruption(now_ms);
         }
-        let silence_ms = self.silence_ms(now_ms);
-        self.gap.take_if(|gap| silence_ms >= gap.stall_ms.max(DELAY_MS_MAX));
+        // Nothing suggests a backlog if the subscription has never had a message.
+        let (silence_ms, is_unused) = (self.silence_ms(now_ms), self.received_ms.max(self.complete_until_ms()) == 0);
+        self.gap.take_if(|gap| silence_ms >= DELAY_MS_MAX && (is_unused || silence_ms >= gap.stall_ms));
         self.running_ms = now_ms;
     }
 
@@ -248,6 +249,14 @@ mod tests {
         assert!(!gaps.is_drained());
         gaps.on_message(limit + 1, limit + 1);
         assert!(gaps.is_drained());
+    }
+
+    #[test]
+    fn first_subscription_has_a_backlog_only_if_it_starts_at_once() {
+        let (mut quiet, mut busy) = (Gaps::new(0, START), Gaps::new(0, START));
+        assert_eq!(after_silence(&mut quiet, START, DELAY_MS_MAX), START - STALL_MS_MAX);
+        assert_eq!(after_silence(&mut busy, START, DELAY_MS_MAX - 1), 0);
+        assert_eq!(after_silence(&mut busy, START + DELAY_MS_MAX, 10_000), 0);
     }
 
     #[test]
