@@ -80,6 +80,16 @@ library Signals {
         return Sensor(maxStepSeconds, shortestStateSeconds, 0, type(int128).min, type(int128).max);
     }
 
+    /// @notice Marks the readings beyond the sensor's limits, such as error codes, as conflicts, so that they only set the estimate.
+    /// It changes the series. Require wide limits, because narrow ones would let true readings decide nothing.
+    function doubtImpossible(Signal memory signal) internal pure {
+        (Reading[] memory series, int256 lowest, int256 highest) = (signal.series, signal.sensor.lowest, signal.sensor.highest);
+        for (uint256 i = 0; i < series.length; i++) {
+            int256 value = series[i].value();
+            if (value < lowest || value > highest) series[i] = series[i].with(Readings.CONFLICT);
+        }
+    }
+
     /// @notice Returns the seconds with a value from `low` to `high` inclusive. Pass a state as both limits.
     function secondsWithin(Signal memory signal, int256 low, int256 high) internal pure returns (Range memory) {
         return _seconds(signal, low, high, true);

@@ -61,6 +61,7 @@ contract ColdChainTerms is ITerms {
         (Range memory outside, Range memory frozen, Range memory mean) = (exactly(0), exactly(0), exactly(type(int128).min));
         for (uint256 i = 1; i < input.series.length; i++) {
             Signal memory probe = Signal(input.series[i], p.probe, input.start, delivery.min(exactly(input.end)));
+            probe.doubtImpossible();
             outside = outside.max(probe.secondsOutside(p.low, p.high));
             frozen = frozen.max(probe.secondsWithin(type(int128).min, p.freezing));
             mean = mean.max(probe.meanKineticTemperature());

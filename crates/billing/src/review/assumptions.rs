@@ -177,8 +177,8 @@ fn bounds(cases: &Cases<'_>, kind: TemplateKind) -> Vec<(&'static str, RangeIncl
                 ("probe.maxStepSeconds", seconds(25 * MINUTE), "at most 25m"),
                 ("probe.shortGapSeconds", seconds(30 * MINUTE), "at most 30m"),
                 ("probe.maxChangePerHour", at_least(1_200), "at least 12 °C"),
-                ("probe.lowest", i128::MIN..=int(&raw["freezing"]) - 1_000, "at least 10 °C below freezing"),
-                ("probe.highest", at_least((warmest + 2_000).max(4_000)), "at least 40 °C, and 20 °C above the limits"),
+                ("probe.lowest", i128::MIN..=int(&raw["freezing"]) - 3_000, "at least 30 °C below freezing"),
+                ("probe.highest", at_least((warmest + 2_000).max(5_000)), "at least 50 °C, and 20 °C above the limits"),
                 ("maxMetersPerSecond", at_least(speed), "at least 25 m/s"),
             ]
         }

@@ -78,6 +78,18 @@ contract ColdChainTest is Fixture {
         _expect(_pay(_set(_trip(0), 0, 289, -2_000)), 0);
     }
 
+    function test_AProbesErrorCodeHoldsThePay() external view {
+        // The first probe fails for an hour, or until the end.
+        _expect(_pay(_set(_trip(0), 10, 22, -12_700)), 0, 0, PRICE);
+        _expect(_pay(_set(_trip(0), 10, 289, -12_700)), 0, 0, PRICE);
+    }
+
+    function test_ALoadThatCoolsBeyondTheProbesLimitEarnsNothing() external view {
+        Input memory input = _trip(0);
+        for (uint256 i = 0; i < 50; i++) _set(input, 10 + i, 289, 500 - 100 * int256(i));
+        _expect(_pay(input), 0);
+    }
+
     function test_TheArrivalCompletesTheTrip() external view {
         _expect(_pay(_set(_trip(0), 240, 289, 2_500)), PRICE);
         Bill memory bill = _evaluate(terms, _lose(_trip(0), 20 hours + 1, 1 days));

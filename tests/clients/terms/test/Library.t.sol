@@ -83,6 +83,13 @@ contract LibraryTest is Fixture {
         _expect(signal.secondsOutside(2, 8), 0, 0, 1 hours);
     }
 
+    function test_AnImpossibleValueCountsUnlessItIsDoubted() external pure {
+        Signal memory signal = _signal("[50, -50, 51, -51, 5]", 4);
+        _expect(signal.secondsOutside(2, 8), 4 hours);
+        signal.doubtImpossible();
+        _expect(signal.secondsOutside(2, 8), 2 hours, 4 hours, 4 hours);
+    }
+
     function test_AStateIsKnownInAShortGapButNotAfterTheLastReading() external pure {
         Signal memory signal = _signal("[1, -1, 1, -1, 0]", 5);
         signal.sensor = Signals.states(90 minutes, 2 hours);
