@@ -264,6 +264,8 @@ def check_bucket(scope, options):
     node.kill()
     assert "--ignore-archive" in node.run("datadir", "prune", "--datadir", "node", "--keep", 1, "--keep-blocks", 1, "--ignore-agreements")
     node.publish("truck", b"", retain=True)
+    # By default, the node would keep the trip's blocks, and all later ones, for 30 days.
+    node.process.command += ["--history.agreements", "0"]
     node.start()
     load = Load(node, options)
     assert first_block(node) == 1, "the node has pruned without an archive"
