@@ -139,7 +139,7 @@ fn money(offer: &Offer, annex: Option<&Annex>, currency: &Currency, description:
         }
         (true, _) => "neither prices nor amounts",
         (_, true) => "prices and amounts",
-        _ => "amounts, but no prices",
+        _ => "amounts, including the highest possible one, which reveals a fixed price such as a freight",
     };
     let mut facts = vec![fact("Payment", payment), fact("Other members see", visibility)];
     if let Some(annex) = annex {

@@ -244,6 +244,15 @@ fn confidential_custom_terms_say_that_their_code_is_public() {
 }
 
 #[test]
+fn a_private_shipment_says_that_its_freight_is_public() {
+    let mut world = World::new("cold-chain").with(json!({"arbiter": "auditor"}));
+    world.device.is_private = true;
+    assert_eq!(world.draft("seller").unwrap().offer.money.maxCharge.to_string(), "200000");
+    let review = world.offered_by("seller");
+    assert!(review.sections.iter().flat_map(|it| &it.facts).any(|it| it.value.contains("reveals a fixed price")));
+}
+
+#[test]
 fn custom_terms_show_the_gain_from_withholding() {
     let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
     for (shortest, gain, expected) in
