@@ -16,13 +16,15 @@ struct DeviceKey {
     key: PublicKey,
     /// The highest sequence number that has been verified.
     newest: Option<u64>,
+    /// The latest time in a verified message, in Unix milliseconds.
+    latest_ms: u64,
 }
 
 impl DeviceKey {
     /// Returns `None` if the thing has no key.
     fn new(registered: &ThingKey) -> Option<Self> {
         let key = PublicKey::from_raw(KeyType::from_index(registered.key_type)?, &registered.key).ok()?;
-        Some(Self { generation: registered.generation, fleet: registered.fleet, key, newest: None })
+        Some(Self { generation: registered.generation, fleet: registered.fleet, key, newest: None, latest_ms: 0 })
     }
 
     fn has_signed(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
@@ -58,6 +60,7 @@ impl KeyCache {
         let signer = self.known.get_mut(&message.thing).and_then(Option::as_mut);
         let Some(signer) = signer.filter(|signer| signer.has_signed(message, domain)) else { return false };
         signer.newest = signer.newest.max(Some(message.sequence));
+        signer.latest_ms = signer.latest_ms.max(message.observedAtMs);
         true
     }
 
@@ -65,6 +68,16 @@ impl KeyCache {
     pub(super) fn is_newest(&self, message: &IThings::Message) -> bool {
         let newest = self.known.get(&message.thing).and_then(|signer| signer.as_ref()?.newest);
         newest.is_some_and(|newest| message.sequence > newest)
+    }
+
+    /// Returns whether a device has signed an earlier sequence number with a later time than all its verified messages.
+    /// A copy of one of those messages never has that.
+    pub(super) fn has_counted_back(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
+        self.known.get(&message.thing).and_then(Option::as_ref).is_some_and(|signer| {
+            Some(message.sequence) <= signer.newest
+                && message.observedAtMs > signer.latest_ms
+                && signer.has_signed(message, domain)
+        })
     }
 
     /// Removes as few other keys as `things` need. It takes the lowest IDs, because devices report in turn: the key that

@@ -30,6 +30,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const FORGED: &str = "the signature does not match the thing's registered key; the message is forged or the device uses \
                       another key";
+const REUSED: &str = "the device has signed a new message with a sequence number that is already on chain; make it count \
+                      from a higher boot number, which it keeps across restarts";
 /// Rejection codes of `MessageRejected`.
 const REPLAYED: u16 = 2;
 const TOO_EARLY: u16 = 3;
@@ -76,6 +78,8 @@ pub(crate) enum Screening {
     Passed,
     /// The chain has a message with this sequence number.
     Published,
+    /// The chain has this sequence number, but the message's time shows that it is a new one.
+    Reused,
     /// The signature does not match the thing's key.
     Mismatch,
 }
@@ -310,6 +314,7 @@ impl SignedQueue {
             let twin = self.sent.values().chain([&kept]).find_map(|batch| batch.get(&key));
             match result {
                 Screening::Published => self.leaving.push((number, None)),
+                Screening::Reused => self.leaving.push((number, Some(DropCause::Gateway(REUSED.to_owned())))),
                 // The other copy stays in the journal until it is on chain.
                 _ if twin.is_some_and(|twin| twin.message == member.message) => self.leaving.push((number, None)),
                 Screening::Mismatch if member.key_known_ms < self.latest_ms => {

@@ -50,7 +50,10 @@ impl Screener {
         let published: BTreeSet<_> = suspects.iter().zip(answers?).filter_map(|(key, is)| is.then_some(*key)).collect();
         let mut results = Vec::new();
         for member in members {
-            results.push(if published.contains(&member.key()) {
+            let is_published = published.contains(&member.key());
+            results.push(if is_published && self.keys.has_counted_back(&member.message, context.chain.domain) {
+                Screening::Reused
+            } else if is_published {
                 count_messages("duplicate", 1);
                 Screening::Published
             } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, context.chain.domain) {

@@ -32,7 +32,7 @@ const LIMITED: Address = Address::repeat_byte(3);
 const EXPENSIVE: &str = "dear";
 
 /// The sequence number of a message that is on chain.
-const PUBLISHED: u64 = u64::MAX;
+const PUBLISHED: u64 = 1_000_000;
 
 /// The seeds of the thing's current key, its next key and an attacker's key.
 const FIRST: u8 = 1;
@@ -157,10 +157,14 @@ impl SessionFixture {
 
     /// Returns a message from the thing, signed with the key from `seed`.
     fn signed(&self, sequence: u64, seed: u8, payload: &str) -> IThings::Message {
+        self.signed_at(1, sequence, seed, payload)
+    }
+
+    fn signed_at(&self, time_ms: u64, sequence: u64, seed: u8, payload: &str) -> IThings::Message {
         let mut message = IThings::Message {
             thing: self.thing,
             sequence,
-            observedAtMs: 1,
+            observedAtMs: time_ms,
             mappingId: B256::ZERO,
             payload: Bytes::copy_from_slice(payload.as_bytes()),
             signature: Bytes::new(),
@@ -250,6 +254,28 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
         let log = pervade_link::ThingsLog { topics: topics.to_vec(), data: Bytes::new(), transaction_hash: hash };
         fixture.session.streams.on_message_log(&fixture.session.sender, &log);
         assert_eq!(fixture.remaining().await.len(), remaining);
+    }
+}
+
+#[tokio::test]
+async fn rejects_a_new_message_with_a_used_number_but_not_a_copy() {
+    // After a verified message at time 5 come: a copy, another gateway's newer message, a forgery and a restart.
+    for (verified, time_ms, seed, rejected) in [
+        (PUBLISHED + 1, 5, FIRST, 0),
+        (PUBLISHED - 1, 6, FIRST, 0),
+        (PUBLISHED + 1, 6, ATTACKER, 0),
+        (PUBLISHED + 1, 6, FIRST, 1),
+    ] {
+        let mut fixture = SessionFixture::new().await;
+        for message in
+            [fixture.signed_at(5, verified, FIRST, "warm"), fixture.signed_at(time_ms, PUBLISHED, seed, "cold")]
+        {
+            assert_eq!(fixture.receive(Tenant::Anyone, vec![message]).await, 1);
+        }
+        assert_eq!(fixture.remaining().await, [1]);
+        let rejections = fixture.session.context.status.get().rejections;
+        assert_eq!(rejections.len(), rejected, "{rejections:?}");
+        assert!(rejections.iter().all(|rejection| rejection.reason.contains("higher boot number")));
     }
 }
 
