@@ -18,7 +18,7 @@ use pervade_consensus::{
 };
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
 use pervade_node::ledger::BlockValidation;
-use pervade_storage::{ExecutedBlock, StateView};
+use pervade_storage::{RecoveredBlock, StateView, Storage};
 use std::{collections::VecDeque, time::Duration};
 
 /// The maximum time to build or execute a block under normal conditions.
@@ -256,7 +256,7 @@ impl SimNode {
             trace!(world, "n{} decides {height} {} in round {round}, {count} txs", self.node_id, short(block_hash));
             pool.on_block(executed);
             match storage.view_at(*height) {
-                Ok(state) if self.is_honest() => self.report_decision(world, executed, certificate, &state),
+                Ok(state) if self.is_honest() => self.report_decision(world, &executed.block, certificate, &state),
                 Ok(_) => {}
                 Err(error) => return self.fail(world, format!("no state after block {height}: {error}")),
             }
@@ -276,15 +276,30 @@ impl SimNode {
         }
     }
 
+    /// Checks the stored blocks that no node has reported, because the power failed before their commit returned.
+    pub(super) fn report_unseen_decisions(&self, world: &mut World, storage: &Storage) {
+        for height in world.oracle.height() + 1..=storage.head().number() {
+            let certificate = storage.certificate(height).ok().flatten();
+            let certificate = certificate.and_then(|encoded| CommitCertificate::decode_exact(&encoded).ok());
+            let (Ok(Some(block)), Some(certificate), Ok(state)) =
+                (storage.block(height), certificate, storage.view_at(height))
+            else {
+                let details = format!("node {} restarted with an incomplete block {height}", self.node_id);
+                return world.oracle.violated(Invariant::NothingLost, details);
+            };
+            self.report_decision(world, &block, &certificate, &state);
+        }
+    }
+
     fn report_decision(
         &self,
         world: &mut World,
-        executed: &ExecutedBlock,
+        block: &RecoveredBlock,
         certificate: &CommitCertificate,
         state: &StateView,
     ) {
         let sets = world.oracle.electorate().sets();
-        for point in world.oracle.decided(self.node_id, executed, certificate, state) {
+        for point in world.oracle.decided(self.node_id, block, certificate, state) {
             world.coverage.hit(point);
         }
         let electorate = world.oracle.electorate();

@@ -220,6 +220,7 @@ impl SimNode {
                 trace!(world, "n{} starts at height {}", self.node_id, head.number());
                 if self.is_honest() {
                     world.oracle.restarted(self.node_id, head.number(), head.hash);
+                    self.report_unseen_decisions(world, process.ledger.ledger().storage());
                 }
                 self.missing_state = MissingSignState::Fail;
                 self.process = Some(process);

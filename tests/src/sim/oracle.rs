@@ -19,7 +19,7 @@ use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, keccak256};
 use alloy_rlp::Decodable;
 use pervade_consensus::{CommitCertificate, SignedProposal, SignedVote, Statement, Verifier};
-use pervade_storage::{ExecutedBlock, StateView};
+use pervade_storage::{RecoveredBlock, StateView};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -199,11 +199,10 @@ impl Oracle {
     pub fn decided(
         &mut self,
         node: usize,
-        executed: &ExecutedBlock,
+        block: &RecoveredBlock,
         certificate: &CommitCertificate,
         state: &StateView,
     ) -> Vec<CoveragePoint> {
-        let block = &executed.block;
         let (height, hash, root) = (block.number(), block.hash, state.state_root());
         if let Err(reason) = self.check_certificate(height, hash, certificate) {
             self.violated(Invariant::Validity, format!("certificate of block {height} at node {node}: {reason}"));
@@ -225,7 +224,7 @@ impl Oracle {
             }
             return self.membership_hits(node, height);
         }
-        self.first_decision(node, executed, certificate, state);
+        self.first_decision(node, block, certificate, state);
         let mut hits = self.model.electorate_mut().take_hits();
         hits.push(CoveragePoint::Height);
         let newcomers = &VALIDATOR_KEYS[self.validators..SUCCESSOR];
@@ -255,11 +254,11 @@ impl Oracle {
     fn first_decision(
         &mut self,
         node: usize,
-        executed: &ExecutedBlock,
+        block: &RecoveredBlock,
         certificate: &CommitCertificate,
         state: &StateView,
     ) {
-        let (header, height, hash) = (executed.block.header(), executed.block.number(), executed.block.hash);
+        let (header, height, hash) = (block.header(), block.number(), block.hash);
         let parent = self.decided.last().map_or(self.genesis_hash, |(hash, _)| *hash);
         if height != self.height() + 1 || header.parent_hash != parent {
             let details =
@@ -273,7 +272,7 @@ impl Oracle {
         if let Err(reason) = self.check_set_and_proposer(header, certificate.round) {
             self.violated(Invariant::Validity, format!("block {height}: {reason}"));
         }
-        if let Err(reason) = self.model.apply(&executed.block) {
+        if let Err(reason) = self.model.apply(block) {
             self.violated(Invariant::Validity, format!("block {height}: {reason}"));
         } else if let Err(reason) = self.model.check(state) {
             self.violated(Invariant::EqualStates, format!("after block {height}: {reason}"));

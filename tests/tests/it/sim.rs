@@ -18,6 +18,13 @@ fn simulated_clusters_are_safe_durable_and_live() {
 }
 
 #[test]
+fn a_block_that_survives_a_power_loss_during_its_commit_counts_as_decided() {
+    // A validator with three quarters of the power decides the next block before any other node sees that one.
+    let failure = run(16_000, None, Trace::default()).failure;
+    assert_eq!(failure.map(|failure| failure.violation.to_string()), None);
+}
+
+#[test]
 fn same_seed_replays_identically() {
     for seed in [3, 4] {
         let [first, again] = [(); 2].map(|()| run(seed, None, Trace::default()));
