@@ -2,19 +2,22 @@
 pragma solidity ^0.8.28;
 
 import {IGovernance} from "./IGovernance.sol";
-import {Agreement, CUSTOMER, FULL_SHARE, Period, SUPPLIER, Vote, min} from "./agreements/Escrow.sol";
-import {Offers} from "./agreements/Offers.sol";
+import {Agreement, CUSTOMER, FULL_SHARE, Period, SUPPLIER, Vote, min} from "./agreements/Agreement.sol";
+import {Amendments} from "./agreements/Amendments.sol";
 
 /// @title The contract that holds all agreements
 /// @notice It is in the genesis state of every chain, and has no owner. IAgreements.sol documents its functions. This file moves periods
-/// through their stages, agreements/Offers.sol starts and ends agreements, and agreements/Escrow.sol keeps their money.
+/// through their stages. In agreements/, Amendments.sol changes agreements, Offers.sol starts and ends them, Mandates.sol decides
+/// who may act for a party, and Escrow.sol keeps the money.
 /// @dev `make contracts` compiles it to agreements/Agreements.bin. A change to that file changes the genesis block of every chain.
-contract Agreements is Offers {
+contract Agreements is Amendments {
     uint8 private constant OPEN_STATEMENTS_MAX = 3;
     /// @dev Nodes read every statement. Without this limit, a party that keeps changing its agent could make an agreement unreadable.
     uint8 private constant ALL_AGENTS_STATEMENTS_MAX = 16;
     uint256 private constant BASIS_BYTES_MAX = 4_096;
     uint256 private constant NOTE_BYTES_MAX = 140;
+    /// @dev Stands for the hash of proposed shares when a party accepts the estimates.
+    bytes32 private constant ESTIMATE = bytes32(uint256(1));
 
     /// @param epoch The number of times that the account has changed its agent.
     struct Agent { address key; uint64 epoch; }
@@ -36,10 +39,9 @@ contract Agreements is Offers {
         emit Stated(self.id, period, party, current, statement, basis);
 
         (bytes32 own, bytes32 others) = (_hash(statement), _vote(self, other).statement);
-        if (own == others && (current != Stage.Open || !statement.isHeld)) return _decide(self, offer, statement, Decider.Parties);
+        if (own == others) return _decide(self, offer, statement, Decider.Parties);
         self.votes[party] = Vote(own, agents[party].epoch, vote.count + 1, vote.total + 1);
-        if (own == others) _payAdvance(self, offer, statement);
-        else if (current == Stage.Closed && others != 0) _dispute(self, offer);
+        if (current == Stage.Closed && others != 0) _dispute(self, offer);
     }
 
     function rule(Offer calldata offer, uint16 period, address arbiter, Statement calldata statement, bytes calldata basis) external {
@@ -52,6 +54,11 @@ contract Agreements is Offers {
     }
 
     function proceed(Offer calldata offer, uint16 period) external {
+        if (_isProposedAmendment(offer)) {
+            address signer = _enact(offer);
+            require(signer == address(0), ConsentMissing(signer));
+            return;
+        }
         Agreement storage self = _find(offer);
         if (self.phase != Phase.Active) {
             address missing = _start(self, offer);
@@ -61,7 +68,7 @@ contract Agreements is Offers {
         Period storage current = _period(self, period);
         require(current.stage <= Stage.Closed, WrongPeriodStage(current.stage));
         if (current.deadline == 0) {
-            require(block.timestamp >= offer.timing.boundaries[period + 1], TooEarly());
+            require(block.timestamp >= _boundary(offer, period + 1), TooEarly());
             return _enter(self, period, Stage.Open, offer.timing.waitingSeconds);
         }
         require(_hasPassed(current.deadline), TooEarly());
@@ -79,33 +86,45 @@ contract Agreements is Offers {
         require(shares.length == offer.payees.length || (shares.length == 0 && !isReferee), InvalidShares());
         for (uint256 i = 0; i < shares.length; i++) require(shares[i] <= FULL_SHARE, InvalidShares());
         if (!isReferee) {
-            held.shares[_side(offer, msg.sender)] = keccak256(abi.encode(shares));
-            emit SharesProposed(self.id, period, msg.sender, shares);
+            uint256 side = _signingSide(self.id, offer);
+            held.shares[side] = keccak256(abi.encode(shares));
+            emit SharesProposed(self.id, period, _party(offer, side), shares);
             if (shares.length == 0 || held.shares[SUPPLIER] != held.shares[CUSTOMER]) return;
         }
         _settle(self, offer, period, statement, shares, isReferee ? Decider.Referee : Decider.Parties);
     }
 
-    function shareByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external {
+    function acceptEstimate(Offer calldata offer, uint16 period, Statement calldata statement) external {
         (Agreement storage self, Period storage held) = _held(offer, period, statement);
-        require(_hasPassed(held.deadline), TooEarly());
-        uint16[] memory shares = new uint16[](offer.payees.length);
-        for (uint256 i = 0; i < shares.length; i++) shares[i] = offer.money.defaultShare;
-        _settle(self, offer, period, statement, shares, Decider.Timeout);
+        uint256 side = _signingSide(self.id, offer);
+        held.shares[side] = ESTIMATE;
+        emit EstimateAccepted(self.id, period, _party(offer, side));
+        // The estimates can only improve on what the bearer of the gaps would get, so it need not be asked.
+        bool isOtherTheBearer = offer.money.gapBearer == (side == SUPPLIER ? Bearer.Customer : Bearer.Supplier);
+        if (isOtherTheBearer || held.shares[1 - side] == ESTIMATE) _settle(self, offer, period, statement, new uint16[](0), Decider.Estimate);
     }
 
-    function recordPayment(Offer calldata offer, uint16 period, uint16 payee, string calldata note) external {
+    function settleByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external {
+        (Agreement storage self, Period storage held) = _held(offer, period, statement);
+        require(_hasPassed(held.deadline), TooEarly());
+        _settle(self, offer, period, statement, new uint16[](0), Decider.Timeout);
+    }
+
+    function recordPayment(Offer calldata offer, uint16 period, uint16 version, uint16 payee, string calldata note) external {
         Agreement storage self = _find(offer);
-        Stage stage = _period(self, period).stage;
-        require(stage == Stage.Settled, WrongPeriodStage(stage));
-        require(!_isEscrow(offer) && payee < offer.payees.length && bytes(note).length <= NOTE_BYTES_MAX, InvalidPaymentRecord());
-        require(msg.sender == offer.payees[payee] || msg.sender == offer.supplier, WrongRole(msg.sender));
-        emit PaymentRecorded(self.id, period, payee, note);
+        if (version == 0) {
+            Stage stage = _period(self, period).stage;
+            require(stage == Stage.Settled, WrongPeriodStage(stage));
+        }
+        bool isKnown = version <= self.version && payee < offer.payees.length;
+        require(!_isEscrow(offer) && isKnown && bytes(note).length <= NOTE_BYTES_MAX, InvalidPaymentRecord());
+        require(_invoicesFor(self.id, offer.payees[payee]) || _invoicesFor(self.id, offer.supplier), WrongRole(msg.sender));
+        emit PaymentRecorded(self.id, period, version, payee, note);
     }
 
     function periodOf(uint64 id, uint16 period) external view returns (PeriodState memory) {
         Period storage found = _byId(id).periods[period];
-        return PeriodState(found.stage, found.deadline != 0, _hasPassed(found.deadline), found.closedBlock, found.statement);
+        return PeriodState(found.stage, found.deadline != 0, _hasPassed(found.deadline), found.closedBlock, found.version, found.statement);
     }
 
     function outcomeOf(uint64 id, uint16 period) external view returns (bool isSettled, int128 amount) {
@@ -124,6 +143,22 @@ contract Agreements is Offers {
         if (agent == address(0)) agent = account;
     }
 
+    /// @inheritdoc Amendments
+    function _restate(Agreement storage self, Offer calldata offer, uint256 firstChanged, bool hasNewArbiter) internal override {
+        _voidStatements(self, offer);
+        Stage stage = self.periods[self.decided].stage;
+        if (stage == Stage.Disputed && (hasNewArbiter || firstChanged == self.decided)) _endDispute(self, offer);
+        self.hasNamedArbiter = offer.arbiter != address(0);
+        // Waiting times start in any order, so a period without one does not end the search.
+        for (uint256 i = firstChanged; i < offer.timing.boundaries.length - 1; i++) {
+            if (self.periods[i].deadline != 0) delete self.periods[i];
+        }
+        if (firstChanged == self.decided) return;
+        if (stage == Stage.Closed) _enter(self, self.decided, Stage.Closed, offer.timing.responseSeconds);
+        else if (stage == Stage.Disputed && hasNewArbiter) _dispute(self, offer);
+        else if (stage == Stage.Disputed) _shareWithArbiter(self, offer, true);
+    }
+
     function _enter(Agreement storage self, uint16 period, Stage stage, uint32 duration) private {
         Period storage current = self.periods[period];
         (current.stage, current.deadline) = (stage, uint40(SETTLEMENT.startDeadline(duration)));
@@ -134,8 +169,7 @@ contract Agreements is Offers {
     function _dispute(Agreement storage self, Offer calldata offer) private {
         _enter(self, self.decided, Stage.Disputed, offer.timing.waitingSeconds);
         _shareWithArbiter(self, offer, true);
-        self.disputes++;
-        uint256 costs = 2 * uint256(offer.money.arbitrationDeposit);
+        uint256 costs = _takeDeposit(self, offer, SUPPLIER) + _takeDeposit(self, offer, CUSTOMER);
         if (self.hasNamedArbiter) return _prepay(agentOf(offer.arbiter), costs);
         IGovernance.Validator[] memory validators = _validators();
         for (uint256 i = 0; i < validators.length; i++) {
@@ -160,21 +194,13 @@ contract Agreements is Offers {
         return 3 * agreeing > total;
     }
 
-    function _payAdvance(Agreement storage self, Offer calldata offer, Statement calldata statement) private {
-        emit Advanced(self.id, self.decided, statement);
-        if (!_isEscrow(offer)) return;
-        for (uint256 i = 0; i < statement.amounts.length; i++) {
-            int256 due = statement.amounts[i].due;
-            if (due > 0) _advance(self, offer, i, uint256(due));
-        }
-    }
-
     /// @dev Makes a statement on the first undecided period final, and pays the undisputed amounts.
     function _decide(Agreement storage self, Offer calldata offer, Statement calldata statement, Decider decider) private {
         uint8 period = self.decided;
         if (self.periods[period].stage == Stage.Disputed) _endDispute(self, offer);
         _voidStatements(self, offer);
         self.periods[period].statement = _hash(statement);
+        self.periods[period].version = self.version;
         self.decided = period + 1;
         if (statement.billedUntil > self.billedUntil) self.billedUntil = uint40(statement.billedUntil);
         emit Decided(self.id, period, decider, statement);
@@ -187,23 +213,28 @@ contract Agreements is Offers {
             self.purses[CUSTOMER].held += above;
             _pay(self, offer, i, undisputed);
         }
+        // No bill follows the last one, so it can leave nothing for later.
+        bool isReserving = _isEscrow(offer) && self.decided < self.maxPeriods;
+        self.purses[SUPPLIER].reserve = isReserving ? statement.supplierReserve : 0;
+        self.purses[CUSTOMER].reserve = isReserving ? statement.customerReserve : 0;
         if (!statement.isHeld) return _settle(self, offer, period, statement, new uint16[](0), decider);
         _enter(self, period, Stage.Held, offer.timing.rulingSeconds);
         _releaseSurplus(self, offer);
     }
 
-    /// @dev Pays the shares of the held amounts, and records the outcome.
+    /// @dev Pays the held amounts by the shares, or without shares by the statement, and records the outcome.
     function _settle(Agreement storage self, Offer calldata offer, uint16 period, Statement calldata statement, uint16[] memory shares, Decider decider) private {
         int128[] memory amounts = new int128[](statement.amounts.length);
         int256 total = 0;
         for (uint256 i = 0; i < amounts.length; i++) {
             Amount calldata stated = statement.amounts[i];
-            amounts[i] = stated.held == 0 ? stated.due : _payShare(self, offer, i, stated, shares[i]);
+            uint256 part = decider == Decider.Estimate ? stated.byEstimate : stated.byDefault;
+            if (shares.length != 0) part = uint256(stated.held) * shares[i] / FULL_SHARE;
+            amounts[i] = stated.held == 0 ? stated.due : _payPart(self, offer, i, stated, part);
             total += amounts[i];
         }
-        if (total != int128(total)) total = total > 0 ? type(int128).max : type(int128).min;
         Period storage settled = self.periods[period];
-        (settled.stage, settled.deadline, settled.amount) = (Stage.Settled, 0, int128(total));
+        (settled.stage, settled.deadline, settled.amount) = (Stage.Settled, 0, _saturate(total));
         delete settled.shares;
         emit Settled(self.id, period, decider, shares, amounts);
         if (++self.settled == self.maxPeriods) _end(self, offer);
@@ -211,8 +242,8 @@ contract Agreements is Offers {
     }
 
     /// @dev Returns the payee's final amount.
-    function _payShare(Agreement storage self, Offer calldata offer, uint256 payee, Amount calldata stated, uint256 points) private returns (int128 amount) {
-        amount = int128(stated.due + int256(stated.held * points / FULL_SHARE));
+    function _payPart(Agreement storage self, Offer calldata offer, uint256 payee, Amount calldata stated, uint256 part) private returns (int128 amount) {
+        amount = int128(stated.due + int256(part));
         if (!_isEscrow(offer)) return amount;
         (int256 undisputed, uint256 below, uint256 above) = _split(stated);
         self.purses[SUPPLIER].held -= below;
@@ -241,7 +272,8 @@ contract Agreements is Offers {
         require(stage <= Stage.Disputed, WrongPeriodStage(stage));
         require(period == self.decided, EarlierPeriodUndecided(self.decided));
         _check(basisBytes <= BASIS_BYTES_MAX, StatementFault.Basis);
-        _checkStatement(offer, offer.timing.boundaries[period + 1], statement);
+        _checkStatement(offer, _boundary(offer, period + 1), statement);
+        _check(stage != Stage.Open || !statement.isHeld, StatementFault.Early);
     }
 
     function _checkStatement(Offer calldata offer, uint256 end, Statement calldata statement) private view {
@@ -250,11 +282,12 @@ contract Agreements is Offers {
         bool isHeld = false;
         for (uint256 i = 0; i < amounts.length; i++) {
             _check(amounts[i].due + int256(uint256(amounts[i].held)) <= type(int128).max, StatementFault.Amounts);
+            _check(amounts[i].byDefault <= amounts[i].held && amounts[i].byEstimate <= amounts[i].held, StatementFault.Amounts);
             if (amounts[i].held != 0) isHeld = true;
         }
         _check(offer.isConfidential || isHeld == statement.isHeld, StatementFault.HeldFlag);
         _check(statement.billedUntil <= end, StatementFault.BilledUntil);
-        _check(block.timestamp >= end || (statement.isComplete && !statement.isHeld), StatementFault.Early);
+        _check(block.timestamp >= end || statement.isComplete, StatementFault.Early);
     }
 
     function _held(Offer calldata offer, uint16 period, Statement calldata statement) private view returns (Agreement storage self, Period storage held) {
@@ -276,7 +309,7 @@ contract Agreements is Offers {
     }
 
     function _ruling(Agreement storage self, address validator, bytes32 statement) private view returns (bytes32) {
-        return keccak256(abi.encode(self.decided, agents[validator].epoch, statement));
+        return keccak256(abi.encode(self.decided, self.version, agents[validator].epoch, statement));
     }
 
     /// @dev Returns the amount in the range that is nearest to zero, and how far the range reaches on each side of it.

@@ -17,12 +17,14 @@ struct Line {
 /// @param amount The total. Its estimate is the sum of the lines.
 /// @param carry What the next period needs to know, such as the last billed reading.
 /// @param deferredSeconds The time before the period's end that is left to the next bill, whose series start that much earlier.
+/// @param deferredAmount What the next bill can charge for that time. On account, the node bills its estimate now, and deducts it next time.
 /// @param completedAt The time in the period at which the agreement was fulfilled, as by an arrival, or zero. It can then settle early.
 struct Bill {
     Line[] lines;
     Range amount;
     bytes carry;
     int256 deferredSeconds;
+    Range deferredAmount;
     int256 completedAt;
 }
 

@@ -3,11 +3,15 @@ pragma solidity ^0.8.24;
 
 import {Bill} from "./Bills.sol";
 import {Reading} from "./Readings.sol";
+import {Change} from "./Tariffs.sol";
 
 /// @notice Everything on which one bill depends. Times are Unix seconds. A period owns an event at its end, but none at its start.
 /// @param parameters The ABI encoding of the terms' own struct of parameters.
 /// @param index The number of earlier periods.
-/// @param isLast Whether no period follows, so that the bill must leave nothing for later.
+/// @param start The start of the billed time. It is that of the period, unless the item starts or its parameters change within it.
+/// @param periodSeconds The length of the whole period. A charge per period is due in the proportion of `end - start` to this.
+/// @param utcOffsets The seconds by which the offer's local time is ahead of UTC.
+/// @param isLast Whether no time follows, so that the bill must leave nothing for later.
 /// @param carry The carry of the previous bill. It is empty in the first period, and after one in which the terms failed.
 /// @param series The readings of each source in the order of time, with up to four neighbors on each side of the period.
 struct Input {
@@ -15,6 +19,8 @@ struct Input {
     uint256 index;
     int256 start;
     int256 end;
+    int256 periodSeconds;
+    Change[] utcOffsets;
     bool isLast;
     bytes carry;
     Reading[][] series;
