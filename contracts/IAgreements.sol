@@ -345,7 +345,7 @@ interface IAgreements {
     /// @notice The amendment is invalid. {fault}.
     error InvalidAmendment(AmendmentFault fault);
     /// @notice What account {party} has paid no longer covers the amendment; propose it again.
-    error Underfunded(address party);
+    error AmendmentUnfunded(address party);
     /// @notice The offer is in another currency than the caller's mandate, is confidential, or is worth more than the limit of {limit} units.
     error BeyondMandate(uint128 limit);
     /// @notice A mandate can only be for another active account or contract of the caller's member; add account {account} to the member first.

@@ -173,7 +173,7 @@ abstract contract Amendments is Offers {
             uint256 affordable = self.decided + excess(self.purses[side].balance, _pledged(self, side) + _lumpSumOf(offer, side)) / rate;
             // Periods that the party has funded since its signature stay funded, as far as the money goes.
             periods = min(periods, Math.max(signature.periods, min(_funded(self, side), affordable)));
-            require(periods <= affordable && periods >= _leastPeriods(self, offer, difference, side), Underfunded(_party(offer, side)));
+            require(periods <= affordable && periods >= _leastPeriods(self, offer, difference, side), AmendmentUnfunded(_party(offer, side)));
         }
         _setFunded(self, side, uint8(periods));
         return _undecidedFunds(self, offer, side) + min(_pledged(self, side), kept);

@@ -1,12 +1,18 @@
 //! The part of an offer that the contract knows only by its root.
-use super::{ANNEX_BYTES_MAX, ANNEX_PLAIN_BYTES_MAX, ITEM_BYTES_MAX, ITEMS_MAX, Item, Offer, merkle_root};
-use alloc::{format, string::String, vec::Vec};
+use super::{
+    ANNEX_BYTES_MAX, ANNEX_PLAIN_BYTES_MAX, ITEM_BYTES_MAX, ITEMS_MAX, Item, Offer, SourceChange, merkle_root,
+};
+use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use alloy_primitives::{B256, U256, keccak256};
 use alloy_sol_types::SolValue;
 use miniz_oxide::{deflate::compress_to_vec, inflate::decompress_to_vec_with_limit};
 
 const VERSION: u8 = 1;
 const COMPRESSION_LEVEL: u8 = 6;
+/// The size of the version and the salt.
+const HEADER_BYTES: usize = 33;
+/// The size of the length that precedes a record.
+const LENGTH_BYTES: usize = 4;
 
 /// The items of an offer. A public annex is published in logs, and any other travels between the parties' nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -68,6 +74,12 @@ impl Annex {
         if let Some(index) = self.items.iter().position(is_invalid) {
             return Err(format!("item {index} needs a payee of the offer, and lowest must not be above highest"));
         }
+        if let Some(index) = self.items.iter().position(|item| !has_ordered_changes(item)) {
+            return Err(format!(
+                "item {index} needs its parameterChanges and sourceChanges in ascending order of time, \
+                 and each source change must name one of its sources"
+            ));
+        }
         let charge = self.max_charge();
         let credit = self.max_credit();
         if charge.max(credit) >= 1 << 120 {
@@ -87,13 +99,21 @@ impl Annex {
     /// # Errors
     /// Returns a message that names the limit that the annex exceeds.
     pub fn encode(&self) -> Result<Vec<u8>, String> {
+        self.encode_changes(&Self::default())
+    }
+
+    /// Encodes the annex for the logs of an amendment. An item that is the same in `base` becomes an empty record.
+    ///
+    /// # Errors
+    /// Returns a message that names the limit that the annex exceeds.
+    pub fn encode_changes(&self, base: &Self) -> Result<Vec<u8>, String> {
         at_most("items", self.items.len(), ITEMS_MAX)?;
+        at_most("bytes before compression", self.plain_bytes(), ANNEX_PLAIN_BYTES_MAX)?;
         let mut plain = [&[VERSION], self.salt.as_slice()].concat();
-        for record in [self.details.as_bytes().to_vec()].into_iter().chain(self.items.iter().map(Item::abi_encode)) {
-            at_most("bytes in one item or in its details", record.len(), ITEM_BYTES_MAX)?;
-            plain.extend(u32::try_from(record.len()).unwrap_or(u32::MAX).to_be_bytes());
-            plain.extend_from_slice(&record);
-            at_most("bytes before compression", plain.len(), ANNEX_PLAIN_BYTES_MAX)?;
+        put_record(&mut plain, self.details.as_bytes())?;
+        for (index, item) in self.items.iter().enumerate() {
+            let is_unchanged = base.items.get(index) == Some(item);
+            put_record(&mut plain, &if is_unchanged { Vec::new() } else { item.abi_encode() })?;
         }
         let encoded = compress_to_vec(&plain, COMPRESSION_LEVEL);
         at_most("bytes", encoded.len(), ANNEX_BYTES_MAX).map(|()| encoded)
@@ -104,26 +124,63 @@ impl Annex {
     /// # Errors
     /// Returns a message if the bytes are malformed or exceed a limit.
     pub fn decode(encoded: &[u8]) -> Result<Self, String> {
-        at_most("bytes", encoded.len(), ANNEX_BYTES_MAX)?;
-        let plain = decompress_to_vec_with_limit(encoded, ANNEX_PLAIN_BYTES_MAX).ok();
-        plain.and_then(|plain| Self::parse(&plain)).ok_or_else(|| "the annex is malformed or too large".into())
+        Self::decode_changes(&Self::default(), encoded)
     }
 
-    fn parse(plain: &[u8]) -> Option<Self> {
+    /// Decodes what an amendment has published, and takes the unchanged items from `base`, which it replaces.
+    ///
+    /// # Errors
+    /// Returns a message if the bytes are malformed, or if they or the whole annex exceed a limit.
+    pub fn decode_changes(base: &Self, encoded: &[u8]) -> Result<Self, String> {
+        at_most("bytes", encoded.len(), ANNEX_BYTES_MAX)?;
+        let plain = decompress_to_vec_with_limit(encoded, ANNEX_PLAIN_BYTES_MAX).ok();
+        let annex = plain.and_then(|plain| Self::parse(base, &plain)).ok_or("the annex is malformed or too large")?;
+        // Otherwise the annex could grow by the limit with each amendment.
+        at_most("bytes before compression", annex.plain_bytes(), ANNEX_PLAIN_BYTES_MAX).map(|()| annex)
+    }
+
+    /// Returns the size of the whole annex before its compression.
+    fn plain_bytes(&self) -> usize {
+        let records = self.items.iter().map(Item::abi_encoded_size).chain([self.details.len()]);
+        records.map(|bytes| bytes.saturating_add(LENGTH_BYTES)).fold(HEADER_BYTES, usize::saturating_add)
+    }
+
+    fn parse(base: &Self, plain: &[u8]) -> Option<Self> {
         let (salt, mut rest) = plain.strip_prefix(&[VERSION])?.split_first_chunk::<32>()?;
         let details = String::from_utf8(take_record(&mut rest)?.to_vec()).ok()?;
         let mut items = Vec::new();
         while !rest.is_empty() && items.len() < ITEMS_MAX {
             let record = take_record(&mut rest)?;
-            // Overlapping offsets could make an item much larger than its record.
-            items.push(Item::abi_decode_validate(record).ok().filter(|item| item.abi_encode() == record)?);
+            items.push(match record {
+                [] => base.items.get(items.len())?.clone(),
+                // Overlapping offsets could make an item much larger than its record.
+                _ => Item::abi_decode_validate(record).ok().filter(|item| item.abi_encode() == record)?,
+            });
         }
         rest.is_empty().then_some(Self { salt: B256::new(*salt), details, items })
     }
 }
 
+/// Returns whether the changes of an item ascend, and leave no doubt about what applies at any time.
+fn has_ordered_changes(item: &Item) -> bool {
+    let mut replaced = BTreeSet::new();
+    let is_distinct = |change: &SourceChange| {
+        usize::from(change.source) < item.sources.len() && replaced.insert((change.source, change.time))
+    };
+    item.parameterChanges.is_sorted_by(|earlier, later| earlier.time < later.time)
+        && item.sourceChanges.is_sorted_by_key(|change| change.time)
+        && item.sourceChanges.iter().all(is_distinct)
+}
+
+fn put_record(output: &mut Vec<u8>, record: &[u8]) -> Result<(), String> {
+    at_most("bytes in one item or in its details", record.len(), ITEM_BYTES_MAX)?;
+    output.extend(u32::try_from(record.len()).unwrap_or(u32::MAX).to_be_bytes());
+    output.extend_from_slice(record);
+    Ok(())
+}
+
 fn take_record<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, rest) = input.split_first_chunk::<4>()?;
+    let (length, rest) = input.split_first_chunk::<LENGTH_BYTES>()?;
     let (record, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
     *input = rest;
     (record.len() <= ITEM_BYTES_MAX).then_some(record)

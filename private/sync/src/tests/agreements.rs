@@ -3,7 +3,7 @@ use super::network::{AUDITOR, Network, OWNER, READER, START, TestNode, key, sett
 use crate::{AcceptedOwners, SyncSettings};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements, Money, Offer, SharedStream, Timing};
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, Bearer, IAgreements, Money, Offer, SharedStream, Timing};
 use pervade_storage::StateReader;
 
 /// Puts an agreement in force in which the reader pays the owner for the device `a`.
@@ -24,7 +24,7 @@ fn agree(network: &Network) {
         itemCount: 1,
         maxReadings: 100,
         things: Vec::new(),
-        streams: vec![SharedStream { stream: network.stream, device: network.tag("a") }],
+        streams: vec![SharedStream { stream: network.stream, device: network.tag("a"), from: 0, until: 0 }],
         isConfidential: false,
         timing: Timing {
             expiry: START + 600,
@@ -33,15 +33,17 @@ fn agree(network: &Network) {
             waitingSeconds: 1,
             responseSeconds: 1,
             rulingSeconds: 1,
+            ..Timing::default()
         },
         money: Money {
             token: Address::ZERO,
             currency: (*b"EUR").into(),
             maxCharge: 1,
             maxCredit: 0,
-            defaultShare: 5_000,
+            gapBearer: Bearer::Neither,
             arbitrationDeposit: 10_u128.pow(17),
         },
+        amendment: Default::default(),
     };
     let send = |member: u32, value: U256, input: Vec<u8>| network.transact(member, AGREEMENTS_ADDRESS, value, input);
     let deposit = offer.funding(supplier, 0, 1).value;
