@@ -296,7 +296,7 @@ parameters! {
     TermsLimits {
         /// The maximum number of sources.
         sources_max: usize,
-        /// The maximum number of readings in all sources. Three sources can report every minute for 30 days.
+        /// The maximum number of readings in all sources. One source can report every ten seconds for 37 days.
         readings_max: usize,
         /// The maximum number of a source's readings on each side of the billed time. A counter needs this many to pass
         /// over three outliers.

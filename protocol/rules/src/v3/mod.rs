@@ -232,12 +232,12 @@ pub(crate) const RULES: Rules = Rules {
     },
     terms: TermsLimits {
         sources_max: 64,
-        readings_max: 131_072,
+        readings_max: 327_680,
         neighbors_max: 4,
         gas_base: 10_000_000,
         gas_per_reading: 30_000,
         parameters_bytes_max: 24_576,
-        carry_bytes_max: 4_096,
+        carry_bytes_max: 24 << 10,
         result_bytes_max: 65_536,
     },
 };
