@@ -100,7 +100,7 @@ contract Agreements is Amendments {
         held.shares[side] = ESTIMATE;
         emit EstimateAccepted(self.id, period, _party(offer, side));
         // The estimates can only improve on what the bearer of the gaps would get, so it need not be asked.
-        bool isOtherTheBearer = offer.money.gapBearer == (side == SUPPLIER ? Bearer.Customer : Bearer.Supplier);
+        bool isOtherTheBearer = held.gapBearer == (side == SUPPLIER ? Bearer.Customer : Bearer.Supplier);
         if (isOtherTheBearer || held.shares[1 - side] == ESTIMATE) _settle(self, offer, period, statement, new uint16[](0), Decider.Estimate);
     }
 
@@ -156,7 +156,7 @@ contract Agreements is Amendments {
         if (firstChanged == self.decided) return;
         if (stage == Stage.Closed) _enter(self, self.decided, Stage.Closed, offer.timing.responseSeconds);
         else if (stage == Stage.Disputed && hasNewArbiter) _dispute(self, offer);
-        else if (stage == Stage.Disputed) _shareWithArbiter(self, offer, true);
+        else if (stage == Stage.Disputed) _awaitArbiter(self, offer);
     }
 
     function _enter(Agreement storage self, uint16 period, Stage stage, uint32 duration) private {
@@ -165,10 +165,15 @@ contract Agreements is Amendments {
         emit StageStarted(self.id, period, stage, uint64(block.timestamp + duration));
     }
 
-    /// @dev The arbiter is paid now, so that the parties cannot make it work for nothing by agreeing just before it rules.
-    function _dispute(Agreement storage self, Offer calldata offer) private {
+    /// @dev Gives the arbiter a whole waiting time, because evidence that it cannot collect counts as withheld.
+    function _awaitArbiter(Agreement storage self, Offer calldata offer) private {
         _enter(self, self.decided, Stage.Disputed, offer.timing.waitingSeconds);
         _shareWithArbiter(self, offer, true);
+    }
+
+    /// @dev The arbiter is paid now, so that the parties cannot make it work for nothing by agreeing just before it rules.
+    function _dispute(Agreement storage self, Offer calldata offer) private {
+        _awaitArbiter(self, offer);
         uint256 costs = _takeDeposit(self, offer, SUPPLIER) + _takeDeposit(self, offer, CUSTOMER);
         if (self.hasNamedArbiter) return _prepay(agentOf(offer.arbiter), costs);
         IGovernance.Validator[] memory validators = _validators();
@@ -201,9 +206,10 @@ contract Agreements is Amendments {
         _voidStatements(self, offer);
         self.periods[period].statement = _hash(statement);
         self.periods[period].version = self.version;
+        self.periods[period].gapBearer = offer.money.gapBearer;
         self.decided = period + 1;
         if (statement.billedUntil > self.billedUntil) self.billedUntil = uint40(statement.billedUntil);
-        emit Decided(self.id, period, decider, statement);
+        emit Decided(self.id, period, decider, statement, self.version);
         if (statement.isComplete || self.decided == _periods(self)) _endAfter(self, offer, self.decided);
 
         uint256 payments = _isEscrow(offer) ? statement.amounts.length : 0;

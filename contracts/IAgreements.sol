@@ -254,6 +254,7 @@ interface IAgreements {
     /// @param canInvoice Whether it can record payments.
     /// @param token With `currency`, the currency of the limit, as in Money.
     /// @param limit The highest value of an offer that it can sign: the larger of maxCharge and maxCredit for each period, plus the lump sums.
+    /// For an amendment, the limit also applies to the offer that it replaces.
     /// The largest uint128 allows any value in any currency, and confidential agreements.
     struct Mandate { bool canSign; bool canInvoice; address token; bytes3 currency; uint128 limit; }
 
@@ -288,7 +289,7 @@ interface IAgreements {
 
     /// @notice The amendment that a party has proposed last, which may have expired. Its hash is zero if there is none.
     /// @param proposedBlock The block of its AmendmentProposed event.
-    /// @param refereeCanSign Whether the referee can sign in place of the other party.
+    /// @param refereeCanSign Whether the referee can now sign in place of the other party.
     struct PendingAmendment { bytes32 offerHash; uint64 proposedBlock; uint32 publishedBytes; bool refereeCanSign; }
 
     event AgentSet(address indexed account, address indexed agent);
@@ -323,7 +324,8 @@ interface IAgreements {
     /// @notice The statement of the arbiter or of one validator.
     event Ruled(uint64 indexed id, uint16 indexed period, address indexed account, Statement statement, bytes basis);
     /// @notice The statement is final, and the next period takes its carry from these bills.
-    event Decided(uint64 indexed id, uint16 indexed period, Decider decider, Statement statement);
+    /// @param version The version in force, to which the period now belongs.
+    event Decided(uint64 indexed id, uint16 indexed period, Decider decider, Statement statement, uint16 version);
     event SharesProposed(uint64 indexed id, uint16 indexed period, address indexed party, uint16[] shares);
     /// @notice A party would settle a held amount at the estimates. This replaces its proposed shares.
     event EstimateAccepted(uint64 indexed id, uint16 indexed period, address indexed party);
@@ -338,7 +340,7 @@ interface IAgreements {
 
     /// @notice The offer is invalid. {fault}.
     error InvalidOffer(OfferFault fault);
-    /// @notice This offer has already been made, as agreement {id}. Change its expiry to make it again.
+    /// @notice This offer or amendment has already been proposed, in agreement {id}. Change its expiry to make it again.
     error DuplicateOffer(uint64 id);
     /// @notice An amendment has replaced this offer; use version {version} of the agreement.
     error Superseded(uint16 version);
@@ -425,7 +427,7 @@ interface IAgreements {
     function accept(Offer calldata offer, uint16 periods) external payable;
     /// @notice Consents to an offer or amendment as its arbiter, its referee or the owner of its private streams. The last signature puts it in
     /// force. The referee's consent also replaces the other party's acceptance of an amendment that changes only the annex, the sources or
-    /// the arbiter, or that corrects a bill in time and within the period's limits.
+    /// the arbiter, or that corrects a bill in time and within the period's limits. An escrow then pays only what its debtor has sent.
     function consent(Offer calldata offer) external;
     /// @notice Lets a party decline or withdraw an offer or amendment, and anyone clear an expired one. The other party's refusal of an
     /// amendment that can come into force without it is only recorded.
@@ -445,9 +447,10 @@ interface IAgreements {
     function proceed(Offer calldata offer, uint16 period) external;
     /// @notice Names each payee's share of a held amount. The referee's shares decide, as do equal shares of both parties. Agents cannot call this.
     /// @param statement The statement of the Decided event.
-    /// @param shares One per payee. A party retracts its proposal with an empty list.
+    /// @param shares One per payee of the offer in force. A party retracts its proposal with an empty list.
     function share(Offer calldata offer, uint16 period, Statement calldata statement, uint16[] calldata shares) external;
     /// @notice Lets the party that does not bear the gaps settle a held amount at the estimates. If neither bears them, both must call this.
+    /// The bearer is that of the version under which the period was decided.
     function acceptEstimate(Offer calldata offer, uint16 period, Statement calldata statement) external;
     /// @notice Settles a held amount as the offer says for gaps on which no one decides, after the ruling time. Anyone can call this.
     function settleByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external;

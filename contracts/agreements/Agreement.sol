@@ -19,17 +19,38 @@ struct Purse { uint128 balance; uint128 deposit; uint256 held; uint256 reserve; 
 /// @param total The same number with all agents.
 struct Vote { bytes32 statement; uint64 epoch; uint8 count; uint8 total; }
 
+/// @param gapBearer That of the version under which the period was decided.
 /// @param shares The hash of each party's proposal for a held amount.
-struct Period { IAgreements.Stage stage; uint40 deadline; uint40 closedBlock; uint16 version; int128 amount; bytes32 statement; bytes32[2] shares; }
+struct Period {
+    IAgreements.Stage stage;
+    uint40 deadline;
+    uint40 closedBlock;
+    uint16 version;
+    IAgreements.Bearer gapBearer;
+    int128 amount;
+    bytes32 statement;
+    bytes32[2] shares;
+}
 
 struct Version { bytes32 offerHash; uint40 proposedBlock; }
 
 /// @dev How an amendment differs from the offer that it replaces, which is not passed again after the proposal.
 /// @param reschedules Whether the boundaries or the end change. `firstChanged` is then the first period that this affects.
-/// @param refunds Whether the parties fund the periods anew, because they are rescheduled or their limits change.
+/// @param fundsAnew Whether the parties fund the periods anew, because they are rescheduled or their limits change.
 /// @param maxPeriods The agreement's number of periods when it was proposed.
 /// @param isAppeal Whether it only hands a public agreement from its named arbiter to the validators.
-struct Difference { bool reschedules; bool refunds; uint8 firstChanged; uint8 maxPeriods; bool hasNewArbiter; bool refereeCanSign; bool isAppeal; }
+/// @param standInUntil The last time at which the referee can sign in place of a party, or zero.
+/// @param replacedValue The value of the replaced offer, which a colleague's mandate must cover too.
+struct Difference {
+    bool reschedules;
+    bool fundsAnew;
+    uint8 firstChanged;
+    uint8 maxPeriods;
+    bool hasNewArbiter;
+    bool isAppeal;
+    uint40 standInUntil;
+    uint136 replacedValue;
+}
 
 /// @dev A party's acceptance of an amendment, and what it has paid with it.
 struct Signature { uint128 amount; uint128 deposit; bool isGiven; uint8 periods; }

@@ -14,21 +14,28 @@ abstract contract Amendments is Offers {
     uint256 private constant AMENDMENTS_MAX = 1_000;
     uint8 private constant NO_PERIOD = type(uint8).max;
 
+    /// @dev A hash does not cover the published bytes. If it could be proposed again, they could be swapped just before an acceptance.
+    mapping(bytes32 offerHash => bool) private wasProposed;
+
     function amend(Offer calldata current, Offer calldata offer, uint16 periods, bytes calldata annex) external payable {
         Agreement storage self = _find(current);
         require(self.phase == Phase.Active || self.phase == Phase.Ended, WrongPhase(self.phase));
         require(self.version < AMENDMENTS_MAX, InvalidAmendment(AmendmentFault.TooMany));
         _checkAmendment(self, current, offer);
-        uint256 side = _proposingSide(self.id, offer);
+        Difference memory difference = _difference(self, current, offer);
+        _checkApplies(self, offer, difference);
+        uint256 side = _proposingSide(self.id, offer, difference.replacedValue);
+        bytes32 offerHash = _hash(offer);
+        require(!wasProposed[offerHash], DuplicateOffer(self.id));
+        wasProposed[offerHash] = true;
         _drop(self, offer, side);
 
         Proposal storage proposal = self.proposals[side];
-        proposal.offerHash = _hash(offer);
+        proposal.offerHash = offerHash;
         proposal.proposedBlock = uint40(block.number);
         proposal.consents = ~_neededConsents(current, offer);
-        proposal.difference = _difference(self, current, offer);
-        _checkApplies(self, offer, proposal.difference);
-        emit AmendmentProposed(self.id, proposal.offerHash, offer);
+        proposal.difference = difference;
+        emit AmendmentProposed(self.id, offerHash, offer);
         _announce(self.id, offer, current.payees.length, current.streams.length);
         if (annex.length != 0) proposal.publishedBytes = _publish(self.id, offer, 0, 0, annex);
         _sign(self, offer, proposal, side, periods);
@@ -38,14 +45,14 @@ abstract contract Amendments is Offers {
     function publish(Offer calldata offer, uint32 offset, bytes calldata part) external {
         if (offer.amendment.agreement == 0) return _publishOffer(offer, offset, part);
         (Agreement storage self, Proposal storage proposal) = _pending(offer);
-        _proposingSide(self.id, offer);
+        _proposingSide(self.id, offer, proposal.difference.replacedValue);
         proposal.publishedBytes = _publish(self.id, offer, proposal.publishedBytes, offset, part);
     }
 
     function accept(Offer calldata offer, uint16 periods) external payable {
         if (offer.amendment.agreement == 0) return _acceptOffer(offer, periods);
         (Agreement storage self, Proposal storage proposal) = _signable(offer);
-        uint256 side = _signingSide(self.id, offer);
+        uint256 side = _signingSide(self.id, offer, proposal.difference.replacedValue);
         require(!proposal.signatures[side].isGiven, WrongRole(msg.sender));
         emit AmendmentSigned(self.id, proposal.offerHash, _party(offer, side));
         _sign(self, offer, proposal, side, periods);
@@ -65,11 +72,10 @@ abstract contract Amendments is Offers {
         if (offer.amendment.agreement == 0) return _declineOffer(offer);
         (Agreement storage self, Proposal storage proposal) = _pending(offer);
         bool hasExpired = block.timestamp > offer.timing.expiry;
-        address account = hasExpired ? msg.sender : _party(offer, _signingSide(self.id, offer));
+        address account = hasExpired ? msg.sender : _party(offer, _signingSide(self.id, offer, proposal.difference.replacedValue));
         emit Declined(self.id, proposal.offerHash, account);
-        if (hasExpired || account == offer.proposer || !_refereeCanSign(offer, proposal) && !proposal.difference.isAppeal) {
-            return _drop(self, offer, _side(offer, offer.proposer));
-        }
+        bool needsBothParties = !_refereeCanSign(proposal) && !proposal.difference.isAppeal;
+        if (hasExpired || account == offer.proposer || needsBothParties) return _drop(self, offer, _side(offer, offer.proposer));
         // The other party must not be able to keep a proposal from the referee. It can only take back its own acceptance.
         _refund(offer, proposal, _side(offer, account));
     }
@@ -120,12 +126,10 @@ abstract contract Amendments is Offers {
         _drop(self, offer, CUSTOMER);
         _payLumpSums(self, offer, kept);
 
+        _restate(self, offer, difference.firstChanged, difference.hasNewArbiter);
         if (self.phase == Phase.Ended) {
             _releaseAll(self, offer);
-            return address(0);
-        }
-        _restate(self, offer, difference.firstChanged, difference.hasNewArbiter);
-        if (self.maxPeriods == 0) {
+        } else if (self.maxPeriods == 0) {
             _end(self, offer);
         } else {
             _shareWithParties(self, offer);
@@ -144,7 +148,7 @@ abstract contract Amendments is Offers {
     function _sign(Agreement storage self, Offer calldata offer, Proposal storage proposal, uint256 side, uint16 periods) private {
         Difference memory difference = proposal.difference;
         uint8 most = _maxPeriods(self, offer, difference);
-        if (difference.refunds && _rate(offer, side) != 0) {
+        if (difference.fundsAnew && _rate(offer, side) != 0) {
             uint8 least = _leastPeriods(self, offer, difference, side);
             require(periods >= least && periods <= most, InvalidPeriodCount(least, most));
         } else {
@@ -165,18 +169,21 @@ abstract contract Amendments is Offers {
         kept = self.purses[side].balance;
         _addFunds(self.purses[side], signature.amount, signature.deposit);
         Difference memory difference = proposal.difference;
-        if (!difference.refunds) return kept;
+        if (!difference.fundsAnew) return kept;
 
+        // The balance can have fallen since the signature, for example by a notice.
+        uint256 owed = _pledged(self, side) + _lumpSumOf(offer, side);
+        require(self.purses[side].balance >= owed, AmendmentUnfunded(_party(offer, side)));
         uint256 periods = self.maxPeriods;
         uint256 rate = _rate(offer, side);
         if (rate != 0) {
-            uint256 affordable = self.decided + excess(self.purses[side].balance, _pledged(self, side) + _lumpSumOf(offer, side)) / rate;
+            uint256 affordable = self.decided + (self.purses[side].balance - owed) / rate;
             // Periods that the party has funded since its signature stay funded, as far as the money goes.
             periods = min(periods, Math.max(signature.periods, min(_funded(self, side), affordable)));
             require(periods <= affordable && periods >= _leastPeriods(self, offer, difference, side), AmendmentUnfunded(_party(offer, side)));
         }
         _setFunded(self, side, uint8(periods));
-        return _undecidedFunds(self, offer, side) + min(_pledged(self, side), kept);
+        return 0;
     }
 
     function _payLumpSums(Agreement storage self, Offer calldata offer, uint256[2] memory kept) private {
@@ -212,7 +219,7 @@ abstract contract Amendments is Offers {
         private view returns (uint256 amount, uint256 deposit)
     {
         amount = _lumpSumOf(offer, side);
-        if (difference.refunds) {
+        if (difference.fundsAnew) {
             uint256 funds = _rate(offer, side) * excess(periods, self.decided);
             amount = excess(amount + funds + _pledged(self, side), self.purses[side].balance);
         }
@@ -240,7 +247,7 @@ abstract contract Amendments is Offers {
     function _awaitedByAmendment(Agreement storage self, Offer calldata offer, Proposal storage proposal) private view returns (address[] memory) {
         Period storage first = self.periods[self.decided];
         bool isArbiterOverdue = first.stage == Stage.Disputed && _hasPassed(first.deadline);
-        bool needsOneParty = (proposal.hasRefereeSigned && _refereeCanSign(offer, proposal)) || (proposal.difference.isAppeal && isArbiterOverdue);
+        bool needsOneParty = (proposal.hasRefereeSigned && _refereeCanSign(proposal)) || (proposal.difference.isAppeal && isArbiterOverdue);
         bool[2] memory hasAccepted;
         uint40 consents = proposal.consents;
         for (uint256 side = 0; side < 2; side++) {
@@ -251,9 +258,8 @@ abstract contract Amendments is Offers {
         return _awaited(offer, hasAccepted, consents);
     }
 
-    function _refereeCanSign(Offer calldata offer, Proposal storage proposal) private view returns (bool) {
-        if (!proposal.difference.refereeCanSign) return false;
-        return !offer.amendment.isCorrection || block.timestamp <= _boundary(offer, offer.amendment.period + 1) + offer.timing.correctionSeconds;
+    function _refereeCanSign(Proposal storage proposal) private view returns (bool) {
+        return block.timestamp <= proposal.difference.standInUntil;
     }
 
     /// @dev Returns the consents to what is new in an amendment. An absent arbiter or referee therefore blocks no other change.
@@ -281,16 +287,19 @@ abstract contract Amendments is Offers {
         found.reschedules = offer.timing.boundaries.length != current.timing.boundaries.length || offer.timing.earlyEnd != current.timing.earlyEnd;
         bool hasNewLimits = offer.money.maxCharge != current.money.maxCharge || offer.money.maxCredit != current.money.maxCredit;
         bool bindsLonger = offer.timing.minimumEnd > current.timing.minimumEnd || offer.timing.noticeSeconds > current.timing.noticeSeconds;
-        found.refunds = found.reschedules || hasNewLimits || bindsLonger;
+        found.fundsAnew = found.reschedules || hasNewLimits || bindsLonger;
         // The last period that both versions have gets another end, or no longer is the last.
         found.firstChanged = found.reschedules ? uint8(excess(min(self.maxPeriods, _periodCount(offer)), 1)) : NO_PERIOD;
         found.maxPeriods = self.maxPeriods;
         found.hasNewArbiter = offer.arbiter != current.arbiter;
+        found.replacedValue = uint136(_value(current));
 
         if (_bargain(offer) != _bargain(current)) return found;
         bool hasLumpSums = offer.amendment.isCorrection || offer.amendment.lumpSums.length != 0;
-        found.refereeCanSign = offer.referee != address(0) && (!hasLumpSums || _isWithinLimits(self, offer));
         found.isAppeal = found.hasNewArbiter && offer.arbiter == address(0) && offer.annexRoot == current.annexRoot && !hasLumpSums;
+        if (offer.referee == address(0)) return found;
+        if (!hasLumpSums) found.standInUntil = type(uint40).max;
+        else if (_isWithinLimits(self, offer)) found.standInUntil = uint40(_boundary(offer, offer.amendment.period + 1) + offer.timing.correctionSeconds);
     }
 
     /// @dev Returns whether an amendment corrects a period to an amount that the period could have had.
@@ -301,10 +310,13 @@ abstract contract Amendments is Offers {
         lowest = SignedMath.min(lowest, settled);
         highest = SignedMath.max(highest, settled);
         int256 corrected = settled;
+        uint256 moved = 0;
         for (uint256 i = 0; i < offer.amendment.lumpSums.length; i++) {
-            if (SignedMath.abs(offer.amendment.lumpSums[i]) > uint256(highest - lowest)) return false;
             corrected += offer.amendment.lumpSums[i];
+            moved += SignedMath.abs(offer.amendment.lumpSums[i]);
         }
+        // Sums that cancel out can move a whole bill from one payee to another, but no more.
+        if (moved > 2 * uint256(highest - lowest)) return false;
         return offer.amendment.isCorrection && corrected >= lowest && corrected <= highest;
     }
 
@@ -359,7 +371,7 @@ abstract contract Amendments is Offers {
         // Otherwise the other party could undo a notice by accepting an older proposal.
         _check(!difference.reschedules || difference.maxPeriods == self.maxPeriods, AmendmentFault.Outdated);
         uint64 time = offer.amendment.time;
-        if (time != 0 || difference.refunds) _check(self.decided < _periods(self), AmendmentFault.Decided);
+        if (time != 0 || difference.fundsAnew) _check(self.decided < _periods(self), AmendmentFault.Decided);
         _check(self.decided <= difference.firstChanged && (time == 0 || time >= offer.timing.boundaries[self.decided]), AmendmentFault.Decided);
         _check(self.phase == Phase.Active || offer.amendment.isCorrection, AmendmentFault.Correction);
     }
@@ -377,7 +389,7 @@ abstract contract Amendments is Offers {
     }
 
     function _describe(Proposal storage proposal) private view returns (PendingAmendment memory) {
-        return PendingAmendment(proposal.offerHash, proposal.proposedBlock, proposal.publishedBytes, proposal.difference.refereeCanSign);
+        return PendingAmendment(proposal.offerHash, proposal.proposedBlock, proposal.publishedBytes, _refereeCanSign(proposal));
     }
 
     function _check(bool condition, AmendmentFault fault) private pure {

@@ -118,7 +118,7 @@ abstract contract Escrow is IAgreements {
         }
     }
 
-    /// @dev Takes a party's half of the costs of a dispute. One that has not signed a higher deposit pays no more per period than before.
+    /// @dev Takes a party's half of the costs of a dispute. One that has not signed a higher deposit has less, which must last for all periods.
     function _takeDeposit(Agreement storage self, Offer calldata offer, uint256 side) internal returns (uint256 taken) {
         Purse storage purse = self.purses[side];
         taken = min(offer.money.arbitrationDeposit, purse.deposit / (self.maxPeriods - self.decided));

@@ -25,24 +25,29 @@ abstract contract Mandates is Escrow {
     }
 
     /// @dev Returns the side of the offer's proposer, for which the caller must be able to sign.
-    function _proposingSide(uint64 id, Offer calldata offer) internal returns (uint256 side) {
-        side = _signingSide(id, offer);
+    function _proposingSide(uint64 id, Offer calldata offer, uint256 replacedValue) internal returns (uint256 side) {
+        side = _signingSide(id, offer, replacedValue);
         require(_party(offer, side) == offer.proposer, WrongRole(msg.sender));
     }
 
     /// @dev Returns the side that the caller is, or for which it may sign this offer. No one signs for both.
-    function _signingSide(uint64 id, Offer calldata offer) internal returns (uint256 side) {
+    function _signingSide(uint64 id, Offer calldata offer) internal returns (uint256) {
+        return _signingSide(id, offer, 0);
+    }
+
+    /// @param replacedValue The value of the offer that an amendment replaces. A small mandate must not give away a large agreement.
+    function _signingSide(uint64 id, Offer calldata offer, uint256 replacedValue) internal returns (uint256 side) {
         if (msg.sender == offer.supplier) return SUPPLIER;
         if (msg.sender == offer.customer) return CUSTOMER;
-        bool isForSupplier = mandates[offer.supplier][msg.sender].canSign;
-        require(isForSupplier != mandates[offer.customer][msg.sender].canSign, WrongRole(msg.sender));
+        bool isForSupplier = _signsFor(offer.supplier);
+        require(isForSupplier != _signsFor(offer.customer), WrongRole(msg.sender));
         side = isForSupplier ? SUPPLIER : CUSTOMER;
         address party = _party(offer, side);
-        require(_isColleague(party, msg.sender), WrongRole(msg.sender));
         Mandate storage mandate = mandates[party][msg.sender];
         if (mandate.limit != type(uint128).max) {
             bool hasCurrency = mandate.token == offer.money.token && mandate.currency == offer.money.currency;
-            require(hasCurrency && !offer.isConfidential && _value(offer) <= mandate.limit, BeyondMandate(mandate.limit));
+            bool isWithinLimit = Math.max(_value(offer), replacedValue) <= mandate.limit;
+            require(hasCurrency && !offer.isConfidential && isWithinLimit, BeyondMandate(mandate.limit));
         }
         emit ActedFor(id, party, msg.sender);
     }
@@ -55,6 +60,10 @@ abstract contract Mandates is Escrow {
         return true;
     }
 
+    function _signsFor(address party) private view returns (bool) {
+        return mandates[party][msg.sender].canSign && _isColleague(party, msg.sender);
+    }
+
     function _isColleague(address party, address colleague) private view returns (bool) {
         (uint32 member, bool isActive) = GOVERNANCE.memberOf(colleague);
         (uint32 partysMember,) = GOVERNANCE.memberOf(party);
@@ -62,7 +71,7 @@ abstract contract Mandates is Escrow {
     }
 
     /// @dev Returns the most that an offer can move.
-    function _value(Offer calldata offer) private pure returns (uint256 value) {
+    function _value(Offer calldata offer) internal pure returns (uint256 value) {
         value = Math.max(offer.money.maxCharge, offer.money.maxCredit) * (offer.timing.boundaries.length - 1);
         for (uint256 i = 0; i < offer.amendment.lumpSums.length; i++) value += SignedMath.abs(offer.amendment.lumpSums[i]);
     }

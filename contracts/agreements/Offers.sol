@@ -69,7 +69,7 @@ abstract contract Offers is Mandates {
         Agreement storage self = agreements[offerHash];
         require(self.id == 0, DuplicateOffer(self.id));
         id = ++agreementCount;
-        uint256 side = _proposingSide(id, offer);
+        uint256 side = _proposingSide(id, offer, 0);
         offerHashes[id] = offerHash;
         (self.id, self.phase, self.hasNamedArbiter) = (uint40(id), Phase.Offered, offer.arbiter != address(0));
         (self.offeredBlock, self.billedUntil) = (uint40(block.number), uint40(offer.timing.boundaries[0]));
@@ -121,7 +121,7 @@ abstract contract Offers is Mandates {
 
     function _publishOffer(Offer calldata offer, uint32 offset, bytes calldata part) internal {
         Agreement storage self = _inPhase(offer, Phase.Offered);
-        _proposingSide(self.id, offer);
+        _proposingSide(self.id, offer, 0);
         self.publishedBytes = _publish(self.id, offer, self.publishedBytes, offset, part);
     }
 
