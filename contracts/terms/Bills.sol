@@ -45,6 +45,12 @@ library Bills {
         add(bill, label, 1e18, "1", amount);
     }
 
+    /// @notice Leaves some time before the end to the next bill, with what that time can cost.
+    function defer(Bill memory bill, int256 duration, Range memory amount) internal pure {
+        if (duration > bill.deferredSeconds) bill.deferredSeconds = duration;
+        bill.deferredAmount = bill.deferredAmount.plus(amount);
+    }
+
     /// @notice Limits the total, and appends a line if that changes the estimate.
     function clamp(Bill memory bill, string memory label, int256 low, int256 high) internal pure {
         Range memory limited = bill.amount.clamp(low, high);
@@ -61,6 +67,7 @@ library Bills {
             rounded += bill.lines[i].amount;
         }
         bill.amount = bill.amount.over(divisor);
+        bill.deferredAmount = bill.deferredAmount.over(divisor);
     }
 
     /// @notice Applies an agreement's tolerance, which is not up to the terms. The estimate is due if it cannot be wrong by more than that.

@@ -27,7 +27,7 @@ library Counters {
     /// @notice A flag that `accepted` sets: the counter may have fallen back since the previous reading, so it may have counted more.
     uint256 internal constant AFTER_FALL = 64;
     /// @dev The maximum number of consecutive dips and spikes that one span passes over.
-    uint256 private constant OUTLIERS_MAX = 3;
+    uint256 internal constant OUTLIERS_MAX = 3;
     /// @dev The number of spans that pass over outliers, each at most that many spans after the previous one, that are no longer believed.
     uint256 private constant MIXED_SPANS = 4;
     /// @dev The longest time between the arrivals of a burst.
@@ -160,8 +160,9 @@ library Counters {
     }
 
     /// @dev Removes each run of zeros, however long, after which the counter continues where it was.
+    /// It works in place, because the price of memory is quadratic.
     function _withoutDropouts(Counter memory counter, Reading[] memory series) private pure returns (Reading[] memory kept) {
-        kept = new Reading[](series.length);
+        kept = series;
         uint256 count;
         for (uint256 i = 0; i < series.length; i++) {
             Reading reading = series[i];

@@ -21,7 +21,7 @@ struct Change {
 /// @notice A tariff is a list of windows in UTC, so a day can have 23 or 25 hours.
 library Tariffs {
     /// @dev The time from the Monday before the Unix epoch to the epoch.
-    int256 private constant EPOCH_WEEKDAY = 3 days;
+    int256 internal constant EPOCH_WEEKDAY = 3 days;
 
     /// @notice Returns a tariff with one price for all time.
     function flat(int256 price) internal pure returns (Window[] memory tariff) {
@@ -39,19 +39,19 @@ library Tariffs {
 
     /// @notice Returns a tariff that repeats in local time.
     /// @param prices The prices by the second of the cycle. A day starts at midnight, and a week on Monday.
-    /// @param offsets The seconds by which local time is ahead of UTC, by Unix time.
+    /// @param offsets The seconds by which local time is ahead of UTC, by Unix time. Without any, local time is UTC.
     function timeOfUse(Change[] memory prices, int256 cycleSeconds, Change[] memory offsets, int256 from, int256 to)
         internal pure returns (Window[] memory tariff)
     {
         if (prices.length == 1) return flat(prices[0].value);
-        tariff = _reserve((uint256((to - from) / cycleSeconds) + 2 * offsets.length) * prices.length);
+        tariff = _reserve((uint256((to - from) / cycleSeconds) + 2 * offsets.length + 2) * prices.length);
         uint256 count;
         while (from < to) {
-            (int256 offset, int256 end) = _lookUp(offsets, from, to);
+            (int256 offset, int256 end) = lookUp(offsets, from, to);
             int256 second = (from + offset + EPOCH_WEEKDAY) % cycleSeconds;
             Window memory window;
             tariff[count++] = window;
-            (window.low, window.end) = _lookUp(prices, second, cycleSeconds);
+            (window.low, window.end) = lookUp(prices, second, cycleSeconds);
             window.high = window.low;
             from = window.end = Math.min(end, from + window.end - second);
         }
@@ -90,6 +90,30 @@ library Tariffs {
         _truncate(tariff, count);
     }
 
+    /// @notice Returns the prices of `first` up to a time, which it must reach, and then those of `second`.
+    function until(Window[] memory first, int256 time, Window[] memory second) internal pure returns (Window[] memory tariff) {
+        tariff = _reserve(first.length + second.length);
+        uint256 count;
+        for (; first[count].end < time; count++) tariff[count] = first[count];
+        tariff[count] = Window(time, first[count].low, first[count].high);
+        count++;
+        for (uint256 i = 0; i < second.length; i++) if (second[i].end > time) tariff[count++] = second[i];
+        _truncate(tariff, count);
+    }
+
+    /// @notice Returns the windows from one time to a later one. More than `countMax` become one window with their extremes.
+    function excerpt(Window[] memory tariff, int256 from, int256 to, uint256 countMax) internal pure returns (Window[] memory result) {
+        uint256 first;
+        while (tariff[first].end <= from) first++;
+        uint256 last = first;
+        while (tariff[last].end < to) last++;
+        result = _reserve(last - first < countMax ? last - first + 1 : 1);
+        for (uint256 i = 0; i < result.length; i++) result[i] = tariff[first + i];
+        if (last - first < countMax) return result;
+        (int256 low, int256 high) = extremes(tariff, first, to);
+        result[0] = Window(to, low, high);
+    }
+
     /// @notice Returns the lowest and the highest price from the window at an index up to a time.
     function extremes(Window[] memory tariff, uint256 index, int256 to) internal pure returns (int256 low, int256 high) {
         for ((low, high) = (type(int256).max, type(int256).min);; index++) {
@@ -99,8 +123,9 @@ library Tariffs {
         }
     }
 
-    /// @dev Returns the value at a time, and the time of the next change or else `last`.
-    function _lookUp(Change[] memory changes, int256 time, int256 last) private pure returns (int256, int256) {
+    /// @notice Returns the value at a time, and the time of the next change or else `last`. Without changes, the value is zero.
+    function lookUp(Change[] memory changes, int256 time, int256 last) internal pure returns (int256, int256) {
+        if (changes.length == 0) return (0, last);
         uint256 i = 1;
         while (i < changes.length && changes[i].from <= time) i++;
         return (changes[i - 1].value, i < changes.length ? changes[i].from : last);

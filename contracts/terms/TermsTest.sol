@@ -2,8 +2,11 @@
 pragma solidity ^0.8.24;
 
 import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {LibSort} from "solady/utils/LibSort.sol";
 import {Bill, ITerms, Input} from "./ITerms.sol";
+import {Range} from "./Ranges.sol";
 import {Reading, Readings} from "./Readings.sol";
+import {Change} from "./Tariffs.sol";
 
 /// @title A base for Foundry tests of terms
 /// @notice It needs no mock and no cheat code. `forge test -vv` prints what it reports.
@@ -12,7 +15,7 @@ abstract contract TermsTest {
 
     /// @notice Returns the only period of an agreement with one source. `parameters` is the ABI encoding of the terms' struct.
     function _onePeriod(bytes memory parameters, int256 start, int256 end, Reading[] memory series) internal pure returns (Input memory input) {
-        input = Input(parameters, 0, start, end, true, "", new Reading[][](1));
+        input = Input(parameters, 0, start, end, end - start, new Change[](0), true, "", new Reading[][](1));
         input.series[0] = series;
     }
 
@@ -30,6 +33,9 @@ abstract contract TermsTest {
         require(sum == bill.amount.estimate, "the lines do not add up to the estimate");
         require(bill.amount.least <= sum && sum <= bill.amount.most, "the estimate is outside the range");
         require(bill.deferredSeconds >= 0, "deferredSeconds is negative");
+        Range memory deferred = bill.deferredAmount;
+        require(deferred.least <= deferred.estimate && deferred.estimate <= deferred.most, "the estimate of deferredAmount is outside its range");
+        require(bill.deferredSeconds > 0 || (deferred.least == 0 && deferred.most == 0), "deferredAmount needs deferredSeconds");
         require(bill.deferredSeconds == 0 || !(input.isLast || bill.completedAt != 0), "the last bill defers something");
         require(bill.completedAt == 0 || (bill.completedAt > input.start && bill.completedAt <= input.end), "completedAt is outside the period");
     }
@@ -50,6 +56,24 @@ abstract contract TermsTest {
             _release(free);
         }
         _report("largest gain from missing readings", gain);
+    }
+
+    /// @notice Returns the median of what is held if an honest device loses each reading with a probability in percent.
+    /// @param input A last period with complete readings.
+    function _medianHeld(ITerms terms, Input memory input, int256 tolerance, uint256 percent, uint256 trials) internal view returns (int256 median) {
+        Reading[][] memory complete = input.series;
+        int256[] memory held = new int256[](trials);
+        for (uint256 trial = 0; trial < trials; trial++) {
+            uint256 free = _freeMemory();
+            input.series = new Reading[][](complete.length);
+            for (uint256 i = 0; i < complete.length; i++) input.series[i] = _lossy(complete[i], percent, _random(trial, i));
+            (, held[trial]) = _evaluate(terms, input).split(tolerance);
+            input.series = complete;
+            _release(free);
+        }
+        LibSort.sort(held);
+        median = held[trials / 2];
+        _report("median amount held", median);
     }
 
     /// @notice Returns a series without the readings from one time to another, inclusive.

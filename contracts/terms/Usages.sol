@@ -3,24 +3,32 @@ pragma solidity ^0.8.24;
 
 import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
 import {Counter, Counters} from "./Counters.sol";
+import {History} from "./Histories.sol";
 import {Range} from "./Ranges.sol";
 import {Reading, Readings} from "./Readings.sol";
 import {Restarts} from "./Restarts.sol";
 import {Change, Tariffs, Window} from "./Tariffs.sol";
 
-/// @notice The point up to which a counter has been billed. Terms keep it in their carry.
+/// @notice The point up to which a counter has been billed. Terms keep it in their carry, and start with only `time` set.
 /// @param reading The last billed reading, or zero if there is none yet.
 struct Baseline {
     int256 time;
     Reading reading;
+    History history;
 }
 
 /// @notice The believed readings of a counter, and the time for which they count.
+/// @param history What estimates the time whose increase is unknown. `between` leaves it empty.
+/// @param assumedPerDay The increase per day without a history. It is zero unless the terms set it.
+/// @param overbilled What an earlier bill has counted too much, because it has ended with a false value.
 struct Usage {
     Counter counter;
     Reading[] readings;
     int256 from;
     int256 to;
+    History history;
+    int256 assumedPerDay;
+    Range overbilled;
 }
 
 using Usages for Usage global;
@@ -40,8 +48,11 @@ library Usages {
     }
 
     /// @notice Returns the usage in a fixed time. An increase across either end is divided in proportion to time.
-    function between(Counter memory counter, Reading[] memory series, int256 from, int256 to) internal pure returns (Usage memory) {
-        return Usage(counter, counter.accepted(series), from, to);
+    function between(Counter memory counter, Reading[] memory series, int256 from, int256 to) internal pure returns (Usage memory usage) {
+        usage.counter = counter;
+        usage.readings = counter.accepted(series);
+        usage.from = from;
+        usage.to = to;
     }
 
     /// @notice Returns the usage from a baseline to the last believed reading up to `end`, and moves the baseline there. The next
@@ -49,38 +60,34 @@ library Usages {
     function take(Counter memory counter, Reading[] memory series, Baseline memory baseline, int256 end, bool isLast)
         internal pure returns (Usage memory usage)
     {
-        if (Reading.unwrap(baseline.reading) != 0) series = _startingWith(baseline.reading, series);
-        usage = between(counter, series, baseline.time, end);
-        if (isLast) {
-            (baseline.time, baseline.reading) = (end, Reading.wrap(0));
-            return usage;
-        }
-        uint256 count = usage.readings.length;
-        while (count > 0 && usage.readings[count - 1].time() > end) count--;
-        if (count > 0 && usage.readings[count - 1].time() > baseline.time) {
-            Reading last = usage.readings[count - 1];
-            (baseline.time, baseline.reading) = (last.time(), Readings.pack(last.time(), last.value(), 0));
-        }
-        usage.to = baseline.time;
+        return takeRestarting(counter, new Change[](0), series, baseline, end, isLast);
     }
 
     /// @notice Does the same as `take` for a counter that restarts by a schedule of `Restarts`.
     function takeRestarting(Counter memory counter, Change[] memory schedule, Reading[] memory series, Baseline memory baseline, int256 end, bool isLast)
         internal pure returns (Usage memory usage)
     {
-        if (schedule.length == 0) return take(counter, series, baseline, end, isLast);
-        if (Reading.unwrap(baseline.reading) != 0) series = _startingWith(baseline.reading, series);
-        Reading[] memory totals = Restarts.total(counter, schedule, series);
-        usage = take(counter, totals, baseline, end, isLast);
-        // The next period counts its own total from the baseline, which must therefore be the value that the counter showed.
-        for (uint256 i = totals.length; i > 0; i--) {
-            if (Reading.unwrap(totals[i - 1]) >> 8 != Reading.unwrap(baseline.reading) >> 8) continue;
-            baseline.reading = baseline.reading.withValue(series[i - 1].value());
-            break;
-        }
+        Reading billed = baseline.reading;
+        Reading[] memory shown = Reading.unwrap(billed) != 0 ? _startingWith(billed, series) : series;
+        Reading[] memory totals = Restarts.total(counter, schedule, shown);
+        usage = between(counter, totals, baseline.time, end);
+        baseline.history.learn(counter, usage.readings, baseline.time, end);
+        usage.history = baseline.history;
+
+        if (isLast) (baseline.time, baseline.reading) = (end, Reading.wrap(0));
+        else _advance(baseline, usage, totals, shown);
+        usage.to = baseline.time;
+        if (Reading.unwrap(billed) != 0 && usage.to > usage.from) _takeBack(usage, billed, series);
     }
 
-    /// @notice Returns the increase. Where it is unknown, the estimate is zero and the most is the counter's limit.
+    /// @notice Returns what the time from a baseline that `take` has moved up to `end` can cost, for `Bills.defer`. The wait for a
+    /// regular reading gets no estimate.
+    function deferredCost(Usage memory usage, Baseline memory baseline, Window[] memory tariff, int256 end) internal pure returns (Range memory amount) {
+        (amount,) = cost(Usage(usage.counter, usage.readings, baseline.time, end, usage.history, usage.assumedPerDay, amount), tariff);
+        if (end - baseline.time <= usage.counter.maxStepSeconds) amount = Range(Math.min(amount.least, 0), 0, Math.max(amount.most, 0));
+    }
+
+    /// @notice Returns the increase. Where it is unknown, the estimate follows the history, and the most is the counter's limit.
     function quantity(Usage memory usage) internal pure returns (Range memory increase) {
         (increase,) = cost(usage, Tariffs.flat(1));
     }
@@ -90,6 +97,11 @@ library Usages {
     function cost(Usage memory usage, Window[] memory tariff) internal pure returns (Range memory, int256) {
         Tally memory tally;
         tally.tariff = tariff;
+        if (usage.overbilled.most > 0) {
+            Window memory window = tariff[_seek(tally, Math.min(usage.from, usage.to) - 1)];
+            tally.cost = usage.overbilled.times(Range(-window.high, -Math.avg(window.low, window.high), -window.low));
+            tally.quantity = -usage.overbilled.estimate;
+        }
         int256 known = usage.from;
         Reading previous;
         for (uint256 i = 0; i < usage.readings.length; i++) {
@@ -144,7 +156,10 @@ library Usages {
             }
             if (second.time() > to) break;
         }
-        if (unknown > 0) sum.most += usage.counter.limit(unknown);
+        if (unknown > 0) {
+            sum.estimate += _estimate(usage, unknown);
+            sum.most += usage.counter.limit(unknown);
+        }
         return next;
     }
 
@@ -264,6 +279,11 @@ library Usages {
         if (from >= to) return;
         _seek(tally, from);
         _addExtremes(tally, to, usage.counter.limit(to - from), true);
+        _spread(usage, tally, from, to, _estimate(usage, to - from), true);
+    }
+
+    function _estimate(Usage memory usage, int256 duration) private pure returns (int256) {
+        return Math.clamp(usage.history.estimate(usage.assumedPerDay, duration), 0, usage.counter.limit(duration));
     }
 
     /// @dev Widens the cost by an increase at the lowest and the highest price from the current window up to a time.
@@ -281,6 +301,41 @@ library Usages {
             while (tally.tariff[i].end <= time) i++;
         }
         tally.window = i;
+    }
+
+    /// @dev Moves a baseline to the last believed reading of a usage. The next period counts its own total from there, so the
+    /// baseline has the value that the counter showed.
+    function _advance(Baseline memory baseline, Usage memory usage, Reading[] memory totals, Reading[] memory shown) private pure {
+        uint256 i = usage.readings.length;
+        while (i > 0 && usage.readings[i - 1].time() > usage.to) i--;
+        if (i == 0 || usage.readings[i - 1].time() <= baseline.time) return;
+        Reading last = usage.readings[i - 1];
+        for (i = totals.length - 1; Reading.unwrap(totals[i]) >> 8 != Reading.unwrap(last) >> 8;) i--;
+        baseline.time = last.time();
+        baseline.reading = Readings.pack(last.time(), shown[i].value(), 0);
+    }
+
+    /// @dev Finds that the billed reading was a spike, because the counter continues from one of the readings before it.
+    function _takeBack(Usage memory usage, Reading billed, Reading[] memory series) private pure {
+        if (usage.readings.length == 0) return;
+        Reading next = usage.readings[0];
+        int256 excess = billed.value() - next.value();
+        if (excess <= 0) return;
+        uint256 i;
+        while (i < series.length && series[i].time() <= next.time()) i++;
+        for (uint256 passed = 0; i > 0 && passed < Counters.OUTLIERS_MAX;) {
+            Reading earlier = series[--i];
+            if (earlier.has(Readings.NEW_DEVICE)) return;
+            if (earlier.time() >= billed.time()) continue;
+            passed++;
+            if (earlier.value() <= 0 || earlier.value() > next.value()) continue;
+            if (billed.value() - earlier.value() > usage.counter.limit(billed.time() - earlier.time())) return;
+            // After several higher values or a gap, a power cut may instead have returned the counter to a saved value.
+            bool isCertain = passed == 1 && next.time() - billed.time() <= usage.counter.maxStepSeconds;
+            usage.overbilled = Range(isCertain ? excess : int256(0), excess, excess);
+            if (isCertain) usage.from = next.time();
+            return;
+        }
     }
 
     /// @dev Replaces the readings up to the time of `first` with it. A meter that was installed in that very second stays.

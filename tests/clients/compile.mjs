@@ -59,7 +59,8 @@ const outputs = {
 };
 // The node embeds the templates, and recognizes them by the hash of their code.
 for (const name of ['ColdChainTerms', 'MeteredTerms', 'AvailabilityTerms', 'IndexInsuranceTerms']) {
-  const terms = compile(library, `terms/templates/${name}.sol`);
+  // Only the slower pipeline fits the metered template into the limit on code size.
+  const terms = compile(library, `terms/templates/${name}.sol`, name === 'MeteredTerms' ? { viaIR: true } : {});
   outputs[`../../contracts/terms/compiled/${name}.abi.json`] = JSON.stringify(terms.abi) + '\n';
   outputs[`../../contracts/terms/compiled/${name}.hex`] = hex(terms.bytecode);
 }

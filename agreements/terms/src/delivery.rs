@@ -111,7 +111,7 @@ mod tests {
                 let from = Reading { time: 1_000, value: position(latitude - 1_000_000, longitude), flags: 0 };
                 let [fix, probe] = [value, 500].map(|value| Reading { time: 2_000, value, flags: 0 });
                 let series = vec![vec![from, fix], vec![probe]];
-                let period = Period { index: 0, start: 1_000, end: 9_000, is_last: true };
+                let period = Period { index: 0, start: 1_000, end: 9_000, is_last: true, seconds: 8_000 };
                 let input = Input { parameters: parameters.clone().into(), period, series, ..Input::default() };
                 (terms.evaluate(&input).unwrap().completed_at.is_some(), delivery.may_be(value))
             }));

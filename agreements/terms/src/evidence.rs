@@ -1,5 +1,5 @@
 //! The bill of one item, with everything that is needed to recompute it.
-use crate::{Bill, Carry, Input, Limits, Split, Terms};
+use crate::{Bill, Carry, Failure, Input, Limits, Split, Terms};
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_contracts::agreements::bill_leaf;
@@ -41,7 +41,7 @@ pub enum EvidenceError {
 pub struct ItemBill {
     /// The leaf in the statement's tree of bills.
     pub leaf: B256,
-    /// The hash of the calldata.
+    /// The hash of the input.
     pub call: B256,
     /// The index of the item's payee.
     pub payee: usize,
@@ -51,6 +51,8 @@ pub struct ItemBill {
     pub split: Split,
     /// The reason why the terms have failed.
     pub failure: Option<String>,
+    /// Whether the item has ended before the period, so that it does not keep the agreement from being complete.
+    pub has_ended: bool,
     /// The carry of the next period, if this bill decides its period.
     pub next: Carry,
 }
@@ -58,52 +60,66 @@ pub struct ItemBill {
 impl ItemBill {
     /// Returns the leaf that this bill has if it belongs to an item.
     pub(crate) fn leaf_for(&self, item: B256) -> B256 {
-        let remainders = Vec::from_iter(self.next.remainders.iter().map(|it| (it.end, it.lowest, it.highest)));
-        let result = (keccak256(self.bill.encode()), remainders).abi_encode_params();
-        bill_leaf(item, self.call, keccak256(result))
+        let Split { due, held, by_default, by_estimate } = self.split;
+        let times = self.bill.lines.iter().map(|it| (it.from.unwrap_or_default(), it.until.unwrap_or_default()));
+        let bill = keccak256(self.bill.encode());
+        let result = (bill, Vec::from_iter(times), due, held, by_default, by_estimate, self.has_ended);
+        bill_leaf(item, self.call, keccak256(result.abi_encode_params()))
     }
 }
 
 impl Evidence {
-    /// Bills an item. If the terms fail, the bill leaves every amount within the limits open.
-    pub fn new(terms: &Terms, item: B256, limits: Limits, input: Input) -> Self {
-        let widened = limits.with(&input.carry);
-        let (input, bill, failure) = match terms.evaluate(&input) {
-            Ok(bill) => (until_completion(terms, &input, &bill).unwrap_or(input), bill.clamped(widened), None),
-            Err(failure) => (input, Bill::failed(widened), Some(failure.to_string())),
-        };
+    /// Bills an item. If the terms fail, the bill leaves every amount within the limits open. An item outside its
+    /// time gets an empty bill, and keeps no readings.
+    pub fn new(terms: &Terms, item: B256, limits: Limits, mut input: Input) -> Self {
+        if input.is_idle() {
+            input.series.clear();
+        }
+        let stated = stated(terms, &input);
+        let input = stated.as_ref().ok().and_then(|bill| until_completion(terms, &input, bill)).unwrap_or(input);
+        let failure = stated.as_ref().err().map(Failure::to_string);
+        let bill = limited(stated.ok(), limits, &input);
         Self { code_hash: terms.code_hash(), item, limits, input, bill, failure, is_refused: false }
     }
 
     /// Bills an item as if its terms had failed, and drops its series. The reason must be one that every node finds,
     /// such as more readings than the offer allows.
     pub fn refused(terms: &Terms, item: B256, limits: Limits, input: Input, reason: String) -> Self {
-        let bill = Bill::failed(limits.with(&input.carry));
+        if input.is_idle() {
+            return Self::new(terms, item, limits, input);
+        }
+        let bill = limited(None, limits, &input);
         let input = Input { series: Vec::new(), ..input };
         Self { code_hash: terms.code_hash(), item, limits, input, bill, failure: Some(reason), is_refused: true }
     }
 
     /// Returns the amounts due and held.
     pub fn split(&self) -> Split {
-        self.bill.amount.split(self.limits.tolerance)
+        self.bill.amount.split(&self.limits)
     }
 
     /// Returns the carry of the next period.
     pub fn next(&self) -> Carry {
-        self.input.carry.after(&self.bill, self.input.period.end, self.limits)
+        self.bill.next()
     }
 
-    /// Returns the leaf, which binds the item, the call, the bill and the next carry.
+    /// Returns the leaf, which binds the item, the input, the bill with the next carry, and the amounts due and held.
     pub fn leaf(&self) -> B256 {
         self.item_bill(0).leaf
     }
 
     /// Returns the bill without its readings, for the payee at an index of the offer.
     pub fn item_bill(&self, payee: usize) -> ItemBill {
-        let bill = self.bill.clone();
-        let failure = self.failure.clone();
-        let call = keccak256(self.input.calldata());
-        let bill = ItemBill { leaf: B256::ZERO, call, payee, bill, split: self.split(), failure, next: self.next() };
+        let bill = ItemBill {
+            leaf: B256::ZERO,
+            call: self.input.hash(),
+            payee,
+            bill: self.bill.clone(),
+            split: self.split(),
+            failure: self.failure.clone(),
+            has_ended: self.input.is_idle() && self.input.period.is_last,
+            next: self.next(),
+        };
         ItemBill { leaf: bill.leaf_for(self.item), ..bill }
     }
 
@@ -116,15 +132,28 @@ impl Evidence {
         if terms.code_hash() != self.code_hash {
             return Err(EvidenceError::OtherCode(self.code_hash));
         }
-        let limits = self.limits.with(&self.input.carry);
-        let stated = if self.is_refused { None } else { terms.evaluate(&self.input).ok() };
+        let stated = if self.is_refused { None } else { stated(terms, &self.input).ok() };
         let has_failed = stated.is_none();
-        let bill = stated.map_or_else(|| Bill::failed(limits), |bill| bill.clamped(limits));
+        let bill = limited(stated, self.limits, &self.input);
         if bill != self.bill || has_failed != self.failure.is_some() {
             return Err(EvidenceError::OtherBill(Box::new(bill)));
         }
         Ok(self.leaf())
     }
+}
+
+/// Returns the bill of the terms, which do not run for an item outside its time.
+fn stated(terms: &Terms, input: &Input) -> Result<Bill, Failure> {
+    if input.is_idle() { Ok(Bill::default()) } else { terms.evaluate(input) }
+}
+
+/// Applies the limits to the bill of the terms, or to their failure. No lowest amount is due outside an item's time.
+fn limited(stated: Option<Bill>, limits: Limits, input: &Input) -> Bill {
+    let is_whole = input.period.end.saturating_sub(input.period.start) >= input.period.seconds.max(1);
+    // A part of a period does not owe the whole period's minimum either.
+    let with_zero = Limits { lowest: limits.lowest.min(0), highest: limits.highest.max(0), ..limits };
+    let limits = if is_whole { limits } else { with_zero };
+    stated.map_or_else(|| limits.failed(&input.carry), |bill| limits.apply(bill, &input.carry))
 }
 
 /// Returns the input without the readings that a complete bill does not need. A logger keeps reporting after an

@@ -13,6 +13,25 @@ pub(crate) mod integer {
     }
 }
 
+/// A bearer of gaps by its name.
+pub(crate) mod bearer {
+    use pervade_contracts::agreements::Bearer;
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    const NAMES: [(Bearer, &str); 3] =
+        [(Bearer::Neither, "neither"), (Bearer::Supplier, "supplier"), (Bearer::Customer, "customer")];
+
+    pub(crate) fn serialize<S: Serializer>(value: &Bearer, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(NAMES.iter().find(|(bearer, _)| bearer == value).map_or("neither", |(_, name)| *name))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bearer, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let found = NAMES.iter().find(|(_, name)| *name == text).map(|(bearer, _)| *bearer);
+        found.ok_or_else(|| D::Error::custom("the bearer must be neither, supplier or customer"))
+    }
+}
+
 /// The readings of each source, as `[time, "value", flags]`.
 pub(crate) mod series {
     use crate::series::Reading;

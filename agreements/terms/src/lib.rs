@@ -16,26 +16,33 @@
 //! This crate reads no chain, store or clock. The caller verifies messages and builds the series.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+pub mod amendment;
 mod bill;
 mod call;
 pub mod csv;
 mod delivery;
 mod evidence;
 mod json;
+mod limits;
 pub mod money;
 pub mod offer;
 pub mod parameters;
+mod period;
 pub mod proof;
+mod range;
 pub mod review;
 mod sandbox;
 mod statement;
 pub mod templates;
 pub mod view;
 
-pub use bill::{Bill, Carry, Limits, Line, Range, Remainder, Split};
-pub use call::{Input, LINES_MAX, Period, TEXT_BYTES_MAX};
+pub use bill::{Bill, Carry, Line};
+pub use call::{Input, LINES_MAX, PARTS_MAX, TEXT_BYTES_MAX};
 pub use delivery::Delivery;
 pub use evidence::{Evidence, EvidenceError, ItemBill};
+pub use limits::Limits;
+pub use period::Period;
 pub use pervade_readings::series;
+pub use range::{Range, Split};
 pub use sandbox::{Failure, LIMITS, Terms};
 pub use statement::{PeriodBills, StatementError, in_parallel};

@@ -1,16 +1,16 @@
 //! The proof of one bill for an outsider. `docs/specification/proof-bundles.md` describes the file.
 //!
 //! ```text
-//!  Offered log ──► annex root ──► item ──► parameters, limits ─┐
+//!  offer's log ──► annex root ──► item ──► parameters, limits ─┐
 //!       └────────► code hash ───► code ────────────────────────┼─► bill ──► leaf ──► root in the Decided log
 //!                                              readings, carry ┘
 //! ```
-use crate::{Evidence, EvidenceError, Limits, Terms};
+use crate::{Evidence, EvidenceError, Input, Limits, Period, Terms};
 use alloy_primitives::{B256, Bytes, Log};
 use alloy_sol_types::{SolEvent, SolValue};
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS,
-    IAgreements::{Decided, Offered, Settled},
+    IAgreements::{Amended, AmendmentProposed, Decided, Offered, Settled},
     ITEM_BYTES_MAX, Item, Offer, item_hash, root_from_proof,
 };
 use pervade_rpc_types::ProofBundle;
@@ -44,14 +44,15 @@ pub struct BillProof {
     pub evidence: Evidence,
     /// The path from the bill to the statement's root.
     pub bill_proof: Vec<B256>,
-    /// The receipts of the offer, the deciding statement and any settlement.
+    /// The receipts of the offer, the deciding statement and any settlement. If the period was decided under an
+    /// amendment, they have its proposal and its coming into force instead of the first offer.
     pub receipts: ProofBundle,
 }
 
 /// What the chain says about a verified bill.
 #[derive(Debug, Clone)]
 pub struct ProvedBill {
-    /// The offer.
+    /// The offer or the amendment that describes the bill.
     pub offer: Offer,
     /// The item.
     pub item: Item,
@@ -83,7 +84,7 @@ impl BillProof {
         let evidence = &self.evidence;
         let period = self.evidence.input.period;
         let is_own = |id: u64, index: u16| (id, u64::from(index)) == (self.agreement, period.index);
-        let offer = find(logs, |it: &Offered| it.id == self.agreement).ok_or(Mismatch("the offer is missing"))?.offer;
+        let offer = self.offer(logs).ok_or(Mismatch("the offer is missing"))?;
         let decided = find(logs, |it: &Decided| is_own(it.id, it.period));
         let decided = decided.ok_or(Mismatch("no statement has decided this period"))?;
         let settled = find(logs, |it: &Settled| is_own(it.id, it.period));
@@ -95,10 +96,11 @@ impl BillProof {
             && usize::from(item.payee) < offer.payees.len()
             && root_from_proof(hash, &self.item_proof) == offer.annexRoot;
         require(is_offered, "the item is not part of the offer")?;
-        let boundaries = offer.timing.boundaries.windows(2).nth(decided.period.into());
+        let times = Period::of(&offer, decided.period, period.is_last);
+        let offered = Input::new(&item, times, evidence.input.carry.clone());
         let follows_offer = (evidence.item, evidence.code_hash) == (hash, offer.termsHash)
-            && (evidence.limits, &evidence.input.parameters) == (Limits::from(&item), &item.parameters)
-            && boundaries == Some(&[period.start, period.end][..]);
+            && evidence.limits == Limits::of(&offer, &item)
+            && evidence.input == Input { series: evidence.input.series.clone(), ..offered };
         require(follows_offer, "the bill has other terms, parameters, limits or times than the offer")?;
 
         let leaf = evidence.verify(&Terms::new(self.code.clone()))?;
@@ -106,11 +108,26 @@ impl BillProof {
         require(is_stated, "the statement does not contain this bill with these readings")?;
         Ok(ProvedBill { offer, item, decided, settled })
     }
+
+    /// Returns the latest version that the logs show in force. The leaf binds the item, the times and what the bearer
+    /// of gaps makes of the bill, so a version that differs in those does not lead to the statement.
+    fn offer(&self, logs: &[Log]) -> Option<Offer> {
+        let amendments = events::<Amended>(logs).filter(|it| it.id == self.agreement);
+        let Some(amended) = amendments.max_by_key(|it| it.version) else {
+            return find(logs, |it: &Offered| it.id == self.agreement).map(|it| it.offer);
+        };
+        find(logs, |it: &AmendmentProposed| it.offerHash == amended.offerHash).map(|it| it.offer)
+    }
 }
 
-/// Returns the first wanted event. Any contract can emit the same events, so the address matters.
+/// Returns the first wanted event.
 fn find<E: SolEvent>(logs: &[Log], is_wanted: impl Fn(&E) -> bool) -> Option<E> {
+    events(logs).find(is_wanted)
+}
+
+/// Returns the events of one kind. Any contract can emit the same events, so the address matters.
+fn events<E: SolEvent>(logs: &[Log]) -> impl Iterator<Item = E> {
     let own =
         logs.iter().filter(|it| it.address == AGREEMENTS_ADDRESS && it.topics().first() == Some(&E::SIGNATURE_HASH));
-    own.filter_map(|log| E::decode_log_data(&log.data).ok()).find(is_wanted)
+    own.filter_map(|log| E::decode_log_data(&log.data).ok())
 }

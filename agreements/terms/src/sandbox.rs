@@ -1,7 +1,7 @@
 //! An EVM interpreter without a chain.
-use crate::{Bill, Input};
+use crate::{Bill, Input, PARTS_MAX, call::abi};
 use alloy_primitives::{B256, Bytes, hex, keccak256};
-use alloy_sol_types::{Panic, Revert, SolError};
+use alloy_sol_types::{Panic, Revert, SolCall, SolError};
 use pervade_rules::TermsLimits;
 use revm::{
     bytecode::{Bytecode, OpCode, opcode as op},
@@ -145,11 +145,35 @@ impl Terms {
         self.hash
     }
 
-    /// Returns the bill as the terms state it, without the limits of an offer.
+    /// Returns the bill as the terms state it, without the limits of an offer. If the parameters change within the
+    /// period, the terms run once for each part, which takes its carry from the previous one.
     ///
     /// # Errors
     /// Returns the reason why there is no consistent bill.
     pub fn evaluate(&self, input: &Input) -> Result<Bill, Failure> {
+        if input.changes.is_empty() {
+            return self.evaluate_part(input);
+        }
+        within("parts of its period", input.changes.len() + 1, PARTS_MAX)?;
+
+        let mut bill = Bill::default();
+        let mut carry = input.carry.clone();
+        let mut readings = 0;
+        for index in 0..=input.changes.len() {
+            let part = input.part(index, carry);
+            // Terms that defer everything get each reading again in every part, and would get its gas again too.
+            readings += part.readings();
+            within("readings in all parts", readings, 2 * LIMITS.readings_max)?;
+            bill = bill.followed_by(self.evaluate_part(&part)?, part.period.start, part.period.end)?;
+            if bill.completed_at.is_some() {
+                break;
+            }
+            carry = bill.next();
+        }
+        Ok(bill)
+    }
+
+    fn evaluate_part(&self, input: &Input) -> Result<Bill, Failure> {
         within("sources", input.series.len(), LIMITS.sources_max)?;
         within("readings", input.readings(), LIMITS.readings_max)?;
         within("bytes of parameters", input.parameters.len(), LIMITS.parameters_bytes_max)?;
@@ -157,6 +181,12 @@ impl Terms {
         let bill = Bill::decode(&self.run(input.calldata(), gas)?)?;
         bill.check(input)?;
         Ok(bill)
+    }
+
+    /// Returns whether a bill can be complete before its period ends. It can, unless the terms declare otherwise.
+    pub fn can_complete(&self) -> bool {
+        let answer = self.call(abi::canCompleteCall {}.abi_encode().into());
+        !answer.is_ok_and(|bytes| bytes[..] == [0; 32])
     }
 
     /// Calls a function that takes no readings, such as `check`, and returns its result.

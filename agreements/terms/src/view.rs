@@ -1,6 +1,6 @@
 //! Bills and other parties' texts, as clients show them.
 use crate::{
-    Bill, Evidence, Line, Split,
+    Bill, Evidence, Line, Range, Split,
     money::{Currency, format_decimal, unit_label},
 };
 use alloy_primitives::I256;
@@ -17,18 +17,27 @@ pub fn lines(bill: &Bill, currency: &Currency) -> Vec<BillLine> {
         quantity: format_decimal(line.quantity / step, QUANTITY_DECIMALS.into()),
         unit: visible(&unit_label(&line.unit)),
         amount: currency.format(line.amount),
+        from: line.from,
+        until: line.until,
     };
     bill.lines.iter().map(line).collect()
 }
 
 /// Returns the range of a bill, and its amounts due and held.
 pub fn amounts(evidence: &Evidence, currency: &Currency) -> BillAmounts {
-    let range = evidence.bill.amount;
-    let Split { due, held } = evidence.split();
-    let [least, estimate, most, due, held] =
-        [range.least, range.estimate, range.most, due, 0i128.saturating_add_unsigned(held)]
-            .map(|it| currency.format(it));
-    BillAmounts { least, estimate, most, due, held }
+    split_amounts(evidence.bill.amount, evidence.split(), currency)
+}
+
+/// Does the same as [`amounts`] for a bill without its evidence.
+pub fn split_amounts(range: Range, split: Split, currency: &Currency) -> BillAmounts {
+    BillAmounts {
+        least: currency.format(range.least),
+        estimate: currency.format(range.estimate),
+        most: currency.format(range.most),
+        due: currency.format(split.due),
+        held: currency.format(0i128.saturating_add_unsigned(split.held)),
+        by_default: currency.format(split.paid_by_default()),
+    }
 }
 
 /// Escapes the characters that could hide, reorder or forge lines of text.

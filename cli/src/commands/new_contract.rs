@@ -74,8 +74,10 @@ const SENSOR: Files = embed![
 const TERMS_LIBRARY: Files = library![
     "terms/Arrivals.sol",
     "terms/Bills.sol",
+    "terms/Calendar.sol",
     "terms/Counters.sol",
     "terms/Events.sol",
+    "terms/Histories.sol",
     "terms/ITerms.sol",
     "terms/Polygons.sol",
     "terms/Ranges.sol",

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {Calendar} from "../Calendar.sol";
 import {Bill, ITerms, Input} from "../ITerms.sol";
 import {Range, exactly} from "../Ranges.sol";
 import {Readings} from "../Readings.sol";
 import {Sensor, Signal, Signals} from "../Signals.sol";
 
 /// @title A service fee, less a credit if a machine was not available for long enough
-/// @notice The only source is the machine's state as a text, which it reports regularly and at each change.
+/// @notice The only source is the machine's state as a text, which it reports regularly and at each change. A part of a period has
+/// its share of the fee and the credits, and is judged by its own availability.
 contract AvailabilityTerms is ITerms {
     /// @notice A credit for an availability below a target, in millionths of the period. The largest credit that applies counts.
     struct Tier {
@@ -37,6 +40,11 @@ contract AvailabilityTerms is ITerms {
         Signals.check(Signals.states(p.maxStepSeconds, p.shortestStateSeconds));
     }
 
+    /// @notice Tells agents that no bill is complete before its period ends.
+    function canComplete() external pure returns (bool) {
+        return false;
+    }
+
     /// @inheritdoc ITerms
     function evaluate(Input memory input) external pure returns (Bill memory bill) {
         Parameters memory p = abi.decode(input.parameters, (Parameters));
@@ -45,12 +53,13 @@ contract AvailabilityTerms is ITerms {
         Sensor memory sensor = Signals.states(p.maxStepSeconds, p.shortestStateSeconds);
         Range memory down = Signal(Readings.isAnyOf(input.series[0], p.downStates), sensor, input.start, exactly(input.end)).secondsWithin(1, 1);
 
+        int256 fee = Calendar.prorated(input, p.fee);
         Range memory credit;
         for (uint256 i = 0; i < p.tiers.length; i++) {
             Range memory isMissed = down.times(1e6).exceeds((1e6 - p.tiers[i].target) * (input.end - input.start));
-            credit = credit.max(isMissed.times(p.tiers[i].credit));
+            credit = credit.max(isMissed.times(Math.min(Calendar.prorated(input, p.tiers[i].credit), fee)));
         }
-        bill.add("Service fee", exactly(p.fee));
+        bill.add("Service fee", exactly(fee));
         bill.add("Credit for downtime", down.estimate * 1e18 / 1 minutes, "min", credit.times(-1));
     }
 }

@@ -2,8 +2,10 @@
 pragma solidity ^0.8.24;
 
 import {FixedPointMathLib as Math} from "solady/utils/FixedPointMathLib.sol";
+import {Calendar} from "../Calendar.sol";
 import {Counter} from "../Counters.sol";
 import {EventLog, Events} from "../Events.sol";
+import {History} from "../Histories.sol";
 import {Bill, ITerms, Input} from "../ITerms.sol";
 import {Range, exactly} from "../Ranges.sol";
 import {Reading, Readings} from "../Readings.sol";
@@ -17,6 +19,10 @@ import {Baseline, Usage, Usages} from "../Usages.sol";
 contract MeteredTerms is ITerms {
     /// @dev Prices are in millionths of the currency's smallest unit.
     int256 private constant PRICE_SCALE = 1e6;
+    /// @dev The carry has room for this many registers.
+    uint256 private constant REGISTERS_MAX = 20;
+    /// @dev The most windows that the carry keeps of a deferred time, on each side of a change of the prices.
+    uint256 private constant CARRIED_WINDOWS_MAX = 4;
 
     /// @param prices The prices per `unit` by the second of the cycle. A fixed price has one entry.
     /// @param spotFactor What one step of the published price adds to the price, or zero. It is 1,000 for cents per MWh and a bill in kWh.
@@ -24,6 +30,7 @@ contract MeteredTerms is ITerms {
     /// @param isSessions Whether each reading is the quantity of one session, instead of a running total.
     /// @param isIdleWhenSilent Whether nothing is used before the first reading and after the last, as at a charging station.
     /// @param restarts The schedule by which the counter returns to zero, or none for a lifetime total.
+    /// @param assumedPerDay The increase per day that estimates a silence while the meter has no history of its own.
     struct Register {
         string label;
         Counter counter;
@@ -33,12 +40,12 @@ contract MeteredTerms is ITerms {
         bool isSessions;
         bool isIdleWhenSilent;
         Change[] restarts;
+        int256 assumedPerDay;
     }
 
     /// @param standingCharge The fixed amount per period.
     /// @param countsPerUnit The increase of a register that makes one `unit`, such as 1,000 for readings in Wh and a bill in kWh.
     /// @param cycleSeconds A day or a week.
-    /// @param utcOffsets The seconds by which local time is ahead of UTC, for the whole agreement.
     /// @param spotSeconds The time for which a published price applies. It counts from `spotFloor` to `spotCap`, at its own scale.
     struct Parameters {
         int256 standingCharge;
@@ -46,26 +53,41 @@ contract MeteredTerms is ITerms {
         int256 countsPerUnit;
         Register[] registers;
         int256 cycleSeconds;
-        Change[] utcOffsets;
         int256 spotSeconds;
         int256 spotFloor;
         int256 spotCap;
     }
 
+    /// @dev What the carry has of one register. The next bill may have other prices, which must not apply to the deferred time.
+    /// @param pricing A hash of the parameters that make the prices.
+    /// @param pricedSince The time after which those parameters apply, or zero.
+    /// @param deferredPrices The prices from the baseline to the end of the bill.
+    struct Progress {
+        Baseline baseline;
+        bytes32 pricing;
+        int256 pricedSince;
+        Window[] deferredPrices;
+    }
+
     /// @notice Reverts unless the parameters are usable.
     function check(Parameters memory p) public pure {
-        require(p.registers.length > 0, "registers must not be empty");
+        require(p.registers.length > 0 && p.registers.length <= REGISTERS_MAX, "there must be 1 to 20 registers");
         require(p.countsPerUnit > 0, "countsPerUnit must be positive");
         require(p.cycleSeconds == 1 days || p.cycleSeconds == 1 weeks, "cycleSeconds must be a day or a week");
         require(p.spotSeconds == 0 || (p.spotSeconds > 0 && p.spotFloor < p.spotCap), "spotSeconds must be positive, and spotFloor below spotCap");
-        Tariffs.check(p.utcOffsets, type(int256).max);
         for (uint256 i = 0; i < p.registers.length; i++) {
             Register memory register = p.registers[i];
             register.counter.check();
             Restarts.check(register.restarts);
             Tariffs.check(register.prices, p.cycleSeconds);
             require(register.spotFactor == 0 || (register.spotFactor > 0 && p.spotSeconds > 0), "spotFactor must be positive, and needs spotSeconds");
+            require(register.assumedPerDay >= 0 && register.assumedPerDay <= register.counter.limit(1 days), "assumedPerDay must be within maxPerHour");
         }
+    }
+
+    /// @notice Tells agents that no bill is complete before its period ends.
+    function canComplete() external pure returns (bool) {
+        return false;
     }
 
     /// @inheritdoc ITerms
@@ -74,46 +96,81 @@ contract MeteredTerms is ITerms {
         check(p);
         uint256 count = p.registers.length;
         require(input.series.length == count + (p.spotSeconds > 0 ? 1 : 0), "the sources must be the registers, and then any published prices");
-        Baseline[] memory baselines = input.carry.length > 0 ? abi.decode(input.carry, (Baseline[])) : new Baseline[](count);
+        Progress[] memory all = input.carry.length > 0 ? abi.decode(input.carry, (Progress[])) : new Progress[](count);
         Window[] memory spot;
         if (p.spotSeconds > 0) spot = Tariffs.spot(input.series[count], p.spotSeconds, p.spotFloor, p.spotCap, input.end);
 
-        bill.add("Standing charge", exactly(p.standingCharge * PRICE_SCALE * p.countsPerUnit));
+        bill.add("Standing charge", exactly(Calendar.prorated(input, p.standingCharge) * PRICE_SCALE * p.countsPerUnit));
         for (uint256 i = 0; i < count; i++) {
-            if (input.carry.length == 0) baselines[i].time = input.start;
-            Register memory register = p.registers[i];
-            Window[] memory tariff = Tariffs.timeOfUse(register.prices, p.cycleSeconds, p.utcOffsets, baselines[i].time, input.end);
-            if (register.spotFactor > 0) tariff = Tariffs.plus(tariff, spot, register.spotFactor);
-            (Range memory cost, int256 counts) = _take(input, register, input.series[i], baselines[i], tariff);
-            if (register.isCredit) cost = cost.times(-1);
-            counts = counts * 1e18 / p.countsPerUnit;
-            bill.add(register.label, counts, p.unit, cost);
-            if (input.end - baselines[i].time > bill.deferredSeconds) bill.deferredSeconds = input.end - baselines[i].time;
+            if (input.carry.length == 0) all[i].baseline.time = input.start;
+            Window[] memory tariff = _tariff(input, p, p.registers[i], all[i], spot);
+            _addRegister(bill, input, p, i, all[i].baseline, tariff);
+            _carryPrices(all[i], tariff, input.end);
         }
         bill.round(PRICE_SCALE * p.countsPerUnit);
-        bill.carry = abi.encode(baselines);
+        bill.carry = abi.encode(all);
     }
 
-    /// @dev Returns the cost and the quantity since a baseline, and moves the baseline.
-    function _take(Input memory input, Register memory register, Reading[] memory series, Baseline memory baseline, Window[] memory tariff)
-        private pure returns (Range memory, int256)
+    /// @dev Returns the prices since the baseline, with the earlier ones up to the latest change.
+    function _tariff(Input memory input, Parameters memory p, Register memory register, Progress memory progress, Window[] memory spot)
+        private pure returns (Window[] memory tariff)
     {
+        tariff = Tariffs.timeOfUse(register.prices, p.cycleSeconds, input.utcOffsets, progress.baseline.time, input.end);
+        if (register.spotFactor > 0) tariff = Tariffs.plus(tariff, spot, register.spotFactor);
+        bytes32 pricing = keccak256(abi.encode(register.prices, register.spotFactor, p.cycleSeconds, p.spotSeconds, p.spotFloor, p.spotCap));
+        if (pricing != progress.pricing) (progress.pricing, progress.pricedSince) = (pricing, input.start);
+        if (progress.pricedSince > progress.baseline.time) tariff = Tariffs.until(progress.deferredPrices, progress.pricedSince, tariff);
+    }
+
+    function _carryPrices(Progress memory progress, Window[] memory tariff, int256 end) private pure {
+        int256 from = progress.baseline.time;
+        int256 since = Math.max(progress.pricedSince, from);
+        Window[] memory prices;
+        if (since < end) prices = Tariffs.excerpt(tariff, since, end, CARRIED_WINDOWS_MAX);
+        if (from < since) prices = Tariffs.until(Tariffs.excerpt(tariff, from, since, CARRIED_WINDOWS_MAX), since, prices);
+        progress.deferredPrices = prices;
+    }
+
+    /// @dev Bills a register since its baseline, moves the baseline, and defers the rest.
+    function _addRegister(Bill memory bill, Input memory input, Parameters memory p, uint256 index, Baseline memory baseline, Window[] memory tariff)
+        private pure
+    {
+        Register memory register = p.registers[index];
+        (Range memory cost, int256 counts, Range memory deferred) = register.isSessions
+            ? _takeSessions(input, register, input.series[index], baseline, tariff)
+            : _takeCounter(input, register, input.series[index], baseline, tariff);
+        if (register.isCredit) (cost, deferred) = (cost.times(-1), deferred.times(-1));
+        counts = counts * 1e18 / p.countsPerUnit;
+        bill.add(register.label, counts, p.unit, cost);
+        bill.defer(input.end - baseline.time, deferred);
+    }
+
+    function _takeCounter(Input memory input, Register memory register, Reading[] memory series, Baseline memory baseline, Window[] memory tariff)
+        private pure returns (Range memory cost, int256 counts, Range memory deferred)
+    {
+        Usage memory usage = Usages.takeRestarting(register.counter, register.restarts, series, baseline, input.end, input.isLast);
         // A meter that has never reported may be broken rather than idle.
-        bool isTrimmed = register.isIdleWhenSilent && series.length > 0;
-        if (!register.isSessions) {
-            Usage memory usage = Usages.takeRestarting(register.counter, register.restarts, series, baseline, input.end, input.isLast);
-            if (isTrimmed) {
-                if (usage.readings.length == 0 || usage.readings[0].time() > usage.from) usage.from = Math.max(usage.from, series[0].time());
-                usage.to = Math.min(usage.to, series[series.length - 1].time());
-            }
-            return usage.cost(tariff);
+        if (register.isIdleWhenSilent && series.length > 0) {
+            usage.history = History(0, 0, 0);
+            if (usage.readings.length == 0 || usage.readings[0].time() > usage.from) usage.from = Math.max(usage.from, series[0].time());
+            usage.to = Math.min(usage.to, series[series.length - 1].time());
+        } else {
+            usage.assumedPerDay = register.assumedPerDay;
         }
+        (cost, counts) = usage.cost(tariff);
+        deferred = usage.deferredCost(baseline, tariff, input.end);
+    }
+
+    function _takeSessions(Input memory input, Register memory register, Reading[] memory series, Baseline memory baseline, Window[] memory tariff)
+        private pure returns (Range memory cost, int256 counts, Range memory deferred)
+    {
         EventLog memory sessions = Events.take(register.counter, series, baseline.time, input.end, input.isLast);
         baseline.time = sessions.to;
-        if (isTrimmed) {
+        (deferred,) = EventLog(register.counter, series, sessions.to, input.end).cost(tariff);
+        if (register.isIdleWhenSilent && series.length > 0) {
             series[0] = Reading.wrap(Reading.unwrap(series[0]) & ~Readings.AFTER_GAP);
             sessions.to = Math.min(sessions.to, series[series.length - 1].time());
         }
-        return sessions.cost(tariff);
+        (cost, counts) = sessions.cost(tariff);
     }
 }

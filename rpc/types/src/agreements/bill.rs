@@ -35,9 +35,9 @@ pub struct AgreementBill {
     pub period: u32,
     /// The item.
     pub item: u32,
-    /// The start of the period.
+    /// The start of the period, or of the item's time in it.
     pub start: u64,
-    /// The end of the period.
+    /// The end of the period, or of the item's time in it.
     pub end: u64,
     /// The time up to which a running period is billed. The amounts are then those so far.
     pub as_of: Option<u64>,
@@ -70,6 +70,12 @@ pub struct BillLine {
     pub unit: String,
     /// The estimated amount.
     pub amount: String,
+    /// The start of the line's part of the period, if the parameters change within the period.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<u64>,
+    /// The end of that part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<u64>,
 }
 
 /// The range of a bill, and what the tolerance makes of it.
@@ -87,6 +93,8 @@ pub struct BillAmounts {
     pub due: String,
     /// The further amount that the readings leave open.
     pub held: String,
+    /// The whole amount that is paid if no one decides. It includes the amount due.
+    pub by_default: String,
 }
 
 /// The readings of one source.
