@@ -12,7 +12,7 @@ const [supplier, customer] = [4, 5].map((addressIndex) => (
 ));
 const read = (path) => readFileSync(new URL(path, import.meta.url), 'utf8');
 
-await step('takes an agreement from the offer to a recorded payment', async () => {
+await step('takes an agreement from the offer to a recorded payment and a correction', async () => {
   const [model, program] = ['model', 'owntracks.mapping'].map((name) => read(`../../contracts/models/position/${name}.json`));
   const [mapping, domain] = [await supplier.defineMapping({ model, mapping: program }), await supplier.getSigningDomain()];
   const devices = ['container', 'ramp'].map((name) => new Device({ owner: supplier.account.address, id: `urn:example:${name}:${Date.now()}`, key: secp256k1Key(), domain }));
@@ -46,6 +46,13 @@ await step('takes an agreement from the offer to a recorded payment', async () =
   assert.equal((await period()).isPaid, false);
   await supplier.actOnAgreement({ kind: 'recordPayment', agreement, period: 0, reference: 'SEPA 42' });
   assert.equal((await period()).isPaid, true);
+
+  const amendment = { corrects: 0, amount: '-100.00', reason: 'A dent' };
+  const [awaited] = await supplier.proposeAmendment(await supplier.draftAmendment({ agreement, amendment, overrides }));
+  assert.equal(awaited.address.toLowerCase(), customer.account.address.toLowerCase());
+  assert.deepEqual(await customer.acceptAgreement(await customer.reviewAgreement({ agreement, overrides })), []);
+  const credit = await customer.getInvoice({ agreement, version: 1 });
+  assert.deepEqual([credit.isCreditNote, credit.gross], [true, '119.00']);
 }, MS_MAX);
 
 finish();

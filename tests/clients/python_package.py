@@ -205,9 +205,14 @@ def takes_an_agreement_from_the_offer_to_the_invoice():
         time.sleep(0.2)
     assert bill["amounts"]["due"] == "1.00", bill
     assert supplier.invoice(number, 0)["gross"] == "1.19"
-    assert supplier.invoice(number, 0, cancellation=True)["isCreditNote"]
     supplier.act("recordPayment", number, period=0)
     assert customer.get(number)["periods"][0]["isPaid"]
+    [awaited] = supplier.amend(supplier.draft_amendment(number, {"corrects": 0, "amount": "-0.25"}, risks))
+    assert awaited["address"].lower() == buyer.address.lower()
+    assert customer.accept(customer.review(number, risks)) == []
+    credit = supplier.invoice(number, version=1)
+    assert (credit["isCreditNote"], credit["gross"]) == (True, "0.30"), credit
+    assert sorted(row["amount"] for row in customer.bills(account=buyer.address) if row["agreement"] == number) == ["-0.25", "1.00"]
 
 
 @step

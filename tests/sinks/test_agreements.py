@@ -33,8 +33,7 @@ class Agreements(unittest.TestCase):
         }
         node.run("sink", "run", "--once", postgres.url, "--schema", "money")
         rows = [tuple(row.values()) for row in postgres.query("SELECT agreement_id, kind, due, at_risk FROM money.agreement_events ORDER BY id")]
-        # Whether there is time for an advance depends on the machine's load.
-        steps = lambda agreement: [row[1:] for row in rows if row[0] == agreement and row[1] != "advanced"]
+        steps = lambda agreement: [row[1:] for row in rows if row[0] == agreement]
         self.assertEqual(steps(1), [(kind, *pair) for kind, pair in amounts.items()])
         self.assertEqual(steps(2), [(kind, None, None) for kind in amounts])
 

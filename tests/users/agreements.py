@@ -117,5 +117,5 @@ class Agreements:
 
     def withdraw(self):
         for member in 0, 1:
-            call = calldata("withdraw", ["address", "address"], bytes(20), ACCOUNTS[member].address)
+            call = calldata("withdraw", ["address"] * 3, ACCOUNTS[member].address, bytes(20), ACCOUNTS[member].address)
             self.network.send(member, [(AGREEMENTS, call)])

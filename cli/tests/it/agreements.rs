@@ -72,14 +72,12 @@ impl Market {
         assert!(!output.status.success() && error.contains(expected), "{line}: {}{error}", text(&output.stdout));
     }
 
-    /// Returns the command that approves the replacements which await a role now.
+    /// Lets a role propose an amendment, and returns the command that signs exactly that one.
     #[track_caller]
-    fn approval(&self, role: &str) -> String {
-        let output = self.run(role, "agreement replace 1 -y");
-        assert!(!output.status.success() && text(&output.stderr).contains("--yes needs --proposal"), "{output:?}");
-        let listed = text(&output.stdout);
-        let ids = listed.lines().filter_map(|line| line.strip_prefix("proposal"));
-        ids.fold("agreement replace 1 -y".into(), |line, id| format!("{line} --proposal {}", id.trim()))
+    fn proposes(&self, role: &str, line: &str) -> String {
+        let output = self.prints(role, &format!("{line} {RISKS} --yes"), "waits for");
+        let hash = output.lines().find_map(|line| line.strip_prefix("hash")).unwrap().trim();
+        format!("agreement accept 1 --hash {hash} {RISKS} --yes")
     }
 
     /// Adds a meter of the referee, which sends rows of the day's hour and the register in Wh.
@@ -121,10 +119,10 @@ async fn long_nothing_is_signed_without_the_overrides_and_a_confirmation() {
     market.refuses("customer", "agreement review 1", "--override");
     market.refuses("customer", "agreement accept 1 --override past-start --yes", "unknown-mapping");
     market.refuses("supplier", &format!("agreement accept 1 {RISKS} --yes"), "needs no acceptance");
-    let review = market.prints("customer", &format!("agreement review 1 {RISKS}"), "$.rows");
+    let review = market.prints("customer", &format!("agreement review 1 --details {RISKS}"), "$.rows");
     assert!(!(review + &market.prints("customer", "agreement list --waiting", "please accept")).contains('\u{202e}'));
     market.refuses("customer", "agreement show 1 --wait=1s", "no outcome yet");
-    market.prints("customer", "agreement end 1 --yes", "done");
+    market.prints("customer", "agreement decline 1 --yes", "done");
     market.refuses("supplier", "agreement show 1 --wait", "was declined");
 }
 
@@ -138,19 +136,16 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.refuses("supplier", "agreement invoice 1", "no period is settled");
 
     let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
-    let replace = format!("agreement replace 1 urn:example:new --from {time} --last 810000 --first 17 -y");
-    market.refuses("customer", "agreement replace 1 -y", "no replacement awaits your approval");
+    let replace = format!("agreement replace 1 urn:example:new --from {time} --last 810000 --first 17");
     // The supplier changes its proposal after the customer has read it.
-    market.prints("supplier", &replace.replace("810000", "809500"), "done");
-    let outdated = market.approval("customer");
-    market.prints("supplier", &replace, "done");
-    market.refuses("customer", &outdated, "does not await your approval");
-    let approval = market.approval("customer");
-    market.refuses("customer", "agreement replace 1 --item 2 -y", "<DEVICE>");
+    let outdated = market.proposes("supplier", &replace.replace("810000", "809500"));
+    let approval = market.proposes("supplier", &replace);
+    market.refuses("customer", &outdated, "pending");
+    market.refuses("customer", &format!("agreement accept 1 {RISKS} --yes"), "--hash");
     // Moving last must not hide the supplier's proposal from the referee.
-    market.prints("customer", &replace.replace("810000", "809000"), "done");
-    market.refuses("referee", "agreement replace 1 -y", "a source has several proposals");
-    market.prints("referee", &approval, "the old counter ends at 810000");
+    market.proposes("customer", &replace.replace("810000", "809000"));
+    market.refuses("referee", &format!("agreement review 1 {RISKS}"), "hash");
+    market.prints("referee", &approval, "810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
     market.prints("supplier", "agreement paid 1 --yes", "done");
     market.refuses("supplier", "agreement paid 1 --yes", "no period is settled and unpaid");
@@ -182,15 +177,13 @@ fn long_a_third_owner_consents_once_to_a_private_meter_with_two_registers() {
     }
 
     let time = write_rfc3339((market.start + 10 * 3_600) * 1_000);
-    for source in [1, 2] {
-        let values = format!("--source {source} --from {time} --last 5 --first 0 -y");
-        market.prints("supplier", &format!("agreement replace 1 urn:example:new {values}"), "done");
-    }
-    for (role, approvals) in [("customer", 2), ("owner", 1), ("supplier", 1)] {
-        market.prints(role, &market.approval(role), &format!("approvals: {approvals}"));
-    }
+    let values = format!("--from {time} --last 5 --first 0 --last 7 --first 0");
+    let approval = market.proposes("supplier", &format!("agreement replace 1 urn:example:new {values}"));
+    let approval = approval.replace(RISKS, &format!("{RISKS},unverified-assumption"));
+    assert!(!market.prints("customer", &approval, "waits for").contains("\ndone"));
+    market.prints("owner", &approval, "amendment 1 of agreement 1 is in force");
     for role in ["customer", "owner", "referee"] {
-        market.refuses(role, "agreement replace 1 -y", "no replacement awaits your approval");
+        market.refuses(role, &approval, "pending");
     }
 }
 

@@ -115,7 +115,9 @@ async fn looping(market: &Market, items: usize) -> eyre::Result<()> {
         south.send(GOVERNANCE_ADDRESS, &revoke(terms), U256::ZERO).await?;
         ensure!(south.send(GOVERNANCE_ADDRESS, &revoke(AGREEMENTS_ADDRESS), U256::ZERO).await.is_err());
         deal.answer(south, 0, Some(0)).await?;
-        return deal.expect(&[PRICE / 2], Decider::Timeout).await;
+        deal.expect_held(PRICE).await?;
+        // No one divides the held freight, and the carrier bears the gaps.
+        return deal.expect(&[0], Decider::Timeout).await;
     }
     let other = Deal::agree([north, south], file).await?;
     other.answer(south, 0, None).await?;

@@ -11,7 +11,7 @@ use crate::private::{
 };
 use alloy_primitives::B256;
 use eyre::ensure;
-use pervade_agreement_agent::RecordRequest;
+use pervade_agreement_agent::{RecordRequest, SharedRecord};
 use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, Annex, Decider, IAgreements::Decided, Stage};
 use pervade_tests::cluster::LocalCluster;
 use serde_json::json;
@@ -85,7 +85,10 @@ pub async fn run(root: &Path, market: &Market, cluster: &mut LocalCluster) -> ey
 
     agreed.expect(&[], Decider::Parties).await?;
     disputed.wait_for_stage(0, Stage::Closed).await?;
-    let request = |deal: &Deal<'_>, bills| RecordRequest { agreement: deal.id, bills, page: 0 };
+    let request = |deal: &Deal<'_>, bills: Option<B256>| {
+        let record = bills.map_or(SharedRecord::Items(deal.offer.offer_hash()), SharedRecord::Bills);
+        RecordRequest { agreement: deal.id, record, page: 0 }
+    };
     let bills = Some(agreed.wait_for(|_: &Decided| true).await?.statement.bills);
     for (spy, bills) in [(&rival, None), (&rival, bills), (&judge, None), (&judge, bills)] {
         spy.request_record(north, request(&agreed, bills)).await?.has_none(&of_agreed)?;

@@ -103,6 +103,7 @@ impl<'a> Deal<'a> {
         Ok(Self { id, offer: call.offer, supplier, customer })
     }
 
+    /// Lets the customer accept the offer, or the amendment that waits for it.
     pub async fn accept(&self) -> eyre::Result<()> {
         let transactions = approved(self.customer, "pervade_reviewAgreement", json!({ "agreement": self.id })).await?;
         sign(self.customer, transactions).await?;
@@ -121,6 +122,20 @@ impl<'a> Deal<'a> {
     pub async fn agree(parties: [&'a Member; 2], file: Value) -> eyre::Result<Self> {
         let deal = Self::offer_changed(parties, file, |_| {}).await?;
         deal.accept().await.map(|()| deal)
+    }
+
+    /// Lets the supplier propose an amendment file.
+    pub async fn propose(&self, amendment: Value) -> eyre::Result<()> {
+        let request = json!({ "agreement": self.id, "amendment": amendment });
+        sign(self.supplier, approved(self.supplier, "pervade_draftAmendment", request).await?).await
+    }
+
+    /// Proposes an amendment file, and lets the customer accept it.
+    pub async fn amend(&self, amendment: Value) -> eyre::Result<()> {
+        self.supplier.catch_up_with(self.customer).await?;
+        self.propose(amendment).await?;
+        self.customer.catch_up_with(self.supplier).await?;
+        self.accept().await
     }
 
     /// Takes a step that the member's node prepares.
@@ -184,7 +199,7 @@ impl<'a> Deal<'a> {
         let mut statement =
             self.wait_for(|it: &Stated| it.period == period && it.stage != Stage::Open).await?.statement;
         if let Some(due) = lie {
-            let amounts = vec![Amount { due, held: 0 }; statement.amounts.len()];
+            let amounts = vec![Amount { due, ..Default::default() }; statement.amounts.len()];
             statement = Statement { bills: B256::repeat_byte(1), isHeld: false, amounts, ..statement };
         }
         let offer = self.offer.clone();

@@ -1,16 +1,18 @@
-//! Agreements that end early, never start, lose their source or get a new one.
+//! Agreements that end early, never start, lose their source or get a new source or arbiter.
 use super::{
     deal::{Deal, with},
     market::{HOUR, Market, Row, Visibility::*},
     templates::{ENERGY, FREIGHT, closing, readings},
 };
 use crate::private::network::now;
+use alloy_primitives::U256;
 use eyre::ensure;
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS, Decider,
-    IAgreements::{Advanced, StageStarted, Stated, creditOfCall},
-    Phase,
+    IAgreements::{StageStarted, Stated, consentCall, creditOfCall},
+    Phase, Stage,
 };
+use pervade_tests::gateway::{AccountClient, gateway_key};
 use serde_json::json;
 
 pub async fn early_end(market: &Market) -> eyre::Result<()> {
@@ -63,8 +65,9 @@ pub async fn neutral_source(market: &Market) -> eyre::Result<()> {
     ruled.expect_held(FREIGHT).await?;
     ruled.act(&market.auditor, json!({ "kind": "share", "period": 0, "shares": ["70%"] })).await?;
     ruled.expect(&[140_000], Decider::Referee).await?;
-    lapsed.expect(&[100_000], Decider::Timeout).await?;
-    recovered.wait_for(|_: &Advanced| true).await?;
+    // The carrier has the load, so it bears the gap.
+    lapsed.expect(&[0], Decider::Timeout).await?;
+    recovered.wait_for_stage(0, Stage::Open).await?;
     logger.report(&rows[11..]).await?;
     recovered.expect(&[FREIGHT], Decider::Parties).await
 }
@@ -80,10 +83,8 @@ pub async fn new_key(market: &Market) -> eyre::Result<()> {
     truck.rotate_key().await?;
     truck.report(&rows[11..]).await?;
     undeclared.accept_unread().await?;
-    for (source, party) in [0, 1].into_iter().flat_map(|source| market.honest().map(|party| (source, party))) {
-        let successor = json!({ "item": 0, "source": source, "from": truck.time(1_900), "to": { "device": truck.id } });
-        deal.act(party, json!({ "kind": "succeed", "successor": successor })).await?;
-    }
+    let replace = [0, 1].map(|source| json!({ "source": source, "to": { "device": truck.id } }));
+    deal.amend(json!({ "from": truck.time(1_900), "replace": replace })).await?;
     undeclared.expect_held(200_000).await?;
     deal.expect(&[200_000], Decider::Parties).await
 }
@@ -98,13 +99,30 @@ pub async fn new_meter(market: &Market) -> eyre::Result<()> {
     new.report(&Vec::from_iter(rows[35..].iter().map(|row| Row { watt_hours: row.watt_hours - 55_000, ..*row })))
         .await?;
     let deal = Deal::agree(market.honest(), old.supply()).await?;
-    deal.wait_for(|it: &Advanced| it.period == 1).await?;
-    let successor = json!({
-        "item": 0, "source": 0, "from": old.time(rows[34].second), "to": { "device": new.id },
-        "lastValue": "55400", "firstValue": "400",
-    });
-    for party in market.honest() {
-        deal.act(party, json!({ "kind": "succeed", "successor": successor })).await?;
-    }
+    deal.wait_for_stage(1, Stage::Open).await?;
+    let exchange = json!({ "to": { "device": new.id }, "lastValue": "55400", "firstValue": "400" });
+    deal.amend(json!({ "from": old.time(rows[34].second), "replace": [exchange] })).await?;
     deal.expect(&ENERGY, Decider::Parties).await
+}
+
+/// South denies the freight and keeps the arbiter away. The new arbiter's node has neither the items nor the readings.
+pub async fn new_arbiter(market: &Market) -> eyre::Result<()> {
+    let Market { north, south, auditor, .. } = market;
+    let truck = market.device(north, Private).await?;
+    truck.report(&readings()).await?;
+    // This account belongs to south, and has no agent.
+    let absent = gateway_key(3);
+    let file = with(closing(truck.shipment("2000.00")), json!({ "arbiter": absent.address() }));
+    let deal = Deal::agree([north, south], file).await?;
+    let consent = consentCall { offer: deal.offer.clone() };
+    AccountClient::new(south.rpc.url(), absent).await?.call(AGREEMENTS_ADDRESS, &consent, U256::ZERO).await?;
+    deal.answer(south, 0, Some(0)).await?;
+    deal.wait_for_stage(0, Stage::Disputed).await?;
+
+    north.catch_up_with(south).await?;
+    deal.propose(json!({ "arbiter": auditor.address() })).await?;
+    south.catch_up_with(north).await?;
+    ensure!(deal.state().await?.version == 0, "one party alone has replaced the arbiter of a private agreement");
+    deal.act(auditor, json!({ "kind": "consent" })).await?;
+    deal.expect(&[FREIGHT], Decider::Arbiter).await
 }

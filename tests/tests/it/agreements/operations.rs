@@ -1,7 +1,7 @@
 //! Agreements on a development node, and on nodes that prune, crash, join from a snapshot or have a damaged index.
 use super::{
     deal::{Deal, eventually, invoiced, with},
-    market::{HOUR, Market, Visibility::*, prepare},
+    market::{HOUR, Market, Row, Visibility::*, prepare},
     templates::{ENERGY, FREIGHT, closing, readings},
 };
 use crate::private::{
@@ -12,7 +12,7 @@ use alloy_primitives::{Bytes, U256};
 use eyre::{ContextCompat, ensure};
 use pervade_contracts::agreements::{
     Decider,
-    IAgreements::{Advanced, Ruled, Settled, Stated},
+    IAgreements::{Ruled, Settled, Stated},
     Phase, Stage,
 };
 use pervade_rpc_types::EventPage;
@@ -23,7 +23,7 @@ use pervade_tests::{
 };
 use rocksdb::{DB, Options};
 use serde_json::{Value, json};
-use std::{fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 const SYNC_MAX: Duration = Duration::from_secs(120);
 const PRUNING: [&str; 3] = ["--gcmode=full", "--history.blocks=16", "--history.chain=16"];
@@ -292,7 +292,7 @@ async fn restore(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()
     let late = Deal::agree(market.honest(), invoiced(truck.shipment("2000.00"))).await?;
     let open = Deal::agree(market.honest(), meter.supply()).await?;
     late.expect(&[FREIGHT], Decider::Parties).await?;
-    open.wait_for(|it: &Advanced| it.period == 1).await?;
+    open.wait_for_stage(1, Stage::Open).await?;
 
     cluster.kill(retailer.index)?;
     fs::remove_dir_all(&retailer.dir)?;
@@ -345,18 +345,26 @@ async fn halt(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
     Ok(())
 }
 
-/// The customer's node is down while the supplier commits private readings. It is then read as a sink reads it.
+/// The customer's node is down while the supplier commits private readings, and proposes a new meter and a new price
+/// from the fourth hour on. The node is then read as a sink reads it, and must fetch the amendment's items.
 pub async fn restart(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
     let Market { north, retailer, .. } = market;
     let meter = market.device(north, Private).await?;
     let rows = readings();
-    let (before, missed) = rows.split_at(34);
+    let (before, missed) = rows[..40].split_at(34);
+    let mut new = market.device(north, Private).await?;
+    new.start = meter.start;
     meter.report(before).await?;
     let deal = Deal::agree(market.honest(), meter.supply()).await?;
-    deal.wait_for(|it: &Advanced| it.period == 1).await?;
+    deal.wait_for_stage(1, Stage::Open).await?;
     let mut next = retailer.height().await? + 1;
     cluster.stop(retailer.index).await?;
     meter.report(missed).await?;
+    new.report(&Vec::from_iter(rows[41..].iter().map(|row| Row { watt_hours: row.watt_hours - 57_000, ..*row })))
+        .await?;
+    let exchange = json!({ "to": { "device": new.id }, "lastValue": "57200", "firstValue": "200" });
+    let parameters = json!({ "registers": [{ "prices": [{ "from": "00:00", "value": "0.25" }] }] });
+    deal.propose(json!({ "from": meter.time(3 * HOUR), "replace": [exchange], "parameters": parameters })).await?;
     let last = north.height().await?;
     cluster.restart_in_place(retailer.index).await?;
 
@@ -373,7 +381,10 @@ pub async fn restart(market: &Market, cluster: &mut LocalCluster) -> eyre::Resul
     .await?;
     // Each message has five values.
     ensure!(delivered == 5 * missed.len(), "the feed has {delivered} values of {} messages", missed.len());
-    deal.expect(&ENERGY, Decider::Parties).await
+
+    deal.accept().await?;
+    // The 4.8 kWh of the fourth hour now cost 0.25 instead of 0.21, which makes 11.924.
+    deal.expect(&[ENERGY[0], 1_192], Decider::Parties).await
 }
 
 async fn outage(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
@@ -381,7 +392,7 @@ async fn outage(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()>
     let rows = readings();
     meter.report(&rows[..34]).await?;
     let deal = Deal::agree(market.honest(), meter.supply()).await?;
-    deal.wait_for(|it: &Advanced| it.period == 1).await?;
+    deal.wait_for_stage(1, Stage::Open).await?;
     cluster.kill(market.retailer.index)?;
     cluster.restart_in_place(market.retailer.index).await?;
     cluster.kill(market.north.index)?;
@@ -389,7 +400,8 @@ async fn outage(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()>
     cluster.restart_in_place(market.north.index).await?;
     deal.expect(&ENERGY, Decider::Parties).await?;
     let stated = deal.events::<Stated>().await?;
-    ensure!(stated.iter().filter(|it| it.statement.isHeld).count() == 2, "a restart repeats a statement: {stated:?}");
+    let different = BTreeSet::from_iter(stated.iter().map(|it| (it.account, it.statement.statement_hash())));
+    ensure!(different.len() == stated.len(), "a restart repeats a statement: {stated:?}");
     Ok(())
 }
 

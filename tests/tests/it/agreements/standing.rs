@@ -13,7 +13,8 @@ use pervade_contracts::{
     IGovernance::revokeAccountCall,
     agreements::{
         Decider,
-        IAgreements::{Advanced, acceptCall, setAgentCall},
+        IAgreements::{acceptCall, setAgentCall},
+        Stage,
     },
 };
 use pervade_node::{dev, keys::write_keystore};
@@ -66,7 +67,7 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         truck.report(&rows[..11]).await?;
         let file = with(truck.shipment("2000.00"), settings);
         let open = Deal::agree([north, &market.auditor], file).await?;
-        open.wait_for(|_: &Advanced| true).await?;
+        open.wait_for_stage(0, Stage::Open).await?;
         let explain = format!("explain --agreement {}", open.id);
         let problem = format!("{}, the agent of {}, is revoked", agent.address(), north.address());
         for command in ["status", &explain] {

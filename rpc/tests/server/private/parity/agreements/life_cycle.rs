@@ -21,7 +21,8 @@ async fn prepared_steps_take_an_escrow_from_the_offer_to_the_withdrawal() {
     assert!(market.fixture.node.error("pervade_prepareAgreementAction", request).await.1.contains("trust"));
     market.take(&customer, step("fund")).await;
     assert_eq!(market.details(id, &customer).await.escrow.unwrap().funded_periods, 2);
-    assert_eq!(market.take(&customer, step("decline")).await, "End the agreement after period 1");
+    let label = market.take(&customer, step("giveNotice")).await;
+    assert!(label.contains("ends with period 1"), "{label}");
 
     market.wait_until(61);
     market.deliver(SIGNING, [0, 1, 3]).await;
@@ -47,19 +48,15 @@ async fn prepared_steps_take_an_escrow_from_the_offer_to_the_withdrawal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_advance_that_the_escrow_cannot_return_is_reported() {
+async fn a_credit_that_the_escrow_cannot_pay_is_reported() {
     let mut market = Market::new(OWNER, FUTURE).await;
     let id = market.agree(PUBLIC, &[SIGNING], |offer| offer.money.currency = Default::default()).await;
     market.wait_until(61);
-    market.deliver(SIGNING, [0, 1, 3]).await;
+    market.deliver(SIGNING, [0, 1, 2]).await;
     let mut evaluation = market.evaluate(id, Default::default()).unwrap();
-    for (due, held) in [(50, 1), (43, 0)] {
-        let statement = &mut evaluation.statement;
-        statement.amounts[0].due = due;
-        statement.amounts[0].held = held;
-        statement.isHeld = held > 0;
-        market.state(id, &evaluation).await;
-    }
+    // The supplier has funded nothing.
+    evaluation.statement.amounts[0].due = -7;
+    market.state(id, &evaluation).await;
     let text = market.details(id, &reader_key()).await.next_step;
     assert!(text.contains("could not pay 0.000000000000000007 ether to reader"), "{text}");
 }
@@ -92,7 +89,7 @@ async fn lists_find_agreements_by_account_and_device() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn successor_counts_once_both_parties_approve_it() {
+async fn a_new_source_counts_once_both_parties_have_signed() {
     for path in [PUBLIC, PRIVATE] {
         let mut market = Market::new(OWNER, FUTURE).await;
         let id = market.agree(path, &[SIGNING], |_| ()).await;
@@ -100,30 +97,31 @@ async fn successor_counts_once_both_parties_approve_it() {
         market.deliver(SIGNING, 0..=3).await;
         market.deliver(1, [1, 5]).await;
         let to = json!({"device": market.fixture.twins(1)[path], "mapping": market.fixture.mapping});
-        let successor = json!({"from": "2100-01-01T01:25:00+01:00", "to": to});
-        market.take(&signer(), json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
+        market.propose(&signer(), id, json!({"from": "2100-01-01T01:25:00+01:00", "replace": [{"to": to}]})).await;
         assert_eq!(market.amounts(id), (6, 0));
-        let label = market.take(&reader_key(), json!({"kind": "succeed", "agreement": id})).await;
-        assert!(label.contains("it needs no signature") && !label.contains("its mapping is"), "{label}");
+        let review = market.countersign(&reader_key(), id).await;
+        assert!(review.findings.iter().any(|it| it.code == "unsigned-source"), "{:#?}", review.findings);
         assert_eq!(market.amounts(id), (1 + 2 + 5, 100));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn successor_keeps_the_channel_of_its_source_unless_it_names_another() {
+async fn a_new_source_keeps_the_channel_of_the_old_one_unless_it_names_another() {
     let mut market = Market::new(OWNER, FUTURE).await;
+    let channel = B256::repeat_byte(7);
     market.change_item = |item| item.sources[0].subject = B256::repeat_byte(7);
     let id = market.agree(PUBLIC, &[SIGNING], |_| ()).await;
     market.wait_until(61);
     for subject in [None, Some("urn:example:channel")] {
-        let to =
-            json!({"device": market.fixture.twins(1)[PUBLIC], "mapping": market.fixture.mapping, "subject": subject});
-        let successor = json!({"from": "2100-01-01T01:25:00+01:00", "to": to});
-        let label = market.take(&signer(), json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
-        assert_eq!(label.contains("its property is"), subject.is_some(), "{label}");
-        let mut actions = market.details(id, &reader_key()).await.actions;
-        actions.retain(|it| it.kind == ActionKind::Succeed && !it.transactions.is_empty());
-        assert_eq!(Vec::from_iter(actions.iter().map(|it| &it.label)), [&label], "only the latest proposal is shown");
+        let device = market.fixture.twins(1)[PUBLIC];
+        let to = json!({"device": device, "mapping": market.fixture.mapping, "subject": subject});
+        let amendment = json!({"from": "2100-01-01T01:25:00+01:00", "replace": [{"to": to}]});
+        let hash = market.propose(&signer(), id, amendment).await.offer_hash;
+        let agreement = market.get(id);
+        let pending = Vec::from_iter(agreement.pending.iter().map(|it| it.hash));
+        assert_eq!(pending, [hash], "only the latest proposal is pending");
+        let annex = market.fixture.node.rpc.agreements.annex_of(&agreement, hash).unwrap();
+        assert_eq!(annex.items[0].sourceChanges[0].next.subject == channel, subject.is_none());
     }
 }
 

@@ -3,9 +3,9 @@ use super::super::*;
 use pervade_agreements::{Agreement, AgreementError, Evaluation, EvaluationOptions};
 use pervade_contracts::{
     IThings::{KeyType, TrustLevel},
-    agreements::{AGREEMENTS_ADDRESS, Annex, IAgreements, Item, Money, Offer, SharedStream, Source, Timing},
+    agreements::{AGREEMENTS_ADDRESS, Annex, Bearer, IAgreements, Item, Money, Offer, SharedStream, Source, Timing},
 };
-use pervade_rpc_types::{AgreementAction, AgreementBill, AgreementDetails};
+use pervade_rpc_types::{AgreementAction, AgreementBill, AgreementDetails, AgreementReview, PreparedTransaction};
 use pervade_terms::Terms;
 
 const TERMS: &str = include_str!("../../../../../../tests/contracts/SumTerms.hex");
@@ -71,17 +71,14 @@ impl Market {
     pub(super) async fn offer(&self, path: usize, devices: &[u32], change: impl FnOnce(&mut Offer)) -> u64 {
         let item = |device: &u32| Item {
             name: format!("Household {device}"),
-            payee: 0,
-            lowest: 0,
             highest: 1_000,
-            tolerance: 0,
-            parameters: Default::default(),
             sources: vec![self.source(path, *device)],
+            ..Default::default()
         };
         let supplier = signer().address();
         let mut items = Vec::from_iter(devices.iter().map(item));
         items.iter_mut().for_each(self.change_item);
-        let shared = SharedStream { stream: self.fixture.stream, device: B256::ZERO };
+        let shared = SharedStream { stream: self.fixture.stream, device: B256::ZERO, from: 0, until: 0 };
         let mut offer = Offer {
             proposer: supplier,
             supplier,
@@ -101,19 +98,24 @@ impl Market {
             timing: Timing {
                 expiry: self.fixture.now_ms() / 1_000 + 600,
                 boundaries: vec![self.start, self.start + 3_600, self.start + 7_200],
+                earlyEnd: 0,
+                minimumEnd: 0,
+                noticeSeconds: 0,
                 marginSeconds: 3_600,
                 waitingSeconds: 1,
                 responseSeconds: 1,
                 rulingSeconds: 86_400,
+                correctionSeconds: 86_400,
             },
             money: Money {
                 token: Address::ZERO,
                 currency: (*b"EUR").into(),
                 maxCharge: 1_000 * items.len() as u128,
                 maxCredit: 0,
-                defaultShare: 5_000,
+                gapBearer: Bearer::Neither,
                 arbitrationDeposit: 10_u128.pow(16),
             },
+            amendment: Default::default(),
         };
         change(&mut offer);
         let salt = B256::repeat_byte((!offer.is_public()).into());
@@ -203,11 +205,44 @@ impl Market {
     pub(super) async fn take(&self, key: &PrivateKeySigner, mut request: Value) -> String {
         request["account"] = json!(key.address());
         let action: AgreementAction = self.call("pervade_prepareAgreementAction", request).await;
-        assert!(!action.transactions.is_empty());
-        for it in action.transactions {
-            self.fixture.transact(key, TxKind::Call(it.to.unwrap()), it.value, it.data.into()).await;
-        }
+        self.sign(key, &action.transactions).await;
         action.label
+    }
+
+    async fn sign(&self, key: &PrivateKeySigner, transactions: &[PreparedTransaction]) {
+        assert!(!transactions.is_empty());
+        for it in transactions {
+            self.fixture.transact(key, TxKind::Call(it.to.unwrap()), it.value, it.data.to_vec()).await;
+        }
+    }
+
+    /// Signs what a draft or a review prepares, whatever its findings.
+    async fn approve(&self, key: &PrivateKeySigner, method: &str, mut request: Value) -> AgreementReview {
+        request["account"] = json!(key.address());
+        let mut review: AgreementReview = self.call(method, request.clone()).await;
+        if !review.is_approved {
+            request["overrides"] = json!(Vec::from_iter(review.findings.iter().map(|it| &it.code)));
+            review = self.call(method, request).await;
+        }
+        assert!(review.is_approved, "{:#?}", review.findings);
+        self.sign(key, &review.transactions).await;
+        review
+    }
+
+    /// Lets a party propose an amendment file, and returns its review.
+    pub(super) async fn propose(&self, key: &PrivateKeySigner, id: u64, amendment: Value) -> AgreementReview {
+        self.approve(key, "pervade_draftAmendment", json!({"agreement": id, "amendment": amendment})).await
+    }
+
+    /// Lets an account sign the amendment that waits for it, and returns its review.
+    pub(super) async fn countersign(&self, key: &PrivateKeySigner, id: u64) -> AgreementReview {
+        self.approve(key, "pervade_reviewAgreement", json!({"agreement": id})).await
+    }
+
+    /// Lets the supplier propose an amendment file, and the customer accept it.
+    pub(super) async fn amend(&self, id: u64, amendment: Value) {
+        self.propose(&signer(), id, amendment).await;
+        self.countersign(&reader_key(), id).await;
     }
 
     pub(super) async fn call<T: serde::de::DeserializeOwned>(&self, method: &str, query: Value) -> T {

@@ -7,7 +7,7 @@ mod scale;
 
 use super::*;
 use market::{FUTURE, Market, PRIVATE, PUBLIC, confidential};
-use pervade_agreements::{AgreementError, Evaluation, EvaluationOptions};
+use pervade_agreements::{AgreementError, Evaluation, EvaluationOptions, SharedRecord};
 use pervade_contracts::{IAgreements, IThings};
 use pervade_rpc_types::{PeriodStage, SeriesGap};
 
@@ -168,8 +168,8 @@ async fn bills_from_a_peer_count_only_with_the_stated_root() {
     let Err(AgreementError::NoBills { period: 0, root }) = market.evaluate(id, Default::default()) else {
         panic!("nothing tells which readings the first period had");
     };
-    assert!(node.import(&market.get(id), AgreementRecord::Bills(root), &records[1].1).is_err());
-    node.import(&market.get(id), AgreementRecord::Bills(root), &records[0].1).unwrap();
+    assert!(node.import(&market.get(id), SharedRecord::Bills(root), &records[1].1).is_err());
+    node.import(&market.get(id), SharedRecord::Bills(root), &records[0].1).unwrap();
     assert_eq!(market.amounts(id), (1, 0));
 }
 
@@ -218,8 +218,8 @@ async fn query_and_bill_agree_across_a_rollover_and_an_exchange() {
         let counter = [3_600_i64, 300, 1, 1_000];
         let prices = vec![[0_i64, 1_000_000]];
         let restarts = Vec::<[i64; 2]>::new();
-        let register = ("Energy".to_owned(), counter, prices, 0_i64, false, false, false, restarts);
-        let parameters = (0_i64, "1".to_owned(), 1_i64, vec![register], 86_400_i64, vec![[0_i64; 2]], [0_i64; 3]);
+        let register = ("Energy".to_owned(), counter, prices, 0_i64, false, false, false, restarts, 0_i64);
+        let parameters = (0_i64, "1".to_owned(), 1_i64, vec![register], 86_400_i64, [0_i64; 3]);
         item.parameters = parameters.abi_encode().into();
     };
     let ids = [market.agree(PUBLIC, &[1], |_| ()).await, market.agree(PRIVATE, &[1], |_| ()).await];
@@ -229,10 +229,8 @@ async fn query_and_bill_agree_across_a_rollover_and_an_exchange() {
     market.fixture.deliver(&Vec::from_iter(reports)).await;
     for (id, source) in ids.into_iter().zip(market.fixture.twins(1)) {
         let to = json!({"device": source, "mapping": market.fixture.mapping});
-        let successor = json!({"from": "2100-01-01T00:35:00Z", "to": to, "lastValue": "37", "firstValue": "500"});
-        for key in [signer(), reader_key()] {
-            market.take(&key, json!({"kind": "succeed", "agreement": id, "successor": successor})).await;
-        }
+        let exchange = json!({"to": to, "lastValue": "37", "firstValue": "500"});
+        market.amend(id, json!({"from": "2100-01-01T00:35:00Z", "replace": [exchange]})).await;
         let query =
             json!({"source": source, "property": keccak256("urn:t"), "interval": "hour", "fromDate": "2100-01-01"});
         let page: pervade_rpc_types::ConsumptionPage = market.call("pervade_getConsumption", query).await;
