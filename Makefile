@@ -41,7 +41,7 @@ pervade: deps ## Build the node, and link it as target/bin/pervade
 	@mkdir -p target/bin && ln -sf $(RUN_BIN)/pervade target/bin/pervade
 
 ##@ Testing
-.PHONY: test test-long test-slow test-upgrade test-agreements test-delivery test-commands test-sinks test-sink-kills test-archive test-triggers test-fresh test-abuse sim mutants fuzz fuzz-costs clients clients-more browser screenshots conformance conformance-iot
+.PHONY: test test-long test-slow test-upgrade test-agreements test-stories test-delivery test-commands test-sinks test-sink-kills test-archive test-triggers test-fresh test-abuse sim mutants fuzz fuzz-costs clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
 # Many tests wait for nodes and servers, so more of them run at once than there are cores.
@@ -84,6 +84,9 @@ COMMAND_CHECK = ulimit -n $$(ulimit -Hn) && $(RELEASE_BIN)/gateway commands $(if
 test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes of commands, with one and three gateways: COMMANDS=N SEED=N
 	cargo build --release --package pervade-cli --package pervade-tests --bins
 	$(COMMAND_CHECK) --gateways 1,1,1,3,3,3 --devices 64 --count $(COMMANDS) --faults $$(($(COMMANDS) / 200))
+
+test-stories: build ## Take agreements through moves, outages and corrections, on a development node that skips time
+	python3 tests/stories/main.py $(DEBUG_BIN)/pervade $(ONLY)
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
 	tests/sinks/run.sh $(DEBUG_BIN)/pervade

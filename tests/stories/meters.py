@@ -1,0 +1,205 @@
+"""Stories of meters. Unless a story says otherwise, a kWh costs 0.30, and a meter draws 400 W, which is 86.40 in 30 days."""
+import re
+from decimal import Decimal
+
+from deal import CUSTOMER, NEXT_TENANT, OWNER, REFEREE, SETUP_RISKS, SUPPLIER, Deal, codes, supply
+from world import DAY, HOUR, START, Refused, text_of
+
+# An exchange is declared on the day after it.
+EXCHANGE_RISKS = ["past-start"]
+# The keys of the first three development accounts, which are public.
+KEYS = {
+    OWNER: "ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80",
+    SUPPLIER: "59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d",
+    CUSTOMER: "5de4111afa1a4b94908f83103eb1f1706367c2e68ca870fc3fb9a804cdab365a",
+}
+
+
+def day(number):
+    return START + round(number * DAY)
+
+
+def rows(first_day, last_day, watts=400, watts_after_a_day=None, first_value=1_000_000):
+    """Returns a row for every six hours. The register has `first_value` at the start of the year."""
+    later_watts = watts if watts_after_a_day is None else watts_after_a_day
+    hours = range(first_day * 24, last_day * 24 + 1, 6)
+    return [[START + hour * HOUR, first_value + round(watts * min(hour, 24) + later_watts * max(hour - 24, 0))] for hour in hours]
+
+
+def cost(watts_after_a_day, days):
+    """Returns the cost of a day at 400 W, and of the remaining days at another power."""
+    return Decimal("0.30") * 24 * (400 + watts_after_a_day * (days - 1)) / 1_000
+
+
+def refuses(step):
+    try:
+        step()
+    except Refused:
+        return True
+    return False
+
+
+def a_tenant_who_moves_out_pays_only_for_its_own_days(world):
+    """At 1 kW, a day costs 7.20."""
+    meter = world.add("meter", rows(-1, 31, watts=1_000))
+    other = world.add("meter", rows(-1, 31, watts=1_000))
+    leaving = Deal(world, supply(meter, START, "30d"))
+    staying = Deal(world, supply(other, START, "30d"))
+    yield day(9)
+    next_offer = supply(meter, day(10), "20d", supplier=world.accounts[SUPPLIER], customer=world.accounts[NEXT_TENANT], currency="EUR")
+    assert "already-paid" in codes(leaving.review(SUPPLIER, "pervade_draftAgreement", offer=next_offer))
+    leaving.amend({"end": text_of(day(10))})
+    arriving = Deal(world, next_offer, customer=NEXT_TENANT)
+
+    assert (yield from leaving.settled()) == 72
+    assert (yield from arriving.settled()) == 144
+    assert (yield from staying.settled()) == 216
+
+
+def a_utility_gains_nothing_by_cutting_the_link_of_its_meter(world):
+    """The link is cut after a day, in the agreement's only period. A rating of 43 MW needs an override, and changes nothing."""
+    healthy = Deal(world, supply(world.add("meter", rows(-1, 31)), START, "30d"))
+    cut = [
+        Deal(world, supply(world.add("meter", rows(-1, 1)), START, "30d", kilowatts=kilowatts), risks=risks)
+        for kilowatts, risks in [("43", []), ("43000", ["high-rating", "high-tolerance"])]
+    ]
+    assert ["high-rating" in codes(deal.reviews[CUSTOMER]) for deal in cut] == [False, True]
+    assert (yield from healthy.settled()) == Decimal("86.40")
+    for deal in cut:
+        held = yield from deal.reaches("held")
+        assert Decimal(held["byDefault"]) == Decimal("86.40"), held
+    for deal in cut:
+        assert (yield from deal.settled()) == Decimal("86.40")
+
+
+def a_silent_meters_next_reading_corrects_the_estimate_in_either_direction(world):
+    """The meter is silent from the second day until day 33, and does not resend. No one takes a step."""
+    deals = {}
+    for watts in [400, 800, 0]:
+        all_rows = rows(-1, 61, watts_after_a_day=watts)
+        meter = world.add("meter", [row for row in all_rows if not day(1) < row[0] < day(33)])
+        deals[watts] = Deal(world, supply(meter, START, "30d", periods=2))
+    for deal in deals.values():
+        assert (yield from deal.settled(0)) == Decimal("86.40")
+    for watts, deal in deals.items():
+        yield from deal.settled(1)
+        assert deal.total() == cost(watts, 60), (watts, deal.total())
+
+
+def an_escrow_pays_for_a_silent_meter_once_it_reports_again(world):
+    """The same in ether, with a doubled consumption. An escrow pays no estimate, and keeps the funds instead."""
+    all_rows = rows(-1, 61, watts_after_a_day=800)
+    meter = world.add("meter", [row for row in all_rows if not day(1) < row[0] < day(33)])
+    # With this rating, the second period alone could not pay for both.
+    deal = Deal(world, supply(meter, START, "30d", periods=2, kilowatts="1", currency="ether", minimumTerm="60d"))
+    assert (yield from deal.settled(0)) == cost(400, 1)
+    yield from deal.settled(1)
+    assert deal.total() == cost(800, 60) and "could not pay" not in deal.details()["nextStep"], deal.details()
+
+
+def a_meter_that_never_returns_is_estimated_and_the_referee_can_correct_that(world):
+    """After a day of 400 W, one meter's use doubles and another's stops. A technician reads both after the settlement."""
+    deals = {watts: Deal(world, supply(world.add("meter", rows(-1, 1)), START, "30d")) for watts in [800, 0]}
+    for deal in deals.values():
+        assert (yield from deal.settled()) == Decimal("86.40")
+    for (watts, deal), claimant in zip(deals.items(), [SUPPLIER, CUSTOMER]):
+        deal.propose({"corrects": 0, "amount": f"{cost(watts, 30) - Decimal('86.40'):.2f}"}, claimant)
+        assert deal.total() == Decimal("86.40"), "one party alone has corrected the bill"
+        deal.accept(REFEREE)
+        assert deal.total() == cost(watts, 30), (watts, deal.total())
+
+
+def a_charger_that_is_idle_in_the_first_and_last_hours_pays_for_its_sessions(world):
+    """It reports only when one of four sessions of 30 kWh starts or ends, and is idle for 14 hours at each end of three days."""
+    def charger(*hours):
+        sessions = [[START + (hour + 2 * has_ended) * HOUR, 500_000 + 30_000 * (index + has_ended)] for index, hour in enumerate(hours) for has_ended in [0, 1]]
+        offer = supply(world.add("meter", sessions), START, "3d")
+        offer["parameters"]["registers"][0]["counter"] = {"maxPerHour": "22"}
+        return Deal(world, offer)
+
+    busy = charger(0, 28, 42, 70)
+    idle = charger(14, 28, 42, 56)
+    used_again = charger(14, 28, 42, 56, 84)
+    yield START + 86 * HOUR
+    for deal in [busy, used_again, idle]:
+        deal.expect((yield from deal.settled()), "36.00")
+
+
+def a_corrected_replacement_cannot_be_undone_by_one_party(world):
+    """The old meter stops on day 14, and is replaced on day 15. The first declaration overstates it by 720 kWh, or 216.00."""
+    new = world.add("meter", rows(15, 31, first_value=0)[1:])
+    corrected, uncorrected = (Deal(world, supply(world.add("meter", rows(-1, 14)), START, "30d")) for _ in range(2))
+    spare = world.add("meter", rows(15, 31, first_value=0)[1:])
+    yield day(16)
+
+    def exchange(meter, error):
+        used = 400 * 24 * 15
+        return {"from": text_of(day(15)), "replace": [{"to": {"device": meter.id}, "lastValue": str(1_000_000 + used + error), "firstValue": str(used)}]}
+
+    uncorrected.amend(exchange(spare, 720_000), EXCHANGE_RISKS)
+    first = corrected.propose(exchange(new, 720_000), risks=EXCHANGE_RISKS)
+    ruling = corrected.review(REFEREE, "pervade_reviewAgreement", EXCHANGE_RISKS, agreement=corrected.id)
+    acceptance = corrected.accept(CUSTOMER, EXCHANGE_RISKS)
+    corrected.amend(exchange(new, 0), EXCHANGE_RISKS)
+
+    for role, review in [(SUPPLIER, first), (CUSTOMER, acceptance), (REFEREE, ruling)]:
+        assert refuses(lambda: world.send(world.accounts[role], review["transactions"][-1:])), "an old signature still counts"
+    assert corrected.awaited(corrected.propose(exchange(new, 720_000), risks=EXCHANGE_RISKS)) == [CUSTOMER]
+    assert (yield from corrected.settled()) == Decimal("86.40")
+    assert (yield from uncorrected.settled()) == Decimal("302.40")
+
+
+def the_command_line_says_that_a_private_replacement_waits_for_the_owner(world):
+    """The meters draw 236.85 W, which is 170.532 kWh in 30 days, or 51.16."""
+    old = world.add("meter", rows(-1, 15, watts=236.85), is_private=True)
+    new = world.add("meter", rows(15, 31, watts=236.85, first_value=0)[1:], is_private=True)
+    deal = Deal(world, supply(old, START, "30d"))
+    for name in ["password", "key"]:
+        (world.path / name).touch(mode=0o600)
+    (world.path / "password").write_text("secret")
+    for role, key in KEYS.items():
+        (world.path / "key").write_text(key)
+        world.run("keys", "import", "key", f"key-{role}", "--password", "password")
+    yield day(16)
+
+    def run(role, *arguments):
+        risks = ",".join(SETUP_RISKS + EXCHANGE_RISKS)
+        return world.run("agreement", *arguments, "--override", risks, "--yes", "--key", f"key-{role}", "--password", "password")
+
+    used = round(236.85 * 24 * 15)
+    proposed = run(SUPPLIER, "replace", deal.id, new.id, "--from", text_of(day(15)), "--last", 1_000_000 + used, "--first", used)
+    accept = ["accept", deal.id, "--hash", re.search(r"^hash +(\S+)", proposed, re.M)[1]]
+    for output in [proposed, run(CUSTOMER, *accept)]:
+        assert re.search("^waits for", output, re.M) and not re.search("^done", output, re.M), output
+    assert deal.version() == 0 and deal.awaited(deal.details()["amendments"][0]) == [OWNER]
+    assert "waits for" not in run(OWNER, *accept) and deal.version() == 1
+    assert (yield from deal.settled()) == Decimal("51.16")
+
+
+def one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice(world):
+    """Three periods of ten days cost 28.80 each."""
+    def agree(**limits):
+        return Deal(world, supply(world.add("meter", rows(-1, 31)), START, "10d", periods=3, **limits))
+
+    free, bound, in_time, too_late = agree(), agree(minimumTerm="20d"), agree(notice="2d"), agree(notice="2d")
+    yield day(1)
+    for deal in [free, bound, in_time]:
+        deal.act(CUSTOMER, "giveNotice")
+    yield day(9)
+    too_late.act(SUPPLIER, "giveNotice")
+    for deal, periods in [(free, 1), (in_time, 1), (bound, 2), (too_late, 2)]:
+        yield from deal.settled(periods - 1)
+        assert deal.total() == periods * Decimal("28.80"), (deal.id, deal.total())
+
+
+STORIES = [
+    a_tenant_who_moves_out_pays_only_for_its_own_days,
+    a_utility_gains_nothing_by_cutting_the_link_of_its_meter,
+    a_silent_meters_next_reading_corrects_the_estimate_in_either_direction,
+    an_escrow_pays_for_a_silent_meter_once_it_reports_again,
+    a_meter_that_never_returns_is_estimated_and_the_referee_can_correct_that,
+    a_charger_that_is_idle_in_the_first_and_last_hours_pays_for_its_sessions,
+    a_corrected_replacement_cannot_be_undone_by_one_party,
+    the_command_line_says_that_a_private_replacement_waits_for_the_owner,
+    one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
+]
