@@ -1,5 +1,5 @@
 //! The arithmetic of an invoice.
-use crate::{Charge, GROUPS_MAX, Invoice, text::plain};
+use crate::{Charge, Days, GROUPS_MAX, Invoice, text::plain};
 use num_bigint::BigInt;
 use num_traits::{Signed, Zero};
 use std::collections::BTreeMap;
@@ -49,6 +49,7 @@ const UNITS: [SalesUnit; 15] = [
 /// A line with its numbers as decimal text.
 pub(crate) struct InvoiceLine {
     pub label: String,
+    pub days: Option<Days>,
     pub quantity: String,
     pub unit: SalesUnit,
     pub price: String,
@@ -90,13 +91,14 @@ impl Amounts {
             }
         }
         if lines.is_empty() {
-            lines.push(lump_sum("No charge".into(), &net, digits));
+            lines.push(lump_sum("No charge".into(), None, &net, digits));
         }
 
         let settled = cents(&invoice.settled);
         let vat = if invoice.details.includes_vat { &settled - &net } else { divide(&net * rate, &WHOLE.into()) };
         let gross = &net + &vat;
-        let prepaid = if invoice.details.is_prepaid { settled } else { BigInt::zero() };
+        let prepaid =
+            if invoice.details.is_prepaid { cents(&(&invoice.settled - &invoice.shortfall)) } else { BigInt::zero() };
         Self {
             lines,
             vat_percent: shortest(&rate.into(), 2),
@@ -109,15 +111,15 @@ impl Amounts {
     }
 }
 
-/// Returns one charge per label and unit, in their first order, and one for the difference to the settled amount.
+/// Returns one charge per label, unit and days, in their first order, and one for the difference to the settled amount.
 fn grouped(invoice: &Invoice) -> Vec<Charge> {
     let mut groups = Vec::<Charge>::new();
-    let mut positions = BTreeMap::<(&str, &str), usize>::new();
+    let mut positions = BTreeMap::<(&str, &str, Option<Days>), usize>::new();
     let mut further = BigInt::zero();
     let mut rest = invoice.settled.clone();
     for charge in &invoice.charges {
         rest -= &charge.amount;
-        let key = (charge.label.as_str(), charge.unit.as_str());
+        let key = (charge.label.as_str(), charge.unit.as_str(), charge.days);
         if let Some(position) = positions.get(&key) {
             groups[*position].quantity += &charge.quantity;
             groups[*position].amount += &charge.amount;
@@ -128,8 +130,9 @@ fn grouped(invoice: &Invoice) -> Vec<Charge> {
             further += &charge.amount;
         }
     }
-    for (label, amount) in [("Further charges", further), ("Adjustment to the settled amount", rest)] {
-        groups.push(Charge { label: label.into(), quantity: ten(BILL_DECIMALS), unit: PIECE.ucum.into(), amount });
+    for (label, amount) in [("Further charges", further), (invoice.adjustment, rest)] {
+        let quantity = ten(BILL_DECIMALS);
+        groups.push(Charge { label: label.into(), quantity, unit: PIECE.ucum.into(), amount, days: None });
     }
     groups
 }
@@ -137,9 +140,10 @@ fn grouped(invoice: &Invoice) -> Vec<Charge> {
 /// Appends a charge with the shortest price that gives its amount. If there is none, a second line has the remainder.
 fn push_lines(lines: &mut Vec<InvoiceLine>, charge: &Charge, net: &BigInt, digits: u32) {
     let label = Some(plain(&charge.label)).filter(|label| !label.is_empty()).unwrap_or_else(|| "Charge".into());
+    let days = charge.days;
     let size = divide(charge.quantity.abs(), &ten(BILL_DECIMALS - QUANTITY_DECIMALS));
     let Some(unit) = UNITS.into_iter().find(|unit| unit.ucum == charge.unit && !size.is_zero()) else {
-        return lines.push(lump_sum(label, net, digits));
+        return lines.push(lump_sum(label, days, net, digits));
     };
     let quantity = size * net.signum();
     for decimals in digits..=PRICE_DECIMALS_MAX {
@@ -147,18 +151,18 @@ fn push_lines(lines: &mut Vec<InvoiceLine>, charge: &Charge, net: &BigInt, digit
         let price = divide(net.abs() * &scale, &quantity.abs());
         let product = divide(&quantity * &price, &scale);
         if product == *net || decimals == PRICE_DECIMALS_MAX {
-            let remainder = lump_sum(format!("{label}: rounding of the price"), &(net - &product), digits);
+            let remainder = lump_sum(format!("{label}: rounding of the price"), days, &(net - &product), digits);
             let quantity = shortest(&quantity, QUANTITY_DECIMALS);
             let price = fixed(&price, decimals);
-            lines.push(InvoiceLine { label, quantity, unit, price, net: fixed(&product, digits) });
+            lines.push(InvoiceLine { label, days, quantity, unit, price, net: fixed(&product, digits) });
             return lines.extend((product != *net).then_some(remainder));
         }
     }
 }
 
-fn lump_sum(label: String, net: &BigInt, digits: u32) -> InvoiceLine {
+fn lump_sum(label: String, days: Option<Days>, net: &BigInt, digits: u32) -> InvoiceLine {
     let quantity = if net.is_negative() { "-1" } else { "1" }.into();
-    InvoiceLine { label, quantity, unit: PIECE, price: fixed(&net.abs(), digits), net: fixed(net, digits) }
+    InvoiceLine { label, days, quantity, unit: PIECE, price: fixed(&net.abs(), digits), net: fixed(net, digits) }
 }
 
 fn ten(exponent: u32) -> BigInt {

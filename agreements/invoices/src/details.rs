@@ -1,9 +1,11 @@
 //! What an offer says about one payee's invoices, checked against the rules of their format.
 use crate::{InvoiceError, identifiers::vat_prefix, parties, text::given, vat::Vat};
+use jiff::{ToSpan, civil::Date};
 use pervade_rpc_types::{InvoiceFormat, InvoiceParty, InvoiceSettings};
 use pervade_terms::money::Currency;
 
-const PAYMENT_DAYS_DEFAULT: u16 = 30;
+/// The days from the issue to the due date, unless an offer says otherwise.
+pub const PAYMENT_DAYS_DEFAULT: u16 = 30;
 /// The countries for whose sellers Peppol has national rules that these documents do not follow.
 const PEPPOL_UNSUPPORTED_COUNTRIES: [&str; 5] = ["DK", "GR", "IS", "NO", "SE"];
 
@@ -17,7 +19,7 @@ pub enum Issuer<'a> {
 }
 
 /// Details that are complete and valid.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvoiceDetails {
     pub(crate) format: InvoiceFormat,
     pub(crate) seller: InvoiceParty,
@@ -65,6 +67,30 @@ impl InvoiceDetails {
         Ok(details)
     }
 
+    /// Returns the day by which a document from the day `issued` must be paid.
+    pub fn due_date(&self, issued: Date) -> Date {
+        issued.saturating_add(i64::from(self.payment_days).days())
+    }
+
+    /// Returns the details for the correction of an invoice. It has today's addresses and accounts, but the VAT of the
+    /// supply that it corrects.
+    pub fn correcting(&self, original: &Self) -> Self {
+        let is_same_taxpayer = |a: &InvoiceParty, b: &InvoiceParty| a.country == b.country && a.vat_id == b.vat_id;
+        let has_same_taxpayers =
+            is_same_taxpayer(&self.seller, &original.seller) && is_same_taxpayer(&self.buyer, &original.buyer);
+        // The original treatment may be invalid between other countries or identifiers.
+        if self.vat != original.vat && !has_same_taxpayers {
+            return original.clone();
+        }
+        let currency = original.currency.clone();
+        Self { vat: original.vat, includes_vat: original.includes_vat, currency, ..self.clone() }
+    }
+
+    /// Returns whether the format allows a credit note that refers to no invoice.
+    pub(crate) fn allows_first_credit_note(&self) -> bool {
+        self.format != InvoiceFormat::Peppol || !self.is_seller_in("NL")
+    }
+
     /// Checks what XRechnung and Peppol require beyond EN 16931.
     fn check_format(&self, seller_path: &str) -> Result<(), InvoiceError> {
         let name = match self.format {
@@ -101,7 +127,7 @@ impl InvoiceDetails {
     }
 
     /// Returns whether Peppol applies a country's rules to the seller, by its address or by its VAT identifier.
-    pub(crate) fn is_seller_in(&self, country: &str) -> bool {
+    fn is_seller_in(&self, country: &str) -> bool {
         self.seller.country == country || given(&self.seller.vat_id).and_then(vat_prefix) == Some(country)
     }
 }

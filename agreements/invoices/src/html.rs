@@ -1,6 +1,6 @@
 //! The printable page, which loads nothing and runs no script.
 use crate::{
-    Invoice,
+    Invoice, Reference, Relation,
     amounts::{Amounts, InvoiceLine},
     text::{given, markup},
     vat::{REVERSE_CHARGE_NOTICE, Vat},
@@ -36,20 +36,29 @@ pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
     let fact = |name: &str, value: Option<&str>| {
         value.map(|value| format!("<dt>{name}</dt><dd>{}</dd>\n", markup(value))).unwrap_or_default()
     };
+    let earlier = |Reference { relation, number }: &Reference| {
+        let verb = match relation {
+            Relation::Cancels => "Cancels",
+            Relation::Corrects => "Corrects",
+            Relation::Replaces => "Replaces",
+        };
+        fact(verb, Some(number))
+    };
     let facts = [
-        fact("Cancels", given(&invoice.cancels)),
+        invoice.reference.as_ref().map(earlier).unwrap_or_default(),
         fact("Agreement", Some(&invoice.title)),
         fact("Order", given(&invoice.order_reference)),
         fact("Your reference", given(&details.buyer_reference)),
-        fact("Period", Some(&format!("{} to {}", invoice.first_day, invoice.last_day))),
+        fact("Period", Some(&invoice.days.to_string())),
         fact("Issued", Some(&invoice.issued.to_string())),
         fact("Due", Some(&invoice.due().to_string())),
         fact("IBAN", given(&invoice.recipient().iban)),
     ]
     .concat();
 
-    let row = |InvoiceLine { label, quantity, unit, price, net }: &InvoiceLine| {
-        format!("<tr><td>{}</td><td>{quantity} {}</td><td>{price}</td><td>{net}</td></tr>\n", markup(label), unit.label)
+    let row = |InvoiceLine { label, days, quantity, unit, price, net }: &InvoiceLine| {
+        let text = markup(label) + &days.map(|days| format!("<br><small>{days}</small>")).unwrap_or_default();
+        format!("<tr><td>{text}</td><td>{quantity} {}</td><td>{price}</td><td>{net}</td></tr>\n", unit.label)
     };
     let total = |name: &str, value: &str| format!("<tr><td colspan=\"3\">{name}</td><td>{value}</td></tr>\n");
     let vat_label = match details.vat {

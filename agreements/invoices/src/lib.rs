@@ -1,9 +1,11 @@
-//! Turns a settled period into an EN 16931 invoice or credit note: UBL 2.1, a printable page and CSV lines.
+//! Turns a settled bill into an EN 16931 invoice or credit note: UBL 2.1, a printable page and CSV lines.
 //! The UBL document can also follow XRechnung 3.0 or Peppol BIS Billing 3.0.
 //!
 //! # Invariants
 //!
 //! - A document depends only on an [`Invoice`], and [`InvoiceDetails`] cannot be incomplete.
+//! - The bytes of a document never change, because nodes write it again on each request. `recorded/` holds them. A new
+//!   layout must be one that an offer asks for in its invoice settings.
 //! - The net total equals the settled amount to the cent. If the terms include VAT, the gross total does.
 //! - The lines add up to the net total, and each line is its quantity times its price, rounded.
 //! - No price is negative (rule BR-27), so a deduction has a negative quantity.
@@ -28,14 +30,15 @@ mod ubl;
 mod vat;
 
 use amounts::Amounts;
-use jiff::{ToSpan, civil::Date};
+use jiff::civil::Date;
 use num_bigint::BigInt;
 use num_traits::Signed;
-use pervade_rpc_types::{InvoiceFiles, InvoiceFormat, InvoiceParty};
+use pervade_rpc_types::{InvoiceFiles, InvoiceParty};
+use std::fmt;
 
-pub use details::{InvoiceDetails, Issuer};
+pub use details::{InvoiceDetails, Issuer, PAYMENT_DAYS_DEFAULT};
 
-/// The maximum number of different pairs of a label and a unit. Further charges share one line.
+/// The maximum number of different combinations of a label, a unit and days. Further charges share one line.
 pub const GROUPS_MAX: usize = 1_000;
 
 /// A detail with which an invoice would be invalid.
@@ -58,6 +61,41 @@ impl InvoiceError {
     }
 }
 
+/// The first and the last day of a supply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Days {
+    /// The first day.
+    pub first: Date,
+    /// The last day, which is not before the first.
+    pub last: Date,
+}
+
+impl fmt::Display for Days {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} to {}", self.first, self.last)
+    }
+}
+
+/// What a document does to an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Relation {
+    /// It has the same lines, but the opposite type.
+    Cancels,
+    /// It adds its amount to that of the earlier one, which stays valid.
+    Corrects,
+    /// It takes the place of the earlier one, which is canceled.
+    Replaces,
+}
+
+/// The earlier document to which one refers (BT-25).
+#[derive(Debug, Clone)]
+pub struct Reference {
+    /// What the later document does to it.
+    pub relation: Relation,
+    /// Its number.
+    pub number: String,
+}
+
 /// One line of a bill.
 #[derive(Debug, Clone)]
 pub struct Charge {
@@ -69,6 +107,8 @@ pub struct Charge {
     pub unit: String,
     /// The amount, with [`Invoice::decimals`].
     pub amount: BigInt,
+    /// The part of [`Invoice::days`] that it covers, if that is not the whole.
+    pub days: Option<Days>,
 }
 
 /// Everything that an invoice says.
@@ -76,46 +116,49 @@ pub struct Charge {
 pub struct Invoice {
     /// The unique number.
     pub number: String,
-    /// The number of the document that this one cancels. That document has the same lines, but the opposite type.
-    pub cancels: Option<String>,
+    /// The earlier document to which this one refers.
+    pub reference: Option<Reference>,
     /// The agreement's title.
     pub title: String,
     /// The buyer's order number.
     pub order_reference: Option<String>,
     /// The URI of the agreement.
     pub agreement: String,
-    /// The URI of the settled statement, from which the proof follows.
+    /// The URI of the settled statement or of the amendment, from which the proof follows.
     pub proof: String,
     /// The date of issue.
     pub issued: Date,
-    /// The first day of the period.
-    pub first_day: Date,
-    /// The last day of the period.
-    pub last_day: Date,
+    /// The days that are billed.
+    pub days: Days,
     /// The parties, the VAT and the format.
     pub details: InvoiceDetails,
     /// The decimal places of `settled` and of the charges' amounts, which are those of the token for an escrow.
     pub decimals: u8,
-    /// The lines of all bills. Those with the same label and unit become one.
+    /// The lines of all bills. Those with the same label, unit and days become one.
     pub charges: Vec<Charge>,
     /// The final amount. A difference to the charges, as after a ruling, becomes a line.
     pub settled: BigInt,
+    /// The text of that line.
+    pub adjustment: &'static str,
+    /// The part of `settled`, with the same sign, that an escrow could not pay.
+    pub shortfall: BigInt,
 }
 
 impl Invoice {
     /// Returns the document that cancels this one: a credit note for an invoice, or an invoice for a credit note.
-    pub fn cancellation(self) -> Self {
-        Self { number: format!("{}-C", self.number), cancels: Some(self.number.clone()), ..self }
+    pub fn cancellation(self, number: String, issued: Date) -> Self {
+        let reference = Reference { relation: Relation::Cancels, number: self.number.clone() };
+        Self { number, reference: Some(reference), issued, ..self }
     }
 
     /// Writes the invoice in all formats. A negative amount gives a credit note.
     ///
     /// # Errors
-    /// Returns an error for a Dutch seller's negative amount in Peppol's format.
+    /// Returns an error for a Dutch seller's credit note in Peppol's format that refers to no invoice.
     pub fn render(&self) -> Result<InvoiceFiles, InvoiceError> {
-        let is_dutch_peppol = self.details.format == InvoiceFormat::Peppol && self.details.is_seller_in("NL");
-        let fix = "Peppol's rule NL-R-001 allows no credit note without an invoice; write this one from the bill";
-        InvoiceError::unless(!(is_dutch_peppol && self.settled.is_negative()), "invoice.format", fix)?;
+        let is_first_credit_note = self.is_credit_note() && self.reference.is_none();
+        let fix = "Peppol's rule NL-R-001 allows no credit note without an invoice; correct the format to en16931";
+        InvoiceError::unless(!is_first_credit_note || self.details.allows_first_credit_note(), "invoice.format", fix)?;
 
         let amounts = Amounts::of(self);
         Ok(InvoiceFiles {
@@ -132,11 +175,12 @@ impl Invoice {
     }
 
     fn due(&self) -> Date {
-        self.issued.saturating_add(i64::from(self.details.payment_days).days())
+        self.details.due_date(self.issued)
     }
 
     fn is_credit_note(&self) -> bool {
-        self.settled.is_negative() != self.cancels.is_some()
+        let cancels = self.reference.as_ref().is_some_and(|it| it.relation == Relation::Cancels);
+        self.settled.is_negative() != cancels
     }
 
     /// Returns the party that is paid.

@@ -3,7 +3,7 @@ use crate::{Invoice, amounts::Amounts, text::plain};
 use pervade_csv::CsvWriter;
 
 const HEADER: &str = "number,type,issued,order,seller,buyer,description,quantity,unit,price,net,vat_percent,currency,\
-                      vat_category,cancels";
+                      vat_category,refers_to,first_day,last_day";
 
 pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
     let mut file = Vec::new();
@@ -11,6 +11,7 @@ pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
     // Writing rows of one length to memory cannot fail.
     let _ = writer.write_row(HEADER.split(','));
     for line in &amounts.lines {
+        let days = line.days.unwrap_or(invoice.days);
         let _ = writer.write_row([
             plain(&invoice.number),
             if invoice.is_credit_note() { "credit note" } else { "invoice" }.into(),
@@ -26,7 +27,9 @@ pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
             amounts.vat_percent.clone(),
             invoice.details.currency.code.clone(),
             invoice.details.vat.category().into(),
-            plain(invoice.cancels.as_deref().unwrap_or_default()),
+            plain(invoice.reference.as_ref().map_or("", |it| it.number.as_str())),
+            days.first.to_string(),
+            days.last.to_string(),
         ]);
     }
     drop(writer);

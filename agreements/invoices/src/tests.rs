@@ -7,7 +7,18 @@ use std::{env, fs, path::Path};
 
 fn charge(label: &str, thousandths: i128, unit: &str, amount: i128) -> Charge {
     let quantity = (thousandths * 10i128.pow(15)).into();
-    Charge { label: label.into(), quantity, unit: unit.into(), amount: amount.into() }
+    Charge { label: label.into(), quantity, unit: unit.into(), amount: amount.into(), days: None }
+}
+
+fn october(first: i8, last: i8) -> Days {
+    Days { first: date(2026, 10, first), last: date(2026, 10, last) }
+}
+
+/// Returns the lines of a month whose price rises from 0.30 to 0.40 after its tenth day.
+fn cut_month() -> Vec<Charge> {
+    let before = Charge { days: Some(october(1, 10)), ..charge("Energy", 50_000, "kW.h", 1_500) };
+    let after = Charge { days: Some(october(11, 31)), ..charge("Energy", 200_000, "kW.h", 8_000) };
+    vec![before.clone(), after, before]
 }
 
 /// Returns settings that are complete for every format, with changes by JSON pointer. A null removes a field.
@@ -45,19 +56,29 @@ fn refused_field(changes: &[(&str, Value)]) -> Option<String> {
 fn invoice(charges: Vec<Charge>) -> Invoice {
     Invoice {
         number: "1-1-1".into(),
-        cancels: None,
+        reference: None,
         title: "Electricity".into(),
         order_reference: None,
         agreement: "urn:example:1".into(),
         proof: "urn:example:1:0".into(),
         issued: date(2026, 11, 1),
-        first_day: date(2026, 10, 1),
-        last_day: date(2026, 10, 31),
+        days: october(1, 31),
         details: details(&[]).unwrap(),
         decimals: 2,
         settled: charges.iter().map(|charge| &charge.amount).sum(),
+        adjustment: "Adjustment to the settled amount",
+        shortfall: 0.into(),
         charges,
     }
+}
+
+fn cancellation(invoice: Invoice) -> Invoice {
+    invoice.cancellation("1-1-1-C".into(), date(2026, 11, 20))
+}
+
+fn correction(invoice: Invoice) -> Invoice {
+    let reference = Reference { relation: Relation::Corrects, number: "1-1-1".into() };
+    Invoice { number: "1-A1-1".into(), reference: Some(reference), ..invoice }
 }
 
 fn lines(invoice: &Invoice) -> Vec<String> {
@@ -257,7 +278,8 @@ fn national_rules_of_peppol_that_a_document_would_break_are_refused() {
     }
     let dutch = details(&[peppol, ("/seller/country", json!("NL"))]).unwrap();
     let of = |amount| Invoice { details: dutch.clone(), ..invoice(vec![charge("Energy", 1_000, "kW.h", amount)]) };
-    assert!(of(100).render().is_ok() && of(100).cancellation().render().is_ok());
+    assert!(of(100).render().is_ok() && cancellation(of(100)).render().is_ok());
+    assert!(correction(of(-100)).render().is_ok());
     assert_eq!(of(-100).render().unwrap_err().field, "invoice.format");
 }
 
@@ -265,7 +287,7 @@ fn national_rules_of_peppol_that_a_document_would_break_are_refused() {
 fn a_cancellation_has_the_same_amounts_and_the_opposite_type() {
     for (amount, is_credit_note) in [(100, true), (-100, false)] {
         let original = invoice(vec![charge("Fee", 1_000, "1", amount)]);
-        let cancellation = original.clone().cancellation();
+        let cancellation = cancellation(original.clone());
         assert_eq!(lines(&cancellation), lines(&original));
         let files = cancellation.render().unwrap();
         assert_eq!(
@@ -280,17 +302,54 @@ fn a_cancellation_has_the_same_amounts_and_the_opposite_type() {
     }
 }
 
-/// Nodes store no invoices, so a change to these files also changes the invoices that users have already sent.
+#[test]
+fn the_parts_of_a_cut_period_keep_their_prices_and_days() {
+    let invoice = invoice(cut_month());
+    assert_eq!(lines(&invoice), ["Energy 100 KWH x 0.30 = 30.00", "Energy 200 KWH x 0.40 = 80.00"]);
+    let ubl = invoice.render().unwrap().ubl;
+    let document = roxmltree::Document::parse(&ubl).unwrap();
+    let ends = document.descendants().filter(|node| node.has_tag_name("EndDate")).filter_map(|node| node.text());
+    assert_eq!(Vec::from_iter(ends), ["2026-10-31", "2026-10-10", "2026-10-31"]);
+}
+
+#[test]
+fn what_an_escrow_could_not_pay_stays_payable() {
+    let details = InvoiceDetails::new(&settings(&[("/currency", json!("EUR"))]), Issuer::Supplier, None).unwrap();
+    for sign in [1, -1] {
+        let paid = Invoice { details: details.clone(), ..invoice(vec![charge("Fee", 1_000, "1", sign * 10_000)]) };
+        assert_eq!(totals(&paid), ["100.00", "19.00", "119.00", "19.00"]);
+        assert_eq!(totals(&Invoice { shortfall: (sign * 2_500).into(), ..paid })[3], "44.00");
+    }
+}
+
+#[test]
+fn a_correction_has_the_new_account_but_the_vat_of_its_invoice() {
+    let original = details(&[]).unwrap();
+    let changes = [("/vatPercent", json!("16")), ("/seller/iban", json!("DE89370400440532013000"))];
+    let correcting = details(&changes).unwrap().correcting(&original);
+    assert_eq!(correcting, details(&changes[1..]).unwrap());
+
+    let reverse = details(&[("/reverseCharge", json!(true)), ("/vatPercent", Value::Null)]).unwrap();
+    assert_eq!(details(&[("/buyer/vatId", Value::Null)]).unwrap().correcting(&reverse), reverse);
+}
+
+/// Nodes store no invoices, so a change to these files would also change the invoices that users have already sent.
 #[test]
 fn a_document_keeps_its_recorded_bytes() {
-    let charges = vec![charge("Energy", 300_000, "kW.h", 9_350), charge("Export", 10_500, "kW.h", -84)];
-    let details = details(&[("/format", json!("xrechnung"))]).unwrap();
-    let files = Invoice { details, ..invoice(charges) }.render().unwrap();
-    for (extension, text) in [("xml", files.ubl), ("html", files.html), ("csv", files.csv)] {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("recorded/invoice").with_extension(extension);
-        if env::var_os("REWRITE").is_some() {
-            fs::write(&path, &text).unwrap();
+    let charges = [cut_month(), vec![charge("Export", 10_500, "kW.h", -84)]].concat();
+    let german = Invoice { details: details(&[("/format", json!("xrechnung"))]).unwrap(), ..invoice(charges) };
+    let reverse = [("/reverseCharge", json!(true)), ("/vatPercent", Value::Null)];
+    let escrow = settings(&[&reverse[..], &[("/format", json!("peppol")), ("/currency", json!("EUR"))]].concat());
+    let details = InvoiceDetails::new(&escrow, Issuer::Supplier, None).unwrap();
+    let credit = correction(Invoice { details, ..invoice(vec![charge("Correction", 1_000, "1", -1_250)]) });
+    for (name, document) in [("invoice", german), ("credit-note", credit)] {
+        let files = document.render().unwrap();
+        for (extension, text) in [("xml", files.ubl), ("html", files.html), ("csv", files.csv)] {
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("recorded/{name}.{extension}"));
+            if env::var_os("REWRITE").is_some() {
+                fs::write(&path, &text).unwrap();
+            }
+            assert_eq!(text, fs::read_to_string(&path).unwrap(), "record a new document with REWRITE=1");
         }
-        assert_eq!(text, fs::read_to_string(&path).unwrap(), "if the change is deliberate, set REWRITE=1");
     }
 }

@@ -1,6 +1,6 @@
 //! The UBL 2.1 syntax of EN 16931. The schema fixes the order of all elements.
 use crate::{
-    Invoice,
+    Days, Invoice,
     amounts::{Amounts, InvoiceLine},
     identifiers::PeppolId,
     text::{given, markup},
@@ -33,13 +33,14 @@ pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
             leaf("ID", &(index + 1).to_string()),
             format!("<cbc:{quantity} unitCode=\"{}\">{}</cbc:{quantity}>\n", line.unit.code, line.quantity),
             money("LineExtensionAmount", &line.net),
+            line.days.map(period).unwrap_or_default(),
             group("Item", &[leaf("Name", &line.label), group("ClassifiedTaxCategory", &[rate.clone(), vat_scheme()])]),
             group("Price", &[money("PriceAmount", &line.price)]),
         ];
         group(&format!("{root}Line"), &parts)
     };
 
-    let days = [leaf("StartDate", &invoice.first_day.to_string()), leaf("EndDate", &invoice.last_day.to_string())];
+    let earlier = invoice.reference.as_ref().map_or("", |it| it.number.as_str());
     let proof = [leaf("ID", &invoice.proof), leaf("DocumentDescription", "Proof of the settled amount")];
     let category = group("TaxCategory", &[rate.clone(), exemption, vat_scheme()]);
     let subtotal = [money("TaxableAmount", &amounts.net), money("TaxAmount", &amounts.vat), category];
@@ -61,9 +62,9 @@ pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
         leaf("Note", &invoice.title.replace('#', "№")),
         leaf("DocumentCurrencyCode", currency),
         optional("BuyerReference", &details.buyer_reference),
-        group("InvoicePeriod", &days),
+        period(invoice.days),
         group("OrderReference", &[optional("ID", &invoice.order_reference)]),
-        group("BillingReference", &[group("InvoiceDocumentReference", &[optional("ID", &invoice.cancels)])]),
+        group("BillingReference", &[group("InvoiceDocumentReference", &[leaf("ID", earlier)])]),
         group("ContractDocumentReference", &[leaf("ID", &invoice.agreement)]),
         group("AdditionalDocumentReference", &proof),
         group("AccountingSupplierParty", &[party(&details.seller)]),
@@ -81,6 +82,10 @@ pub(crate) fn write(invoice: &Invoice, amounts: &Amounts) -> String {
          {}</{root}>\n",
         indented(&body)
     )
+}
+
+fn period(days: Days) -> String {
+    group("InvoicePeriod", &[leaf("StartDate", &days.first.to_string()), leaf("EndDate", &days.last.to_string())])
 }
 
 /// Names the rules that a document follows. A receiver chooses its validator by these elements.
