@@ -1,24 +1,39 @@
-//! What an offer says about its invoices. No one can add to that after signing, so a draft must be complete.
+//! What an offer says about its invoices. A later change takes both parties, so a draft must be complete.
 use crate::{
     Agreements,
     draft::resolve_account,
     error::{Result, invalid},
+    names::token_currency,
 };
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{Annex, Offer};
 use pervade_invoices::{InvoiceDetails, InvoiceError, Issuer};
 use pervade_rpc_types::{FindingSeverity, InvoiceSettings, ReviewFinding};
-use pervade_terms::{offer::Description, templates, view::visible};
+use pervade_terms::{money::Currency, offer::Description, templates, view::visible};
+use std::borrow::Cow;
 
 /// An offer with the settings in its annex.
 pub(crate) struct Invoicing<'a> {
-    offer: &'a Offer,
-    settings: InvoiceSettings,
+    pub(crate) offer: &'a Offer,
+    pub(crate) settings: Cow<'a, InvoiceSettings>,
 }
 
 impl<'a> Invoicing<'a> {
     pub(crate) fn of(offer: &'a Offer, annex: &Annex) -> Self {
-        Self { offer, settings: Description::parse(annex.details.as_bytes()).invoice.unwrap_or_default() }
+        let settings = Description::parse(annex.details.as_bytes()).invoice.unwrap_or_default();
+        Self { offer, settings: Cow::Owned(settings) }
+    }
+
+    /// Returns the decimal places of the offer's amounts. It never asks the token, whose answer can change.
+    pub(crate) fn decimals(&self) -> Option<u8> {
+        if self.offer.is_on_account() {
+            let code = std::str::from_utf8(self.offer.money.currency.as_slice()).ok()?;
+            Currency::iso(code).map(|currency| currency.decimals)
+        } else if self.offer.money.token.is_zero() {
+            Some(Currency::ether().decimals)
+        } else {
+            self.settings.token_decimals
+        }
     }
 
     /// Returns the details of a payee.
@@ -26,7 +41,10 @@ impl<'a> Invoicing<'a> {
         let key = account.to_string();
         let issuer = if account == self.offer.supplier { Issuer::Supplier } else { Issuer::Payee(&key) };
         let code = String::from_utf8_lossy(self.offer.money.currency.as_slice());
-        InvoiceDetails::new(&self.settings, issuer, self.offer.is_on_account().then_some(&*code))
+        let details = InvoiceDetails::new(&self.settings, issuer, self.offer.is_on_account().then_some(&*code))?;
+        let missing =
+            || InvoiceError { field: "invoice.tokenDecimals".into(), fix: "give the token's decimals".into() };
+        self.decimals().map(|_| details).ok_or_else(missing)
     }
 
     /// Returns the indexes of the payees that get invoices.
@@ -37,7 +55,7 @@ impl<'a> Invoicing<'a> {
 
     /// Refuses incomplete details. An offer may leave out all parties, or any payee other than the supplier.
     pub(crate) fn check_draft(&self) -> Result<()> {
-        let InvoiceSettings { seller, buyer, payees, .. } = &self.settings;
+        let InvoiceSettings { seller, buyer, payees, .. } = &*self.settings;
         let mut unused = Vec::from_iter(payees.keys());
         let has_parties = seller.is_some() || buyer.is_some() || !payees.is_empty();
         for account in &self.offer.payees {
@@ -55,6 +73,18 @@ impl<'a> Invoicing<'a> {
         })
     }
 
+    /// Returns an objection to decimals with which invoices would show other amounts than the escrow pays.
+    pub(crate) fn false_decimals(&self, engine: &Agreements) -> Result<Option<String>> {
+        let token = self.offer.money.token;
+        let Some(stated) = self.settings.token_decimals.filter(|_| !token.is_zero()) else { return Ok(None) };
+        let actual = token_currency(engine, token)?.decimals;
+        Ok((stated != actual).then(|| {
+            format!(
+                "The invoices would show wrong amounts, because they give the token {stated} decimals, not {actual}."
+            )
+        }))
+    }
+
     /// Returns the review's note if a payee will get no invoices.
     pub(crate) fn finding(&self) -> Option<ReviewFinding> {
         let count = self.offer.payees.len();
@@ -67,7 +97,7 @@ impl<'a> Invoicing<'a> {
             format!("of a missing or invalid detail ({first})")
         };
         let message =
-            format!("Pervade will write no invoices for {scope}, because {cause}. Details cannot be added later.");
+            format!("Pervade will write no invoices for {scope}, because {cause}. An amendment can add them.");
         Some(ReviewFinding {
             code: "no-invoice".into(),
             severity: FindingSeverity::Note,
@@ -82,8 +112,9 @@ pub(crate) fn is_sale(offer: &Offer) -> bool {
     templates::by_code_hash(offer.termsHash).is_none_or(|it| it.name != "index-insurance")
 }
 
-/// Replaces the names of payees with their addresses, because a name can later mean another account.
-pub(crate) fn resolve_payees(engine: &Agreements, settings: &mut InvoiceSettings) -> Result<()> {
+/// Fixes what could later mean something else: the names of payees, and the decimals of an escrow's token.
+pub(crate) fn complete_settings(engine: &Agreements, token: Address, settings: &mut InvoiceSettings) -> Result<()> {
+    settings.token_decimals = if token.is_zero() { None } else { Some(token_currency(engine, token)?.decimals) };
     for (name, party) in std::mem::take(&mut settings.payees) {
         let account = resolve_account(engine, &name).map_err(|error| invalid(format!("invoice.payees: {error}")))?;
         if settings.payees.insert(account.to_string(), party).is_some() {

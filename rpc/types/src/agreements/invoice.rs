@@ -19,12 +19,15 @@ pub struct InvoiceSettings {
     /// Whether the amounts of the terms include VAT.
     #[serde(default)]
     pub includes_vat: bool,
-    /// The days from the settlement to the due date. The default is 30.
+    /// The days from the invoice's date to its due date. The default is 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_days: Option<u16>,
     /// For an escrow, the ISO 4217 currency of which the token is worth one unit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,
+    /// For an escrow in a token, the token's decimals. The node that drafts the offer fills this in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_decimals: Option<u8>,
     /// What the buyer routes invoices by, such as the Leitweg-ID of a German authority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buyer_reference: Option<String>,
@@ -93,7 +96,7 @@ pub struct InvoiceParty {
     pub peppol_id: Option<String>,
 }
 
-/// The parameter of `pervade_getInvoice`.
+/// The parameter of `pervade_getInvoice`. Without a `number`, it gets the document that is valid for a bill.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
@@ -106,9 +109,12 @@ pub struct InvoiceRequest {
     /// The payee, who is the seller.
     #[serde(default)]
     pub payee: u32,
-    /// Whether to return the credit note that cancels the invoice.
-    #[serde(default)]
-    pub cancellation: bool,
+    /// The amendment whose correction or fee to return instead of a period.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    /// The number of any of the agreement's documents, also of a canceled one. It takes the place of the other fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<String>,
 }
 
 /// An invoice or a credit note in three formats.

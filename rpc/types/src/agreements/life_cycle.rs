@@ -1,43 +1,8 @@
-//! Agreements, their periods, and what an account can do next.
-use crate::{OfferSource, ReviewSection};
+//! Agreements and their periods.
+use crate::{ActionKind, AgreementAction, GapBearer, ReviewSection};
 use alloc::{string::String, vec::Vec};
-use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
-
-/// The parameter of `pervade_getAgreements`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct AgreementFilter {
-    /// An account that must have a role. `waitsFor` refers to it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
-    pub account: Option<Address>,
-    /// A thing, a fleet or a fleet's device that must be a source.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
-    pub device: Option<B256>,
-    /// Whether to list only the agreements that wait for the account.
-    #[serde(default)]
-    pub waiting: bool,
-    /// The `next` of the previous page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cursor: Option<u64>,
-    /// The most agreements to return.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub limit: Option<u32>,
-}
-
-/// A page of agreements, newest first.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct AgreementPage {
-    /// The agreements.
-    pub agreements: Vec<AgreementSummary>,
-    /// The cursor of the next page, or `None` on the last page.
-    pub next: Option<u64>,
-}
 
 /// An account and the member behind it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +25,10 @@ pub struct AgreementSummary {
     pub id: u64,
     /// The offer's title, or else that of its terms.
     pub title: String,
+    /// The customer's order number.
+    pub order_reference: Option<String>,
+    /// The number of amendments that have come into force.
+    pub version: u32,
     /// The template's name, or `None` for custom terms.
     pub template: Option<String>,
     /// The progress.
@@ -78,10 +47,18 @@ pub struct AgreementSummary {
     pub start: u64,
     /// The end of the last period.
     pub end: u64,
-    /// The sum that is decided so far, or `None` if the client may not see it.
+    /// The IANA zone in which to show times.
+    pub time_zone: String,
+    /// The most that the customer pays per period, such as a freight. It is negative if only the supplier can pay.
+    pub price: Option<String>,
+    /// The sum that is decided so far, with corrections and fees, or `None` if the client may not see it.
     pub due: Option<String>,
     /// The sum that is held, or `None` if the client may not see it.
     pub held: Option<String>,
+    /// The settled sum whose payment is still open, or `None` if the client may not see it.
+    pub unpaid: Option<String>,
+    /// Whether a bill is unpaid after its due date.
+    pub is_overdue: bool,
     /// The steps that the agreement needs from the request's account.
     pub waits_for: Vec<ActionKind>,
 }
@@ -132,11 +109,11 @@ pub struct AgreementDetails {
     pub payees: Vec<NamedAccount>,
     /// The indexes of the payees whose invoice details the offer has, or `None` if the client may not read the offer.
     pub invoicing_payees: Option<Vec<u32>>,
-    /// The IANA zone in which to show times.
-    pub time_zone: String,
     /// The number of items.
     pub items: u32,
-    /// The things and fleets that the items read.
+    /// Who bears missing readings if no one decides.
+    pub gaps_borne_by: GapBearer,
+    /// The things and fleets that the items read, without those that were replaced or removed.
     #[cfg_attr(feature = "schemars", schemars(with = "Vec<crate::schema::Hash>"))]
     pub devices: Vec<B256>,
     /// The offer's facts, as in the review.
@@ -145,8 +122,59 @@ pub struct AgreementDetails {
     pub escrow: Option<EscrowBalances>,
     /// The periods.
     pub periods: Vec<AgreementPeriod>,
+    /// The amendments that have come into force, oldest first, and then those that are pending.
+    pub amendments: Vec<AgreementAmendment>,
+    /// The steps so far, oldest first.
+    pub history: Vec<AgreementStep>,
     /// What the request's account can do now.
     pub actions: Vec<AgreementAction>,
+}
+
+/// A change of an agreement that is in force, or that waits for someone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct AgreementAmendment {
+    /// The hash that the parties sign.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub offer_hash: B256,
+    /// The version that it has made, or `None` if it is pending.
+    pub version: Option<u32>,
+    /// The party that has proposed it.
+    pub proposer: NamedAccount,
+    /// The proposer's explanation.
+    pub reason: Option<String>,
+    /// The earliest time whose bills it changes, if it changes any.
+    pub time: Option<u64>,
+    /// The last time at which it can come into force.
+    pub expiry: u64,
+    /// The settled period that it corrects.
+    pub corrects: Option<u32>,
+    /// The sum of its corrections or fees, if it has any that the client may see.
+    pub amount: Option<String>,
+    /// Whether it is not in force yet.
+    pub is_pending: bool,
+    /// The accounts whose signatures it still needs.
+    pub awaited: Vec<NamedAccount>,
+}
+
+/// One step in the history of an agreement.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct AgreementStep {
+    /// The time of its block.
+    pub time: u64,
+    /// What happened, as a sentence that names the account.
+    pub text: String,
+    /// The account whose step it is, or `None` for a result of other steps.
+    pub account: Option<NamedAccount>,
+    /// The colleague who took the step for that account.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
+    pub by: Option<Address>,
+    /// The transaction, or `None` for a note about steps that are left out.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+    pub transaction: Option<B256>,
 }
 
 /// What the parties have in the escrow.
@@ -169,7 +197,8 @@ pub struct EscrowBalances {
 pub struct AgreementEvent {
     /// The agreement's number.
     pub agreement: u64,
-    /// `offered`, `started`, `canceled`, `waiting`, `closed`, `disputed`, `advanced`, `held`, `settled`, `paid` or `ended`.
+    /// `offered`, `started`, `canceled`, `waiting`, `closed`, `disputed`, `held`, `settled`, `paid`, `proposed`, `amended`,
+    /// `corrected` or `ended`.
     pub kind: String,
     /// The period that the step concerns.
     pub period: Option<u32>,
@@ -181,11 +210,11 @@ pub struct AgreementEvent {
     pub customer: Option<Address>,
     /// The currency of the amounts. A confidential agreement has no amounts.
     pub currency: Option<String>,
-    /// The sum that the payees get at least, or finally.
+    /// The sum that the payees get at least, or finally, or the lump sums of an amendment.
     pub due: Option<String>,
     /// The held amount, or else the offer's whole range while a deadline runs.
     pub at_risk: Option<String>,
-    /// The earliest time at which the new stage can expire.
+    /// The earliest time at which the new stage can expire, or the expiry of a proposed amendment.
     pub deadline: Option<u64>,
 }
 
@@ -208,8 +237,16 @@ pub struct AgreementPeriod {
     pub due: Option<String>,
     /// The amount that waits for a decision.
     pub held: Option<String>,
+    /// While an amount is held, what the whole period comes to if no one decides.
+    pub by_default: Option<String>,
+    /// While an amount is held, what the whole period comes to by the estimates.
+    pub estimate: Option<String>,
     /// The proposals for dividing the held amount.
     pub proposed_shares: Vec<ProposedShare>,
+    /// The parties that would settle the held amount at the estimates.
+    pub estimate_accepted_by: Vec<NamedAccount>,
+    /// The day by which the settled amount must be paid, such as `2027-03-31`. An escrow that has paid has none.
+    pub due_date: Option<String>,
     /// Whether the escrow has paid, or the payees have recorded the payment.
     pub is_paid: bool,
 }
@@ -247,127 +284,4 @@ pub enum PeriodStage {
     Settled,
     /// The agreement has ended before this period.
     Canceled,
-}
-
-/// A step that an account can take.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub enum ActionKind {
-    /// Accept an offer. Only `pervade_reviewAgreement` returns the transactions.
-    #[default]
-    Accept,
-    /// Accept the role of an arbiter, a referee or a private source's owner.
-    Consent,
-    /// Name the key that states outcomes for the account.
-    SetAgent,
-    /// Pay into the escrow.
-    Fund,
-    /// Refuse an offer, or further periods.
-    Decline,
-    /// Leave a stage whose deadline has passed.
-    Proceed,
-    /// Propose, or rule on, the payees' shares of a held amount.
-    Share,
-    /// Replace a source's key, meter or mapping.
-    Succeed,
-    /// Take money out.
-    Withdraw,
-    /// Note that an invoice was paid.
-    RecordPayment,
-}
-
-/// A step, with the transactions that take it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct AgreementAction {
-    /// The step.
-    pub kind: ActionKind,
-    /// The text of a button, such as `Withdraw 2.92 ether`.
-    pub label: String,
-    /// The period that the step concerns.
-    pub period: Option<u32>,
-    /// Whether the agreement waits for this step.
-    pub is_awaited: bool,
-    /// The transactions. The list is empty if the step needs a review, or input for `pervade_prepareAgreementAction`.
-    pub transactions: Vec<PreparedTransaction>,
-}
-
-/// A call to sign. A client estimates its gas and sends it after the previous one in its list has succeeded.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct PreparedTransaction {
-    /// The purpose.
-    pub description: String,
-    /// The recipient, or `None` for a deployment.
-    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
-    pub to: Option<Address>,
-    /// The calldata.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Bytes"))]
-    pub data: Bytes,
-    /// The value in wei.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-    pub value: U256,
-}
-
-/// The parameter of `pervade_prepareAgreementAction`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct ActionRequest {
-    /// The step.
-    pub kind: ActionKind,
-    /// The account that will sign.
-    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
-    pub account: Address,
-    /// The agreement. `setAgent` and a consent by policy need none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub agreement: Option<u64>,
-    /// The period, for `proceed`, `share` and `recordPayment`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub period: Option<u32>,
-    /// For `share`: a percentage such as `70%` for each payee, or one for all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shares: Vec<String>,
-    /// For `fund`: the amount. The default is what the next period lacks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub amount: Option<String>,
-    /// For `recordPayment`: the bank's reference.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reference: Option<String>,
-    /// For `setAgent`: the key. The default is this node's agent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
-    pub agent: Option<Address>,
-    /// For a consent by policy: the accounts whose offers it covers.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub parties: Vec<String>,
-    /// For `succeed`: the change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub successor: Option<SuccessorRequest>,
-}
-
-/// The replacement of a source's key, meter or mapping.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
-pub struct SuccessorRequest {
-    /// The item.
-    #[serde(default)]
-    pub item: u32,
-    /// The source of that item.
-    #[serde(default)]
-    pub source: u32,
-    /// The time of the change, in RFC 3339.
-    pub from: String,
-    /// The new source.
-    pub to: OfferSource,
-    /// The last value of the old counter, in its unit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_value: Option<String>,
-    /// The first value of the new counter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub first_value: Option<String>,
 }

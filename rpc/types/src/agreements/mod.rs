@@ -5,10 +5,13 @@
 //! | `pervade_getTermsForms` | none for the templates, or [`CustomTerms`] | a list of [`TermsForm`] |
 //! | `pervade_tryTerms` | [`TrialRequest`] | a list of [`AgreementBill`], one per period |
 //! | `pervade_draftAgreement` | [`DraftRequest`] | [`AgreementReview`], with the transactions that offer |
+//! | `pervade_draftAmendment` | [`AmendmentRequest`] | [`AgreementReview`], with the transactions that propose |
 //! | `pervade_reviewAgreement` | [`ReviewRequest`] | [`AgreementReview`], with the transactions that accept |
 //! | `pervade_getAgreements` | [`AgreementFilter`] | [`AgreementPage`] |
+//! | `pervade_getBills` | [`AgreementFilter`] | [`BillPage`] |
 //! | `pervade_getAgreement` | [`AgreementQuery`] | [`AgreementDetails`] |
 //! | `pervade_prepareAgreementAction` | [`ActionRequest`] | [`AgreementAction`] |
+//! | `pervade_getMandates` | [`MandatesQuery`] | [`Mandates`] |
 //! | `pervade_getAgreementBill` | [`BillQuery`] | [`AgreementBill`] |
 //! | `pervade_getAgreementProof` | [`BillQuery`] | the file that `pervade verify` reads |
 //! | `pervade_getInvoice` | [`InvoiceRequest`] | [`InvoiceFiles`] |
@@ -16,10 +19,13 @@
 //! An amount is an exact decimal string in whole units of the currency, such as `"2.92"`, and is negative if the
 //! supplier pays. Times in responses are Unix seconds. Periods, items, payees and sources are indexed from zero. Any
 //! text can come from the other party, so a client must escape it.
+mod actions;
+mod amendment;
 mod bill;
 mod invoice;
 mod life_cycle;
 mod offer;
+mod receivables;
 mod review;
 
-pub use {bill::*, invoice::*, life_cycle::*, offer::*, review::*};
+pub use {actions::*, amendment::*, bill::*, invoice::*, life_cycle::*, offer::*, receivables::*, review::*};

@@ -1,0 +1,84 @@
+//! Finds the bills that an escrow could not pay in full.
+use crate::{
+    Agreement, Agreements,
+    documents::{BillId, Charged},
+    error::Result,
+    logs::decode,
+};
+use alloy_primitives::Address;
+use pervade_contracts::agreements::{
+    IAgreements::{Amended, Decided, Settled, Shortfall, StageStarted},
+    Stage,
+};
+use std::collections::BTreeMap;
+
+/// The part of each bill that an escrow could not pay, with the sign of the bill.
+#[derive(Debug, Default)]
+pub(crate) struct Shortfalls(BTreeMap<BillId, i128>);
+
+impl Shortfalls {
+    pub(crate) fn read(engine: &Agreements, agreement: &Agreement) -> Result<Self> {
+        let mut found = Self::default();
+        if agreement.offer.is_on_account() || agreement.recent::<Shortfall>(engine, None)?.is_empty() {
+            return Ok(found);
+        }
+
+        // A Shortfall names no bill. The contract pays a period just before it announces the period as held or as
+        // settled, and a lump sum just after it announces the amendment.
+        let mut unpaid = BTreeMap::<Charged, Vec<Shortfall>>::new();
+        for logs in agreement.logs(engine)?.chunk_by(|log, next| log.transaction == next.transaction) {
+            let mut paying = None;
+            let mut unassigned = Vec::new();
+            for log in logs.iter().map(|it| &it.log) {
+                if let Some(shortfall) = decode::<Shortfall>(log) {
+                    match paying {
+                        Some(charged) => unpaid.entry(charged).or_default().push(shortfall),
+                        None => unassigned.push(shortfall),
+                    }
+                } else if let Some(Settled { period, .. }) = decode(log) {
+                    unpaid.entry(Charged::Period(period)).or_default().append(&mut unassigned);
+                    paying = None;
+                } else if let Some(Decided { period, .. }) = decode(log) {
+                    paying = Some(Charged::Period(period));
+                } else if let Some(Amended { version, .. }) = decode(log) {
+                    paying = Some(Charged::LumpSum(version));
+                } else if decode::<StageStarted>(log).is_some_and(|it| it.stage == Stage::Held) {
+                    paying = None;
+                }
+            }
+        }
+
+        for (charged, shortfalls) in unpaid.into_iter().filter(|(_, shortfalls)| !shortfalls.is_empty()) {
+            let amounts = match charged {
+                Charged::Period(period) => {
+                    let amounts = agreement.amounts(engine, period, false)?.unwrap_or_default();
+                    amounts.iter().map(|it| it.due).collect()
+                }
+                Charged::LumpSum(version) => agreement.lump_sums(engine, version, false)?,
+            };
+            for Shortfall { creditor, amount, .. } in shortfalls {
+                found.divide(agreement, charged, &amounts, creditor, amount.saturating_to());
+            }
+        }
+        Ok(found)
+    }
+
+    /// Adds what one creditor lacks to its bills. The payees are paid in order, so the last ones go short first.
+    fn divide(&mut self, agreement: &Agreement, charged: Charged, amounts: &[i128], creditor: Address, lacking: i128) {
+        let offer = &agreement.offer;
+        let mut rest = lacking;
+        for (payee, (amount, account)) in amounts.iter().zip(&offer.payees).enumerate().rev() {
+            let recipient = if *amount < 0 { offer.customer } else { *account };
+            if recipient == creditor {
+                let unpaid = self.0.entry(BillId { charged, payee: payee as u16 }).or_default();
+                let part = rest.min(amount.saturating_abs() - unpaid.abs());
+                *unpaid += part * amount.signum();
+                rest -= part;
+            }
+        }
+    }
+
+    pub(crate) fn of(&self, bill: BillId) -> i128 {
+        self.0.get(&bill).copied().unwrap_or(0)
+    }
+}

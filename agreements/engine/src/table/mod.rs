@@ -1,0 +1,265 @@
+//! The tables of agreements and of bills, which a node answers from memory.
+//!
+//! ```text
+//!  new logs ───────┐
+//!  stored records ─┴─► stale IDs ─► Agreement ─► Row ─► filter, sort, sum ─► page
+//! ```
+//!
+//! Logs only say which rows are stale. A row is always read like any other agreement, so the tables cannot disagree with
+//! its details. Nothing is stored, and nothing that a node states depends on a row.
+mod agreements;
+mod bills;
+mod page;
+mod row;
+mod selection;
+mod waits;
+
+pub(crate) use row::{Row, Sums};
+pub use {agreements::list_agreements, bills::list_bills};
+
+use crate::{
+    Agreement, AgreementError, Agreements,
+    error::{Deadline, Result},
+    logs::{PAGE_BLOCKS, header, receipts},
+    record::{Head, contract},
+};
+use alloy_primitives::{Address, B256, Log, U256};
+use alloy_sol_types::SolEvent;
+use parking_lot::Mutex;
+use pervade_contracts::{
+    addresses::GOVERNANCE_ADDRESS,
+    agreements::{
+        AGREEMENTS_ADDRESS,
+        IAgreements::{self, AgentSet, CreditWithdrawn, MandateSet, PolicySet, TrustSet},
+    },
+};
+use pervade_storage::{LogFilter, Storage};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
+
+/// The size of all rows. It is enough for about 100,000 shipments.
+const ROWS_BYTES_MAX: usize = 256 << 20;
+/// The time for which one call reads rows, unless the node's limit for calls is less than twice that.
+const LOADING_TIME_MAX: Duration = Duration::from_secs(2);
+/// The time after which a row is read again if that has failed or timed out. It keeps one such row from slowing all calls.
+const RETRY_DELAY: Duration = Duration::from_secs(600);
+/// The contract's events whose first topic is no agreement, and that change no row.
+const IRRELEVANT: [B256; 4] =
+    [AgentSet::SIGNATURE_HASH, MandateSet::SIGNATURE_HASH, TrustSet::SIGNATURE_HASH, CreditWithdrawn::SIGNATURE_HASH];
+
+/// The rows of all agreements.
+#[derive(Default)]
+pub(crate) struct Table {
+    state: Mutex<TableState>,
+    /// The agreements with a new record. It has its own lock, so that the agent never waits for a client.
+    recorded: Mutex<BTreeSet<u64>>,
+}
+
+/// The rows that a query searches.
+struct Rows<'a> {
+    rows: &'a BTreeMap<u64, Row>,
+    /// The number of agreements without a row, or whose row is incomplete because reading it has timed out.
+    omitted: u64,
+    /// About the time of the next block, in Unix seconds.
+    now: u64,
+}
+
+impl Table {
+    /// Notes that the node has stored a record of an agreement, with which its row may say more.
+    pub(crate) fn invalidate(&self, id: u64) {
+        self.recorded.lock().insert(id);
+    }
+
+    /// Calls `query` with the current rows of all agreements, or with that of `only` one, which needs no table.
+    fn read<T>(
+        engine: &Agreements,
+        only: Option<u64>,
+        has_private_role: bool,
+        query: impl FnOnce(Rows<'_>) -> Result<T>,
+    ) -> Result<T> {
+        if let Some(id) = only {
+            let agreement = Agreement::load(engine, id)?;
+            let rows = BTreeMap::from([(id, Row::read(engine, &agreement, has_private_role)?)]);
+            return query(Rows { rows: &rows, omitted: 0, now: agreement.now() });
+        }
+
+        let table = &engine.cache.table;
+        let end = Instant::now() + LOADING_TIME_MAX.min(engine.stores.call_time_max / 2);
+        let mut state = table.state.try_lock_until(end).ok_or(AgreementError::Loading { left: None })?;
+        let recorded = std::mem::take(&mut *table.recorded.lock());
+        state.stale.extend(recorded);
+        state.refresh(engine, end)?;
+
+        let partial = state.retries.keys().filter(|id| state.rows.all.contains_key(id)).count();
+        let omitted = state.count.saturating_sub((state.rows.all.len() - partial) as u64);
+        let time = header(engine.storage(), engine.storage().latest_view().number())?.timestamp;
+        let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().max(time);
+        query(Rows { rows: &state.rows.all, omitted, now })
+    }
+}
+
+#[derive(Default)]
+struct TableState {
+    rows: BoundedRows,
+    /// The agreements whose rows must be read before the next answer.
+    stale: BTreeSet<u64>,
+    /// The agreements whose rows are to be read again at a time.
+    retries: BTreeMap<u64, Instant>,
+    /// The highest ID so far.
+    count: u64,
+    /// The last block whose logs have been seen.
+    followed: u64,
+    /// The blocks on which the rows rest. A development node can replace them.
+    anchors: Vec<(u64, B256)>,
+    first_block: u64,
+}
+
+impl TableState {
+    /// Brings all rows up to date, or as many as it can before `end`. It always makes some progress.
+    fn refresh(&mut self, engine: &Agreements, end: Instant) -> Result<()> {
+        let storage = engine.storage();
+        let latest = storage.latest_view().number();
+        if !self.can_continue(storage)? {
+            let count = contract(engine, &IAgreements::agreementCountCall {})?;
+            *self = Self { stale: (1..=count).collect(), count, followed: latest, ..Self::default() };
+        }
+        if storage.first_block() < self.first_block {
+            // A backfill has brought older blocks.
+            self.stale.extend((1..=self.count).filter(|id| !self.rows.all.contains_key(id)));
+        }
+        self.first_block = storage.first_block();
+        let now = Instant::now();
+        self.stale.extend(self.retries.iter().filter(|(_, time)| **time <= now).map(|(id, _)| *id));
+
+        let result = self.follow(storage, latest, end).and_then(|()| self.load(engine, end));
+        self.anchors.clear();
+        for number in [self.followed, storage.latest_view().number()] {
+            self.anchors.push((number, storage.block_hash(number)?.unwrap_or_default()));
+        }
+        result
+    }
+
+    /// Returns whether the chain still has the blocks that the rows rest on, and all later ones.
+    fn can_continue(&self, storage: &Storage) -> Result<bool> {
+        let mut is_intact = !self.anchors.is_empty() && storage.first_block() <= self.followed + 1;
+        for (number, hash) in &self.anchors {
+            is_intact = is_intact && storage.block_hash(*number)? == Some(*hash);
+        }
+        Ok(is_intact)
+    }
+
+    /// Marks the rows that the blocks up to `latest` have changed.
+    fn follow(&mut self, storage: &Storage, latest: u64, end: Instant) -> Result<()> {
+        let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS, GOVERNANCE_ADDRESS], topics: Vec::new() };
+        while self.followed < latest {
+            let found = storage.blocks_with_logs(&filter, self.followed + 1, latest, PAGE_BLOCKS)?;
+            let searched = found.get(PAGE_BLOCKS - 1).copied().unwrap_or(latest);
+            for number in found {
+                self.note(receipts(storage, number)?.iter().flat_map(|receipt| &receipt.logs));
+                self.followed = number;
+                if number < latest && Instant::now() >= end {
+                    return Err(AgreementError::Loading { left: None });
+                }
+            }
+            self.followed = searched;
+        }
+        Ok(())
+    }
+
+    fn note<'a>(&mut self, logs: impl Iterator<Item = &'a Log>) {
+        let mut accounts = BTreeSet::new();
+        for log in logs.filter(|log| [AGREEMENTS_ADDRESS, GOVERNANCE_ADDRESS].contains(&log.address)) {
+            let [signature, topics @ ..] = log.topics() else { continue };
+            if log.address == GOVERNANCE_ADDRESS || *signature == PolicySet::SIGNATURE_HASH {
+                accounts.extend(topics.iter().map(|topic| Address::from_word(*topic)));
+            } else if let Some(topic) = topics.first().filter(|_| !IRRELEVANT.contains(signature)) {
+                let id = U256::from_be_bytes(topic.0).saturating_to();
+                self.count = self.count.max(id);
+                self.stale.insert(id);
+            }
+        }
+        if !accounts.is_empty() {
+            self.stale.extend(self.rows.all.values().filter(|row| row.depends_on(&accounts)).map(|row| row.id));
+        }
+    }
+
+    /// Reads the stale rows, newest first.
+    fn load(&mut self, engine: &Agreements, end: Instant) -> Result<()> {
+        if self.stale.is_empty() {
+            return Ok(());
+        }
+        let head = Head::new(engine)?;
+        while let Some(id) = self.stale.pop_last() {
+            let deadline = Deadline::of_call(engine);
+            let agreement = Agreement::without_history(&head, id).and_then(|it| it.with_history(&head, deadline));
+            let row = agreement.and_then(|agreement| Row::read(engine, &agreement, true));
+            let is_final =
+                matches!(row, Ok(_) | Err(AgreementError::NoHistory { .. } | AgreementError::Unknown { .. }));
+            self.retries.remove(&id);
+            // A row that has timed out in part lacks amounts.
+            if !is_final || deadline.check().is_err() {
+                self.retries.insert(id, Instant::now() + RETRY_DELAY);
+            }
+            self.rows.remove(id);
+            if let Ok(row) = row {
+                self.rows.insert(row, ROWS_BYTES_MAX);
+            }
+            if !self.stale.is_empty() && Instant::now() >= end {
+                return Err(AgreementError::Loading { left: Some(self.stale.len() as u64) });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Rows within a size. Those that matter least to an office make room first, and among them the oldest.
+#[derive(Default)]
+struct BoundedRows {
+    all: BTreeMap<u64, Row>,
+    ranks: BTreeSet<(row::Rank, u64)>,
+    bytes: usize,
+}
+
+impl BoundedRows {
+    /// Adds a row whose ID is not among the rows.
+    fn insert(&mut self, row: Row, bytes_max: usize) {
+        self.bytes += row.bytes();
+        self.ranks.insert((row.rank, row.id));
+        self.all.insert(row.id, row);
+        while self.bytes > bytes_max
+            && let Some((_, id)) = self.ranks.first().copied()
+        {
+            self.remove(id);
+        }
+    }
+
+    fn remove(&mut self, id: u64) {
+        if let Some(row) = self.all.remove(&id) {
+            self.bytes -= row.bytes();
+            self.ranks.remove(&(row.rank, id));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{row::Rank, *};
+
+    #[test]
+    fn a_full_table_drops_closed_agreements_and_offers_before_open_ones() {
+        let ranks = [Rank::Open, Rank::Offered, Rank::Closed, Rank::Closed];
+        let kept = |bytes_max: usize| {
+            let mut rows = BoundedRows::default();
+            for (rank, id) in ranks.into_iter().zip(1..) {
+                rows.insert(Row::blank(id, rank), bytes_max);
+            }
+            Vec::from_iter(rows.all.into_keys())
+        };
+        let size = Row::blank(1, Rank::Open).bytes();
+        assert_eq!(kept(4 * size), [1, 2, 3, 4]);
+        assert_eq!(kept(4 * size - 1), [1, 2, 4]);
+        assert_eq!(kept(size), [1]);
+    }
+}

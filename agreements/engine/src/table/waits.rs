@@ -1,0 +1,85 @@
+//! For whom an agreement waits. It has the same rules as `is_awaited` in `actions`, but for all accounts at once and
+//! without transactions, so that a filter can test every row. The tests of the tables compare the two.
+use crate::{Agreement, Agreements, error::Result, mandates::Signer};
+use alloy_primitives::Address;
+use pervade_contracts::agreements::{Offer, Phase};
+use pervade_rpc_types::{ActionKind, PeriodStage};
+use std::{ops::Range, sync::Arc};
+
+const ALWAYS: Range<u64> = 0..u64::MAX;
+
+/// A step that an agreement needs from an account.
+#[derive(Debug, Clone)]
+pub(super) struct Wait {
+    account: Address,
+    pub(super) kind: ActionKind,
+    /// The Unix seconds in which it is needed, unless a transaction changes that.
+    pub(super) times: Range<u64>,
+    /// The offer that a colleague's mandate must cover.
+    offer: Arc<Offer>,
+}
+
+impl Wait {
+    pub(super) fn all_of(engine: &Agreements, agreement: &Agreement) -> Result<Vec<Self>> {
+        let offer = &agreement.offer;
+        let state = &agreement.state;
+        let funded = [(offer.supplier, state.supplierPeriods), (offer.customer, state.customerPeriods)];
+        let wait = |account, kind, times| Self { account, kind, times, offer: offer.clone() };
+        let mut all = Vec::<Self>::new();
+
+        if state.phase == Phase::Offered {
+            all.extend(Self::for_signatures(engine, agreement, offer)?);
+            let expired = offer.timing.expiry.saturating_add(1)..u64::MAX;
+            let depositors = funded.iter().filter(|(_, periods)| *periods > 0);
+            all.extend(depositors.map(|(party, _)| wait(*party, ActionKind::Decline, expired.clone())));
+        }
+        for pending in agreement.pending.iter().filter(|it| it.is_published && it.applies_to(agreement)) {
+            let signatures = Self::for_signatures(engine, agreement, &pending.offer)?;
+            let is_accepted = !signatures.iter().any(|it| it.kind == ActionKind::Accept);
+            all.extend(signatures);
+            if pending.referee_can_sign && !is_accepted {
+                let times = 0..pending.offer.timing.expiry.saturating_add(1);
+                all.push(wait(pending.offer.referee, ActionKind::Consent, times));
+            }
+        }
+        if state.phase != Phase::Active {
+            return Ok(all);
+        }
+
+        // The agreement ends unless the next period is funded before the notice for the last funded one starts.
+        let notice_seconds = u64::from(offer.timing.noticeSeconds);
+        let until = offer.boundary(state.periods).saturating_sub(notice_seconds);
+        for (party, periods) in funded.into_iter().filter(|(_, periods)| *periods < state.maxPeriods) {
+            let from = offer.boundary(periods.saturating_sub(1)).saturating_sub(notice_seconds);
+            all.push(wait(party, ActionKind::Fund, from..until));
+        }
+
+        for period in (0..state.decided).filter(|period| agreement.stage(*period) == PeriodStage::Held) {
+            let proposed = agreement.proposed_shares(engine, period)?;
+            let estimating = agreement.estimate_accepted_by(engine, period)?;
+            let deciders = [offer.supplier, offer.customer, offer.referee].into_iter().filter(|it| !it.is_zero());
+            let silent = deciders.filter(|it| !proposed.contains_key(it) && !estimating.contains(it));
+            all.extend(silent.map(|account| wait(account, ActionKind::Share, ALWAYS)));
+        }
+        Ok(all)
+    }
+
+    /// Returns the steps that would put a first offer or an amendment in force.
+    fn for_signatures(engine: &Agreements, agreement: &Agreement, offer: &Arc<Offer>) -> Result<Vec<Self>> {
+        let parties = [offer.supplier, offer.customer];
+        let times = 0..offer.timing.expiry.saturating_add(1);
+        let wait = |account, kind| Self { account, kind, times: times.clone(), offer: offer.clone() };
+        let awaited = agreement.awaited_by(engine, offer)?;
+        if awaited.is_empty() {
+            return Ok(parties.map(|party| wait(party, ActionKind::Proceed)).into());
+        }
+        let kind = |account| if parties.contains(&account) { ActionKind::Accept } else { ActionKind::Consent };
+        Ok(awaited.into_iter().map(|account| wait(account, kind(account))).collect())
+    }
+
+    /// Returns whether an account can take the step: as its own, or as a colleague of a party.
+    pub(super) fn is_for(&self, signer: &Signer) -> bool {
+        let is_party = [self.offer.supplier, self.offer.customer].contains(&self.account);
+        self.account == signer.account || (is_party && self.account == signer.party && signer.covers(&self.offer))
+    }
+}
