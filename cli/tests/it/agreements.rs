@@ -147,7 +147,11 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.refuses("referee", &format!("agreement review 1 {RISKS}"), "hash");
     market.prints("referee", &approval, "810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
+    let unpaid = "agreement bills --role supplier --payment unpaid";
+    market.prints("supplier", &format!("{unpaid} --csv"), ",EUR,8.50,0.00,");
     market.prints("supplier", "agreement paid 1 --yes", "done");
+    market.prints("supplier", unpaid, "no bills");
+    market.prints("customer", "agreement show 1", "recorded the payment of period 1");
     market.refuses("supplier", "agreement paid 1 --yes", "no period is settled and unpaid");
 
     let anchor = format!("--checkpoint {}", text(&market.run("customer", "checkpoint").stdout).trim());

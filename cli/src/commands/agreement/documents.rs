@@ -12,7 +12,7 @@ use crate::{
 };
 use clap::Args;
 use pervade_node::checkpoint::Checkpoint;
-use pervade_rpc_types::{InvoiceFiles, InvoiceRequest, PeriodStage};
+use pervade_rpc_types::{AgreementFilter, BillPage, InvoiceFiles, InvoiceRequest, PeriodStage};
 use serde_json::Value;
 use std::{
     fs,
@@ -32,10 +32,13 @@ pub struct InvoiceArgs {
     /// Number of the payee that issues the invoice
     #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1")]
     pub payee: u32,
-    /// Write the credit note that cancels the invoice
-    #[arg(long)]
-    pub cancellation: bool,
-    /// Directory for the three files, which are named after the invoice's number
+    /// Write the document for the correction or the fee of this amendment instead
+    #[arg(long, value_name = "NUMBER", conflicts_with = "period")]
+    pub amendment: Option<u32>,
+    /// Write the document with this number, even if it has been canceled
+    #[arg(long, value_name = "INVOICE", conflicts_with_all = ["period", "amendment", "payee"])]
+    pub number: Option<String>,
+    /// Directory for the files, which are named after each document's number
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
     /// The node.
@@ -65,31 +68,53 @@ pub struct ProveArgs {
 
 pub(super) async fn invoice(args: &InvoiceArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
-    let details = details(&node, args.agreement, None).await?;
-    let latest = details.periods.iter().rfind(|period| period.stage == PeriodStage::Settled).map(|period| period.index);
-    let unsettled = || CliError::Call { reason: format!("no period is settled yet. {}", details.next_step) };
-    let query = InvoiceRequest {
-        agreement: args.agreement,
-        period: args.period.or(latest).ok_or_else(unsettled)?,
-        payee: args.payee,
-        cancellation: args.cancellation,
-    };
-    let files: InvoiceFiles = request(&node, "pervade_getInvoice", &query).await?;
     let mut report = Report::default();
-    let kind = if files.is_credit_note { "credit note" } else { "invoice" };
-    report.field(kind, &format!("{} for period {}", files.number, ordinal(query.period)));
-    for (label, amount) in [("net", &files.net), ("VAT", &files.vat), ("total", &files.gross)] {
-        report.field(label, &format!("{amount} {}", files.currency));
-    }
-    fs::create_dir_all(&args.dir).map_err(CliError::file("create", &args.dir))?;
-    let stem = files.number.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
-    for (extension, text) in [("xml", &files.ubl), ("html", &files.html), ("csv", &files.csv)] {
-        let path = args.dir.join(format!("{stem}.{extension}"));
-        write(&path, text)?;
-        report.field("wrote", &path.display().to_string());
+    for query in requests(&node, args).await? {
+        let files: InvoiceFiles = request(&node, "pervade_getInvoice", &query).await?;
+        let kind = if files.is_credit_note { "credit note" } else { "invoice" };
+        let purpose = match (&query.number, query.version) {
+            (Some(_), _) => String::new(),
+            (None, Some(version)) => format!(" for amendment {version}"),
+            (None, None) => format!(" for period {}", ordinal(query.period)),
+        };
+        report.field(kind, &format!("{}{purpose}", files.number));
+        for (label, amount) in [("net", &files.net), ("VAT", &files.vat), ("total", &files.gross)] {
+            report.field(label, &format!("{amount} {}", files.currency));
+        }
+        fs::create_dir_all(&args.dir).map_err(CliError::file("create", &args.dir))?;
+        let stem = files.number.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
+        for (extension, text) in [("xml", &files.ubl), ("html", &files.html), ("csv", &files.csv)] {
+            let path = args.dir.join(format!("{stem}.{extension}"));
+            write(&path, text)?;
+            report.field("wrote", &path.display().to_string());
+        }
     }
     report.print();
     Ok(())
+}
+
+/// Returns the documents to write. A replacement must not be sent without the cancellation, which comes first.
+async fn requests(node: &Remote, args: &InvoiceArgs) -> Result<Vec<InvoiceRequest>, CliError> {
+    let agreement = args.agreement;
+    let numbered = |number: &String| InvoiceRequest { agreement, number: Some(number.clone()), ..Default::default() };
+    if let Some(number) = &args.number {
+        return Ok(vec![numbered(number)]);
+    }
+    let mut valid = InvoiceRequest { agreement, payee: args.payee, version: args.amendment, ..Default::default() };
+    if args.amendment.is_none() {
+        let details = details(node, agreement, None).await?;
+        let latest = details.periods.iter().rfind(|period| period.stage == PeriodStage::Settled);
+        let unsettled = || CliError::Call { reason: format!("no period is settled yet. {}", details.next_step) };
+        valid.period = args.period.or(latest.map(|period| period.index)).ok_or_else(unsettled)?;
+    }
+
+    let files: InvoiceFiles = request(node, "pervade_getInvoice", &valid).await?;
+    let filter =
+        AgreementFilter { agreement: Some(agreement), search: Some(files.number.clone()), ..Default::default() };
+    let page: BillPage = request(node, "pervade_getBills", &filter).await?;
+    let bill = page.bills.iter().find(|bill| bill.invoice_number.as_ref() == Some(&files.number));
+    let cancellation = bill.and_then(|bill| bill.earlier_numbers.last()).map(numbered);
+    Ok(cancellation.into_iter().chain([valid]).collect())
 }
 
 pub(super) fn prove(args: &ProveArgs) -> Result<(), CliError> {

@@ -1,4 +1,4 @@
-//! `pervade agreement list`, `show` and `bill`, and `pervade explain --agreement`.
+//! `pervade agreement show` and `bill`, and `pervade explain --agreement`.
 use super::{
     parse_index,
     report::{
@@ -9,16 +9,16 @@ use super::{
 };
 use crate::{
     CliError,
-    account::{Account, AccountArgs},
     commands::{names, private::format_time, time::parse_duration},
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::Address;
 use clap::Args;
 use pervade_rpc_types::{
-    ActionKind, AgreementBill, AgreementDetails, AgreementFilter, AgreementPage, AgreementPeriod, AgreementQuery,
-    AgreementStatus, BillQuery, PeriodStage,
+    AgreementAmendment, AgreementBill, AgreementDetails, AgreementPeriod, AgreementQuery, AgreementStatus,
+    AgreementSummary, BillQuery, PeriodStage,
 };
+use pervade_terms::offer::calendar;
 use std::{
     num::NonZeroU64,
     time::{Duration, Instant},
@@ -26,23 +26,6 @@ use std::{
 
 /// The interval at which `--wait` asks the node.
 const POLL: Duration = Duration::from_millis(500);
-
-/// Arguments of `pervade agreement list`.
-#[derive(Debug, Args)]
-pub struct ListArgs {
-    /// List only the agreements in which your account has a role
-    #[arg(long)]
-    pub mine: bool,
-    /// List only the agreements that wait for your account
-    #[arg(long)]
-    pub waiting: bool,
-    /// List only the agreements that read this device or fleet
-    #[arg(long, value_name = "ID")]
-    pub device: Option<String>,
-    /// The node, and the account for --mine and --waiting.
-    #[command(flatten)]
-    pub account: AccountArgs,
-}
 
 /// Whether to wait for a period's outcome.
 #[derive(Debug, Args)]
@@ -119,38 +102,9 @@ pub(super) async fn print_next_step(node: &Remote, agreement: u64) {
     Report::default().field("next", &next).print();
 }
 
-pub(super) async fn list(args: &ListArgs) -> Result<(), CliError> {
-    let node = Remote::new(&args.account.remote.rpc);
-    let mut filter = AgreementFilter { waiting: args.waiting, ..Default::default() };
-    if args.mine || args.waiting {
-        filter.account = Some(Account::open(&args.account).await?.address());
-    }
-    if let Some(device) = &args.device {
-        filter.device = Some(names::find_readable(&node, device).await?);
-    }
-    let mut rows = vec![["number", "status", "supplier", "customer", "due", "held", "title"].map(String::from)];
-    loop {
-        let page: AgreementPage = request(&node, "pervade_getAgreements", &filter).await?;
-        rows.extend(page.agreements.into_iter().map(|it| {
-            let steps = it.waits_for.iter().map(|step| match step {
-                ActionKind::Succeed => ", please approve a replacement".into(),
-                step => format!(", please {}", words(step)),
-            });
-            let status = [words(it.status)].into_iter().chain(steps).collect();
-            let [due, held] = [&it.due, &it.held].map(|amount| money(amount.as_ref(), &it.currency));
-            [it.id.to_string(), status, name(&it.supplier), name(&it.customer), due, held, it.title]
-        }));
-        filter.cursor = page.next;
-        if filter.cursor.is_none() {
-            break;
-        }
-    }
-    if rows.len() == 1 {
-        eprintln!("no agreements were found");
-    } else {
-        Report::default().table([Right, Left, Left, Left, Right, Right, Left], rows).print();
-    }
-    Ok(())
+/// Formats Unix seconds in an agreement's time zone.
+pub(super) fn local_time(time: u64, zone: &str) -> String {
+    calendar::time_zone(Some(zone)).map_or_else(|_| format_time(time), |zone| calendar::format_time(time, &zone))
 }
 
 const fn has_started(period: &AgreementPeriod) -> bool {
@@ -182,29 +136,67 @@ async fn wait(node: &Remote, args: &ShowArgs, mut period: Option<u32>) -> Result
 pub(super) async fn show(args: &ShowArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
     wait(&node, args, None).await?;
-    let AgreementDetails { summary, sections, periods, next_step, .. } = details(&node, args.agreement, None).await?;
+    let details = details(&node, args.agreement, None).await?;
+    let summary = &details.summary;
     let money = |amount: &Option<String>| money(amount.as_ref(), &summary.currency);
     let mut report = Report::default();
-    report.field("agreement", &format!("{}: {}", summary.id, summary.title)).sections(&sections).heading("Periods");
-    let shown = periods.iter().take_while(|period| has_started(period)).count() + 1;
-    let rows = periods.iter().take(shown).map(|period| {
-        let mut stage = vec![words(period.stage)];
-        stage.extend(period.deadline.map(|time| format!("until {}", format_time(time))));
-        stage.extend(period.is_paid.then(|| "paid".to_owned()));
-        for proposal in &period.proposed_shares {
-            stage.push(format!("{} proposes {}", name(&proposal.account), proposal.shares.join(" ")));
-        }
-        let number = ordinal(period.index).to_string();
-        [number, span(period.start, period.end), money(&period.due), money(&period.held), stage.join(", ")]
+    report.field("agreement", &format!("{}: {}", summary.id, summary.title)).sections(&details.sections);
+
+    let steps = details.history.iter().map(|step| {
+        let colleague = step.by.map(|colleague| format!(" By {colleague}.")).unwrap_or_default();
+        [local_time(step.time, &summary.time_zone), format!("{}{colleague}", step.text)]
     });
-    let header = ["", "time", "due", "held", "stage"].map(String::from);
-    report.table([Right, Left, Right, Right, Left], [header].into_iter().chain(rows));
-    report.line("").field("status", &words(summary.status)).field("due", &money(&summary.due));
-    if summary.held.as_ref().is_some_and(|held| !is_zero(held)) {
-        report.field("held", &money(&summary.held));
+    report.heading("History").table([Left, Left], steps);
+    if !details.amendments.is_empty() {
+        let rows = details.amendments.iter().map(|amendment| amendment_row(amendment, summary));
+        report.heading("Amendments").table([Right, Left], rows);
     }
-    report.field("next", &next_step).print();
+    if !details.periods.is_empty() {
+        let shown = details.periods.iter().take_while(|period| has_started(period)).count() + 1;
+        let rows = details.periods.iter().take(shown).map(|period| period_row(period, summary));
+        let header = ["", "time", "due", "held", "stage"].map(String::from);
+        report.heading("Periods").table([Right, Left, Right, Right, Left], [header].into_iter().chain(rows));
+    }
+
+    report.line("").field("status", &words(summary.status)).field("due", &money(&summary.due));
+    for (label, amount) in [("held", &summary.held), ("unpaid", &summary.unpaid)] {
+        if amount.as_ref().is_some_and(|amount| !is_zero(amount)) {
+            report.field(label, &money(amount));
+        }
+    }
+    report.field("next", &details.next_step).print();
     Ok(())
+}
+
+fn period_row(period: &AgreementPeriod, summary: &AgreementSummary) -> [String; 5] {
+    let money = |amount: &Option<String>| money(amount.as_ref(), &summary.currency);
+    let time = |time: u64| local_time(time, &summary.time_zone);
+    let mut stage = vec![words(period.stage)];
+    stage.extend(period.deadline.map(|deadline| format!("until {}", time(deadline))));
+    stage.extend(period.is_paid.then(|| "paid".to_owned()));
+    stage.extend(period.due_date.as_ref().filter(|_| !period.is_paid).map(|day| format!("to be paid by {day}")));
+    for proposal in &period.proposed_shares {
+        stage.push(format!("{} proposes {}", name(&proposal.account), proposal.shares.join(" ")));
+    }
+    stage.extend(period.estimate_accepted_by.iter().map(|party| format!("{} accepts the estimate", name(party))));
+    let times = format!("{} to {}", time(period.start), time(period.end));
+    [ordinal(period.index).to_string(), times, money(&period.due), money(&period.held), stage.join(", ")]
+}
+
+fn amendment_row(amendment: &AgreementAmendment, summary: &AgreementSummary) -> [String; 2] {
+    let time = |time: u64| local_time(time, &summary.time_zone);
+    let mut facts = vec![format!("by {}", name(&amendment.proposer))];
+    facts.extend(amendment.time.map(|from| format!("from {}", time(from))));
+    facts.extend(amendment.corrects.map(|period| format!("corrects period {}", ordinal(period))));
+    facts.extend(amendment.amount.as_ref().map(|amount| money(Some(amount), &summary.currency)));
+    if amendment.is_pending {
+        facts.extend(amendment.awaited.iter().map(|account| format!("waits for {}", name(account))));
+        facts.push(format!("expires {}", time(amendment.expiry)));
+        facts.push(format!("hash {}", amendment.offer_hash));
+    }
+    // The reason comes last, where it cannot pass for a fact.
+    facts.extend(amendment.reason.as_ref().map(|reason| format!("reason: {reason}")));
+    [amendment.version.map_or_else(|| "pending".to_owned(), |version| version.to_string()), facts.join(", ")]
 }
 
 pub(super) async fn bill(args: &BillArgs) -> Result<(), CliError> {
