@@ -22,7 +22,7 @@ impl BatchRun {
 /// What an agent has evaluated. It is only a hint, because the root of the bills shows whether it is true.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, RlpEncodable, RlpDecodable)]
 pub(crate) struct Basis {
-    /// The last block whose readings and successors count.
+    /// The last block whose readings count.
     pub(crate) block: u64,
     pub(crate) is_last: bool,
     /// The batches that an arbiter could not get, in ascending order.

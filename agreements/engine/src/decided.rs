@@ -5,10 +5,10 @@ use crate::{
     error::{AgreementError, Result},
     evaluator::{Billed, Evaluator},
     logs::Lookup,
-    record::terms,
+    record::{Annexes, terms},
 };
 use alloy_primitives::{B256, keccak256};
-use pervade_contracts::agreements::Annex;
+use pervade_contracts::agreements::{Annex, Offer};
 use pervade_terms::{Carry, Evidence, ItemBill, Period, PeriodBills};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,12 +19,14 @@ pub(crate) fn bills(
     period: u16,
     has_private_role: bool,
 ) -> Result<Arc<PeriodBills>> {
-    let annex = agreement.annex(engine, has_private_role)?;
+    let annex = agreement.annex_for(engine, period, has_private_role)?;
     let terms = terms(engine, &agreement.offer)?;
-    History { agreement, evaluator: Evaluator::of(engine, agreement, &annex, &terms)? }.bills(period)
+    History { agreement, evaluator: Evaluator::of(engine, agreement, period, &annex, &terms)? }.bills(period)
 }
 
 /// The periods of an agreement, each of which takes its carries from the previous one.
+///
+/// The evaluator must have the version of the period that a method is called with. Only [`Self::bills`] takes any.
 pub(crate) struct History<'a> {
     pub(crate) agreement: &'a Agreement,
     pub(crate) evaluator: Evaluator<'a>,
@@ -32,17 +34,23 @@ pub(crate) struct History<'a> {
 
 impl History<'_> {
     pub(crate) fn bills(&self, period: u16) -> Result<Arc<PeriodBills>> {
-        let Self { agreement, evaluator } = self;
-        let root = self.agreement.bills_root(period)?;
+        let agreement = self.agreement;
+        let engine = self.evaluator.engine;
+        let root = agreement.bills_root(period)?;
         let key = keccak256([agreement.hash, root].concat());
-        let cache = &evaluator.engine.cache.bills;
+        let cache = &engine.cache.bills;
         if let Some(known) = cache.lock().get(&key).cloned() {
             return Ok(known);
         }
-        let stored = agreement.stored(evaluator.engine, AgreementRecord::Bills(root))?;
-        let bills = match stored.and_then(|bytes| parse_bills(&bytes, evaluator.annex, root)) {
+
+        let version = agreement.version_of(period);
+        let annex = Annexes { engine, agreement, deadline: self.evaluator.deadline }.get(version.hash)?;
+        let own =
+            History { agreement, evaluator: Evaluator { offer: &version.offer, annex: &annex, ..self.evaluator } };
+        let stored = agreement.stored(engine, AgreementRecord::Bills(root))?;
+        let bills = match stored.and_then(|bytes| parse_bills(&bytes, &version.offer, &annex, root)) {
             Some(bills) => bills,
-            None => match self.recompute(period, root) {
+            None => match own.recompute(period, root) {
                 Ok(Some(bills)) => bills,
                 Err(error @ (AgreementError::Timeout | AgreementError::History(_))) => return Err(error),
                 // These bills are enough, whatever an earlier period lacks.
@@ -66,10 +74,13 @@ impl History<'_> {
 
     /// Returns each item's carry at the start of a period. The previous period must be decided.
     pub(crate) fn carries(&self, period: u16) -> Result<Vec<Carry>> {
-        Ok(match period.checked_sub(1) {
-            None => vec![Carry::default(); self.evaluator.annex.items.len()],
-            Some(previous) => self.bills(previous)?.items.iter().map(|item| item.next.clone()).collect(),
-        })
+        let mut carries = match period.checked_sub(1) {
+            None => Vec::new(),
+            Some(previous) => Vec::from_iter(self.bills(previous)?.items.iter().map(|item| item.next.clone())),
+        };
+        // An amendment can have appended items since.
+        carries.resize(self.evaluator.annex.items.len(), Carry::default());
+        Ok(carries)
     }
 
     /// Calls `attempt` with each basis that the deciding statement may have, until it returns a value.
@@ -110,7 +121,7 @@ impl History<'_> {
                 let billed = evaluator.item(item, times, carries[item].clone())?;
                 Ok((billed.evidence.leaf() == leaf).then_some(billed))
             })?,
-            Err(AgreementError::NoBills { .. }) => None,
+            Err(AgreementError::NoBills { .. } | AgreementError::NoAnnex { .. }) => None,
             Err(error) => return Err(error),
         };
         if found.is_some() {
@@ -137,6 +148,6 @@ impl History<'_> {
 }
 
 /// Decodes untrusted bills, if they have this root.
-pub(crate) fn parse_bills(bytes: &[u8], annex: &Annex, root: B256) -> Option<PeriodBills> {
-    PeriodBills::from_bytes(bytes, annex).filter(|bills| bills.root() == root)
+pub(crate) fn parse_bills(bytes: &[u8], offer: &Offer, annex: &Annex, root: B256) -> Option<PeriodBills> {
+    PeriodBills::from_bytes(bytes, offer, annex).filter(|bills| bills.root() == root)
 }

@@ -1,13 +1,13 @@
 //! [`Agreements`]: the stores from which agreements are read, and the interface of the node's agent.
 use crate::{
-    Agreement, AgreementHost, AgreementRecord,
+    Agreement, AgreementHost, AgreementRecord, SharedRecord,
     basis::Basis,
     decided::{History, parse_bills},
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::{Billed, Evaluator},
     logs::{Lookup, header},
     private,
-    record::{AgreementCache, Head, contract, terms},
+    record::{AgreementCache, Annexes, Head, Journal, contract, terms},
     retention,
 };
 use alloy_primitives::{B256, Bytes};
@@ -18,7 +18,7 @@ use pervade_contracts::agreements::{
 };
 use pervade_history::HistoryStores;
 use pervade_storage::Storage;
-use pervade_terms::{Carry, Period, PeriodBills};
+use pervade_terms::{Carry, Period, PeriodBills, Terms};
 use std::{
     fmt,
     sync::{
@@ -96,6 +96,8 @@ pub struct PeriodOutline {
     pub stage: Stage,
     /// The root of the bills that have decided the period.
     pub bills: Option<B256>,
+    /// The [`Agreement::items_key`] of its version.
+    pub items: B256,
 }
 
 impl Agreements {
@@ -127,9 +129,24 @@ impl Agreements {
         Head::new(self)?.pauses().end_of_wait(start, seconds, now)
     }
 
-    /// Returns an offer. It reads at most one block.
+    /// Returns whether anyone could send a call to the contract in the latest state.
+    pub fn would_succeed<C: SolCall>(&self, call: &C) -> Result<bool> {
+        Head::new(self)?.would_succeed(AGREEMENTS_ADDRESS, call)
+    }
+
+    /// Returns the code of an offer's terms.
+    pub fn terms(&self, offer: &Offer) -> Result<Terms> {
+        terms(self, offer)
+    }
+
+    /// Returns the offer in force, or the first one. It reads at most one block.
     pub fn offer(&self, id: u64) -> Result<Arc<Offer>> {
-        Ok(Agreement::without_history(&Head::new(self)?, id)?.offer)
+        Journal::offer_at(&Head::new(self)?, id, None)
+    }
+
+    /// Like [`Self::get`], without the periods. It reads only the blocks of the offers.
+    pub fn get_offers(&self, id: u64) -> Result<Agreement> {
+        Agreement::without_history(&Head::new(self)?, id)
     }
 
     /// Returns an agreement as of the latest block.
@@ -151,14 +168,27 @@ impl Agreements {
                     roots.lock().insert(statement.statement_hash(), statement.bills, 0);
                 }
             }
-            periods.push(PeriodOutline { stage: state.stage, bills: roots.lock().get(&state.statement).copied() });
+            let bills = roots.lock().get(&state.statement).copied();
+            let version = agreement.versions.get(usize::from(state.version)).filter(|_| !state.statement.is_zero());
+            let hash = version.unwrap_or_else(|| agreement.latest_version()).hash;
+            periods.push(PeriodOutline { stage: state.stage, bills, items: agreement.items_key(hash).unwrap_or(hash) });
         }
         Ok(periods)
     }
 
-    /// Returns an agreement's annex, which has been checked against its offer.
+    /// Returns the annex in force, which has been checked against its offer.
     pub fn annex(&self, agreement: &Agreement) -> Result<Arc<Annex>> {
-        agreement.annex_by(self, true, Deadline(None))
+        self.annex_of(agreement, agreement.latest_version().hash)
+    }
+
+    /// Like [`Self::annex`], for the version or the pending amendment with a hash.
+    pub fn annex_of(&self, agreement: &Agreement, hash: B256) -> Result<Arc<Annex>> {
+        Annexes { engine: self, agreement, deadline: Deadline(None) }.get(hash)
+    }
+
+    /// Returns the Unix second at which an agreement has ended, if it has. A later correction does not change that.
+    pub fn ended_at(&self, agreement: &Agreement) -> Result<Option<u64>> {
+        agreement.end_block().map(|block| agreement.time_of(self, block)).transpose()
     }
 
     /// Returns a warning if the node may prune an agreement's blocks before it ends.
@@ -182,21 +212,24 @@ impl Agreements {
     }
 
     /// Verifies a record from a peer, and stores it.
-    pub fn import(&self, agreement: &Agreement, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
-        let verified = match record {
-            AgreementRecord::Items => agreement.parse_annex(bytes).map(|_| bytes.to_vec()).map_err(invalid)?,
-            AgreementRecord::Bills(root) => {
-                let bills = parse_bills(bytes, self.annex(agreement)?.as_ref(), root);
+    pub fn import(&self, agreement: &Agreement, record: SharedRecord, bytes: &[u8]) -> Result<()> {
+        match record {
+            SharedRecord::Items(hash) => {
+                let offer = agreement.offer_with(hash).ok_or_else(|| agreement.unknown_offer(hash))?;
+                Annex::decode(bytes).and_then(|annex| annex.check(offer)).map_err(invalid)?;
+                self.put(agreement, agreement.items_key(hash).unwrap_or(hash), AgreementRecord::Items, bytes)
+            }
+            SharedRecord::Bills(root) => {
+                let decided = agreement.state.decided;
+                let period = (0..decided).find(|period| agreement.bills_root(*period).is_ok_and(|it| it == root));
+                let version = agreement.version_of(period.unwrap_or(decided));
+                let bills = parse_bills(bytes, &version.offer, self.annex_of(agreement, version.hash)?.as_ref(), root);
                 let mut bills = bills.ok_or_else(|| invalid("the bills do not have the stated root"))?;
                 // The root does not bind these texts.
                 bills.items.iter_mut().for_each(|item| item.failure = None);
-                bills.to_bytes()
+                self.put(agreement, agreement.hash, AgreementRecord::Bills(root), &bills.to_bytes())
             }
-            AgreementRecord::Inputs(_) | AgreementRecord::Logs => {
-                return Err(invalid("only items and bills can be imported"));
-            }
-        };
-        self.put(agreement, record, &verified)
+        }
     }
 
     /// Bills the first undecided period, up to its closing block or else the block at which the agreement was read.
@@ -208,7 +241,7 @@ impl Agreements {
         let period = agreement.state.decided;
         let deadline = Deadline(options.deadline);
         let lookup = if options.is_preview { Lookup::Indexed } else { Lookup::Verified };
-        let evaluator = Evaluator { deadline, lookup, ..Evaluator::of(self, agreement, &annex, &terms)? };
+        let evaluator = Evaluator { deadline, lookup, ..Evaluator::of(self, agreement, period, &annex, &terms)? };
         let block = agreement.readings_block(period)?;
         let mut times = agreement.period(period);
         times.is_last |= agreement.time < times.end;
@@ -244,9 +277,10 @@ impl Agreements {
     /// stated them itself, because its invoices and proofs must outlast the blocks.
     pub fn keep_bills(&self, agreement: &Agreement, period: u16, deadline: Option<Instant>) -> Result<()> {
         let root = agreement.bills_root(period)?;
-        let annex = self.annex(agreement)?;
+        let annex = self.annex_of(agreement, agreement.version_of(period).hash)?;
         let terms = terms(self, &agreement.offer)?;
-        let evaluator = Evaluator { deadline: Deadline(deadline), ..Evaluator::of(self, agreement, &annex, &terms)? };
+        let evaluator = Evaluator::of(self, agreement, period, &annex, &terms)?;
+        let evaluator = Evaluator { deadline: Deadline(deadline), ..evaluator };
         let history = History { agreement, evaluator };
         let carries = history.carries(period)?;
         let found = history.reproduce(period, |evaluator, times| {
@@ -261,19 +295,25 @@ impl Agreements {
         let stored = agreement.kept(self)?;
         let mut logs = stored.clone();
         logs.update(self.storage(), agreement)?;
-        if logs == *stored { Ok(()) } else { self.put(agreement, AgreementRecord::Logs, &logs.encode()?) }
+        if logs == *stored {
+            Ok(())
+        } else {
+            self.put(agreement, agreement.hash, AgreementRecord::Logs, &logs.encode()?)
+        }
     }
 
     fn put_bills(&self, agreement: &Agreement, root: B256, records: &BillRecords) -> Result<()> {
         if !records.inputs.trim_ascii().is_empty() {
-            self.put(agreement, AgreementRecord::Inputs(root), &records.inputs)?;
+            self.put(agreement, agreement.hash, AgreementRecord::Inputs(root), &records.inputs)?;
         }
-        self.put(agreement, AgreementRecord::Bills(root), &records.bills.to_bytes())
+        self.put(agreement, agreement.hash, AgreementRecord::Bills(root), &records.bills.to_bytes())
     }
 
-    fn put(&self, agreement: &Agreement, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
+    fn put(&self, agreement: &Agreement, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
         let host = self.host.as_ref().ok_or_else(|| internal("this node stores no agreements"))?;
-        host.put(agreement.hash, record, bytes).map_err(internal)
+        host.put(offer, record, bytes).map_err(internal)?;
+        self.cache.table.invalidate(agreement.id);
+        Ok(())
     }
 }
 

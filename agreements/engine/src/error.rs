@@ -19,7 +19,10 @@ pub enum AgreementError {
     },
     /// The node lacks the annex.
     #[error("this node does not have the items of the offer yet; retry later, or use the node of a party")]
-    NoAnnex,
+    NoAnnex {
+        /// The hash of the offer under which nodes store it.
+        offer: B256,
+    },
     /// The node neither has the bills of a decided period nor can compute them again.
     #[error(
         "this node cannot reproduce the bills that have decided this or an earlier period; use the node of a party"
@@ -59,6 +62,15 @@ pub enum AgreementError {
         "reading the agreement takes longer than a call may; retry, use the node of a party, or raise --rpc.evmtimeout"
     )]
     Timeout,
+    /// The table behind the lists is not complete yet. Each call reads more of it.
+    #[error(
+        "this node is still reading its agreements{}; repeat the call",
+        left.map(|left| format!(", and has {left} left")).unwrap_or_default()
+    )]
+    Loading {
+        /// The number of agreements that are still to be read, if that is known.
+        left: Option<u64>,
+    },
     /// A customer has asked for a bill that is not about its own devices and time.
     #[error("the bill is not one of the customer's own")]
     NotOwnDevice,

@@ -3,16 +3,16 @@ use crate::{
     Agreement, Agreements,
     basis::{Basis, BatchRun},
     error::{Deadline, Result, invalid},
-    logs::{Logged, Lookup},
+    logs::Lookup,
     private, public,
+    reach::{Reach, Share},
     sources::{Budget, Channel, Devices, PASS_VALUES_MAX, Rejections, device_of, required_by, want},
 };
-use alloy_primitives::B256;
-use pervade_contracts::agreements::{Annex, Offer, Source, Successor, item_hash};
-use pervade_history::{HistoryError, private::latest_state};
+use pervade_contracts::agreements::{Annex, Item, Offer, Source, item_hash};
+use pervade_history::HistoryError;
 use pervade_terms::{
     Carry, Evidence, Input, LIMITS, Limits, Period, Terms, in_parallel,
-    series::{self, Exchange, NEIGHBORS_MAX, Segment, Series},
+    series::{self, Exchange, NEIGHBORS_MAX, Segment, Series, Window},
 };
 use std::collections::BTreeMap;
 
@@ -26,9 +26,8 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) offer: &'a Offer,
     pub(crate) annex: &'a Annex,
     pub(crate) terms: &'a Terms,
-    pub(crate) successors: &'a [Logged<Successor>],
     pub(crate) has_private_role: bool,
-    /// The last block whose readings and successors count.
+    /// The last block whose readings count.
     pub(crate) block: u64,
     pub(crate) lookup: Lookup,
     /// The private batches that do not count.
@@ -69,15 +68,14 @@ impl Billed {
 /// A device that serves as a source from some time on.
 struct Service<'a> {
     source: &'a Source,
-    /// The private stream, or `None` for a public device.
-    stream: Option<B256>,
+    reach: Reach,
     from: u64,
     exchange: Option<Exchange>,
 }
 
-/// The messages of some items, by private stream.
+/// The messages of some items, by the share of a private stream. No one has to deliver a device's batches outside it.
 struct Pass {
-    streams: BTreeMap<Option<B256>, Devices>,
+    streams: BTreeMap<Option<Share>, Devices>,
     missing_batches: usize,
     /// The number of values that count against [`PASS_VALUES_MAX`].
     values: usize,
@@ -100,7 +98,6 @@ impl<'a> Evaluator<'a> {
             offer,
             annex,
             terms,
-            successors: &[],
             has_private_role,
             block: engine.storage().head().number(),
             lookup: Lookup::Indexed,
@@ -110,15 +107,16 @@ impl<'a> Evaluator<'a> {
         })
     }
 
-    /// Like [`Self::new`], with the successors of an agreement. Reading its annex has required any role that it needs.
+    /// Like [`Self::new`], for the version of an agreement's period. Reading its annex has required any role that it needs.
     pub(crate) fn of(
         engine: &'a Agreements,
         agreement: &'a Agreement,
+        period: u16,
         annex: &'a Annex,
         terms: &'a Terms,
     ) -> Result<Self> {
-        let preview = Self::new(engine, &agreement.offer, annex, terms, !agreement.offer.is_public())?;
-        Ok(Self { successors: &agreement.successors, block: agreement.block, ..preview })
+        let preview = Self::new(engine, agreement.offer_of(period), annex, terms, !agreement.offer.is_public())?;
+        Ok(Self { block: agreement.block, ..preview })
     }
 
     /// Returns an evaluator that reads exactly what a statement rests on, or fails.
@@ -169,35 +167,33 @@ impl<'a> Evaluator<'a> {
         Ok(kept.into_iter().map(|(_, value)| value).collect())
     }
 
-    /// Returns the original device and the successors of each of an item's sources, in the order of time.
-    fn services(&self, index: usize) -> Result<Vec<Vec<Service<'a>>>> {
+    fn item_at(&self, index: usize) -> Result<&'a Item> {
         let unknown = || invalid(format!("item: the agreement has only {} items", self.annex.items.len()));
-        let mut all = Vec::new();
-        // One source beyond the limit is enough to make the terms fail.
-        for source in self.annex.items.get(index).ok_or_else(unknown)?.sources.iter().take(LIMITS.sources_max + 1) {
-            // Without its owner's consent, a private device has no readings, even if this node could read them.
-            let mut shared = self.offer.streams.iter().filter(|it| it.stream == source.thing);
-            let stream = shared.any(|it| it.device.is_zero() || it.device == source.device).then_some(source.thing);
-            all.push(vec![Service { source, stream, from: 0, exchange: None }]);
-        }
-        for Logged { event, .. } in
-            self.successors.iter().filter(|it| it.event.item as usize == index && it.block <= self.block)
-        {
-            let Some(services) = all.get_mut(usize::from(event.source)) else { continue };
-            let stream = self.shared_stream(&event.next)?;
-            let exchange = event.isCounter.then_some(Exchange { last: event.lastValue, first: event.firstValue });
-            // A second declaration for the same time corrects the first.
-            services.retain(|service| service.from != event.time);
-            services.push(Service { source: &event.next, stream, from: event.time, exchange });
-            services.sort_by_key(|service| service.from);
-        }
-        Ok(all)
+        self.annex.items.get(index).ok_or_else(unknown)
     }
 
-    /// Returns the stream of a private successor, whose owner the contract has asked.
-    fn shared_stream(&self, source: &Source) -> Result<Option<B256>> {
-        let is_private = self.has_private_role && latest_state(&self.engine.stores).stream(source.thing)?.is_some();
-        Ok(is_private.then_some(source.thing))
+    fn window(&self, input: &Input) -> Window {
+        input.window(self.offer.timing.marginSeconds.into())
+    }
+
+    /// Returns the original device and the replacements of each source that an input reads, in the order of time.
+    fn services(&self, item: &'a Item, input: &Input) -> Vec<Vec<Service<'a>>> {
+        let window = self.window(input);
+        let service = |source: &'a Source, from: u64, exchange: Option<Exchange>| Service {
+            source,
+            reach: Reach::of(self.offer, source, window),
+            from,
+            exchange,
+        };
+        // One source beyond the limit is enough to make the terms fail.
+        let count = if input.is_idle() { 0 } else { LIMITS.sources_max + 1 };
+        let mut all = Vec::from_iter(item.sources.iter().take(count).map(|source| vec![service(source, 0, None)]));
+        for change in &item.sourceChanges {
+            let Some(services) = all.get_mut(usize::from(change.source)) else { continue };
+            let exchange = change.isCounter.then_some(Exchange { last: change.lastValue, first: change.firstValue });
+            services.push(service(&change.next, change.time, exchange));
+        }
+        all
     }
 
     /// Reads the messages of some items with their carries, or returns `None` if they are too many.
@@ -205,27 +201,28 @@ impl<'a> Evaluator<'a> {
         let mut pass = Pass { streams: BTreeMap::new(), missing_batches: 0, values: 0 };
         let budget = Budget::default();
         for &(index, carry) in items {
-            let window = period.window(carry, self.offer.timing.marginSeconds.into());
-            for service in self.services(index)?.iter().flatten() {
-                want(pass.streams.entry(service.stream).or_default(), service.source, window);
+            let item = self.item_at(index)?;
+            let services = self.services(item, &Input::new(item, period, carry.clone()));
+            for Service { source, reach, .. } in services.iter().flatten().filter(|it| !it.reach.span_ms.is_empty()) {
+                want(pass.streams.entry(reach.share).or_default(), source, &reach.span_ms);
             }
         }
-        for (stream, devices) in &mut pass.streams {
-            match stream {
+        for (share, devices) in &mut pass.streams {
+            match share {
                 None => public::collect(self, devices, &budget)?,
-                Some(stream) => pass.missing_batches += private::collect(self, *stream, devices, &budget)?,
+                Some(share) => pass.missing_batches += private::collect(self, share.stream, devices, &budget)?,
             }
         }
         Ok((!budget.is_exceeded()).then_some(Pass { values: budget.values(), ..pass }))
     }
 
     fn bill(&self, index: usize, period: Period, carry: Carry, pass: Option<&Pass>) -> Result<Billed> {
-        let sources = self.services(index)?;
-        let item = &self.annex.items[index];
-        let window = period.window(&carry, self.offer.timing.marginSeconds.into());
+        let item = self.item_at(index)?;
         let hash = item_hash(self.annex.item_salt(index), index, item);
-        let limits = Limits::from(item);
-        let mut input = Input { parameters: item.parameters.clone(), period, carry, series: Vec::new() };
+        let limits = Limits::of(self.offer, item);
+        let mut input = Input::new(item, period, carry);
+        let window = self.window(&input);
+        let sources = self.services(item, &input);
 
         let mut all = Vec::new();
         let mut rejected = Vec::new();
@@ -233,12 +230,12 @@ impl<'a> Evaluator<'a> {
             self.deadline.check()?;
             let mut segments = Vec::new();
             let mut reasons = BTreeMap::new();
-            for Service { source, stream, from, exchange } in services {
-                let device = pass.and_then(|pass| pass.streams.get(&stream)?.get(&device_of(source)));
+            for Service { source, reach, from, exchange } in services {
+                let device = pass.and_then(|pass| pass.streams.get(&reach.share)?.get(&device_of(source)));
                 reasons.extend(device.map(|device| device.rejected.clone()).unwrap_or_default());
                 let messages = device.and_then(|device| device.channels.get(&Channel::of(source)));
-                let required = required_by(source);
-                segments.push(Segment { from, required, exchange, messages: messages.cloned().unwrap_or_default() });
+                let messages = messages.into_iter().flatten().filter(|it| reach.has(it)).cloned().collect();
+                segments.push(Segment { from, required: required_by(source), exchange, messages });
             }
             let series = series::build(&segments, window);
             input.series.push(series.readings.clone());

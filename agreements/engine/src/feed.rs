@@ -1,27 +1,28 @@
 //! Turns the contract's logs into events for sinks. They contain only what every member can see on chain.
 use crate::{
-    Agreement, Agreements,
+    Agreements,
     details::{devices, if_known},
     error::Result,
     logs::decode,
     names::currency_of,
-    record::Head,
+    record::{Head, Journal},
 };
 use alloy_primitives::{B256, Log};
 use alloy_sol_types::SolEvent;
 use pervade_contracts::agreements::{
-    IAgreements::{Advanced, Decided, Offered, PaymentRecorded, PhaseChanged, Settled, StageStarted},
-    Phase, Stage, Statement,
+    IAgreements::{Amended, AmendmentProposed, Decided, Offered, PaymentRecorded, PhaseChanged, Settled, StageStarted},
+    Offer, Phase, Stage, Statement,
 };
 use pervade_history::{HistoryError, events::AgreementFeed};
 use pervade_rpc_types::{AgreementEvent, EventFilter};
 
 /// The logs that can become events.
-const FEED_SIGNATURES: [B256; 7] = [
+const FEED_SIGNATURES: [B256; 8] = [
     Offered::SIGNATURE_HASH,
     PhaseChanged::SIGNATURE_HASH,
     StageStarted::SIGNATURE_HASH,
-    Advanced::SIGNATURE_HASH,
+    AmendmentProposed::SIGNATURE_HASH,
+    Amended::SIGNATURE_HASH,
     Decided::SIGNATURE_HASH,
     Settled::SIGNATURE_HASH,
     PaymentRecorded::SIGNATURE_HASH,
@@ -33,7 +34,11 @@ struct Step {
     id: u64,
     kind: &'static str,
     period: Option<u16>,
+    /// The amendment that has come into force.
+    version: Option<u16>,
     deadline: Option<u64>,
+    /// The last second in which a proposal can be signed.
+    expiry: Option<u64>,
     due: Option<i128>,
     held: Option<i128>,
 }
@@ -41,6 +46,12 @@ struct Step {
 impl Step {
     fn new(id: u64, kind: &'static str, period: Option<u16>) -> Self {
         Self { id, kind, period, ..Self::default() }
+    }
+
+    fn of_amendment(id: u64, kind: &'static str, offer: &Offer) -> Self {
+        let amendment = &offer.amendment;
+        let due = amendment.lumpSums.iter().copied().reduce(i128::saturating_add);
+        Self { due, ..Self::new(id, kind, amendment.isCorrection.then_some(amendment.period)) }
     }
 
     fn with(self, statement: &Statement) -> Self {
@@ -59,8 +70,11 @@ impl Step {
             let kind = kinds.into_iter().find(|(of, _)| *of == stage)?.1;
             return Some(Self { deadline: Some(end), ..Self::new(id, kind, Some(period)) });
         }
-        if let Some(Advanced { id, period, statement }) = decode(log) {
-            return Some(Self::new(id, "advanced", Some(period)).with(&statement));
+        if let Some(AmendmentProposed { id, offer, .. }) = decode(log) {
+            return Some(Self { expiry: Some(offer.timing.expiry), ..Self::of_amendment(id, "proposed", &offer) });
+        }
+        if let Some(Amended { id, version, .. }) = decode(log) {
+            return Some(Self { version: Some(version), ..Self::new(id, "amended", None) });
         }
         if let Some(Decided { id, period, statement, .. }) = decode(log) {
             return statement.isHeld.then(|| Self::new(id, "held", Some(period)).with(&statement));
@@ -69,20 +83,33 @@ impl Step {
             let due = amounts.into_iter().reduce(i128::saturating_add);
             return Some(Self { due, ..Self::new(id, "settled", Some(period)) });
         }
-        let paid = decode::<PaymentRecorded>(log).map(|it| Self::new(it.id, "paid", Some(it.period)));
+        let paid =
+            decode::<PaymentRecorded>(log).map(|it| Self::new(it.id, "paid", (it.version == 0).then_some(it.period)));
         paid.or_else(|| decode::<Offered>(log).map(|it| Self::new(it.id, "offered", None)))
     }
 }
 
-/// Returns the event for a log, if there is one and the filter selects a thing or fleet of its offer.
+/// Returns the event for a log, if there is one and the filter selects a thing or fleet of its agreement.
 fn feed_event(engine: &Agreements, log: &Log, filter: &EventFilter) -> Result<Option<AgreementEvent>> {
-    let Some(Step { id, kind, period, deadline, due, held }) = Step::of(log) else { return Ok(None) };
+    let Some(mut step) = Step::of(log) else { return Ok(None) };
+    let head = Head::new(engine)?;
+    if let Some(version) = step.version
+        && let Some(offer) = if_known(Journal::offer_at(&head, step.id, Some(version)))?
+    {
+        step = Step::of_amendment(step.id, if offer.amendment.isCorrection { "corrected" } else { "amended" }, &offer);
+    }
+
+    let Step { id, kind, period, deadline, expiry, due, held, .. } = step;
     let period = period.map(u32::from);
-    let event = AgreementEvent { agreement: id, kind: kind.into(), period, deadline, ..AgreementEvent::default() };
-    // The node may have pruned the offer, which must not stop the feed.
-    let Some(Agreement { offer, .. }) = if_known(Agreement::without_history(&Head::new(engine)?, id))? else {
-        return Ok(Some(event));
+    let event = AgreementEvent {
+        agreement: id,
+        kind: kind.into(),
+        period,
+        deadline: deadline.or(expiry),
+        ..Default::default()
     };
+    // The node may have pruned the offer, which must not stop the feed.
+    let Some(offer) = if_known(Journal::offer_at(&head, id, None))? else { return Ok(Some(event)) };
     let named = devices(&offer);
     if [&filter.source, &filter.fleet].iter().any(|any| !any.is_empty() && !any.iter().any(|it| named.contains(it))) {
         return Ok(None);

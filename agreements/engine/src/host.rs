@@ -4,7 +4,8 @@ use alloy_primitives::{Address, B256};
 /// A document of one agreement that a node keeps outside the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AgreementRecord {
-    /// The unpublished items with their salt, and the amounts of a confidential offer.
+    /// The unpublished items with their salt, and the amounts of a confidential offer. Each amendment that changes them
+    /// has its own record. All other records belong to the first offer.
     Items,
     /// The bills with this Merkle root. Their only readings are those that the terms carry to the next period.
     Bills(B256),
@@ -12,6 +13,15 @@ pub enum AgreementRecord {
     Inputs(B256),
     /// The agreement's logs, with the proofs of its offer and decisions. They stand in for pruned blocks.
     Logs,
+}
+
+/// A record that nodes exchange.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SharedRecord {
+    /// The unpublished items of the version or the pending amendment with this hash.
+    Items(B256),
+    /// The bills with this Merkle root.
+    Bills(B256),
 }
 
 /// The store and the agent of a node. An error is a message for the client.
@@ -25,11 +35,12 @@ pub trait AgreementHost: Send + Sync {
     fn retained_blocks(&self) -> Option<u64>;
     /// Returns what keeps the agent from its work, each with its remedy: in one agreement, or else in general.
     fn problems(&self, agreement: Option<u64>) -> Vec<String>;
-    /// Stores the items of a draft durably. They are removed unless it is offered by the Unix second `expiry`.
+    /// Stores the items of a draft durably. They are removed unless it is offered by the Unix second `expiry`. A draft
+    /// that `amends` the agreement with an ID must also have come into force by then.
     ///
     /// # Errors
     /// Returns an error if the items cannot be written.
-    fn put_draft(&self, offer: B256, expiry: u64, items: &[u8]) -> Result<(), String>;
+    fn put_draft(&self, offer: B256, amends: Option<u64>, expiry: u64, items: &[u8]) -> Result<(), String>;
     /// Stores a record durably. The caller has verified it.
     ///
     /// # Errors

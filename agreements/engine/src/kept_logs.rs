@@ -8,40 +8,102 @@
 //! ```
 use crate::{
     Agreement, AgreementRecord, Agreements,
-    error::{Result, internal},
+    error::{Deadline, Result, internal},
     logs::{PAGE_BLOCKS, PlacedLog, RECENT_BLOCKS_MAX, filter_for, header, logs_of, receipts},
+    record::DatedLog,
 };
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolEvent;
 use pervade_contracts::agreements::IAgreements::{
-    AnnexPublished, Decided, Offered, PaymentRecorded, Ruled, Settled, SharesProposed, Shortfall, StageStarted, Stated,
-    Succeeded, SuccessorApproved,
+    Amended, AmendmentProposed, AmendmentSigned, AnnexPublished, Consented, Decided, Declined, EstimateAccepted,
+    Involved, NoticeGiven, Offered, PaymentRecorded, PeriodsFunded, PhaseChanged, Ruled, Settled, SharesProposed,
+    Shortfall, StageStarted, Stated,
 };
 use pervade_history::proof_bundle::prove_block;
 use pervade_rpc_types::BundleBlock;
-use pervade_storage::Storage;
+use pervade_storage::{LogFilter, Storage, TransactionLocation};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 const VERSION: u8 = 1;
 /// The events whose number the contract limits. All of them are kept.
-const LIMITED: [B256; 8] = [
+const LIMITED: [B256; 9] = [
     Offered::SIGNATURE_HASH,
-    AnnexPublished::SIGNATURE_HASH,
+    PeriodsFunded::SIGNATURE_HASH,
+    PhaseChanged::SIGNATURE_HASH,
+    Amended::SIGNATURE_HASH,
     StageStarted::SIGNATURE_HASH,
     Stated::SIGNATURE_HASH,
     Decided::SIGNATURE_HASH,
     Settled::SIGNATURE_HASH,
-    Succeeded::SIGNATURE_HASH,
     Shortfall::SIGNATURE_HASH,
 ];
-/// The events that a party can emit without limit, and that readers look for.
-const UNLIMITED: [B256; 3] =
-    [PaymentRecorded::SIGNATURE_HASH, SharesProposed::SIGNATURE_HASH, SuccessorApproved::SIGNATURE_HASH];
+/// The events about money that a party can emit without limit.
+const NOTES: [B256; 3] =
+    [PaymentRecorded::SIGNATURE_HASH, SharesProposed::SIGNATURE_HASH, EstimateAccepted::SIGNATURE_HASH];
+/// The other events that a party can emit without limit. Only the history shows them.
+const STEPS: [B256; 5] = [
+    AmendmentProposed::SIGNATURE_HASH,
+    AmendmentSigned::SIGNATURE_HASH,
+    Consented::SIGNATURE_HASH,
+    Declined::SIGNATURE_HASH,
+    NoticeGiven::SIGNATURE_HASH,
+];
 /// The events whose receipts the proof of a bill contains.
-const PROVED: [B256; 3] = [Offered::SIGNATURE_HASH, Decided::SIGNATURE_HASH, Settled::SIGNATURE_HASH];
-/// The most logs of other events than the limited ones. It allows a payment for each payee in each period.
-const OTHER_LOGS_MAX: usize = 32_768;
+const PROVED: [B256; 5] = [
+    Offered::SIGNATURE_HASH,
+    AmendmentProposed::SIGNATURE_HASH,
+    Amended::SIGNATURE_HASH,
+    Decided::SIGNATURE_HASH,
+    Settled::SIGNATURE_HASH,
+];
+
+/// The most blocks that are read for the signatures of one amendment. It can need those of 35 accounts.
+const SIGNATURE_BLOCKS_MAX: usize = 64;
+
+/// What a log is kept for. Each purpose has a limit of its own, so a flood displaces only older logs of its kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Purpose {
+    /// A bill or its proof depends on it.
+    Evidence,
+    Note,
+    Step,
+    /// An amendment that is neither in force nor pending. It can be large.
+    DroppedProposal,
+    None,
+}
+
+impl Purpose {
+    /// `offers` has the hashes of the versions and the pending amendments.
+    fn of(placed: &PlacedLog, offers: &BTreeSet<B256>) -> Self {
+        let is_current = placed.log.topics().get(2).is_some_and(|hash| offers.contains(hash));
+        // A ruling matters only in the block that it decides, so rulings are not searched for.
+        if placed.is_among(&LIMITED) || placed.is_among(&[Ruled::SIGNATURE_HASH]) {
+            Self::Evidence
+        } else if placed.is_among(&[AmendmentProposed::SIGNATURE_HASH]) {
+            if is_current { Self::Evidence } else { Self::DroppedProposal }
+        } else if placed.is_among(&[AnnexPublished::SIGNATURE_HASH]) {
+            if is_current { Self::Evidence } else { Self::None }
+        } else if placed.is_among(&NOTES) {
+            Self::Note
+        } else if placed.is_among(&[Involved::SIGNATURE_HASH]) {
+            Self::None
+        } else {
+            Self::Step
+        }
+    }
+
+    const fn logs_max(self) -> usize {
+        match self {
+            Self::Evidence => usize::MAX,
+            // This allows a payment for each payee in each period.
+            Self::Note => 32_768,
+            Self::Step => 8_192,
+            Self::DroppedProposal => 64,
+            Self::None => 0,
+        }
+    }
+}
 
 /// The part of one block that concerns an agreement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,23 +112,80 @@ pub(crate) struct KeptBlock {
     /// The block's time in Unix seconds.
     pub(crate) time: u64,
     pub(crate) logs: Vec<PlacedLog>,
+    /// The hashes of the logs' transactions, by their index.
+    transactions: BTreeMap<usize, B256>,
     /// The proof of the receipts with an offer or a decision, if there are any.
     pub(crate) proof: Option<BundleBlock>,
 }
 
 impl KeptBlock {
-    fn read(storage: &Storage, id: u64, number: u64) -> Result<Self> {
+    /// Reads the logs that have a purpose, without their proof.
+    fn read(storage: &Storage, id: u64, number: u64, offers: &BTreeSet<B256>) -> Result<Self> {
         let header = header(storage, number)?;
-        let logs = logs_of(id, &receipts(storage, number)?);
-        let mut proved = Vec::from_iter(logs.iter().filter(|it| is_among(it, &PROVED)).map(|it| it.transaction));
-        proved.dedup();
-        let proof = (!proved.is_empty()).then(|| prove_block(storage, number, &proved)).transpose()?;
-        Ok(Self { hash: header.hash_slow(), time: header.timestamp, logs, proof })
+        let mut logs = logs_of(id, &receipts(storage, number)?);
+        logs.retain(|it| Purpose::of(it, offers) != Purpose::None);
+        let mut transactions = BTreeMap::new();
+        for index in BTreeSet::from_iter(logs.iter().map(|it| it.transaction)) {
+            let location = TransactionLocation { block_number: number, index: index as u32 };
+            transactions.extend(storage.transaction(location)?.map(|(sent, _)| (index, *sent.tx_hash())));
+        }
+        Ok(Self { hash: header.hash_slow(), time: header.timestamp, logs, transactions, proof: None })
+    }
+
+    /// Returns the indexes of the transactions that the proof of a bill can need.
+    fn proved(&self, offers: &BTreeSet<B256>) -> Vec<usize> {
+        let logs = self.logs.iter().filter(|it| it.is_among(&PROVED) && Purpose::of(it, offers) == Purpose::Evidence);
+        Vec::from_iter(BTreeSet::from_iter(logs.map(|it| it.transaction)))
     }
 }
 
-fn is_among(placed: &PlacedLog, signatures: &[B256]) -> bool {
-    placed.log.topics().first().is_some_and(|signature| signatures.contains(signature))
+/// Returns each offer that is in force, has been, or is pending, with the block in which it was proposed.
+fn proposals(agreement: &Agreement) -> BTreeMap<B256, u64> {
+    let versions = agreement.versions.iter().map(|it| (it.hash, it.proposed_block));
+    versions.chain(agreement.pending.iter().map(|it| (it.hash, it.proposed_block))).collect()
+}
+
+/// Returns all stored blocks from `first` to `last` that can match a filter. Pruning does not disturb a backward search.
+fn all_blocks(storage: &Storage, filter: &LogFilter, first: u64, last: u64) -> Result<Vec<u64>> {
+    let mut numbers = Vec::new();
+    let mut next = Some(last);
+    while let Some(last) = next.filter(|last| *last >= first) {
+        let (found, rest) = storage.newest_blocks_with_logs(filter, first, last, PAGE_BLOCKS)?;
+        next = rest.or_else(|| found.get(PAGE_BLOCKS - 1)?.checked_sub(1));
+        numbers.extend(found);
+    }
+    Ok(numbers)
+}
+
+/// Returns the blocks with all logs that are evidence, and with the latest others.
+fn blocks_of(storage: &Storage, agreement: &Agreement) -> Result<BTreeSet<u64>> {
+    let id = agreement.id;
+    let offered = agreement.state.offeredBlock;
+    let last = agreement.block;
+    let mut numbers = BTreeSet::from_iter(all_blocks(storage, &filter_for(id, &LIMITED), offered, last)?);
+    for signatures in [&NOTES[..], &STEPS[..]] {
+        numbers
+            .extend(storage.newest_blocks_with_logs(&filter_for(id, signatures), offered, last, RECENT_BLOCKS_MAX)?.0);
+    }
+    for (hash, proposed) in proposals(agreement) {
+        let of_offer = |signature: B256| {
+            let mut filter = filter_for(id, &[signature]);
+            filter.topics.push(vec![hash]);
+            filter
+        };
+        numbers.insert(proposed);
+        numbers.extend(all_blocks(storage, &of_offer(AnnexPublished::SIGNATURE_HASH), proposed, last)?);
+        let signed = of_offer(AmendmentSigned::SIGNATURE_HASH);
+        numbers.extend(storage.newest_blocks_with_logs(&signed, proposed, last, SIGNATURE_BLOCKS_MAX)?.0);
+    }
+
+    // The state has confirmed these, so the record is usable even if the index is damaged.
+    numbers.extend(agreement.versions.iter().filter_map(|it| Some(it.amended.as_ref()?.block)));
+    for period in &agreement.periods {
+        numbers.extend(period.decided.as_ref().map(|it| it.block));
+        numbers.extend(period.settled.as_ref().map(|it| it.block));
+    }
+    Ok(numbers)
 }
 
 /// The logs of one agreement, by block number.
@@ -96,53 +215,67 @@ impl KeptLogs {
 
     /// Adds what the stored blocks have of an agreement.
     pub(crate) fn update(&mut self, storage: &Storage, agreement: &Agreement) -> Result<()> {
-        let offered = agreement.state.offeredBlock;
-        let unlimited = filter_for(agreement.id, &UNLIMITED);
-        let (recent, _) = storage.newest_blocks_with_logs(&unlimited, offered, agreement.block, RECENT_BLOCKS_MAX)?;
-        let mut numbers = BTreeSet::from_iter(recent);
-
-        // Unlike a forward search, this one is not disturbed by pruning.
-        let limited = filter_for(agreement.id, &LIMITED);
-        let mut next = Some(agreement.block);
-        while let Some(last) = next.filter(|last| *last >= offered) {
-            let (found, rest) = storage.newest_blocks_with_logs(&limited, offered, last, PAGE_BLOCKS)?;
-            next = rest.or_else(|| found.get(PAGE_BLOCKS - 1)?.checked_sub(1));
-            numbers.extend(found);
-        }
-
-        // The state has confirmed these, so the record is usable even if the index is damaged.
-        numbers.insert(offered);
-        numbers.extend(agreement.successors.iter().map(|it| it.block));
-        for period in &agreement.periods {
-            numbers.extend(period.decided.as_ref().map(|it| it.block));
-            numbers.extend(period.settled.as_ref().map(|it| it.block));
-        }
-
-        // A development node can replace its blocks.
-        self.0.retain(|number, block| !matches!(storage.block_hash(*number), Ok(Some(hash)) if hash != block.hash));
-        for number in numbers.split_off(&storage.first_block()) {
-            if let Entry::Vacant(entry) = self.0.entry(number) {
-                entry.insert(KeptBlock::read(storage, agreement.id, number)?);
+        self.update_without_proofs(storage, agreement, Deadline(None))?;
+        let offers = BTreeSet::from_iter(proposals(agreement).into_keys());
+        for (number, block) in &mut self.0 {
+            let proved = block.proved(&offers);
+            if proved.is_empty() {
+                block.proof = None;
+            } else if block.proof.is_none() && *number >= storage.first_block() {
+                block.proof = Some(prove_block(storage, *number, &proved)?);
             }
         }
-        self.trim(OTHER_LOGS_MAX);
         Ok(())
     }
 
-    /// Drops all but the latest `others_max` logs that are not essential.
-    fn trim(&mut self, others_max: usize) {
-        // A ruling matters only in the block that it decides.
-        let is_other = |log: &PlacedLog| !is_among(log, &LIMITED) && !is_among(log, &[Ruled::SIGNATURE_HASH]);
-        let others = self.0.values().flat_map(|block| &block.logs).filter(|log| is_other(log)).count();
-        let mut excess = others.saturating_sub(others_max);
-        self.0.retain(|_, block| {
+    /// Like [`Self::update`], for a copy that is not stored.
+    pub(crate) fn update_without_proofs(
+        &mut self,
+        storage: &Storage,
+        agreement: &Agreement,
+        deadline: Deadline,
+    ) -> Result<()> {
+        let offers = BTreeSet::from_iter(proposals(agreement).into_keys());
+        // A development node can replace its blocks.
+        self.0.retain(|number, block| !matches!(storage.block_hash(*number), Ok(Some(hash)) if hash != block.hash));
+        for number in blocks_of(storage, agreement)?.split_off(&storage.first_block()) {
+            deadline.check()?;
+            if let Entry::Vacant(entry) = self.0.entry(number) {
+                entry.insert(KeptBlock::read(storage, agreement.id, number, &offers)?);
+            }
+        }
+        self.trim(&offers, Purpose::logs_max);
+        Ok(())
+    }
+
+    /// Drops the oldest logs of each purpose beyond its limit.
+    fn trim(&mut self, offers: &BTreeSet<B256>, logs_max: impl Fn(Purpose) -> usize) {
+        let mut counts = BTreeMap::<Purpose, usize>::new();
+        for block in self.0.values_mut().rev() {
+            block.logs.reverse();
             block.logs.retain(|log| {
-                let is_dropped = excess > 0 && is_other(log);
-                excess -= usize::from(is_dropped);
-                !is_dropped
+                let purpose = Purpose::of(log, offers);
+                let count = counts.entry(purpose).or_default();
+                *count += 1;
+                *count <= logs_max(purpose)
             });
-            !block.logs.is_empty()
-        });
+            block.logs.reverse();
+            let used = BTreeSet::from_iter(block.logs.iter().map(|it| it.transaction));
+            block.transactions.retain(|index, _| used.contains(index));
+        }
+        self.0.retain(|_, block| !block.logs.is_empty());
+    }
+
+    /// Returns the logs in chain order, without the annexes.
+    pub(crate) fn dated(self) -> Vec<DatedLog> {
+        let mut all = Vec::new();
+        for (block, KeptBlock { time, logs, transactions, .. }) in self.0 {
+            for placed in logs.into_iter().filter(|it| !it.is_among(&[AnnexPublished::SIGNATURE_HASH])) {
+                let transaction = transactions.get(&placed.transaction).copied().unwrap_or_default();
+                all.push(DatedLog { block, time, transaction, log: placed.log });
+            }
+        }
+        all
     }
 }
 
@@ -155,7 +288,8 @@ mod tests {
     fn kept(signatures: &[B256]) -> KeptLogs {
         let block = |signature: &B256| {
             let log = Log::new_unchecked(Address::ZERO, vec![*signature], vec![7].into());
-            KeptBlock { hash: B256::ZERO, time: 9, logs: vec![PlacedLog { transaction: 2, log }], proof: None }
+            let logs = vec![PlacedLog { transaction: 2, log }];
+            KeptBlock { hash: B256::ZERO, time: 9, logs, transactions: BTreeMap::new(), proof: None }
         };
         KeptLogs((1..).zip(signatures.iter().map(block)).collect())
     }
@@ -166,7 +300,10 @@ mod tests {
         let bytes = logs.encode().unwrap();
         let log = format!(r#"{{"address":"{}","topics":["{}"],"data":"0x07"}}"#, Address::ZERO, B256::ZERO);
         let logs_json = format!(r#"[{{"transaction":2,"log":{log}}}]"#);
-        let json = format!(r#"{{"1":{{"hash":"{}","time":9,"logs":{logs_json},"proof":null}}}}"#, B256::ZERO);
+        let json = format!(
+            r#"{{"1":{{"hash":"{}","time":9,"logs":{logs_json},"transactions":{{}},"proof":null}}}}"#,
+            B256::ZERO
+        );
         assert_eq!((bytes[0], &bytes[1..33], &bytes[33..]), (1, keccak256(&json).as_slice(), json.as_bytes()));
         assert_eq!(KeptLogs::decode(&bytes), Some(logs));
         for index in 0..bytes.len() {
@@ -177,12 +314,29 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_notes_displaces_only_older_notes() {
+    fn a_flood_displaces_only_older_logs_of_its_own_kind() {
         let note = PaymentRecorded::SIGNATURE_HASH;
-        for (others_max, numbers) in [(2, &[1, 2, 3][..]), (1, &[1, 3])] {
-            let mut logs = kept(&[Settled::SIGNATURE_HASH, note, note]);
-            logs.trim(others_max);
+        let step = NoticeGiven::SIGNATURE_HASH;
+        for (most, numbers) in [(2, &[1, 2, 3, 4, 5][..]), (1, &[1, 3, 5])] {
+            let mut logs = kept(&[Settled::SIGNATURE_HASH, note, note, step, step]);
+            logs.trim(&BTreeSet::new(), |purpose| if purpose == Purpose::Evidence { usize::MAX } else { most });
             assert_eq!(Vec::from_iter(logs.0.into_keys()), numbers);
         }
+    }
+
+    #[test]
+    fn a_flood_of_proposals_leaves_64_and_only_the_annexes_that_count() {
+        // The odd blocks propose 101 amendments, and the even ones publish them. The first is in force, and the last pending.
+        let mut logs = kept(&[AmendmentProposed::SIGNATURE_HASH, AnnexPublished::SIGNATURE_HASH].repeat(101));
+        for (number, block) in &mut logs.0 {
+            let hash = B256::with_last_byte(number.div_ceil(2) as u8);
+            block.logs[0].log.data.topics_mut_unchecked().extend([B256::ZERO, hash]);
+        }
+        logs.trim(&[1, 101].map(B256::with_last_byte).into(), Purpose::logs_max);
+        let dropped = (73..=199).step_by(2);
+        assert_eq!(
+            Vec::from_iter(logs.0.into_keys()),
+            Vec::from_iter([1, 2].into_iter().chain(dropped).chain([201, 202]))
+        );
     }
 }

@@ -7,7 +7,8 @@
 //!
 //! # Invariants
 //!
-//! - There is no index of agreements. The caches are bounded, and have only values that a hash on chain identifies.
+//! - No index of agreements is stored. The caches are bounded, and have only values that a hash on chain identifies. The
+//!   exception is the table behind the lists, on which nothing else depends.
 //! - A party's node can show, invoice and prove a settled period from its records, without the blocks.
 //! - A statement depends on no index. If the node cannot show that it has every reading, it makes none.
 //! - An unpublished annex, and everything that follows from it, requires the role `private`.
@@ -20,47 +21,60 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod actions;
+mod amendments;
 mod basis;
 mod bill;
 mod blooms;
 mod choice;
 mod decided;
 mod details;
+mod documents;
 mod draft;
 mod engine;
 mod error;
 mod evaluator;
 mod feed;
+mod history;
 mod host;
 mod installations;
 mod invoice;
 mod invoicing;
+mod involved;
 mod kept_logs;
 mod logs;
+mod mandates;
 mod membership;
 mod names;
+mod next_step;
 mod pauses;
 mod private;
 mod proof;
 mod public;
+mod reach;
+mod receivables;
 mod record;
 mod registry;
 mod retention;
 mod review;
+mod shortfalls;
 mod sources;
-mod successors;
+mod table;
 
 pub use actions::prepare_action;
+pub use amendments::draft_amendment;
 pub use bill::show_bill;
 pub use choice::{Customer, Viewer};
-pub use details::{describe_agreement, list_agreements};
+pub use details::describe_agreement;
 pub use draft::{draft_offer, terms_forms, try_terms};
 pub use engine::{Agreements, Evaluation, EvaluationOptions, PeriodOutline};
 pub use error::AgreementError;
-pub use host::{AgreementHost, AgreementRecord};
+pub use host::{AgreementHost, AgreementRecord, SharedRecord};
 pub use invoice::render_invoice;
 pub use logs::Logged;
+pub use mandates::list_mandates;
 pub use membership::Membership;
 pub use proof::{archive_bills, prove_bill};
-pub use record::{Agreement, PeriodRecord};
+pub use record::{Agreement, Pending, PeriodRecord, Version};
 pub use review::review_offer;
+pub use sources::{device_of, sources_of};
+pub use table::{list_agreements, list_bills};

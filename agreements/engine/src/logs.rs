@@ -36,6 +36,13 @@ pub(crate) struct PlacedLog {
     pub(crate) log: Log,
 }
 
+impl PlacedLog {
+    /// Returns whether it is one of the events with these signatures.
+    pub(crate) fn is_among(&self, signatures: &[B256]) -> bool {
+        self.log.topics().first().is_some_and(|signature| signatures.contains(signature))
+    }
+}
+
 /// How to find the blocks that have some logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lookup {

@@ -5,7 +5,7 @@ use crate::{
     decided::History,
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::Evaluator,
-    record::{offered, terms},
+    record::terms,
     sources::device_of,
 };
 use alloy_primitives::{B256, Bytes};
@@ -32,7 +32,8 @@ pub fn prove_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Re
     let Choice { agreement, annex, period, item } =
         Choice::of(engine, viewer, query, |agreement, index| index < agreement.state.decided)?;
     let terms = terms(engine, &agreement.offer)?;
-    let history = History { agreement: &agreement, evaluator: Evaluator::of(engine, &agreement, &annex, &terms)? };
+    let history =
+        History { agreement: &agreement, evaluator: Evaluator::of(engine, &agreement, period, &annex, &terms)? };
     let bill = prove_item(&history, &annex.leaves(), period, item)?.ok_or_else(|| invalid(ERASED))?;
     let receipts = prove_receipts(engine, &agreement, period, query.checkpoint)?;
     Ok(BillFile { bill: BillProof { code: terms.code(), receipts, ..bill } })
@@ -69,11 +70,11 @@ fn fill(
         return Err(invalid("the agreement is private or confidential, and the archiver ran without --private"));
     }
 
-    let annex = agreement.annex(engine, has_private_role)?;
+    let annex = agreement.annex_for(engine, period, has_private_role)?;
     let terms = terms(engine, &agreement.offer)?;
-    let history = History { agreement, evaluator: Evaluator::of(engine, agreement, &annex, &terms)? };
+    let history = History { agreement, evaluator: Evaluator::of(engine, agreement, period, &annex, &terms)? };
     let times = agreement.period(period);
-    let margin = u64::from(agreement.offer.timing.marginSeconds);
+    let margin = u64::from(agreement.offer_of(period).timing.marginSeconds);
     page.days = [times.start.saturating_sub(margin), times.end.saturating_add(margin)].map(day_of);
     (page.code, page.receipts) = (terms.code(), prove_receipts(engine, agreement, period, None)?);
 
@@ -131,8 +132,11 @@ fn prove_receipts(
 ) -> Result<ProofBundle> {
     let storage = engine.storage();
     let record = agreement.record(period)?;
+    let version = agreement.version_of(period);
+    let proposal = agreement.journal.proposal(engine, version.hash, version.proposed_block)?;
     let places = [
-        Some(offered(engine, agreement.id, &agreement.state)?).map(|it| (it.block, it.transaction)),
+        Some((proposal.block, proposal.transaction)),
+        version.amended.as_ref().map(|it| (it.block, it.transaction)),
         record.decided.as_ref().map(|it| (it.block, it.transaction)),
         record.settled.as_ref().map(|it| (it.block, it.transaction)),
     ];
@@ -140,7 +144,7 @@ fn prove_receipts(
     for (block, transaction) in places.into_iter().flatten() {
         transactions.entry(block).or_default().insert(transaction);
     }
-    let first = agreement.state.offeredBlock;
+    let first = proposal.block;
     let last = transactions.keys().next_back().copied().unwrap_or_default();
     let blocks = transactions.into_iter().map(|(number, all)| prove_transactions(engine, agreement, number, all));
     Ok(ProofBundle {
@@ -153,7 +157,7 @@ fn prove_receipts(
     })
 }
 
-/// Proves some receipts with an agreement's offer or decisions, from their block or else from the node's record.
+/// Proves some receipts with an agreement's offers or decisions, from their block or else from the node's record.
 fn prove_transactions(
     engine: &Agreements,
     agreement: &Agreement,

@@ -61,7 +61,8 @@ fn needed_blocks(timing: &Timing, offered_at: u64, block_period_ms: u64) -> Opti
     // A response time passes before the waiting time, after it, and in a dispute.
     let deadlines =
         3 * u64::from(timing.responseSeconds) + u64::from(timing.waitingSeconds) + u64::from(timing.rulingSeconds);
-    let last = offered_at.max(*timing.boundaries.last()?).saturating_add(deadlines);
+    let end = if timing.earlyEnd == 0 { *timing.boundaries.last()? } else { timing.earlyEnd };
+    let last = offered_at.max(end).saturating_add(deadlines);
     Some((last - first).saturating_mul(1_000).div_ceil(block_period_ms.max(1)))
 }
 
@@ -72,13 +73,14 @@ mod tests {
     #[test]
     fn blocks_are_needed_from_the_offer_or_the_margin_until_the_last_deadline() {
         let timing = Timing {
-            expiry: 0,
             boundaries: vec![1_000, 2_000, 3_000],
             marginSeconds: 100,
             waitingSeconds: 20,
             responseSeconds: 10,
             rulingSeconds: 50,
+            ..Timing::default()
         };
         assert_eq!([0, 1_500, 4_000].map(|time| needed_blocks(&timing, time, 500).unwrap()), [6_200, 4_400, 6_400]);
+        assert_eq!(needed_blocks(&Timing { earlyEnd: 1_500, ..timing }, 0, 500), Some(3_200));
     }
 }

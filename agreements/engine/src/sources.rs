@@ -1,7 +1,7 @@
 //! Collects the messages that some items need, in the same way for public and private devices.
 use alloy_primitives::B256;
-use pervade_contracts::agreements::Source;
-use pervade_terms::series::{Message, Provenance, Sample, Window, key_id};
+use pervade_contracts::agreements::{Item, Source};
+use pervade_terms::series::{Message, Provenance, Sample, key_id};
 use std::{
     collections::BTreeMap,
     ops::RangeInclusive,
@@ -26,8 +26,13 @@ pub(crate) fn required_by(source: &Source) -> Provenance {
 }
 
 /// Returns the name under which a source's device reports.
-pub(crate) fn device_of(source: &Source) -> B256 {
+pub fn device_of(source: &Source) -> B256 {
     if source.device.is_zero() { source.thing } else { source.device }
+}
+
+/// Returns the sources of an item, and their replacements.
+pub fn sources_of(item: &Item) -> impl Iterator<Item = &Source> {
+    item.sources.iter().chain(item.sourceChanges.iter().map(|change| &change.next))
 }
 
 /// One property of one subject. A source with the subject zero takes it from any subject.
@@ -101,17 +106,17 @@ pub(crate) struct DeviceMessages {
 /// The devices of one private stream, or the public ones.
 pub(crate) type Devices = BTreeMap<B256, DeviceMessages>;
 
-/// Adds a source to the devices whose messages are to be collected.
-pub(crate) fn want(devices: &mut Devices, source: &Source, window: Window) {
+/// Adds a source to the devices whose messages are to be collected for some Unix milliseconds.
+pub(crate) fn want(devices: &mut Devices, source: &Source, span_ms: &RangeInclusive<u64>) {
     let empty = || DeviceMessages {
-        span_ms: window.span_ms(),
+        span_ms: span_ms.clone(),
         channels: BTreeMap::new(),
         rejected: BTreeMap::new(),
         least_trust: BTreeMap::new(),
         originals: BTreeMap::new(),
     };
     let device = devices.entry(device_of(source)).or_insert_with(empty);
-    device.span_ms = join(device.span_ms.clone(), window.span_ms());
+    device.span_ms = join(device.span_ms.clone(), span_ms.clone());
     device.channels.entry(Channel::of(source)).or_default();
     let Provenance { key, trust, .. } = required_by(source);
     device.least_trust.entry(key).and_modify(|least| *least = trust.min(*least)).or_insert(trust);

@@ -84,9 +84,9 @@ impl BillProof {
         let evidence = &self.evidence;
         let period = self.evidence.input.period;
         let is_own = |id: u64, index: u16| (id, u64::from(index)) == (self.agreement, period.index);
-        let offer = self.offer(logs).ok_or(Mismatch("the offer is missing"))?;
         let decided = find(logs, |it: &Decided| is_own(it.id, it.period));
         let decided = decided.ok_or(Mismatch("no statement has decided this period"))?;
+        let offer = self.offer(logs, decided.version).ok_or(Mismatch("the offer is missing"))?;
         let settled = find(logs, |it: &Settled| is_own(it.id, it.period));
 
         require(self.item.len() <= ITEM_BYTES_MAX, "the item is too large")?;
@@ -109,13 +109,12 @@ impl BillProof {
         Ok(ProvedBill { offer, item, decided, settled })
     }
 
-    /// Returns the latest version that the logs show in force. The leaf binds the item, the times and what the bearer
-    /// of gaps makes of the bill, so a version that differs in those does not lead to the statement.
-    fn offer(&self, logs: &[Log]) -> Option<Offer> {
-        let amendments = events::<Amended>(logs).filter(|it| it.id == self.agreement);
-        let Some(amended) = amendments.max_by_key(|it| it.version) else {
+    /// Returns the offer of a version.
+    fn offer(&self, logs: &[Log], version: u16) -> Option<Offer> {
+        if version == 0 {
             return find(logs, |it: &Offered| it.id == self.agreement).map(|it| it.offer);
-        };
+        }
+        let amended = find(logs, |it: &Amended| (it.id, it.version) == (self.agreement, version))?;
         find(logs, |it: &AmendmentProposed| it.offerHash == amended.offerHash).map(|it| it.offer)
     }
 }

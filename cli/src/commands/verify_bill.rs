@@ -1,6 +1,6 @@
 //! `pervade verify FILE` for a bill, which it computes again from the proved readings and terms.
 use super::{agreement::report::Report, private::format_time};
-use pervade_contracts::agreements::{Amount, Decider, Offer};
+use pervade_contracts::agreements::{Amount, Decider, Offer, Source};
 use pervade_proofs::BundleVerifier;
 use pervade_terms::{
     money::Currency,
@@ -10,8 +10,9 @@ use pervade_terms::{
 use std::io::Read;
 
 const PROVES: &str = "This bill has decided the period, and the offer's terms compute it from these readings.";
-const DOES_NOT_PROVE: &str = "That the devices measured correctly, or that an invoice was paid. Those who decided vouch \
-                              that the readings are complete; `pervade readings prove` shows them independently.";
+const DOES_NOT_PROVE: &str = "That the devices measured correctly, that no later correction exists, or that an invoice \
+                              was paid. Those who decided vouch that the readings are complete; `pervade \
+                              readings prove` shows them independently.";
 
 /// Returns whether a file that starts with these bytes has a bill.
 pub(super) fn is_bill(start: &[u8]) -> bool {
@@ -46,23 +47,34 @@ pub(super) fn run(input: impl Read, verifier: &BundleVerifier, lists: bool) -> R
         .field("payee", &offer.payees[payee].to_string())
         .field("terms", &terms)
         .field("decided", describe(decided.decider));
+    if decided.version > 0 {
+        report.field("amendment", &format!("the period was decided under amendment {}", decided.version));
+    }
 
-    for (source, readings) in item.sources.iter().zip(&evidence.input.series) {
-        let device = if source.device.is_zero() { source.thing } else { source.device };
-        report.field("source", &format!("{device} and any successors: {} readings", readings.len()));
+    let device = |source: &Source| if source.device.is_zero() { source.thing } else { source.device };
+    for (index, (source, readings)) in item.sources.iter().zip(&evidence.input.series).enumerate() {
+        let changes = item.sourceChanges.iter().filter(|it| usize::from(it.source) == index);
+        let later =
+            String::from_iter(changes.map(|it| format!(", {} after {}", device(&it.next), format_time(it.time))));
+        report.field("source", &format!("{}{later}: {} readings", device(source), readings.len()));
         for reading in readings.iter().filter(|_| lists) {
             report.field("", &format!("{}  {}", format_time(reading.time), reading.value));
         }
     }
 
     report.bill_lines(&view::lines(&evidence.bill, &currency), &currency.code);
-    let share = settled.as_ref().and_then(|it| it.shares.get(payee).copied()).unwrap_or(0);
-    let due = Amount { due: split.due, held: split.held }.with_share(share);
+    let amount =
+        Amount { due: split.due, held: split.held, byDefault: split.by_default, byEstimate: split.by_estimate };
+    let due = settled.as_ref().map_or(split.due, |it| amount.settled(it.decider, it.shares.get(payee).copied()));
     report.field("due", &money(due));
     if split.held > 0 {
         let outcome = match &settled {
             Some(it) => {
-                format!("the amount due includes {}% of it, {}", f64::from(share) / 100.0, describe(it.decider))
+                format!(
+                    "the amount due includes {} of it, {}",
+                    money(due.saturating_sub(split.due)),
+                    describe(it.decider)
+                )
             }
             None => "the file does not show how it was divided".to_owned(),
         };
@@ -92,6 +104,7 @@ const fn describe(decider: Decider) -> &'static str {
         Decider::Parties => "by both parties",
         Decider::Arbiter => "by the arbiter",
         Decider::Referee => "by the referee",
+        Decider::Estimate => "by the estimate",
         _ => "by default",
     }
 }

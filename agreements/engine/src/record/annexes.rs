@@ -1,0 +1,128 @@
+//! Reads the annex of any version or pending amendment.
+//!
+//! A public amendment publishes its changes to the annex that it replaces, so its annex follows from all earlier
+//! versions. Any other annex is a whole record. An amendment that keeps the `annexRoot` has neither.
+use super::Agreement;
+use crate::{
+    AgreementRecord, Agreements,
+    error::{AgreementError, Deadline, Result, internal, invalid},
+    logs::{Lookup, events_in, filter_for},
+};
+use alloy_primitives::B256;
+use alloy_sol_types::{SolEvent, SolValue};
+use pervade_contracts::agreements::{Annex, IAgreements::AnnexPublished, Offer};
+use std::sync::Arc;
+
+/// An offer that an annex depends on.
+#[derive(Clone, Copy)]
+struct Link<'a> {
+    hash: B256,
+    offer: &'a Offer,
+    proposed_block: u64,
+    is_published: bool,
+}
+
+/// The annexes of one agreement, for a reader that has any role that they require.
+pub(crate) struct Annexes<'a> {
+    pub(crate) engine: &'a Agreements,
+    pub(crate) agreement: &'a Agreement,
+    pub(crate) deadline: Deadline,
+}
+
+/// Returns the offer with a hash, after all that it replaces. The list is empty if the agreement has no such offer.
+fn lineage(agreement: &Agreement, hash: B256) -> Vec<Link<'_>> {
+    let versions = agreement.versions.iter().map(|it| Link {
+        hash: it.hash,
+        offer: &it.offer,
+        proposed_block: it.proposed_block,
+        is_published: it.number > 0 || agreement.state.publishedBytes == it.offer.annexBytes,
+    });
+    let pending = agreement.pending.iter().filter(|it| it.hash == hash).map(|it| Link {
+        hash,
+        offer: &it.offer,
+        proposed_block: it.proposed_block,
+        is_published: it.is_published,
+    });
+    let mut links = Vec::from_iter(versions.chain(pending));
+    links.truncate(links.iter().position(|it| it.hash == hash).map_or(0, |index| index + 1));
+    links
+}
+
+/// Implements [`Agreement::items_key`].
+pub(super) fn items_key(agreement: &Agreement, hash: B256) -> Option<B256> {
+    let links = lineage(agreement, hash);
+    let root = links.last()?.offer.annexRoot;
+    links.iter().rev().take_while(|it| it.offer.annexRoot == root).last().map(|it| it.hash)
+}
+
+impl Annexes<'_> {
+    /// Returns the annex of a version or a pending amendment, which has been checked against that offer.
+    pub(crate) fn get(&self, hash: B256) -> Result<Arc<Annex>> {
+        let links = lineage(self.agreement, hash);
+        let link = links.last().ok_or_else(|| self.agreement.unknown_offer(hash))?;
+        if let Some(known) = self.cached(link) {
+            return known.map_err(invalid);
+        }
+
+        let annex = if link.offer.is_public() { self.published(&links)? } else { Ok(self.stored(link)?) };
+        let annex = annex.and_then(|annex| annex.check(link.offer).map(|()| annex));
+        let size = annex.as_ref().map_or_else(String::len, |it| it.details.len() + it.items.abi_encoded_size());
+        self.engine.cache.annexes.lock().insert(hash, annex.clone(), size);
+        annex.map_err(invalid)
+    }
+
+    fn cached(&self, link: &Link<'_>) -> Option<Result<Arc<Annex>, String>> {
+        self.engine.cache.annexes.lock().get(&link.hash).cloned()
+    }
+
+    fn stored(&self, link: &Link<'_>) -> Result<Arc<Annex>> {
+        let offer = items_key(self.agreement, link.hash).unwrap_or(link.hash);
+        let bytes = self.engine.host.as_ref().map_or(Ok(None), |host| host.get(offer, AgreementRecord::Items));
+        let annex = bytes.map_err(internal)?.and_then(|bytes| Annex::decode(&bytes).ok());
+        // A damaged record counts as missing, so that the node fetches it again.
+        annex.filter(|it| it.root() == link.offer.annexRoot).map(Arc::new).ok_or(AgreementError::NoAnnex { offer })
+    }
+
+    /// Applies the published changes to the latest annex that is in the cache. The inner error is the proposer's fault.
+    ///
+    /// It does not check the annexes in between. The result therefore does not depend on which of them the cache has.
+    fn published(&self, links: &[Link<'_>]) -> Result<Result<Arc<Annex>, String>> {
+        let known = links.iter().enumerate().rev().find_map(|(index, it)| Some((index + 1, self.cached(it)?.ok()?)));
+        let (first, mut annex) = known.unwrap_or_default();
+        for link in links.iter().skip(first).filter(|it| it.offer.annexBytes > 0) {
+            match Annex::decode_changes(&annex, &self.parts(link)?) {
+                Ok(next) => annex = Arc::new(next),
+                Err(fault) => return Ok(Err(fault)),
+            }
+        }
+        Ok(Ok(annex))
+    }
+
+    /// Returns the bytes that were published for an offer. The logs of other proposals cost it nothing.
+    fn parts(&self, link: &Link<'_>) -> Result<Vec<u8>> {
+        let Self { engine, agreement, deadline } = *self;
+        deadline.check()?;
+        if !link.is_published {
+            return Err(AgreementError::NoAnnex { offer: link.hash });
+        }
+        let size = link.offer.annexBytes as usize;
+        let mut filter = filter_for(agreement.id, &[AnnexPublished::SIGNATURE_HASH]);
+        filter.topics.push(vec![link.hash]);
+        for lookup in [Lookup::Indexed, Lookup::Verified] {
+            let mut bytes = Vec::new();
+            let blocks = link.proposed_block..=agreement.block;
+            agreement.journal.visit(engine, lookup, filter.clone(), blocks, deadline, &mut |block, logs| {
+                for published in
+                    events_in::<AnnexPublished>(block, logs).iter().filter(|it| it.event.offerHash == link.hash)
+                {
+                    bytes.extend_from_slice(&published.event.part);
+                }
+                bytes.len() < size
+            })?;
+            if bytes.len() == size {
+                return Ok(bytes);
+            }
+        }
+        Err(agreement.journal.incomplete(engine, "lack a part of an annex"))
+    }
+}

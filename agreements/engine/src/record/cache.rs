@@ -1,0 +1,29 @@
+//! What the engine keeps in memory.
+use crate::{blooms::VerifiedBlooms, table::Table};
+use alloy_primitives::B256;
+use parking_lot::Mutex;
+use pervade_contracts::agreements::{Annex, Offer};
+use pervade_semantics::MappingCache;
+use pervade_terms::PeriodBills;
+use std::sync::Arc;
+
+/// The size of the cache of offers, which is enough for 35,000 shipments. A miss reads the receipts of a whole block.
+const OFFERS_BYTES_MAX: usize = 64 << 20;
+/// The size of each other cache.
+const CACHE_BYTES_MAX: usize = 32 << 20;
+
+type Cache<T> = Mutex<MappingCache<T, CACHE_BYTES_MAX>>;
+
+/// Values that never change. Each key includes the hash of a whole offer or of a block.
+#[derive(Default)]
+pub(crate) struct AgreementCache {
+    pub(super) offers: Mutex<MappingCache<Arc<Offer>, OFFERS_BYTES_MAX>>,
+    /// An invalid annex has the reason instead, so that it is not inflated again.
+    pub(super) annexes: Cache<Result<Arc<Annex>, String>>,
+    pub(crate) bills: Cache<Arc<PeriodBills>>,
+    /// The roots of decided bills, by the hash of their statement alone. Both are public.
+    pub(crate) roots: Cache<B256>,
+    pub(crate) blooms: VerifiedBlooms,
+    /// The exception: rows that follow the chain.
+    pub(crate) table: Table,
+}

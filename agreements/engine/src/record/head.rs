@@ -1,0 +1,121 @@
+//! Reads the latest state.
+use crate::{
+    Agreements,
+    error::{Deadline, Result, invalid},
+    logs::{PAGE_BLOCKS, decode, receipts},
+    pauses::Pauses,
+};
+use alloy_consensus::Header;
+use alloy_primitives::Address;
+use alloy_sol_types::{SolCall, SolEvent};
+use pervade_contracts::agreements::{
+    AGREEMENTS_ADDRESS,
+    IAgreements::{Offered, agreementOfCall},
+    Offer,
+};
+use pervade_evm_ext::{BlockOverrides, CallEnvironment, CallOutcome, CallRequest, StateOverrides};
+use pervade_history::HistoryError;
+use pervade_storage::{LogFilter, StateReader, StateView};
+use pervade_terms::Terms;
+use std::time::Duration;
+
+/// The gas of a view of the chain's own contracts, which does not depend on the operator's limits for clients.
+const VIEW_GAS_MAX: u64 = 16_000_000;
+const VIEW_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The latest block and its state.
+pub(crate) struct Head<'a> {
+    pub(super) engine: &'a Agreements,
+    pub(super) header: Header,
+    view: StateView,
+}
+
+impl<'a> Head<'a> {
+    pub(crate) fn new(engine: &'a Agreements) -> Result<Self> {
+        let view = engine.storage().latest_view();
+        // Use the view's block number, because the head may have advanced in the meantime.
+        let header =
+            engine.storage().header(view.number()).map_err(HistoryError::from)?.ok_or(HistoryError::HeaderNotFound)?;
+        Ok(Self { engine, header, view })
+    }
+
+    pub(crate) fn pauses(&self) -> Pauses<'_> {
+        Pauses { spec: self.engine.spec(), state: &self.view, block_time: self.header.timestamp }
+    }
+
+    /// Returns the result of a call, or `None` if it fails.
+    pub(crate) fn try_call<C: SolCall>(&self, to: Address, call: &C, gas_max: u64) -> Result<Option<C::Return>> {
+        Ok(match self.outcome(to, call, gas_max)? {
+            CallOutcome::Success { output } => C::abi_decode_returns(&output).ok(),
+            _ => None,
+        })
+    }
+
+    /// Runs a call without keeping its effects.
+    pub(crate) fn outcome<C: SolCall>(&self, to: Address, call: &C, gas_max: u64) -> Result<CallOutcome> {
+        let environment = CallEnvironment {
+            spec: self.engine.spec(),
+            view: &self.view,
+            header: &self.header,
+            block_overrides: BlockOverrides::default(),
+            state_overrides: StateOverrides::default(),
+            gas_max,
+            time_max: VIEW_TIME_MAX,
+        };
+        let request = CallRequest { to: Some(to), input: call.abi_encode().into(), ..CallRequest::default() };
+        Ok(pervade_evm_ext::call(&environment, &request).map_err(HistoryError::from)?.outcome)
+    }
+
+    /// Returns whether a call from no account would succeed.
+    pub(crate) fn would_succeed<C: SolCall>(&self, to: Address, call: &C) -> Result<bool> {
+        Ok(self.try_call(to, call, VIEW_GAS_MAX)?.is_some())
+    }
+
+    /// Calls a view of one of the chain's own contracts.
+    pub(crate) fn call<C: SolCall>(&self, to: Address, call: &C) -> Result<C::Return> {
+        self.try_call(to, call, VIEW_GAS_MAX)?.ok_or_else(|| invalid(format!("{} has failed at {to}", C::SIGNATURE)))
+    }
+}
+
+/// Calls a view of the Agreements contract.
+pub(crate) fn contract<C: SolCall>(engine: &Agreements, call: &C) -> Result<C::Return> {
+    Head::new(engine)?.call(AGREEMENTS_ADDRESS, call)
+}
+
+/// Returns the code of an offer's terms.
+pub(crate) fn terms(engine: &Agreements, offer: &Offer) -> Result<Terms> {
+    let view = engine.storage().latest_view();
+    if view.account(&offer.terms)?.is_none_or(|account| account.code_hash != offer.termsHash) {
+        return Err(invalid(format!("{} no longer has the code of the terms", offer.terms)));
+    }
+    Ok(Terms::new(view.code(&offer.termsHash)?))
+}
+
+/// Returns the retained offers that have the same customer as one, and can have some of its time, newest first.
+pub(crate) fn overlapping_ids(head: &Head<'_>, offer: &Offer, deadline: Deadline) -> Result<Vec<u64>> {
+    let storage = head.engine.storage();
+    let customer = offer.customer.into_word();
+    let mut ids = Vec::new();
+    let topics = vec![vec![Offered::SIGNATURE_HASH], Vec::new(), Vec::new(), vec![customer]];
+    let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics };
+    // Unlike a forward search, this one is not disturbed by pruning.
+    let mut next = Some(head.header.number);
+    while let Some(last) = next {
+        deadline.check()?;
+        let (blocks, rest) = storage.newest_blocks_with_logs(&filter, 0, last, PAGE_BLOCKS)?;
+        next = rest.or_else(|| blocks.get(PAGE_BLOCKS - 1)?.checked_sub(1));
+        for number in blocks {
+            deadline.check()?;
+            let all = receipts(storage, number)?;
+            let logs = all.iter().flat_map(|it| &it.logs).filter(|log| log.topics().get(3) == Some(&customer));
+            for Offered { id, offer: other, .. } in logs.rev().filter_map(decode::<Offered>) {
+                // An amendment can move the end, but not the start.
+                let is_amended = || head.call(AGREEMENTS_ADDRESS, &agreementOfCall { id }).map(|it| it.version > 0);
+                if other.boundary(0) < offer.end() && (offer.boundary(0) < other.end() || is_amended()?) {
+                    ids.push(id);
+                }
+            }
+        }
+    }
+    Ok(ids)
+}
