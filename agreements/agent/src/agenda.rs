@@ -4,6 +4,7 @@ use crate::{
     bookmark::Bookmark,
     case::{Memory, Plan, Planned, Task},
     context::Context,
+    review_fetch::ReviewFetch,
     turns::{Cause, Pair, Turn, Turns, Work},
 };
 use alloy_primitives::{Address, B256, BloomInput, FixedBytes, Log, U256};
@@ -18,10 +19,14 @@ use pervade_contracts::{
     IPrivateStreams::Committed,
     agreements::{
         AGREEMENTS_ADDRESS,
-        IAgreements::{AgentSet, Ruled, Stated, agreementCountCall, agreementOfCall},
+        IAgreements::{
+            AgentSet, AmendmentProposed, PolicySet, Ruled, Stated, agreementCountCall, agreementOfCall, pendingOfCall,
+            versionOfCall,
+        },
         Phase,
     },
 };
+use pervade_host::clock::unix_seconds;
 use pervade_private_sync::sender::Subject;
 use pervade_terms::Delivery;
 use std::{
@@ -59,6 +64,7 @@ struct Entry {
     has_new_readings: bool,
     /// The block of each account's latest ruling or statement. It outdates a call that was planned earlier.
     spoken: BTreeMap<Subject, u64>,
+    review: ReviewFetch,
 }
 
 /// Everything besides an offer that determines whether the node has a part in it.
@@ -109,6 +115,8 @@ pub(crate) struct Agenda {
     unread_offers: BTreeSet<u64>,
     /// The highest ID that the state or a log has shown.
     last_id: u64,
+    /// The latest block in which either has shown the proposal of an amendment.
+    last_proposal_block: u64,
     entries: BTreeMap<u64, Entry>,
     /// The agreements that wait for the next reading of each thing or stream.
     watchers: BTreeSet<(B256, u64)>,
@@ -132,6 +140,7 @@ impl Agenda {
             missing_offers: BTreeMap::new(),
             unread_offers: BTreeSet::new(),
             last_id: 0,
+            last_proposal_block: 0,
             entries,
             watchers,
             unsearched: Vec::new(),
@@ -185,6 +194,7 @@ impl Agenda {
             member: standing.member,
             clients: self.context.clients.clone(),
             last_id: self.last_id,
+            last_proposal_block: self.last_proposal_block,
             unfinished: self.entries.keys().chain(self.unreadable.keys()).chain(&self.unread_offers).copied().collect(),
             needed_block: self.needed_block().into_iter().chain(invoice_block).min(),
         })
@@ -304,7 +314,13 @@ impl Agenda {
             if self.context.serves(Address::from_word(name))? {
                 self.standing = None;
             }
+        } else if log.address == AGREEMENTS_ADDRESS && kind == PolicySet::SIGNATURE_HASH {
+            // The policy may be the last consent that an amendment needs.
+            self.entries.values_mut().for_each(|entry| entry.is_due |= entry.plan.awaits_consent);
         } else if let (AGREEMENTS_ADDRESS, Ok(agreement)) = (log.address, u64::try_from(U256::from_be_bytes(name.0))) {
+            if kind == AmendmentProposed::SIGNATURE_HASH {
+                self.last_proposal_block = self.last_proposal_block.max(self.block);
+            }
             let Some(entry) = self.entries.get_mut(&agreement) else {
                 self.mentioned.insert(agreement);
                 return Ok(());
@@ -330,7 +346,13 @@ impl Agenda {
         let state = context.agreements.view(&agreementOfCall { id })?;
         let was_missing = self.missing_offers.remove(&id).is_some();
         let was_unread = self.unread_offers.remove(&id);
-        let noted = context.records.is_unfinished(id, standing.member, &context.clients);
+        let pending = context.agreements.view(&pendingOfCall { id })?;
+        let mut proposed_block = pending.bySupplier.proposedBlock.max(pending.byCustomer.proposedBlock);
+        if state.version > 0 {
+            let in_force = context.agreements.view(&versionOfCall { id, version: state.version })?;
+            proposed_block = proposed_block.max(in_force.proposedBlock);
+        }
+        let noted = context.records.is_unfinished(id, proposed_block, standing.member, &context.clients);
         let is_unfinished = if was_missing || was_unread { Some(true) } else { noted };
 
         let is_open = matches!(state.phase, Phase::Offered | Phase::Active);
@@ -341,6 +363,7 @@ impl Agenda {
             return Ok(());
         }
         self.last_id = self.last_id.max(id);
+        self.last_proposal_block = self.last_proposal_block.max(proposed_block);
         if !may_serve || !(is_open || is_final || is_news) {
             return Ok(());
         }
@@ -370,7 +393,8 @@ impl Agenda {
             let plan = Plan::default();
             let memory = Some(Box::default());
             let spoken = BTreeMap::new();
-            let entry = Entry { pair, plan, memory, is_due: true, has_new_readings: false, spoken };
+            let review = ReviewFetch::default();
+            let entry = Entry { pair, plan, memory, is_due: true, has_new_readings: false, spoken, review };
             self.entries.entry(id).or_insert(entry).queue(id, &mut self.turns, 0);
         }
         Ok(())
@@ -401,6 +425,10 @@ impl Agenda {
     pub(crate) fn next_task(&mut self, now: Instant) -> Option<Task> {
         loop {
             let turn = self.turns.start(self.context.private.member(), now)?;
+            let entry = self.entries.get_mut(&turn.id).filter(|_| turn.work == Work::Offer);
+            if let Some(record) = entry.and_then(|entry| entry.review.start(unix_seconds())) {
+                return Some(Task::for_review(turn, record));
+            }
             if let Some(entry) = self.entries.get_mut(&turn.id)
                 && entry.work() == turn.work
                 && (entry.is_due || entry.has_new_readings)
@@ -409,7 +437,7 @@ impl Agenda {
                 entry.is_due = false;
                 let has_new_readings = take(&mut entry.has_new_readings);
                 let spoken = entry.spoken.clone();
-                return Some(Task { turn, memory, has_new_readings, spoken });
+                return Some(Task { turn, memory, has_new_readings, spoken, review: None });
             }
             // Another turn has done the work.
             self.turns.finish(turn, Duration::ZERO, now);
@@ -420,6 +448,13 @@ impl Agenda {
     pub(crate) fn finish(&mut self, task: Task, plan: Plan, took: Duration) {
         let id = task.turn.id;
         self.turns.finish(task.turn, took, Instant::now());
+        if task.review.is_some() {
+            self.entries.entry(id).and_modify(|entry| {
+                entry.review.finish();
+                entry.is_due = true;
+            });
+            return;
+        }
         let Some(mut entry) = self.entries.remove(&id) else { return };
         for name in entry.plan.watched.difference(&plan.watched) {
             self.watchers.remove(&(*name, id));
@@ -439,6 +474,7 @@ impl Agenda {
             plan.exposure.announce(id, &entry.plan.exposure);
             // The old plan has judged the readings that arrived while the task ran.
             entry.has_new_readings |= plan.has_unread || plan.delivery != entry.plan.delivery;
+            entry.review.want(plan.lacks_for_review);
             entry.plan = plan;
             entry.memory = Some(task.memory);
             self.entries.entry(id).or_insert(entry).queue(id, &mut self.turns, 0);
@@ -471,6 +507,9 @@ impl Entry {
 
     /// Asks for a turn if one is due at the Unix second `now`, unless a task is running.
     fn queue(&mut self, id: u64, turns: &mut Turns, now: u64) {
+        if self.review.is_due(now) {
+            turns.push(Turn { id, pair: self.pair, work: Work::Offer, cause: Cause::Step });
+        }
         if self.memory.is_none() {
             return;
         }

@@ -22,7 +22,10 @@ pub(crate) struct Bookmark {
     pub(crate) clients: Vec<Address>,
     /// The highest ID that the agent has looked at.
     pub(crate) last_id: u64,
-    /// Those IDs up to there in which the node has a part and work left, or whose offers it has not read.
+    /// The block of the latest amendment that it has seen proposed. A later one can revive an agreement that has ended, or
+    /// give the node a part in another.
+    pub(crate) last_proposal_block: u64,
+    /// Those IDs up to `last_id` in which the node has a part and work left, or whose offers it has not read.
     pub(crate) unfinished: BTreeSet<u64>,
     /// The oldest block that agreements need.
     pub(crate) needed_block: Option<u64>,
@@ -41,8 +44,17 @@ impl Bookmark {
     }
 
     /// Returns whether an agreement may still need work, or `None` if the note was made for other accounts.
-    pub(crate) fn is_unfinished(&self, id: u64, member: Option<u32>, clients: &[Address]) -> Option<bool> {
-        (self.member == member && self.clients == clients).then(|| id > self.last_id || self.unfinished.contains(&id))
+    ///
+    /// `proposed_block` is that of its latest amendment, or zero.
+    pub(crate) fn is_unfinished(
+        &self,
+        id: u64,
+        proposed_block: u64,
+        member: Option<u32>,
+        clients: &[Address],
+    ) -> Option<bool> {
+        let is_new = id > self.last_id || proposed_block > self.last_proposal_block;
+        (self.member == member && self.clients == clients).then(|| is_new || self.unfinished.contains(&id))
     }
 
     /// Returns the oldest block that the noted member's agreements need, if the node now acts for no `member`.
@@ -73,15 +85,26 @@ mod tests {
         let records = directory.path().join("data/agreements");
         assert_eq!(needed_block(&records).unwrap(), None);
         let unfinished = BTreeSet::from([2]);
-        let note = Bookmark { member: Some(1), clients: Vec::new(), last_id: 3, unfinished, needed_block: Some(7) };
+        let note = Bookmark {
+            member: Some(1),
+            clients: Vec::new(),
+            last_id: 3,
+            last_proposal_block: 5,
+            unfinished,
+            needed_block: Some(7),
+        };
         RecordStore::open(records.clone(), None, None).unwrap().set_bookmark(note).unwrap();
-        let json = r#"{"member":1,"clients":[],"lastId":3,"unfinished":[2],"neededBlock":7}"#;
+        let json = r#"{"member":1,"clients":[],"lastId":3,"lastProposalBlock":5,"unfinished":[2],"neededBlock":7}"#;
         assert_eq!(fs::read_to_string(records.join(BOOKMARK_FILE)).unwrap(), json);
         assert_eq!(needed_block(&records).unwrap(), Some(7));
 
         let note = Bookmark::read(&records).unwrap().unwrap();
-        assert_eq!([2, 3, 4].map(|id| note.is_unfinished(id, Some(1), &[])), [Some(true), Some(false), Some(true)]);
-        assert_eq!([note.is_unfinished(3, Some(2), &[]), note.is_unfinished(3, Some(1), &[Address::ZERO])], [None; 2]);
+        assert_eq!([2, 3, 4].map(|id| note.is_unfinished(id, 5, Some(1), &[])), [Some(true), Some(false), Some(true)]);
+        assert_eq!(note.is_unfinished(3, 6, Some(1), &[]), Some(true));
+        assert_eq!(
+            [note.is_unfinished(3, 0, Some(2), &[]), note.is_unfinished(3, 0, Some(1), &[Address::ZERO])],
+            [None; 2]
+        );
     }
 
     #[test]
@@ -99,7 +122,14 @@ mod tests {
         assert_eq!(records.block_of_lost_member(None), None);
         for (noted, current, block) in [(Some(1), None, Some(7)), (Some(1), Some(1), None), (None, None, None)] {
             let unfinished = BTreeSet::from([2]);
-            let note = Bookmark { member: noted, clients: Vec::new(), last_id: 3, unfinished, needed_block: Some(7) };
+            let note = Bookmark {
+                member: noted,
+                clients: Vec::new(),
+                last_id: 3,
+                last_proposal_block: 5,
+                unfinished,
+                needed_block: Some(7),
+            };
             records.set_bookmark(note).unwrap();
             assert_eq!(records.block_of_lost_member(current), block);
         }

@@ -3,29 +3,34 @@
 //! It bills the first undecided period, and plans the statements of parties and arbiters and the steps of deadlines.
 use crate::{
     Result,
-    context::{Context, Speaker},
-    leases::{Lease, Purpose, RULING_SECONDS},
+    context::{Context, Speaker, store_error},
     policy::{
-        OpenPeriod, Summary, expected_timeouts, first_time_of_offer, has_waited_for_batches, retry_seconds, time_limit,
+        Change, OpenPeriod, awaits_answer, expected_timeouts, first_time_of_offer, funding_warning, gives_up,
+        has_ended_recently, has_waited_for_batches, retry_seconds, time_limit,
     },
+    proposals::Proposal,
     risks::{Exposure, Risk},
+    transport::{PEER_TIME_MAX, records_to_judge},
     turns::{Turn, Work},
 };
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_sol_types::SolCall;
 use metrics::counter;
-use pervade_agreements::{Agreement, AgreementError, AgreementRecord, Evaluation, EvaluationOptions, PeriodRecord};
+use pervade_agreements::{
+    Agreement, AgreementError, AgreementRecord, Evaluation, EvaluationOptions, PeriodRecord, SharedRecord, device_of,
+    sources_of,
+};
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS,
-    IAgreements::{proceedCall, ruleCall, shareByDefaultCall, stateCall, statementOfCall},
-    Offer, Phase, Source, Stage, Statement,
+    IAgreements::{declineCall, proceedCall, ruleCall, settleByDefaultCall, stateCall, statementOfCall},
+    Offer, Phase, SharedStream, Stage, Statement,
 };
 use pervade_host::clock::unix_seconds;
 use pervade_private_sync::{
     Evidence,
     sender::{Action, Priority, Subject},
 };
-use pervade_terms::{Delivery, templates};
+use pervade_terms::Delivery;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -37,8 +42,6 @@ const PROCEED_DELAY_SECONDS: u64 = 3;
 const POSTPONED_PAUSE_SECONDS_MAX: u64 = 10;
 /// The number of failures in a row at which the operator is told.
 const FAILURES_REPORTED: u32 = 5;
-/// The number of failures after which the node stops asking for the records of an agreement that has ended.
-const ENDED_FAILURES_MAX: u32 = 100;
 /// The bytes of items in one member's pending offers at which the node fetches no more of them.
 const OFFERED_BYTES_MAX: u64 = 64 << 20;
 /// The most time that a bill may leave to the next one before the operator is told. A meter that reports daily leaves less.
@@ -46,7 +49,7 @@ const DEFERRED_SECONDS_MAX: u64 = 2 * 86_400;
 /// The number of blocks by which each attempt extends a backfill. Headers alone show how far it must go.
 const BACKFILL_STEP_BLOCKS: u64 = 16_384;
 
-/// The most times per response time that new readings make the agent bill a period that it has already stated.
+/// The most times per response time that new readings make the agent bill a period that it has stated, or that holds an amount.
 const RECHECKS_PER_RESPONSE_TIME: u64 = 600;
 /// The time for which new readings do not make it bill a period again while its statement waits for a block.
 const SENDING_TIME_MAX: Duration = Duration::from_secs(30);
@@ -59,10 +62,12 @@ pub(crate) struct Memory {
     has_checked_retention: bool,
     /// The number of decided periods, and the time at which the agent first saw it.
     progress: Option<(u16, u64)>,
-    /// The numbers of decided and of settled periods at which the logs were last stored.
-    kept_logs: Option<[usize; 2]>,
+    /// The version, and the numbers of decided and of settled periods, at which the logs were last stored.
+    kept_logs: Option<[usize; 3]>,
+    /// Whether the terms can complete a bill before its period ends.
+    can_complete: Option<bool>,
     /// The record that the next turn fetches.
-    wanted: Option<AgreementRecord>,
+    wanted: Option<SharedRecord>,
 }
 
 /// Everything but the readings on which the bills of a period depend.
@@ -71,7 +76,7 @@ struct Conditions {
     period: u16,
     periods: u16,
     closed_block: u64,
-    successors: usize,
+    version: u16,
     has_ended: bool,
 }
 
@@ -137,6 +142,10 @@ pub(crate) struct Plan {
     pub(crate) has_unread: bool,
     /// The oldest block that the node must keep or download, or `None` while it is unknown.
     pub(crate) first_block: Option<u64>,
+    /// Whether an amendment that the node's party has proposed waits for someone.
+    pub(crate) awaits_consent: bool,
+    /// A record that a person needs to review a pending amendment.
+    pub(crate) lacks_for_review: Option<SharedRecord>,
     pub(crate) exposure: Exposure,
     pub(crate) is_over: bool,
 }
@@ -163,21 +172,46 @@ pub(crate) struct Task {
     pub(crate) has_new_readings: bool,
     /// The block of the latest ruling or statement of each account.
     pub(crate) spoken: BTreeMap<Subject, u64>,
+    /// The [`Plan::lacks_for_review`] to fetch. Such a task does nothing else, and its plan is ignored.
+    pub(crate) review: Option<SharedRecord>,
 }
 
 impl Task {
+    pub(crate) fn for_review(turn: Turn, record: SharedRecord) -> Self {
+        Self { turn, memory: Box::default(), has_new_readings: false, spoken: BTreeMap::new(), review: Some(record) }
+    }
+
     /// Examines the agreement. This blocks on the disk, the terms and, in the lanes for that, on peers.
     pub(crate) fn run(&mut self, context: &Context) -> Plan {
         let id = self.turn.id;
         let now = unix_seconds();
         let mut plan = Plan::default();
+        if let Some(record) = self.review {
+            if let Err(error) = context.agreements.get(id).and_then(|agreement| context.fetch(&agreement, record)) {
+                tracing::warn!(agreement = id, %error, "failed to fetch the items of an amendment; retrying");
+            }
+            return plan;
+        }
+
         self.memory.billing.is_stale |= self.has_new_readings;
         let mut phase = Phase::Active;
+        let mut ended_seconds = 0;
         let result = context.agreements.get(id).and_then(|agreement| {
             phase = agreement.state.phase;
             plan.block = agreement.block;
             let now = now.max(agreement.time);
-            Case { context, task: self, agreement: &agreement, plan: &mut plan, now }.examine()
+            ended_seconds = context.agreements.ended_at(&agreement)?.map_or(0, |end| now.saturating_sub(end));
+            let proposals = Proposal::all(context, &agreement, now)?;
+            Case {
+                context,
+                task: self,
+                agreement: &agreement,
+                proposals: &proposals,
+                plan: &mut plan,
+                now,
+                ended_seconds,
+            }
+            .examine()
         });
 
         let memory = &mut *self.memory;
@@ -189,8 +223,8 @@ impl Task {
         };
 
         match error {
-            AgreementError::NoAnnex => memory.wanted = Some(AgreementRecord::Items),
-            AgreementError::NoBills { root, .. } => memory.wanted = Some(AgreementRecord::Bills(root)),
+            AgreementError::NoAnnex { offer } => memory.wanted = Some(SharedRecord::Items(offer)),
+            AgreementError::NoBills { root, .. } => memory.wanted = Some(SharedRecord::Bills(root)),
             AgreementError::NoHistory { first_block } => plan.need_blocks_before(first_block),
             _ => {}
         }
@@ -204,13 +238,16 @@ impl Task {
         plan.wake_at(if changes_lane { 0 } else { unix_seconds().saturating_add(pause) });
         memory.failures = memory.failures.saturating_add(1);
 
-        if phase == Phase::Active && memory.failures >= FAILURES_REPORTED {
+        if matches!(phase, Phase::Active | Phase::Ended) && memory.failures >= FAILURES_REPORTED {
             plan.exposure.fail(public_reason(&error));
         }
         if memory.failures == FAILURES_REPORTED {
             tracing::warn!(agreement = id, %error, "the agent cannot work on an agreement; retrying");
         }
-        plan.is_over = phase == Phase::Ended && memory.failures >= ENDED_FAILURES_MAX;
+        plan.is_over = gives_up(memory.failures, ended_seconds);
+        if plan.is_over {
+            tracing::error!(agreement = id, %error, "giving up on the records of an agreement that has ended");
+        }
         plan
     }
 }
@@ -223,12 +260,9 @@ fn public_reason(error: &AgreementError) -> String {
     }
 }
 
-fn device_of(source: &Source) -> B256 {
-    if source.device.is_zero() { source.thing } else { source.device }
-}
-
-fn store_error(error: std::io::Error) -> AgreementError {
-    AgreementError::Invalid(format!("failed to update agreements/ in the data directory: {error}"))
+/// Returns the time from which the next block certainly counts an amendment as expired.
+fn clearing_time(proposal: &Proposal<'_>) -> u64 {
+    proposal.pending.offer.timing.expiry.saturating_add(PROCEED_DELAY_SECONDS)
 }
 
 /// An agreement during a turn.
@@ -236,8 +270,11 @@ struct Case<'a> {
     context: &'a Context,
     task: &'a mut Task,
     agreement: &'a Agreement,
+    proposals: &'a [Proposal<'a>],
     plan: &'a mut Plan,
     now: u64,
+    /// The time since the agreement has ended, or zero.
+    ended_seconds: u64,
 }
 
 impl Case<'_> {
@@ -246,7 +283,7 @@ impl Case<'_> {
         let agreement = self.agreement;
         let offer = &*agreement.offer;
         let phase = agreement.state.phase;
-        let is_party = context.serves(offer.supplier)? || context.serves(offer.customer)?;
+        let is_party = context.serves_party(offer)?;
         let is_own = context.serves(offer.proposer)?;
         let is_in_force = matches!(phase, Phase::Active | Phase::Ended);
 
@@ -262,14 +299,22 @@ impl Case<'_> {
         let proposer = if offer.proposer == offer.supplier { pair.supplier } else { pair.customer };
         context.offered_bytes.lock().remove(&(proposer, agreement.id));
         if is_own || (is_party && is_in_force) {
-            context.records.keep(agreement.hash).map_err(store_error)?;
+            agreement.versions.iter().try_for_each(|it| context.records.keep(it.hash)).map_err(store_error)?;
         }
 
         if !is_in_force {
             return self.examine_offer(proposer, is_party);
         }
 
+        let is_current = |offer| agreement.offer_with(offer).is_some();
+        context.records.drop_proposals(agreement.id, is_current).map_err(store_error)?;
+        if offer.is_amendment() && !is_party && self.is_replaced()? {
+            self.plan.is_over = true;
+            return Ok(());
+        }
+
         self.fetch_wanted()?;
+        self.examine_amendments(is_party)?;
         if phase == Phase::Active {
             if !std::mem::replace(&mut self.task.memory.has_checked_retention, true)
                 && let Some(problem) = context.agreements.retention_warning(agreement)
@@ -288,23 +333,107 @@ impl Case<'_> {
             self.keep_logs()?;
         }
 
-        if phase == Phase::Ended && is_party {
-            // A payment note causes another turn, which must not renew the time.
-            let last = agreement.periods.iter().filter_map(|period| Some(period.settled.as_ref()?.block)).max();
-            if let Some(end) = context.storage().header(last.unwrap_or(agreement.block))? {
-                context.records.keep_for_invoices(first_block, end.timestamp).map_err(store_error)?;
-            }
+        // A payment note or a correction causes another turn, which must not renew the time.
+        if let Some(block) = agreement.end_block().filter(|_| is_party)
+            && let Some(end) = context.block_time(block)?
+        {
+            context.records.keep_for_invoices(first_block, end).map_err(store_error)?;
         }
-        self.plan.is_over = phase == Phase::Ended;
+        self.keep_bills(is_party)?;
 
-        self.keep_bills(is_party)
+        if phase == Phase::Ended {
+            // The records are complete, so a pending correction needs no earlier blocks.
+            self.plan.first_block = Some(agreement.block);
+            let is_pending = |it: &Proposal<'_>| self.now < clearing_time(it);
+            self.plan.is_over = self.plan.calls.is_empty() && !self.proposals.iter().any(is_pending);
+        }
+        Ok(())
     }
 
-    /// Stores the logs once the agreement is in force, and after each decision. The blocks of the others are still held.
+    /// Returns whether an amendment has taken the node's part as the arbiter or the referee away.
+    fn is_replaced(&self) -> Result<bool> {
+        let context = self.context;
+        let offer = &*self.agreement.offer;
+        Ok(!context.serves(offer.arbiter)? && !context.serves(offer.referee)? && context.arbiters(offer)?.is_empty())
+    }
+
+    /// Puts the party's own proposals in force, clears the expired ones that it has signed, and prepares reviews.
+    fn examine_amendments(&mut self, is_party: bool) -> Result<()> {
+        let context = self.context;
+        let agreement = self.agreement;
+        for proposal in self.proposals {
+            let offer = &*proposal.pending.offer;
+            let subject = Subject::Amendment { offer: proposal.pending.hash };
+            let mut signers = context.speakers([offer.supplier, offer.customer])?;
+            signers.retain(|party| proposal.is_signed_by(party.account));
+            if self.has_come(clearing_time(proposal)) {
+                // What the party has paid with its signature becomes its credit.
+                if let Some(signer) = signers.first() {
+                    self.call(*signer, subject, Priority::Outcome, &declineCall { offer: offer.clone() })?;
+                }
+                continue;
+            }
+            if !proposal.is_live {
+                continue;
+            }
+
+            for account in proposal.awaited.iter().filter(|_| proposal.pending.is_published) {
+                if context.serves(*account)? {
+                    self.plan.exposure.raise(Risk::Amendment);
+                }
+            }
+            let Some(proposer) = signers.iter().find(|party| party.account == offer.proposer) else { continue };
+            if proposal.is_ready() {
+                self.call(*proposer, subject, Priority::Defense, &proposal.enactment())?;
+                continue;
+            }
+            self.plan.awaits_consent = true;
+            // An appeal to the validators needs no one else once the arbiter is overdue.
+            let record = agreement.periods.get(usize::from(agreement.state.decided));
+            if let Some(disputed) = record.filter(|it| it.state.stage == Stage::Disputed && offer.arbiter.is_zero()) {
+                self.has_passed(disputed, 0);
+            }
+        }
+
+        if !agreement.offer.is_public() && !agreement.pending.is_empty() {
+            let mut needed = self.records_for_review(is_party)?.into_iter();
+            self.plan.lacks_for_review = needed.find(|record| context.size_of(agreement, *record).is_none());
+        }
+        Ok(())
+    }
+
+    fn records_for_review(&self, is_party: bool) -> Result<Vec<SharedRecord>> {
+        let agreement = self.agreement;
+        if is_party {
+            let live = self.proposals.iter().filter(|it| it.is_live);
+            return Ok(live.map(|it| SharedRecord::Items(it.pending.hash)).collect());
+        }
+        if !self.context.serves(agreement.offer.referee)? {
+            return Ok(Vec::new());
+        }
+        let periods = self.context.agreements.outline(agreement.id, Instant::now() + PEER_TIME_MAX)?;
+        Ok(records_to_judge(agreement, &periods, self.now))
+    }
+
+    /// Warns a party whose funds for an escrow are about to end the agreement.
+    fn check_funding(&mut self) -> Result<()> {
+        let Agreement { offer, state, .. } = self.agreement;
+        for (party, funded) in [(offer.supplier, state.supplierPeriods), (offer.customer, state.customerPeriods)] {
+            if funded == state.periods && funded < state.maxPeriods && self.context.serves(party)? {
+                let warning = funding_warning(offer, funded);
+                if self.has_come(warning.start) && !self.has_come(warning.end) {
+                    self.plan.exposure.raise(Risk::Funding);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores the logs once the agreement is in force, and after each decision and amendment. The blocks of the others are still held.
     fn keep_logs(&mut self) -> Result<()> {
         let agreement = self.agreement;
         let settled = agreement.periods.iter().filter(|period| period.settled.is_some()).count();
-        let progress = Some([agreement.state.decided.into(), settled]);
+        let progress = Some([agreement.state.version.into(), agreement.state.decided.into(), settled]);
         if self.task.memory.kept_logs != progress || agreement.state.phase == Phase::Ended {
             self.context.agreements.keep_logs(agreement)?;
             self.task.memory.kept_logs = progress;
@@ -319,8 +448,8 @@ impl Case<'_> {
         let agreement = self.agreement;
         let is_public = agreement.offer.is_public();
         let is_referee = !is_public && context.serves(agreement.offer.referee)?;
-        if is_party && !is_public {
-            self.require_items()?;
+        for version in agreement.versions.iter().rev().filter(|_| is_party && !is_public) {
+            self.require_items(version.hash)?;
         }
         let mut lacks_inputs = false;
         for (record, period) in agreement.periods.iter().zip(0..) {
@@ -328,7 +457,7 @@ impl Case<'_> {
             let Some(decided) = record.decided.as_ref().filter(|_| is_needed) else { continue };
             let root = decided.event.statement.bills;
             if !is_public {
-                self.require_items()?;
+                self.require_items(agreement.version_of(period).hash)?;
             }
             match context.records.size(agreement.hash, AgreementRecord::Bills(root)) {
                 Some(_) => {}
@@ -341,29 +470,17 @@ impl Case<'_> {
         }
 
         // Bills from a peer have no readings, so their proofs need the blocks.
-        let needs_blocks = lacks_inputs && agreement.state.phase == Phase::Ended;
+        let needs_blocks =
+            lacks_inputs && agreement.state.phase == Phase::Ended && has_ended_recently(self.ended_seconds);
         match context.agreements.missing_history(agreement)?.filter(|_| needs_blocks) {
             Some(first_block) => Err(AgreementError::NoHistory { first_block }),
             None => Ok(()),
         }
     }
 
-    /// Returns the size of the stored items.
-    fn require_items(&self) -> Result<u64> {
-        self.context.records.size(self.agreement.hash, AgreementRecord::Items).ok_or(AgreementError::NoAnnex)
-    }
-
-    /// Limits the time for which the node keeps the records that it stores next, unless they are a party's evidence.
-    /// Returns whether it has.
-    fn lease(&self) -> Result<bool> {
-        let context = self.context;
-        let Agreement { offer, state, hash, .. } = self.agreement;
-        let lease = match state.phase {
-            Phase::Offered => Lease { purpose: Purpose::Review, expiry: offer.timing.expiry },
-            _ if context.serves(offer.supplier)? || context.serves(offer.customer)? => return Ok(false),
-            _ => Lease { purpose: Purpose::Ruling, expiry: self.now + RULING_SECONDS },
-        };
-        context.records.lease(*hash, lease).map(|()| true).map_err(store_error)
+    /// Returns the size of the stored items of a version.
+    fn require_items(&self, offer: B256) -> Result<u64> {
+        self.context.size_of(self.agreement, SharedRecord::Items(offer)).ok_or(AgreementError::NoAnnex { offer })
     }
 
     fn fetch_wanted(&mut self) -> Result<()> {
@@ -374,14 +491,7 @@ impl Case<'_> {
                 self.plan.need_blocks_before(first);
             }
         }
-        if self.task.memory.wanted.is_some() {
-            self.lease()?;
-        }
-        match self.task.memory.wanted {
-            Some(AgreementRecord::Bills(root)) => self.context.fetch(self.agreement, Some(root)),
-            Some(_) => self.context.fetch(self.agreement, None),
-            None => Ok(()),
-        }
+        self.task.memory.wanted.map_or(Ok(()), |record| self.context.fetch(self.agreement, record))
     }
 
     /// Fetches the items for the review, and removes them if the offer lapses.
@@ -400,12 +510,12 @@ impl Case<'_> {
         if is_party && !offer.is_public() {
             let pending = (proposer, 0)..=(proposer, u64::MAX);
             let used: u64 = context.offered_bytes.lock().range(pending).map(|(_, bytes)| bytes).sum();
-            if used >= OFFERED_BYTES_MAX && self.require_items().is_err() {
+            if used >= OFFERED_BYTES_MAX && self.require_items(agreement.hash).is_err() {
                 let reason = format!("member {proposer} has too many pending offers; accept or decline some");
                 return Err(AgreementError::Invalid(reason));
             }
             self.fetch_wanted()?;
-            let bytes = self.require_items()?;
+            let bytes = self.require_items(agreement.hash)?;
             context.offered_bytes.lock().insert((proposer, agreement.id), bytes);
         }
         Ok(())
@@ -417,10 +527,8 @@ impl Case<'_> {
         let offer = &*agreement.offer;
         let index = agreement.state.decided;
         let parties = context.speakers([offer.supplier, offer.customer])?;
-        let arbiters = match offer.arbiter.is_zero() {
-            true => context.speakers(context.validators()?.iter().map(|validator| validator.account))?,
-            false => context.speakers([offer.arbiter])?,
-        };
+        let arbiters = context.arbiters(offer)?;
+        self.check_funding()?;
 
         match (parties.first(), arbiters.first()) {
             (Some(party), _) => self.proceed(*party, Priority::Defense, 0)?,
@@ -437,7 +545,7 @@ impl Case<'_> {
         let Some(period) = agreement.periods.get(usize::from(index)).filter(|_| index < agreement.state.periods) else {
             return Ok(());
         };
-        // A silent meter's bill holds nothing, but the last one would hold the most that it can count in all that time.
+        // A silent meter's bills hold nothing until the last one, so no other risk shows it.
         let deferred_seconds = agreement.period(index).start.saturating_sub(agreement.state.billedUntil);
         if is_party && deferred_seconds > DEFERRED_SECONDS_MAX {
             self.plan.exposure.raise(Risk::Silence);
@@ -461,11 +569,16 @@ impl Case<'_> {
         }
     }
 
-    /// Returns the private streams that the agreement may read. Successors can add public things to the list.
+    /// Returns the private streams that the first undecided period may read. An arbiter has no access to the others.
     fn streams(&self) -> BTreeSet<B256> {
-        let Agreement { offer, successors, .. } = self.agreement;
-        let added = successors.iter().filter(|_| !offer.is_public()).map(|it| it.event.next.thing);
-        offer.streams.iter().map(|shared| shared.stream).chain(added).collect()
+        let Agreement { offer, state, .. } = self.agreement;
+        let end = offer.boundary(state.decided.saturating_add(1));
+        let margins = 2 * u64::from(offer.timing.marginSeconds);
+        let is_read = |shared: &&SharedStream| {
+            let until = if shared.until == 0 { end } else { shared.until.min(end) };
+            shared.from.max(state.billedUntil) <= until + margins
+        };
+        offer.streams.iter().filter(is_read).map(|shared| shared.stream).collect()
     }
 
     /// Returns whether a time has come, and otherwise asks for a turn at that time.
@@ -485,6 +598,15 @@ impl Case<'_> {
         Ok(self.has_come(time.map_or(self.now + POSTPONED_PAUSE_SECONDS_MAX, |time| time + delay)))
     }
 
+    /// Like [`Self::has_come`], for `lag` seconds after the deadline of a period, which a halt can postpone.
+    fn has_passed(&mut self, record: &PeriodRecord, lag: u64) -> bool {
+        let earliest = record.deadline.unwrap_or_default() + lag;
+        if self.has_come(earliest) && !record.state.hasPassed {
+            self.plan.wake_at(self.now + ((self.now - earliest) / 8).clamp(1, POSTPONED_PAUSE_SECONDS_MAX));
+        }
+        self.now >= earliest && record.state.hasPassed
+    }
+
     /// Starts the deadlines that are needed, and acts on those that have passed, each `lag` seconds late.
     fn proceed(&mut self, speaker: Speaker, priority: Priority, lag: u64) -> Result<()> {
         let agreement = self.agreement;
@@ -494,23 +616,26 @@ impl Case<'_> {
         let (_, seen) =
             *progress.insert(progress.filter(|(count, _)| *count == decided).unwrap_or((decided, self.now)));
 
+        // An arbiter that steps in acts for both parties.
+        let mut parties = vec![offer.supplier, offer.customer];
+        if parties.contains(&speaker.account) {
+            parties = vec![speaker.account];
+        }
+        let is_signed = |it: &Proposal<'_>| parties.iter().all(|party| it.is_signed_by(*party));
+        let awaits_amendment = self.proposals.iter().any(|it| it.changes_period && is_signed(it));
+
         for (record, period) in agreement.periods.iter().zip(0..agreement.state.periods) {
             let state = &record.state;
             let end = agreement.period(period).end;
             let is_due = match state.stage {
+                Stage::Open if period == decided && awaits_amendment => false,
                 // An idle chain needs a transaction before any block shows that the period has ended.
                 Stage::Open if agreement.time < end => self.has_come(end + PROCEED_DELAY_SECONDS + lag),
                 Stage::Open if !state.hasDeadline => {
                     let delay = PROCEED_DELAY_SECONDS + lag;
                     self.has_waited(end, delay)? && self.has_come(seen + delay)
                 }
-                Stage::Open | Stage::Closed | Stage::Held if period <= decided => {
-                    let earliest = record.deadline.unwrap_or_default() + lag;
-                    if self.has_come(earliest) && !state.hasPassed {
-                        self.plan.wake_at(self.now + ((self.now - earliest) / 8).clamp(1, POSTPONED_PAUSE_SECONDS_MAX));
-                    }
-                    self.now >= earliest && state.hasPassed
-                }
+                Stage::Open | Stage::Closed | Stage::Held if period <= decided => self.has_passed(record, lag),
                 _ => false,
             };
 
@@ -521,7 +646,7 @@ impl Case<'_> {
             let offer = Offer::clone(offer);
             match record.decided.as_ref().map(|decided| decided.event.statement.clone()) {
                 Some(statement) => {
-                    self.call(speaker, subject, priority, &shareByDefaultCall { offer, period, statement })?;
+                    self.call(speaker, subject, priority, &settleByDefaultCall { offer, period, statement })?;
                 }
                 None => self.call(speaker, subject, priority, &proceedCall { offer, period })?,
             }
@@ -530,12 +655,34 @@ impl Case<'_> {
     }
 
     fn call(&mut self, speaker: Speaker, subject: Subject, priority: Priority, call: &impl SolCall) -> Result<()> {
-        let Agreement { offer, successors, .. } = self.agreement;
-        let gas_limit = Some(offer.step_gas_limit(self.context.validators()?.len(), successors.len()));
+        let gas_limit = Some(self.agreement.offer.step_gas_limit(self.context.validators()?.len()));
+        // Whoever has taken over an account can have made any number of agreements, so the budget applies to them.
+        let priority = if speaker.is_revoked { priority.max(Priority::Outcome) } else { priority };
         let action = Action::new(subject, self.task.turn.pair.customer, priority, call);
         let action = Action { to: AGREEMENTS_ADDRESS, gas_limit, ..action };
         self.plan.calls.push(Planned { key: speaker.key, action });
         Ok(())
+    }
+
+    /// Returns whether a bill can be complete before its period ends. Otherwise no reading matters until then.
+    fn can_complete(&mut self) -> Result<bool> {
+        let answer = match self.task.memory.can_complete {
+            Some(known) => known,
+            None => self.context.agreements.terms(&self.agreement.offer)?.can_complete(),
+        };
+        Ok(*self.task.memory.can_complete.insert(answer))
+    }
+
+    /// Returns whether a party leaves the open period undecided for now, because that would void a pending amendment.
+    fn is_postponed(&mut self, party: Address, ended_at: Option<u64>) -> bool {
+        let waiting_seconds = self.agreement.offer.timing.waitingSeconds.into();
+        let changes = self.proposals.iter().filter(|it| it.changes_period).map(|it| Change {
+            is_signed: it.is_signed_by(party),
+            proposed_at: it.time,
+            expiry: it.pending.offer.timing.expiry,
+        });
+        let until = changes.map(|change| change.postpones_until(ended_at, waiting_seconds)).max();
+        until.is_some_and(|time| !self.has_come(time))
     }
 
     fn state_open(&mut self, record: &PeriodRecord, parties: &[Speaker]) -> Result<()> {
@@ -552,58 +699,60 @@ impl Case<'_> {
 
         if !has_ended {
             self.plan.wake_at(period.end.max(self.now + 1));
-            let can_end_early = templates::by_code_hash(offer.termsHash).is_none_or(|it| it.name == "cold-chain");
-            if !can_end_early || !self.has_come(period.start) {
+            if !self.can_complete()? || !self.has_come(period.start) {
                 return Ok(());
             }
         }
         let has_waited = self.has_waited(period.end, 0)?;
 
         let annex = agreements.annex(agreement)?;
-        let sources = annex.items.iter().flat_map(|item| &item.sources);
-        let sources = sources.chain(agreement.successors.iter().map(|it| &it.event.next));
-        self.plan.watched = sources.map(|source| source.thing).collect();
+        self.plan.watched = annex.items.iter().flat_map(sources_of).map(|source| source.thing).collect();
         self.plan.watch_from = self.now + 1;
 
+        let next_recheck = self.now + response.div_ceil(RECHECKS_PER_RESPONSE_TIME);
         let mut is_exposed = false;
         for speaker in parties {
             let other = if speaker.account == offer.supplier { offer.customer } else { offer.supplier };
             let others = agreements.view(&statementOfCall { id, party: other })?.statement;
             let vote = agreements.view(&statementOfCall { id, party: speaker.account })?;
-            let latest = record.stated.iter().rfind(|stated| stated.account == speaker.account);
-            let is_held = latest.is_some_and(|stated| stated.statement.isHeld);
-            let own = (!vote.statement.is_zero()).then_some(Summary { hash: vote.statement, is_held });
-            if own.is_some() {
-                self.plan.watch_from = self.now + response.div_ceil(RECHECKS_PER_RESPONSE_TIME);
+            let own = vote.statement;
+            if !own.is_zero() {
+                self.plan.watch_from = next_recheck;
             }
-            if own.is_some_and(|own| own.awaits_answer(others)) {
+            if awaits_answer(own, others) || self.is_postponed(speaker.account, has_ended.then_some(period.end)) {
                 continue;
             }
 
-            let should_state = |it: &Computed| {
-                let computed = Summary { hash: it.statement.statement_hash(), is_held: it.statement.isHeld };
-                let is_complete = it.statement.isComplete;
-                let has_all_neighbors = it.has_all_neighbors;
-                let remaining = vote.remaining;
-                OpenPeriod { computed, is_complete, has_all_neighbors, has_ended, has_waited, own, others, remaining }
-                    .should_state()
+            let open = |it: &Computed| OpenPeriod {
+                computed: it.statement.statement_hash(),
+                is_held: it.statement.isHeld,
+                is_complete: it.statement.isComplete,
+                has_all_neighbors: it.has_all_neighbors,
+                has_ended,
+                has_waited,
+                own,
+                others,
+                remaining: vote.remaining,
             };
+            let should_state = |it: &Computed| open(it).should_state();
             let computed = self.compute(record, &should_state, false)?;
             self.plan.has_unread = self.task.memory.billing.is_stale;
 
             if let [item] = &annex.items[..]
                 && let [source, ..] = &item.sources[..]
-                && agreement.successors.is_empty()
+                && item.sourceChanges.is_empty()
+                && item.parameterChanges.is_empty()
                 && !has_ended
                 && !computed.statement.isComplete
-                && own.is_none()
+                && own.is_zero()
             {
                 let device = device_of(source);
                 self.plan.delivery = Delivery::of(offer.termsHash, &item.parameters).map(|it| (device, it));
             }
 
             // A node can speak for both parties, but the amount is held only once.
-            if own.is_some() && computed.statement.isHeld && !std::mem::replace(&mut is_exposed, true) {
+            if open(&computed).lacks_readings() && !std::mem::replace(&mut is_exposed, true) {
+                self.plan.watch_from = next_recheck;
                 self.plan.exposure.hold(Risk::Readings, offer, &computed.statement);
             }
             if should_state(&computed) {
@@ -616,9 +765,12 @@ impl Case<'_> {
     fn state_closed(&mut self, record: &PeriodRecord, parties: &[Speaker], arbiters: &[Speaker]) -> Result<()> {
         let agreement = self.agreement;
         let period = self.agreement.state.decided;
+        // An amendment voids the earlier rulings.
+        let amended_block = agreement.latest_version().amended.as_ref().map_or(0, |it| it.block);
+        let void_until = record.state.closedBlock.max(amended_block);
         for speaker in arbiters {
             let subject = Subject::Ruling { agreement: agreement.id, account: speaker.account };
-            if self.task.spoken.get(&subject).is_none_or(|block| *block <= record.state.closedBlock) {
+            if self.task.spoken.get(&subject).is_none_or(|block| *block <= void_until) {
                 let Computed { statement, basis, .. } = self.compute(record, &|_| true, record.state.hasPassed)?;
                 let offer = Offer::clone(&agreement.offer);
                 let arbiter = speaker.account;
@@ -663,9 +815,9 @@ impl Case<'_> {
         let period = agreement.state.decided;
         let periods = agreement.state.periods;
         let closed_block = record.state.closedBlock;
-        let successors = agreement.successors.len();
+        let version = agreement.state.version;
         let has_ended = agreement.time >= agreement.period(period).end;
-        let conditions = Some(Conditions { period, periods, closed_block, successors, has_ended });
+        let conditions = Some(Conditions { period, periods, closed_block, version, has_ended });
         if billing.conditions != conditions {
             *billing = Billing { conditions, timeouts: billing.timeouts, ..Billing::default() };
         }
@@ -712,7 +864,7 @@ impl Case<'_> {
         self.context.private.release_evidence(agreement.id);
         let mut computed = Computed::from(&evaluation);
         if should_state(&computed) {
-            if self.lease()? {
+            if self.context.lease(agreement, agreement.hash)? {
                 evaluation.drop_inputs();
             }
             self.context.agreements.store(&snapshot, &evaluation)?;
@@ -730,8 +882,7 @@ impl Case<'_> {
         let last_block = if closed_block > 0 { closed_block } else { agreement.block };
         for stream in self.streams() {
             let describe = || {
-                let sources = annex.items.iter().flat_map(|item| &item.sources);
-                let sources = sources.chain(agreement.successors.iter().map(|it| &it.event.next));
+                let sources = annex.items.iter().flat_map(sources_of);
                 let devices = sources.filter(|source| source.thing == stream).map(device_of).collect();
                 Evidence { parties, devices, times: agreement.first_time()..last_time + 1, last_block }
             };

@@ -1,19 +1,24 @@
 //! What the agent's threads share: the chain, the stores, the network and the accounts that the node serves.
 use crate::{
     Result,
+    leases::{Lease, Purpose, RULING_SECONDS},
     store::RecordStore,
-    transport::{PAGE_BYTES, PEER_TIME_MAX, RecordRequest, download, recipients},
+    transport::{PAGE_BYTES, PEER_TIME_MAX, RecordRequest, download, recipients, records_to_judge},
 };
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use pervade_agreements::{Agreement, AgreementError, Agreements, Membership};
+use pervade_agreements::{Agreement, AgreementError, AgreementRecord, Agreements, Membership, SharedRecord};
 use pervade_chainspec::{ChainSpec, NodeId, ValidatorConfig};
-use pervade_contracts::agreements::IAgreements::agentOfCall;
+use pervade_contracts::agreements::{
+    IAgreements::{agentOfCall, agreementOfCall, idOfCall, versionOfCall},
+    Offer, Phase,
+};
 use pervade_evm_ext::governance::{nodes_by_member, validator_set};
+use pervade_host::clock::unix_seconds;
 use pervade_private_sync::{PrivateThreads, append_item};
 use pervade_storage::Storage;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -38,6 +43,20 @@ pub(crate) struct Context {
 pub(crate) struct Speaker {
     pub(crate) account: Address,
     pub(crate) key: Address,
+    /// Whether its member has revoked the account, which may be in the wrong hands.
+    pub(crate) is_revoked: bool,
+}
+
+pub(crate) fn store_error(error: std::io::Error) -> AgreementError {
+    AgreementError::Invalid(format!("failed to update agreements/ in the data directory: {error}"))
+}
+
+/// Returns the offer under which the node stores a record of an agreement, and its name there.
+fn place_of(agreement: &Agreement, record: SharedRecord) -> Option<(B256, AgreementRecord)> {
+    match record {
+        SharedRecord::Items(offer) => Some((agreement.items_key(offer)?, AgreementRecord::Items)),
+        SharedRecord::Bills(root) => Some((agreement.hash, AgreementRecord::Bills(root))),
+    }
 }
 
 impl Context {
@@ -79,13 +98,27 @@ impl Context {
         Ok(is_client || self.keys.contains(&account) || self.member_of(account)?.is_some_and(is_own))
     }
 
+    /// Returns whether the node works for the supplier or the customer.
+    pub(crate) fn serves_party(&self, offer: &Offer) -> Result<bool> {
+        Ok(self.serves(offer.supplier)? || self.serves(offer.customer)?)
+    }
+
+    /// Returns those of an offer's arbiter or of the validators for which the node can rule.
+    pub(crate) fn arbiters(&self, offer: &Offer) -> Result<Vec<Speaker>> {
+        match offer.arbiter.is_zero() {
+            true => self.speakers(self.validators()?.iter().map(|validator| validator.account)),
+            false => self.speakers([offer.arbiter]),
+        }
+    }
+
     /// Returns those of the accounts that the node serves, and whose agent it is.
     pub(crate) fn speakers(&self, accounts: impl IntoIterator<Item = Address>) -> Result<Vec<Speaker>> {
         let mut speakers = Vec::new();
         for account in accounts {
             if self.serves(account)? {
                 let key = self.agreements.view(&agentOfCall { account })?;
-                speakers.extend(self.keys.contains(&key).then_some(Speaker { account, key }));
+                let is_revoked = self.is_revoked(account)?;
+                speakers.extend(self.keys.contains(&key).then_some(Speaker { account, key, is_revoked }));
             }
         }
         Ok(speakers)
@@ -116,6 +149,49 @@ impl Context {
         })
     }
 
+    /// Returns the time of a block in Unix seconds, if the node has it.
+    pub(crate) fn block_time(&self, number: u64) -> Result<Option<u64>> {
+        let header = if number < self.storage().first_block() { None } else { self.storage().header(number)? };
+        Ok(header.map(|it| it.timestamp))
+    }
+
+    /// Returns the phase of an offer's agreement. It is `None` for an amendment that has not come into force.
+    pub(crate) fn phase_of(&self, offer: B256, amends: Option<u64>) -> Result<Phase> {
+        let Some(id) = amends else {
+            let id = self.agreements.view(&idOfCall { offerHash: offer })?;
+            return Ok(self.agreements.view(&agreementOfCall { id })?.phase);
+        };
+        let state = self.agreements.view(&agreementOfCall { id })?;
+        for version in (1..=state.version).rev() {
+            if self.agreements.view(&versionOfCall { id, version })?.offerHash == offer {
+                return Ok(state.phase);
+            }
+        }
+        Ok(Phase::None)
+    }
+
+    /// Returns the length of one of an agreement's records, if it is stored.
+    pub(crate) fn size_of(&self, agreement: &Agreement, record: SharedRecord) -> Option<u64> {
+        place_of(agreement, record).and_then(|(offer, record)| self.records.size(offer, record))
+    }
+
+    /// Limits the time for which the node keeps the records that it stores next under one of an agreement's offers, unless
+    /// they are a party's evidence. Returns whether it has.
+    pub(crate) fn lease(&self, agreement: &Agreement, offer: B256) -> Result<bool> {
+        let amends = (offer != agreement.hash).then_some(agreement.id);
+        let pending = agreement.pending.iter().find(|it| it.hash == offer).map(|it| &it.offer);
+        let unsigned = pending.or((agreement.state.phase == Phase::Offered).then_some(&agreement.offer));
+        let lease = match (self.serves_party(&agreement.offer)?, unsigned) {
+            (true, None) => return Ok(false),
+            (true, Some(offer)) => Lease { purpose: Purpose::Review, expiry: offer.timing.expiry, amends },
+            (false, _) => {
+                let expiry = unix_seconds().max(agreement.time) + RULING_SECONDS;
+                Lease { purpose: Purpose::Ruling, expiry, amends }
+            }
+        };
+        self.records.lease(offer, lease).map(|()| true).map_err(store_error)
+    }
+
     /// Returns the last stored block before a Unix second, or else the first stored one.
     pub(crate) fn block_before(&self, time: u64) -> Result<u64> {
         let storage = self.storage();
@@ -137,32 +213,48 @@ impl Context {
     }
 
     fn page(&self, peer: NodeId, request: &RecordRequest) -> Option<Vec<u8>> {
-        let offer = self.agreements.offer(request.agreement).ok()?;
-        if !offer.is_public() {
-            let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
-            // Reading the history is expensive, so an outsider must not be able to cause it.
-            admit(&[offer.supplier, offer.customer, offer.arbiter, offer.referee])?;
-            self.records.size(offer.offer_hash(), request.record())?;
-            let periods = self.agreements.outline(request.agreement, Instant::now() + PEER_TIME_MAX).ok()?;
-            admit(&recipients(&offer, &periods, request.bills))?;
-        }
+        let id = request.agreement;
         let length = PAGE_BYTES as u64;
-        self.records.read(offer.offer_hash(), request.record(), u64::from(request.page) * length, length).ok()
+        let read = |offer, record| self.records.read(offer, record, u64::from(request.page) * length, length).ok();
+        let offer = self.agreements.offer(id).ok()?;
+        if offer.is_public() {
+            let SharedRecord::Bills(root) = request.record else { return None };
+            return read(self.agreements.view(&agreementOfCall { id }).ok()?.offerHash, AgreementRecord::Bills(root));
+        }
+
+        let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
+        // Reading the history is expensive, so an outsider must not be able to cause it.
+        admit(&[offer.supplier, offer.customer, offer.arbiter, offer.referee])?;
+        let agreement = self.agreements.get_offers(id).ok()?;
+        let (key, stored) = place_of(&agreement, request.record)?;
+        self.records.size(key, stored)?;
+        let record = if stored == AgreementRecord::Items { SharedRecord::Items(key) } else { request.record };
+        let periods = self.agreements.outline(id, Instant::now() + PEER_TIME_MAX).ok()?;
+        let to_judge = records_to_judge(&agreement, &periods, agreement.time);
+        admit(&recipients(&agreement.offer, &periods, &to_judge, record))?;
+        read(key, stored)
     }
 
     /// Asks the nodes that may have a record until one delivers it. It is no error if none does.
-    pub(crate) fn fetch(&self, agreement: &Agreement, bills: Option<B256>) -> Result<()> {
-        let offer = &agreement.offer;
-        let first = RecordRequest { agreement: agreement.id, bills, page: 0 };
-        let mut holders = vec![offer.supplier, offer.customer, offer.arbiter];
-        if offer.arbiter.is_zero() {
+    pub(crate) fn fetch(&self, agreement: &Agreement, record: SharedRecord) -> Result<()> {
+        let Some((key, _)) = place_of(agreement, record) else { return Ok(()) };
+        let first = RecordRequest { agreement: agreement.id, record, page: 0 };
+        let mut holders = BTreeSet::from([agreement.offer.supplier, agreement.offer.customer]);
+        for offer in agreement.versions.iter().map(|version| &version.offer) {
+            // A replaced arbiter has the bills of its rulings, and a referee the items that it has signed for a party.
+            holders.insert(offer.arbiter);
+            holders.extend(offer.is_amendment().then_some(offer.referee));
+        }
+        if agreement.versions.iter().any(|version| version.offer.arbiter.is_zero()) {
             holders.extend(self.validators()?.iter().map(|validator| validator.account));
         }
+        let holders = Vec::from_iter(holders.into_iter().filter(|account| !account.is_zero()));
         let nodes = self.nodes_of(&holders)?;
         self.private.stay_connected(&nodes);
         for node in nodes {
             let Some(bytes) = download(first, |request| self.private.ask(node, request.encode())) else { continue };
-            match self.agreements.import(agreement, first.record(), &bytes) {
+            self.lease(agreement, key)?;
+            match self.agreements.import(agreement, record, &bytes) {
                 Ok(()) => return Ok(()),
                 Err(AgreementError::Invalid(_)) => {
                     tracing::warn!(peer = %node, agreement = agreement.id, "peer sent invalid items or bills");

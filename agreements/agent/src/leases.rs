@@ -17,7 +17,7 @@ pub(crate) const RULING_SECONDS: u64 = 90 * 86_400;
 pub(crate) enum Purpose {
     /// A client's draft, which takes this many bytes on disk.
     Draft(u64),
-    /// The review of another member's offer.
+    /// The review of another member's offer or amendment.
     Review,
     Ruling,
 }
@@ -27,6 +27,9 @@ pub(crate) struct Lease {
     pub(crate) purpose: Purpose,
     /// The block time after which the phase of the offer decides about the records.
     pub(crate) expiry: u64,
+    /// The ID of the agreement, if the offer is an amendment. Unless that has come into force, its phase is `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) amends: Option<u64>,
 }
 
 /// What happens to the records when their lease has expired.

@@ -13,6 +13,7 @@
 //!   releases their blocks.
 //! - An agreement that the agent cannot read yet counts as the node's own, unless the bookmark shows that it is not.
 //! - A node that lacks a block or a committed batch makes no statement. Only a named arbiter ever leaves out a batch.
+//! - A pending amendment never delays a statement after the waiting time, even if its items are withheld.
 //! - Terms run only on worker threads, and again only after their inputs may have changed.
 //! - No error of the agent stops the node.
 //!
@@ -29,6 +30,8 @@ mod context;
 mod leases;
 mod policy;
 mod problems;
+mod proposals;
+mod review_fetch;
 mod risks;
 mod run;
 mod store;
@@ -36,6 +39,7 @@ mod transport;
 mod turns;
 
 pub use bookmark::{BOOKMARK_FILE, needed_block};
+pub use pervade_agreements::SharedRecord;
 pub use risks::describe_metrics;
 pub use run::{AgentSettings, AgentSetup, AgreementAgent};
 pub use store::RecordStore;

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Risk {
     Silence,
+    Amendment,
+    Funding,
     Held,
     Readings,
     Arbiter,
@@ -14,11 +16,16 @@ pub(crate) enum Risk {
 }
 
 /// The label of each risk in the metric, and the remedy.
-const REASONS: [(&str, &str); 5] = [
+const REASONS: [(&str, &str); 7] = [
     ("silence", "repair the silent meter, or run `pervade agreement replace`; see `pervade explain --agreement`"),
-    ("held", "agree on shares with `pervade agreement settle`, or ask the referee, before the ruling time ends"),
+    ("amendment", "read it with `pervade agreement review`, and then accept, consent or decline"),
+    ("funding", "run `pervade agreement fund`, or the agreement ends with its last funded period"),
+    (
+        "held",
+        "accept the estimate or agree on shares with `pervade agreement settle`, or ask the referee, before the ruling time ends",
+    ),
     ("readings", "deliver the missing readings before the waiting time ends; see `pervade explain --agreement`"),
-    ("arbiter", "ask the arbiter to check its node, and keep this one connected"),
+    ("arbiter", "ask the arbiter to check its node, or name another with `pervade agreement amend --arbiter`"),
     ("statement", "remove the cause that `pervade status` names"),
 ];
 

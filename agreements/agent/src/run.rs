@@ -12,7 +12,6 @@ use alloy_primitives::Address;
 use metrics::gauge;
 use pervade_agreements::{AgreementHost, Agreements};
 use pervade_chainspec::NodeId;
-use pervade_contracts::agreements::IAgreements::{agreementOfCall, idOfCall};
 use pervade_host::{clock::unix_seconds, priority::lower_priority_for_heavy_work};
 use pervade_private_sync::{PrivateThreads, sender::Sender};
 use pervade_storage::{BlockHold, Holder, Storage};
@@ -182,13 +181,12 @@ impl AgreementAgent {
 
     /// Acts on expired leases, and updates the bookmark.
     fn maintain_store(&mut self) -> io::Result<()> {
-        let Context { agreements, records, .. } = &*self.context;
+        let context = &*self.context;
+        let records = &context.records;
         if self.swept.is_none_or(|time| time.elapsed() >= LEASES_PAUSE) {
             self.swept = Some(Instant::now());
-            records.expire(agreements.storage().head().header().timestamp, |hash| {
-                let id = agreements.view(&idOfCall { offerHash: hash });
-                let state = id.and_then(|id| agreements.view(&agreementOfCall { id }));
-                state.map(|state| state.phase).map_err(|error| io::Error::other(error.to_string()))
+            records.expire(context.storage().head().header().timestamp, |hash, lease| {
+                context.phase_of(hash, lease.amends).map_err(|error| io::Error::other(error.to_string()))
             })?;
         }
         // A node that is catching up would overwrite what a restored bookmark knows.

@@ -25,7 +25,7 @@ const DRAFT_OVERHEAD_BYTES: u64 = 12 << 10;
 /// The file with the blocks that the invoices of ended agreements need.
 const INVOICE_BLOCKS: &str = "invoice-blocks";
 /// The number of whole UTC days after an agreement's end for which a party's node keeps its blocks.
-const INVOICE_DAYS: u32 = 30;
+pub(crate) const INVOICE_DAYS: u32 = 30;
 /// The most expired leases that are handled at once.
 const EXPIRED_LEASES_MAX: usize = 256;
 
@@ -129,13 +129,25 @@ impl RecordStore {
         self.set_lease(&mut self.leases.lock(), offer, None)
     }
 
+    /// Removes what the node has fetched of an agreement's amendments that are neither in force nor pending. Otherwise a
+    /// party could fill the disk with proposals.
+    pub(crate) fn drop_proposals(&self, agreement: u64, is_current: impl Fn(B256) -> bool) -> io::Result<()> {
+        let leases = &mut *self.leases.lock();
+        let fetched = leases.iter().filter(|(_, lease)| lease.amends == Some(agreement) && lease.draft_bytes() == 0);
+        for offer in Vec::from_iter(fetched.map(|(offer, _)| *offer).filter(|offer| !is_current(*offer))) {
+            self.remove(offer);
+            self.set_lease(leases, offer, None)?;
+        }
+        Ok(())
+    }
+
     /// Acts on the leases that have expired by the block time `time`.
-    pub(crate) fn expire(&self, time: u64, phase_of: impl Fn(B256) -> io::Result<Phase>) -> io::Result<()> {
+    pub(crate) fn expire(&self, time: u64, phase_of: impl Fn(B256, Lease) -> io::Result<Phase>) -> io::Result<()> {
         let leases = &mut *self.leases.lock();
         let expired = leases.iter().filter(|(_, lease)| lease.expiry < time).map(|(offer, lease)| (*offer, *lease));
         let expired: Vec<_> = expired.take(EXPIRED_LEASES_MAX).collect();
         for (offer, lease) in expired {
-            let next = match lease.fate(phase_of(offer)?) {
+            let next = match lease.fate(phase_of(offer, lease)?) {
                 Fate::Keep => None,
                 Fate::Renew => Some(Lease { expiry: time + RULING_SECONDS, ..lease }),
                 Fate::Remove => {
@@ -167,8 +179,14 @@ impl RecordStore {
     }
 
     /// Calls [`Bookmark::is_unfinished`], or returns `None` if there is no bookmark yet.
-    pub(crate) fn is_unfinished(&self, id: u64, member: Option<u32>, clients: &[Address]) -> Option<bool> {
-        self.bookmark.lock().as_ref()?.is_unfinished(id, member, clients)
+    pub(crate) fn is_unfinished(
+        &self,
+        id: u64,
+        proposed_block: u64,
+        member: Option<u32>,
+        clients: &[Address],
+    ) -> Option<bool> {
+        self.bookmark.lock().as_ref()?.is_unfinished(id, proposed_block, member, clients)
     }
 
     /// Calls [`Bookmark::block_of_lost_member`], or returns `None` if there is no bookmark yet.
@@ -208,14 +226,14 @@ impl AgreementHost for RecordStore {
         self.problems.lock().list(agreement)
     }
 
-    fn put_draft(&self, offer: B256, expiry: u64, items: &[u8]) -> Result<(), String> {
+    fn put_draft(&self, offer: B256, amends: Option<u64>, expiry: u64, items: &[u8]) -> Result<(), String> {
         let mut leases = self.leases.lock();
         let bytes = items.len() as u64 + DRAFT_OVERHEAD_BYTES;
         if leases.values().map(Lease::draft_bytes).sum::<u64>() + bytes > DRAFTS_BYTES_MAX {
             let most = DRAFTS_BYTES_MAX >> 20;
             return Err(format!("this node keeps at most {most} MiB of drafts; offer some, or wait until they expire"));
         }
-        let lease = Some(Lease { purpose: Purpose::Draft(bytes), expiry });
+        let lease = Some(Lease { purpose: Purpose::Draft(bytes), expiry, amends });
         self.set_lease(&mut leases, offer, lease).map_err(|error| format!("failed to store a draft: {error}"))?;
         drop(leases);
         self.put(offer, AgreementRecord::Items, items)
@@ -244,14 +262,30 @@ mod tests {
         let store = RecordStore::open(directory.path().into(), None, None).unwrap();
         let offers = [1, 2, 3].map(B256::repeat_byte);
         for (offer, expiry) in offers.into_iter().zip([99, 99, 100]) {
-            store.put_draft(offer, expiry, b"items").unwrap();
+            store.put_draft(offer, None, expiry, b"items").unwrap();
         }
         let stored = || offers.map(|offer| store.size(offer, AgreementRecord::Items).is_some());
-        store.expire(100, |_| Err(io::Error::other("no state"))).unwrap_err();
+        store.expire(100, |_, _| Err(io::Error::other("no state"))).unwrap_err();
         assert_eq!(stored(), [true; 3]);
-        store.expire(100, |offer| Ok(if offer == offers[0] { Phase::Offered } else { Phase::None })).unwrap();
+        store.expire(100, |offer, _| Ok(if offer == offers[0] { Phase::Offered } else { Phase::None })).unwrap();
         assert_eq!(stored(), [true, false, true]);
         assert_eq!(fs::read_dir(directory.path().join(LEASES)).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_replaced_proposal_loses_its_fetched_items_at_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || RecordStore::open(directory.path().into(), None, None).unwrap();
+        let offers = [1, 2, 3, 4].map(B256::repeat_byte);
+        let [replaced, pending, of_another_agreement, draft] = offers;
+        for (offer, agreement) in [(replaced, 7), (pending, 7), (of_another_agreement, 8)] {
+            open().lease(offer, Lease { purpose: Purpose::Review, expiry: 9, amends: Some(agreement) }).unwrap();
+            open().put(offer, AgreementRecord::Items, b"items").unwrap();
+        }
+        open().put_draft(draft, Some(7), 9, b"items").unwrap();
+        open().drop_proposals(7, |offer| offer == pending).unwrap();
+        assert_eq!(offers.map(|offer| open().size(offer, AgreementRecord::Items).is_some()), [false, true, true, true]);
+        assert_eq!(open().leases.lock().len(), 3);
     }
 
     #[test]
@@ -290,12 +324,12 @@ mod tests {
         let [large, small, next] = [1, 2, 3].map(B256::repeat_byte);
         let open = || RecordStore::open(directory.path().into(), None, None).unwrap();
         let purpose = Purpose::Draft(DRAFTS_BYTES_MAX - DRAFT_OVERHEAD_BYTES - 5);
-        open().lease(large, Lease { purpose, expiry: 9 }).unwrap();
-        assert!(open().put_draft(small, 9, b"123456").unwrap_err().contains("512 MiB"));
-        open().put_draft(small, 9, b"12345").unwrap();
-        open().put_draft(next, 9, b"").unwrap_err();
+        open().lease(large, Lease { purpose, expiry: 9, amends: None }).unwrap();
+        assert!(open().put_draft(small, None, 9, b"123456").unwrap_err().contains("512 MiB"));
+        open().put_draft(small, None, 9, b"12345").unwrap();
+        open().put_draft(next, None, 9, b"").unwrap_err();
         open().keep(small).unwrap();
-        open().put_draft(next, 9, b"12345").unwrap();
+        open().put_draft(next, None, 9, b"12345").unwrap();
     }
 
     #[test]
@@ -316,11 +350,11 @@ mod tests {
             let open = || RecordStore::open(directory.path().into(), None, None).unwrap();
             let put = || open().put(offer, AgreementRecord::Items, b"items").unwrap();
             was_stored.then(put);
-            open().lease(offer, Lease { purpose, expiry: RULING_SECONDS }).unwrap();
+            open().lease(offer, Lease { purpose, expiry: RULING_SECONDS, amends: None }).unwrap();
             put();
             let found = phases.map(|phase| {
                 time += RULING_SECONDS + 1;
-                open().expire(time, |_| Ok(phase)).unwrap();
+                open().expire(time, |_, _| Ok(phase)).unwrap();
                 open().size(offer, AgreementRecord::Items).unwrap_or_default()
             });
             assert_eq!((found, open().leases.lock().len()), (sizes, 0), "{purpose:?}");

@@ -28,6 +28,11 @@ pub enum Subject {
         /// The index of the period.
         period: u16,
     },
+    /// The step that puts a pending amendment in force, or clears an expired one.
+    Amendment {
+        /// The hash of its offer.
+        offer: B256,
+    },
     /// A report of a private trigger's firings.
     Report {
         /// The ID of the trigger.
@@ -57,7 +62,7 @@ pub enum Subject {
 impl Subject {
     /// Returns whether the transaction is a step of an agreement.
     pub(super) const fn is_agreement(self) -> bool {
-        matches!(self, Self::Statement { .. } | Self::Ruling { .. } | Self::Stage { .. })
+        matches!(self, Self::Statement { .. } | Self::Ruling { .. } | Self::Stage { .. } | Self::Amendment { .. })
     }
 }
 
