@@ -15,6 +15,26 @@ export type OfferSource = { device?: string; fleet?: string; property?: string; 
 
 export type InvoiceParty = { name: string; country: string; street?: string; postalCode?: string; city?: string; vatId?: string; iban?: string; contact?: string; phone?: string; email?: string; peppolId?: string };
 
+/** Who bears missing readings if no one decides. */
+export type GapBearer = 'supplier' | 'customer' | 'neither';
+
+export type OfferItem = { name?: string; device?: string; sources?: OfferSource[]; parameters?: Record<string, unknown>; payee?: string };
+
+/** The details of invoices. An amendment can change them. */
+export type InvoiceSettings = {
+  format?: 'en16931' | 'xrechnung' | 'peppol';
+  vatPercent?: string;
+  reverseCharge?: boolean;
+  includesVat?: boolean;
+  paymentDays?: number;
+  currency?: string;
+  tokenDecimals?: number;
+  buyerReference?: string;
+  seller?: InvoiceParty;
+  buyer?: InvoiceParty;
+  payees?: Record<string, InvoiceParty>;
+};
+
 /** An offer as a person writes it. See docs/reference/offer-files.md. */
 export type OfferFile = {
   title?: string;
@@ -33,29 +53,52 @@ export type OfferFile = {
   periods?: number;
   parameters?: Record<string, unknown>;
   sources?: OfferSource[];
-  items?: { name?: string; device?: string; sources?: OfferSource[]; parameters?: Record<string, unknown>; payee?: string }[];
+  items?: OfferItem[];
   lowest?: Amount;
   highest?: Amount;
   tolerance?: string;
-  defaultShare?: string;
+  gapsBorneBy?: GapBearer;
+  gapCap?: Amount;
+  minimumTerm?: string;
+  notice?: string;
+  correctionTime?: string;
   waitingTime?: string;
   responseTime?: string;
   rulingTime?: string;
   margin?: string;
   maxReadings?: number;
-  /** The details of invoices, which cannot be added or changed later. */
-  invoice?: {
-    format?: 'en16931' | 'xrechnung' | 'peppol';
-    vatPercent?: string;
-    reverseCharge?: boolean;
-    includesVat?: boolean;
-    paymentDays?: number;
-    currency?: string;
-    buyerReference?: string;
-    seller?: InvoiceParty;
-    buyer?: InvoiceParty;
-    payees?: Record<string, InvoiceParty>;
-  };
+  invoice?: InvoiceSettings;
+};
+
+/** The name of an item, or its index from 0. */
+export type ItemChoice = string | number;
+
+/** The changes to an agreement. Whatever is left out stays as it is. See docs/reference/amendment-files.md. */
+export type AmendmentFile = {
+  reason?: string;
+  from?: string;
+  expiry?: string;
+  items?: ItemChoice[];
+  parameters?: Record<string, unknown>;
+  lowest?: Amount;
+  highest?: Amount;
+  tolerance?: string;
+  gapsBorneBy?: GapBearer;
+  gapCap?: Amount;
+  replace?: { item?: ItemChoice; source?: number; to: OfferSource; lastValue?: string; firstValue?: string }[];
+  add?: OfferItem[];
+  remove?: ItemChoice[];
+  end?: string;
+  cancel?: boolean;
+  periods?: number;
+  arbiter?: string;
+  referee?: string;
+  title?: string;
+  orderReference?: string;
+  invoice?: InvoiceSettings;
+  corrects?: number;
+  amount?: Amount;
+  payee?: string;
 };
 
 /** One parameter. `fields` has the members of a group, or the one element of a list. */
@@ -90,7 +133,12 @@ export type ReviewFinding = { code: string; severity: 'error' | 'override' | 'no
 /** What an offer pays in several cases. `transactions` is empty unless the review approves. */
 export type AgreementReview = {
   title: string;
+  /** The hash of exactly what the transactions sign. */
+  offerHash: Hex;
   currency: string;
+  summary: string[];
+  /** How an amendment differs from the version that it replaces. */
+  changes: { label: string; before: string; after: string }[];
   sections: ReviewSection[];
   rehearsals: { name: string; description: string; lines: BillLine[]; amounts: BillAmounts | null; failure: string | null }[];
   tolerance: Amount;
@@ -100,22 +148,80 @@ export type AgreementReview = {
   findings: ReviewFinding[];
   isApproved: boolean;
   transactions: PreparedTransaction[];
+  /** The accounts that must still sign after this one. */
+  awaited: NamedAccount[];
 };
 
 export type NamedAccount = { address: Hex; member: string | null };
 
-export type ActionKind = 'accept' | 'consent' | 'setAgent' | 'fund' | 'decline' | 'proceed' | 'share' | 'succeed' | 'withdraw' | 'recordPayment';
+export type ActionKind = 'accept' | 'consent' | 'setAgent' | 'fund' | 'decline' | 'amend' | 'giveNotice' | 'proceed' | 'share' | 'acceptEstimate' | 'withdraw'
+  | 'recordPayment' | 'setMandate' | 'trust';
 
 export type PeriodStage = 'upcoming' | 'running' | 'open' | 'closed' | 'disputed' | 'held' | 'settled' | 'canceled';
 
-export type AgreementFilter = { account?: Hex; device?: Hex; waiting?: boolean; cursor?: number; limit?: number };
+export type AgreementStatus = 'offered' | 'active' | 'ended' | 'declined';
 
-/** An agreement as a row of a list. `due` and `held` are `null` if the client may not see them. */
+export type PaymentStatus = 'pending' | 'unpaid' | 'overdue' | 'paid';
+
+/** The conditions and the order of a table of agreements or bills. `cursor` is the `next` of the previous page. */
+export type AgreementFilter = {
+  account?: Hex;
+  role?: 'supplier' | 'customer';
+  waiting?: boolean;
+  agreement?: number;
+  device?: Hex;
+  search?: string;
+  status?: AgreementStatus;
+  payment?: PaymentStatus;
+  isHeld?: boolean;
+  sort?: 'newest' | 'start' | 'title' | 'party' | 'amount' | 'dueDate';
+  descending?: boolean;
+  cursor?: number;
+  limit?: number;
+};
+
+export type CurrencyTotals = { currency: string; due: Amount; held: Amount; unpaid: Amount };
+
+/** What a page says about all pages. `omitted` counts the agreements that the node could not search. */
+type Totals = { next: number | null; count: number; totals: CurrencyTotals[]; omitted: number };
+
+export type AgreementPage = Totals & { agreements: AgreementSummary[] };
+
+export type BillPage = Totals & { bills: BillSummary[] };
+
+/** What one payee gets for a period, or with a `version` as a correction or a fee. `supplier` is that payee's account. */
+export type BillSummary = {
+  agreement: number;
+  title: string;
+  orderReference: string | null;
+  period: number | null;
+  version: number | null;
+  start: number;
+  end: number;
+  timeZone: string;
+  payee: number;
+  supplier: NamedAccount;
+  customer: NamedAccount;
+  currency: string;
+  amount: Amount | null;
+  held: Amount | null;
+  invoiceNumber: string | null;
+  earlierNumbers: string[];
+  settledAt: number | null;
+  /** A day, such as `'2027-03-31'`. */
+  dueDate: string | null;
+  payment: PaymentStatus;
+};
+
+/** An agreement as a row of a list. Its amounts are `null` if the client may not see them. */
 export type AgreementSummary = {
   id: number;
   title: string;
+  orderReference: string | null;
   template: string | null;
-  status: 'offered' | 'active' | 'ended' | 'declined';
+  status: AgreementStatus;
+  /** The number of amendments that have come into force. */
+  version: number;
   supplier: NamedAccount;
   customer: NamedAccount;
   currency: string;
@@ -123,8 +229,12 @@ export type AgreementSummary = {
   isConfidential: boolean;
   start: number;
   end: number;
+  timeZone: string;
+  price: Amount | null;
   due: Amount | null;
   held: Amount | null;
+  unpaid: Amount | null;
+  isOverdue: boolean;
   waitsFor: ActionKind[];
 };
 
@@ -136,12 +246,44 @@ export type AgreementPeriod = {
   deadline: number | null;
   due: Amount | null;
   held: Amount | null;
+  /** While an amount is held, what the period comes to if no one decides, and by the estimates. */
+  byDefault: Amount | null;
+  estimate: Amount | null;
   proposedShares: { account: NamedAccount; shares: string[] }[];
+  estimateAcceptedBy: NamedAccount[];
+  dueDate: string | null;
   isPaid: boolean;
 };
 
 /** A step that an account can take. `transactions` is empty if the step needs a review or further input. */
-export type AgreementAction = { kind: ActionKind; label: string; period: number | null; isAwaited: boolean; transactions: PreparedTransaction[] };
+export type AgreementAction = {
+  kind: ActionKind;
+  label: string;
+  period: number | null;
+  offerHash: Hex | null;
+  version: number | null;
+  isAwaited: boolean;
+  /** The accounts that must still act after this step. */
+  waitsFor: NamedAccount[];
+  transactions: PreparedTransaction[];
+};
+
+/** A change that is in force as a `version`, or that is pending. */
+export type AgreementAmendment = {
+  offerHash: Hex;
+  version: number | null;
+  proposer: NamedAccount;
+  reason: string | null;
+  time: number | null;
+  expiry: number;
+  corrects: number | null;
+  amount: Amount | null;
+  isPending: boolean;
+  awaited: NamedAccount[];
+};
+
+/** One step in an agreement's history. `by` is the colleague who took it for the account. */
+export type AgreementStep = { time: number; text: string; account: NamedAccount | null; by: Hex | null; transaction: Hex | null };
 
 export type AgreementDetails = {
   summary: AgreementSummary;
@@ -151,31 +293,41 @@ export type AgreementDetails = {
   payees: NamedAccount[];
   /** The indexes of the payees whose invoice details the offer has, or `null` if the client may not read the offer. */
   invoicingPayees: number[] | null;
-  timeZone: string;
   items: number;
+  gapsBorneBy: GapBearer;
   devices: Hex[];
   sections: ReviewSection[];
   escrow: { supplier: Amount; customer: Amount; fundedPeriods: number } | null;
   periods: AgreementPeriod[];
+  amendments: AgreementAmendment[];
+  history: AgreementStep[];
   actions: AgreementAction[];
 };
 
+/** What a colleague may do for a company. A `limit` needs a `currency`. A mandate without rights takes back an earlier one. */
+export type ColleagueMandate = { colleague: Hex; canSign?: boolean; canInvoice?: boolean; limit?: Amount; currency?: string };
+
+export type Mandates = { company: NamedAccount; granted: ColleagueMandate[] };
+
 /** A step with its input. `shares` has a percentage such as `'70%'` for each payee, or one for all. */
 export type ActionRequest =
-  | { kind: 'decline' | 'withdraw'; agreement: number }
-  | { kind: 'consent'; agreement?: number; parties?: string[] }
+  | { kind: 'giveNotice' | 'withdraw'; agreement: number }
+  | { kind: 'consent' | 'decline'; agreement?: number; offerHash?: Hex; parties?: string[] }
   | { kind: 'setAgent'; agent?: Hex }
+  | { kind: 'setMandate'; mandate: ColleagueMandate }
+  | { kind: 'trust'; trust: { subject: Hex; isTrusted: boolean } }
   | { kind: 'fund'; agreement: number; amount?: Amount }
-  | { kind: 'proceed'; agreement: number; period?: number }
+  | { kind: 'proceed'; agreement: number; period?: number; offerHash?: Hex }
   | { kind: 'share'; agreement: number; period?: number; shares: string[] }
-  | { kind: 'recordPayment'; agreement: number; period?: number; reference?: string }
-  | { kind: 'succeed'; agreement: number; successor: { item?: number; source?: number; from: string; to: OfferSource; lastValue?: string; firstValue?: string } };
+  | { kind: 'acceptEstimate'; agreement: number; period?: number }
+  | { kind: 'recordPayment'; agreement: number; period?: number; version?: number; reference?: string };
 
 export type BillQuery = { agreement: number; period?: number; item?: number; device?: Hex; checkpoint?: number };
 
-export type BillLine = { label: string; quantity: string; unit: string; amount: Amount };
+/** `from` and `until` are set if the parameters change within the period. */
+export type BillLine = { label: string; quantity: string; unit: string; amount: Amount; from?: number | null; until?: number | null };
 
-export type BillAmounts = Record<'least' | 'estimate' | 'most' | 'due' | 'held', Amount>;
+export type BillAmounts = Record<'least' | 'estimate' | 'most' | 'due' | 'held' | 'byDefault', Amount>;
 
 export type BillSeries = {
   label: string;
@@ -205,7 +357,7 @@ export type AgreementBill = {
   notes: string[];
 };
 
-/** The optional details supply what the offer leaves out. */
-export type InvoiceRequest = { agreement: number; period?: number; payee?: number; cancellation?: boolean };
+/** A period's document, that of the amendment `version`, or any one by its `number`. */
+export type InvoiceRequest = { agreement: number; period?: number; payee?: number; version?: number; number?: string };
 
 export type InvoiceFiles = { number: string; isCreditNote: boolean; currency: string; net: Amount; vat: Amount; gross: Amount; ubl: string; html: string; csv: string };

@@ -3,12 +3,12 @@
  * This module has no dependencies, because the explorer bundles it.
  */
 import type {
-  ActionRequest, AgreementAction, AgreementBill, AgreementDetails, AgreementFilter, AgreementReview, AgreementSummary, BillQuery, CustomTerms, Hex,
-  InvoiceFiles, InvoiceRequest, OfferFile, PreparedTransaction, ReviewFinding, TermsForm,
+  ActionRequest, AgreementAction, AgreementBill, AgreementDetails, AgreementFilter, AgreementPage, AgreementReview, AmendmentFile, BillPage, BillQuery,
+  CustomTerms, Hex, InvoiceFiles, InvoiceRequest, Mandates, NamedAccount, OfferFile, PreparedTransaction, ReviewFinding, TermsForm,
 } from './agreement-types.js';
 
 export const AGREEMENTS_ADDRESS = '0x0000000000000000000000000000000000007105';
-/** The topic of `Involved(uint64,bytes32)`, which only a new offer emits. */
+/** The topic of `Involved(uint64,bytes32)`, which names the agreement of an offer. */
 const INVOLVED_TOPIC = '0xdb87b78787216356ba362563effb04902aec9b4a0ef55bbdce4358ecf2f1c3c9';
 
 type Log = { address: Hex; topics: readonly Hex[] };
@@ -53,6 +53,11 @@ export function agreementActions({ account, request, send }: AgreementConnection
     return sendAll(review.transactions);
   }
 
+  async function signReview(review: AgreementReview): Promise<NamedAccount[]> {
+    await sign(review);
+    return review.awaited;
+  }
+
   return {
     /** Returns the forms of the templates, or the one form of custom terms. */
     getTermsForms: (terms?: CustomTerms) => request<TermsForm[]>('pervade_getTermsForms', terms ? [terms] : []),
@@ -71,25 +76,37 @@ export function agreementActions({ account, request, send }: AgreementConnection
       return Number(id);
     },
 
-    /** Reviews the other party's offer. Pass the result to `acceptAgreement`. */
-    reviewAgreement: async (query: { agreement: number; overrides?: string[] }) =>
+    /** Reviews a change, a correction or an end that the account wants to propose. Pass the result to `proposeAmendment`. */
+    draftAmendment: async (draft: { agreement: number; amendment: AmendmentFile; overrides?: string[] }) =>
+      request<AgreementReview>('pervade_draftAmendment', [{ ...draft, account: signer() }]),
+
+    /** Proposes exactly the reviewed amendment, and returns the accounts that must still sign it. It throws `ReviewError` unless the review approves. */
+    proposeAmendment: signReview,
+
+    /** Reviews the other party's offer or amendment. Pass the result to `acceptAgreement`. */
+    reviewAgreement: async (query: { agreement: number; offerHash?: Hex; overrides?: string[] }) =>
       request<AgreementReview>('pervade_reviewAgreement', [{ ...query, account: signer() }]),
 
-    /** Accepts a reviewed offer, and funds it. It throws `ReviewError` unless the review approves. */
-    async acceptAgreement(review: AgreementReview): Promise<void> {
-      await sign(review);
-    },
+    /** Signs and funds exactly what was reviewed, and returns the accounts that must still sign it. It throws `ReviewError` unless the review approves. */
+    acceptAgreement: signReview,
 
-    /** Returns a page of agreements, newest first. `next` is the `cursor` of the following page. */
-    getAgreements: (filter: AgreementFilter = {}) => request<{ agreements: AgreementSummary[]; next: number | null }>('pervade_getAgreements', [filter]),
+    /** Returns a page of agreements, by default newest first. `next` is the `cursor` of the following page. */
+    getAgreements: (filter: AgreementFilter = {}) => request<AgreementPage>('pervade_getAgreements', [filter]),
+
+    /** Returns a page of bills, corrections and fees, with their invoices and payments. */
+    getBills: (filter: AgreementFilter = {}) => request<BillPage>('pervade_getBills', [filter]),
+
+    /** Returns the company for which an account acts, and the rights of its colleagues. */
+    getMandates: async (query: { account?: Hex } = {}) => request<Mandates>('pervade_getMandates', [{ account: query.account ?? signer() }]),
 
     /** Returns an agreement with its periods, and the actions that the account can take now. */
     getAgreement: (query: { agreement: number; account?: Hex }) => request<AgreementDetails>('pervade_getAgreement', [{ account, ...query }]),
 
-    /** Takes any later step: one of the `actions` from `getAgreement`, or a request with its input. */
-    async actOnAgreement(step: ActionRequest | AgreementAction): Promise<void> {
+    /** Takes any later step: one of the `actions` from `getAgreement`, or a request with its input. The result's `waitsFor` says who must still act. */
+    async actOnAgreement(step: ActionRequest | AgreementAction): Promise<AgreementAction> {
       const action = 'transactions' in step ? step : await request<AgreementAction>('pervade_prepareAgreementAction', [{ ...step, account: signer() }]);
       await sendAll(action.transactions);
+      return action;
     },
 
     /** Returns a bill with its readings, also while its period runs. */
@@ -98,7 +115,7 @@ export function agreementActions({ account, request, send }: AgreementConnection
     /** Returns the contents of a file with which `pervade verify` recomputes a bill offline. */
     getAgreementProof: async (query: BillQuery) => `${JSON.stringify(await request('pervade_getAgreementProof', [query]))}\n`,
 
-    /** Returns the invoice or credit note of a settled period. */
+    /** Returns the invoice or credit note of a settled period, a correction or a fee. */
     getInvoice: (query: InvoiceRequest) => request<InvoiceFiles>('pervade_getInvoice', [query]),
   };
 }

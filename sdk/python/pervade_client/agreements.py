@@ -45,26 +45,40 @@ class Agreements:
         events = [event for receipt in self._sign(draft) for event in offered.process_receipt(receipt, errors=DISCARD)]
         return next(event["args"]["id"] for event in events if event["address"] == AGREEMENTS_ADDRESS)
 
-    def review(self, agreement: int, overrides: Iterable[str] = ()) -> Json:
-        """Reviews the other party's offer."""
-        return self._rpc("reviewAgreement", agreement=agreement, account=self._account(), overrides=[*overrides])
+    def draft_amendment(self, agreement: int, amendment: Json, overrides: Iterable[str] = ()) -> Json:
+        """Reviews an amendment file: a change, a correction or an end."""
+        return self._rpc("draftAmendment", agreement=agreement, amendment=amendment, account=self._account(), overrides=[*overrides])
 
-    def accept(self, review: Json) -> None:
-        """Accepts the offer that `review` has reviewed, and funds any escrow. Raises `NotApproved`."""
+    def amend(self, draft: Json) -> Sequence[Json]:
+        """Proposes what `draft_amendment` has reviewed, and returns the accounts that must still sign it. Raises `NotApproved`."""
+        return self.accept(draft)
+
+    def review(self, agreement: int, overrides: Iterable[str] = (), *, offer_hash: str | None = None) -> Json:
+        """Reviews the other party's offer or amendment. `offer_hash` chooses among several amendments."""
+        return self._rpc("reviewAgreement", agreement=agreement, offerHash=offer_hash, account=self._account(), overrides=[*overrides])
+
+    def accept(self, review: Json) -> Sequence[Json]:
+        """Signs and funds exactly what `review` has reviewed, and returns the accounts that must still sign it. Raises `NotApproved`."""
         self._sign(review)
+        return review["awaited"]
 
-    def act(self, kind: str, agreement: int | None = None, **details: Any) -> None:
-        """Takes any other step, as in `act("withdraw", 7)` or `act("share", 7, period=0, shares=["70%"])`."""
-        self._send(self._rpc("prepareAgreementAction", kind=kind, agreement=agreement, account=self._account(), **details)["transactions"])
+    def act(self, kind: str, agreement: int | None = None, **details: Any) -> Sequence[Json]:
+        """Takes any other step, as in `act("withdraw", 7)` or `act("share", 7, period=0, shares=["70%"])`, and returns who must still act."""
+        action = self._rpc("prepareAgreementAction", kind=kind, agreement=agreement, account=self._account(), **details)
+        self._send(action["transactions"])
+        return action["waitsFor"]
 
     def list(self, **filters: Any) -> Iterator[Json]:
-        """Yields agreements, newest first. The filters are `account`, `device` and `waiting`."""
-        while True:
-            page = self._rpc("getAgreements", **filters)
-            yield from page["agreements"]
-            if page["next"] is None:
-                return
-            filters["cursor"] = page["next"]
+        """Yields agreements, by default newest first. The filters include `account`, `search`, `payment` and `waiting`."""
+        return self._rows("getAgreements", "agreements", filters)
+
+    def bills(self, **filters: Any) -> Iterator[Json]:
+        """Yields bills, corrections and fees, with the filters of `list`."""
+        return self._rows("getBills", "bills", filters)
+
+    def mandates(self) -> Json:
+        """Returns the `company` for which the account acts, and the rights that it has `granted` to colleagues."""
+        return self._rpc("getMandates", account=self._account())
 
     def get(self, agreement: int) -> Json:
         """Returns an agreement, with the steps that the account can take."""
@@ -78,9 +92,17 @@ class Agreements:
         """Returns the proof of a bill, as the text of a file for `pervade verify`."""
         return Web3.to_json(self._rpc("getAgreementProof", agreement=agreement, **choice))
 
-    def invoice(self, agreement: int, period: int, *, payee: int = 0, cancellation: bool = False) -> Json:
-        """Returns the invoice of a settled period, or the credit note that cancels it, with its `ubl`, `html` and `csv`."""
-        return self._rpc("getInvoice", agreement=agreement, period=period, payee=payee, cancellation=cancellation)
+    def invoice(self, agreement: int, period: int = 0, **choice: Any) -> Json:
+        """Returns the `ubl`, `html` and `csv` of a `payee`'s document: for a settled period, an amendment's `version`, or a `number`."""
+        return self._rpc("getInvoice", agreement=agreement, period=period, **choice)
+
+    def _rows(self, method: str, name: str, filters: dict[str, Any]) -> Iterator[Json]:
+        while True:
+            page = self._rpc(method, **filters)
+            yield from page[name]
+            if page["next"] is None:
+                return
+            filters["cursor"] = page["next"]
 
     def _account(self) -> str | None:
         return self._w3.eth.default_account or None

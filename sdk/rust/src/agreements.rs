@@ -6,7 +6,8 @@ use alloy_sol_types::SolEvent;
 use pervade_contracts::{IAgreements, addresses::AGREEMENTS_ADDRESS};
 use pervade_rpc_types::{
     ActionRequest, AgreementAction, AgreementBill, AgreementDetails, AgreementFilter, AgreementPage, AgreementReview,
-    BillQuery, FindingSeverity, InvoiceFiles, InvoiceRequest, OfferFile, PreparedTransaction, ReviewFinding,
+    AmendmentFile, BillPage, BillQuery, FindingSeverity, InvoiceFiles, InvoiceRequest, Mandates, NamedAccount,
+    OfferFile, PreparedTransaction, ReviewFinding,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ const SEND: &str = "eth_sendRawTransactionSync";
 /// let node = HttpRpcClient::new("http://127.0.0.1:8545")?.with_timeout(std::time::Duration::from_secs(90));
 /// let agreements = AgreementClient::new(node, account);
 /// let review = agreements.review(7, &[]).await?;
-/// println!("the tolerance is {} {}", review.tolerance, review.currency);
+/// println!("{}", review.summary.join("\n"));
 /// agreements.accept(&review).await?;
 /// # Ok(())
 /// # }
@@ -97,7 +98,48 @@ impl<C: RpcClient, K: Key> AgreementClient<C, K> {
         })
     }
 
-    /// Reviews the other party's offer. `overrides` are the codes of the risks that the account accepts.
+    /// Reviews a change, a correction or an end that the account wants to propose.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails, or if the amendment does not fit the agreement.
+    pub async fn draft_amendment(
+        &self,
+        agreement: u64,
+        amendment: &AmendmentFile,
+        overrides: &[&str],
+    ) -> Result<AgreementReview, ClientError> {
+        let account = self.account.address();
+        let draft =
+            json!({ "agreement": agreement, "amendment": amendment, "account": account, "overrides": overrides });
+        request(&self.node, "pervade_draftAmendment", vec![draft]).await
+    }
+
+    /// Proposes what [`Self::draft_amendment`] has reviewed. The review's `awaited` must still sign it.
+    ///
+    /// # Errors
+    /// Returns an error if the review does not approve, or if a transaction fails.
+    pub async fn amend(&self, draft: &AgreementReview) -> Result<(), AgreementStepError> {
+        self.send(approved(draft)?).await.map(drop)
+    }
+
+    /// Reviews one of the pending amendments by its hash, for [`Self::accept`].
+    ///
+    /// # Errors
+    /// Returns an error if the request fails, or if the amendment is not pending.
+    pub async fn review_amendment(
+        &self,
+        agreement: u64,
+        offer_hash: B256,
+        overrides: &[&str],
+    ) -> Result<AgreementReview, ClientError> {
+        let account = self.account.address();
+        let query =
+            json!({ "agreement": agreement, "offerHash": offer_hash, "account": account, "overrides": overrides });
+        request(&self.node, "pervade_reviewAgreement", vec![query]).await
+    }
+
+    /// Reviews the other party's offer, or the only amendment that waits for the account.
+    /// `overrides` are the codes of the risks that the account accepts.
     ///
     /// # Errors
     /// Returns an error if the request fails.
@@ -106,7 +148,7 @@ impl<C: RpcClient, K: Key> AgreementClient<C, K> {
         request(&self.node, "pervade_reviewAgreement", vec![query]).await
     }
 
-    /// Accepts the offer that [`Self::review`] has reviewed, and funds any escrow.
+    /// Signs exactly what was reviewed, and funds any escrow. The review's `awaited` must still sign it.
     ///
     /// # Errors
     /// Returns an error if the review does not approve, or if a transaction fails.
@@ -114,14 +156,15 @@ impl<C: RpcClient, K: Key> AgreementClient<C, K> {
         self.send(approved(review)?).await.map(drop)
     }
 
-    /// Takes any other step, such as a consent or a withdrawal. The client fills in the step's `account`.
+    /// Takes any other step, such as a notice or a withdrawal, and returns the accounts that must still act. The client
+    /// fills in the step's `account`.
     ///
     /// # Errors
     /// Returns an error if the account cannot take the step, or if a transaction fails.
-    pub async fn act(&self, step: ActionRequest) -> Result<(), AgreementStepError> {
+    pub async fn act(&self, step: ActionRequest) -> Result<Vec<NamedAccount>, AgreementStepError> {
         let step = json!(ActionRequest { account: self.account.address(), ..step });
         let action: AgreementAction = request(&self.node, "pervade_prepareAgreementAction", vec![step]).await?;
-        self.send(&action.transactions).await.map(drop)
+        self.send(&action.transactions).await.map(|_| action.waits_for)
     }
 
     /// Returns a page of agreements, newest first.
@@ -130,6 +173,22 @@ impl<C: RpcClient, K: Key> AgreementClient<C, K> {
     /// Returns an error if the request fails.
     pub async fn list(&self, filter: &AgreementFilter) -> Result<AgreementPage, ClientError> {
         request(&self.node, "pervade_getAgreements", vec![json!(filter)]).await
+    }
+
+    /// Returns a page of bills, corrections and fees.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn bills(&self, filter: &AgreementFilter) -> Result<BillPage, ClientError> {
+        request(&self.node, "pervade_getBills", vec![json!(filter)]).await
+    }
+
+    /// Returns the company for which the account acts, and the rights of its colleagues.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn mandates(&self) -> Result<Mandates, ClientError> {
+        request(&self.node, "pervade_getMandates", vec![json!({ "account": self.account.address() })]).await
     }
 
     /// Returns an agreement, with the steps that the account can take.
@@ -157,7 +216,7 @@ impl<C: RpcClient, K: Key> AgreementClient<C, K> {
         request(&self.node, "pervade_getAgreementProof", vec![json!(query)]).await
     }
 
-    /// Returns the invoice of a period.
+    /// Returns the invoice of a period, a correction or a fee.
     ///
     /// # Errors
     /// Returns an error if the request fails, the period is not settled, or a required detail is missing.
