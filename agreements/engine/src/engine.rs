@@ -106,6 +106,13 @@ impl Agreements {
         Self { stores, host, cache: Arc::default() }
     }
 
+    /// Returns an engine on the same stores that knows only what a restarted node would, for tests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_empty_caches(&self) -> Self {
+        Self::new(self.stores.clone(), self.host.clone())
+    }
+
     /// Returns the chain specification.
     pub fn spec(&self) -> &ChainSpec {
         self.stores.spec()

@@ -124,7 +124,7 @@ impl AgreementHost for Records {
     fn problems(&self, _: Option<u64>) -> Vec<String> {
         Vec::new()
     }
-    fn put_draft(&self, offer: B256, _: u64, items: &[u8]) -> Result<(), String> {
+    fn put_draft(&self, offer: B256, _: Option<u64>, _: u64, items: &[u8]) -> Result<(), String> {
         self.put(offer, AgreementRecord::Items, items)
     }
     fn put(&self, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<(), String> {

@@ -10,6 +10,7 @@ mod handover;
 mod life_cycle;
 mod market;
 mod operations;
+mod pending;
 mod standing;
 mod templates;
 

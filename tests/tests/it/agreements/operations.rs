@@ -200,7 +200,8 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         ensure!(oldest_block(&node).await? <= 1, "the node has left no time for the invoice");
         node.rpc.call("evm_increaseTime", json!([20 * 24 * HOUR])).await?;
         deal.act(market.honest()[0], json!({ "kind": "recordPayment" })).await?;
-        // The note gives the agreement another turn.
+        deal.amend(json!({ "corrects": 0, "amount": "-10.00" })).await?;
+        // The note and the correction give the agreement further turns, which store their logs.
         tokio::time::sleep(Duration::from_secs(2)).await;
         let before = documents(&market.north, deal.id).await?;
         let warns_of_pruned_blocks = async || {

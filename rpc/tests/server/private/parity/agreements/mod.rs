@@ -4,6 +4,7 @@ mod life_cycle;
 mod market;
 mod proofs;
 mod scale;
+mod versions;
 
 use super::*;
 use market::{FUTURE, Market, PRIVATE, PUBLIC, confidential};

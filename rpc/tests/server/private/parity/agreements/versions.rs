@@ -1,0 +1,186 @@
+//! Each period keeps the version under which it was decided. These amendments are built by hand, as an attacker's are.
+use super::*;
+use pervade_agreements::{Viewer, prove_bill};
+use pervade_contracts::agreements::{Amendment, Annex, Item, Offer};
+use pervade_rpc_types::{BillQuery, EventDetail, EventPage};
+
+/// Lets the supplier propose a change of the version in force.
+async fn propose(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut Annex)) -> Offer {
+    let current = market.offer_of(id);
+    let base = market.fixture.node.rpc.agreements.annex(&market.get(id)).unwrap();
+    let mut annex = Annex::clone(&base);
+    let amendment = Amendment { agreement: id, replaces: current.offer_hash(), ..Default::default() };
+    let mut offer = Offer { amendment, ..current.clone() };
+    offer.timing.expiry = market.fixture.now_ms() / 1_000 + 600;
+    change(&mut offer, &mut annex);
+
+    let is_changed = annex != *base;
+    let published = if is_changed && offer.is_public() { annex.encode_changes(&base).unwrap() } else { Vec::new() };
+    offer.annexRoot = annex.root();
+    offer.annexBytes = published.len() as u32;
+    offer.itemCount = annex.items.len() as u32;
+    offer.money.maxCharge = annex.max_charge();
+    if is_changed && !offer.is_public() {
+        market.fixture.records.put(offer.offer_hash(), AgreementRecord::Items, &annex.encode().unwrap()).unwrap();
+    }
+    let call = IAgreements::amendCall { current, offer: offer.clone(), periods: 0, annex: published.into() };
+    market.send(&signer(), &call).await;
+    offer
+}
+
+async fn amend(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut Annex)) {
+    let offer = propose(market, id, change).await;
+    market.send(&reader_key(), &IAgreements::acceptCall { offer, periods: 0 }).await;
+}
+
+/// Settles a period as an agent does, and returns its amount.
+async fn settle(market: &Market, id: u64) -> i128 {
+    let evaluation = market.evaluate(id, Default::default()).unwrap();
+    market.fixture.node.rpc.agreements.store(&market.get(id), &evaluation).unwrap();
+    market.state(id, &evaluation).await;
+    evaluation.statement.amounts[0].due
+}
+
+/// Settles one period with one item and another with two, and then corrects the first by -3.
+async fn amended_and_corrected(path: usize) -> (Market, u64) {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(path, &[1], |_| ()).await;
+    market.wait_until(61);
+    market.deliver(1, [2, 5]).await;
+    assert_eq!(settle(&market, id).await, 2 + 5);
+
+    propose(&market, id, |_, annex| annex.details = "dropped".into()).await;
+    amend(&market, id, |_, annex| annex.items[0].name = "Renamed".into()).await;
+    amend(&market, id, |_, annex| annex.items.push(Item { name: "Appended".into(), ..annex.items[0].clone() })).await;
+    market.wait_until(121);
+    market.deliver(1, [8]).await;
+    // The terms add the previous sum, which only the first item has.
+    assert_eq!(settle(&market, id).await, (8 + 7) + 8);
+
+    let correct = |offer: &mut Offer, _: &mut Annex| {
+        offer.amendment.isCorrection = true;
+        offer.amendment.lumpSums = vec![-3];
+    };
+    amend(&market, id, correct).await;
+    (market, id)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_period_is_billed_and_proved_under_its_own_version() {
+    for path in [PUBLIC, PRIVATE] {
+        let (market, id) = amended_and_corrected(path).await;
+        let engine = market.fixture.node.rpc.agreements.with_empty_caches();
+        let viewer = Viewer { has_private_role: true, customer: None };
+        let checkpoint = Some(market.fixture.node.storage.head().number());
+        let prove = |period, item| {
+            let query =
+                BillQuery { agreement: id, period: Some(period), item: Some(item), checkpoint, ..Default::default() };
+            prove_bill(&engine, &viewer, &query).map(|file| file.bill)
+        };
+        let bills = [(0, 0), (1, 0), (1, 1)].map(|(period, item)| prove(period, item).unwrap());
+        assert_eq!(bills.each_ref().map(|proof| proofs::verify(&market, proof)), [Ok(7), Ok(15), Ok(8)]);
+        assert!(prove(0, 1).is_err(), "the first period had only one item");
+
+        // The second period's receipts start with the proposal of its version, for which no other one can stand in.
+        let mut forged = bills[1].clone();
+        forged.receipts.blocks[0] = bills[0].receipts.blocks[0].clone();
+        forged.receipts.checkpoint = bills[0].receipts.checkpoint.clone();
+        assert_eq!(proofs::verify(&market, &forged), Err("the offer is missing".into()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kept_logs_have_all_versions_but_no_annex_of_a_dropped_proposal() {
+    let (market, id) = amended_and_corrected(PUBLIC).await;
+    let node = &market.fixture.node;
+    let kept_bytes = || {
+        node.rpc.agreements.keep_logs(&market.get(id)).unwrap();
+        market.fixture.records.get(market.get(id).hash, AgreementRecord::Logs).unwrap().unwrap().len()
+    };
+    // Random text does not shrink, so each of these annexes takes at least 16 KiB.
+    let flood = async |seed: u8| {
+        let noise = String::from_iter((0..512_u32).map(|index| hex::encode(keccak256(format!("{seed} {index}")))));
+        let change = |offer: &mut Offer, annex: &mut Annex| {
+            offer.amendment.isCorrection = true;
+            annex.details = noise;
+        };
+        propose(&market, id, change).await.offer_hash()
+    };
+    flood(0).await;
+    let before = kept_bytes();
+    let pending = flood(1).await;
+    assert!(kept_bytes() < before + (16 << 10), "the record has kept the replaced proposal's annex");
+
+    // A node keeps at least the blocks that `BLOCKHASH` can reach.
+    (0..257).for_each(|_| market.fixture.wait(1));
+    node.storage.prune_history(1).unwrap();
+    node.storage.prune_blocks(256).unwrap();
+    let engine = node.rpc.agreements.with_empty_caches();
+    let agreement = engine.get(id).unwrap();
+    assert!(node.storage.first_block() > agreement.pending[0].proposed_block);
+    let names =
+        |hash| Vec::from_iter(engine.annex_of(&agreement, hash).unwrap().items.iter().map(|it| it.name.clone()));
+    assert_eq!(names(pending), ["Renamed", "Appended"]);
+    assert_eq!(names(agreement.version_of(0).hash), ["Household 1"]);
+    let query = BillQuery { agreement: id, period: Some(1), ..Default::default() };
+    let proof = prove_bill(&engine, &Viewer { has_private_role: false, customer: None }, &query).unwrap().bill;
+    assert_eq!((proof.evidence.split().due, proof.receipts.blocks.len()), (15, 3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_feed_tells_proposals_amendments_and_corrections_apart() {
+    let (market, _) = amended_and_corrected(PUBLIC).await;
+    let mut steps = Vec::new();
+    let mut from = U64::ONE;
+    while from <= U64::from(market.fixture.node.storage.head().number()) {
+        let page: EventPage =
+            market.call("pervade_getEvents", json!({"kinds": ["agreement"], "fromBlock": from})).await;
+        for log in page.blocks.into_iter().flat_map(|block| block.logs) {
+            let EventDetail::Agreement(it) = log.detail else { panic!("an event has another kind") };
+            let words = [Some(it.kind), it.period.map(|period| period.to_string()), it.due];
+            steps.push(Vec::from_iter(words.into_iter().flatten()).join(" "));
+        }
+        from = page.next_block;
+    }
+    let expected = "offered, started, settled 0 0.07, proposed, proposed, amended, proposed, amended, settled 1 0.23, \
+                    ended, proposed 0 -0.03, corrected 0 -0.03";
+    assert_eq!(steps.join(", "), expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_readings_outside_the_shared_time_neither_count_nor_are_missed() {
+    let mut market = Market::new(READER, FUTURE).await;
+    let mut ids = Vec::new();
+    // The readings are from minutes 20, 40 and 50. The first agreement shares the stream only up to minute 30.
+    for until in [market.start + 1_800, 0] {
+        let share = |offer: &mut Offer| {
+            offer.streams[0].until = until;
+            offer.timing.marginSeconds = 60;
+        };
+        ids.push(market.agree(PRIVATE, &[1], share).await);
+    }
+    market.wait_until(61);
+    market.deliver(1, [2]).await;
+    market.deliver(1, [4]).await;
+    assert_eq!([market.amounts(ids[0]), market.amounts(ids[1])], [(2, 0), (2 + 4, 0)]);
+
+    market.fixture.withheld.insert(3);
+    market.deliver(1, [5]).await;
+    assert_eq!(market.amounts(ids[0]), (2, 0));
+    assert!(matches!(market.evaluate(ids[1], Default::default()), Err(AgreementError::NoBatches { .. })));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_canceled_agreement_has_no_period_but_stays_readable() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(PRIVATE, &[1], |_| ()).await;
+    amend(&market, id, |offer, _| offer.timing.earlyEnd = market.start).await;
+    let engine = market.fixture.node.rpc.agreements.with_empty_caches();
+    let agreement = engine.get(id).unwrap();
+    assert!(agreement.periods.is_empty() && engine.ended_at(&agreement).unwrap().is_some());
+    assert_eq!(agreement.items_key(agreement.latest_version().hash), Some(agreement.hash));
+    assert!(market.details(id, &signer()).await.periods.is_empty());
+    let query = BillQuery { agreement: id, ..Default::default() };
+    let error = prove_bill(&engine, &Viewer { has_private_role: true, customer: None }, &query).unwrap_err();
+    assert!(error.to_string().contains("canceled"), "{error}");
+}
