@@ -8,6 +8,7 @@ import {Reading, Readings} from "../terms/Readings.sol";
 
 /// @title Pays a price when a container meets the retailer
 /// @notice The sources are the positions of both, and either can move. If missing or doubtful positions could hide a meeting, the price is held.
+/// Two further sources can have the accuracies of those positions in meters.
 contract HandoverTerms is ITerms {
     /// @param apartSeconds The longest time between the two positions of a meeting.
     /// @param maxStepSeconds The longest time between two positions of one device that is no gap.
@@ -27,13 +28,25 @@ contract HandoverTerms is ITerms {
     function evaluate(Input memory input) external pure returns (Bill memory bill) {
         Parameters memory p = abi.decode(input.parameters, (Parameters));
         check(p);
-        require(input.series.length == 2, "the sources must be the positions of the container and of the retailer");
+        require(input.series.length == 2 || input.series.length == 4, "the sources must be the positions of the container and of the retailer");
+        for (uint256 i = 2; i < input.series.length; i++) _eraseInaccurate(input.series[i - 2], input.series[i], p.radiusMeters);
         input.series[0] = _believed(input.series[0]);
         input.series[1] = _believed(input.series[1]);
         bill.completedAt = _meeting(p, input);
         int256 proved = bill.completedAt != 0 ? p.price : int256(0);
         bool hasGap = _hasGap(p, input, input.series[0]) || _hasGap(p, input, input.series[1]);
         bill.add("Delivery", Range(proved, proved, hasGap ? p.price : proved));
+    }
+
+    /// @dev Turns each fix whose accuracy is worse than a limit into no fix.
+    function _eraseInaccurate(Reading[] memory fixes, Reading[] memory accuracies, int256 limitMeters) private pure {
+        uint256 next;
+        for (uint256 i = 0; i < accuracies.length; i++) {
+            if (accuracies[i].value() <= limitMeters) continue;
+            for (; next < fixes.length && fixes[next].time() <= accuracies[i].time(); next++) {
+                if (fixes[next].time() == accuracies[i].time()) fixes[next] = fixes[next].withValue(0);
+            }
+        }
     }
 
     /// @dev Drops 0, 0, which stands for no fix, and the fixes on both sides of a jump that is too fast.

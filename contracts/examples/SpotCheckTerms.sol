@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {Calendar} from "../terms/Calendar.sol";
 import {Bill, ITerms, Input} from "../terms/ITerms.sol";
 import {Range, exactly} from "../terms/Ranges.sol";
 import {Reading} from "../terms/Readings.sol";
@@ -43,8 +44,9 @@ contract SpotCheckTerms is ITerms {
             }
             failed = failed.plus(result);
         }
-        bill.add("Cooling", exactly(p.fee));
+        int256 fee = Calendar.prorated(input, p.fee);
+        bill.add("Cooling", exactly(fee));
         bill.add("Failed checks", failed.estimate * 1e18, "1", failed.times(-p.rebate));
-        bill.clamp("Rebate beyond the fee", 0, p.fee);
+        bill.clamp("Rebate beyond the fee", 0, fee);
     }
 }

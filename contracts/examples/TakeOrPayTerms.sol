@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {Calendar} from "../terms/Calendar.sol";
 import {Counter} from "../terms/Counters.sol";
 import {Bill, ITerms, Input} from "../terms/ITerms.sol";
 import {Range, exactly} from "../terms/Ranges.sol";
@@ -27,10 +28,11 @@ contract TakeOrPayTerms is ITerms {
         Parameters memory p = abi.decode(input.parameters, (Parameters));
         // The balance is a range, because the readings of earlier periods may have left it open. A failed period loses it.
         Range memory balance = input.carry.length > 0 ? abi.decode(input.carry, (Range)) : Range(0, 0, int256(input.index) * p.minimum);
-        Range memory excess = Usages.between(p.meter, input.series[0], input.start, input.end).quantity().minus(exactly(p.minimum));
+        int256 minimum = Calendar.prorated(input, p.minimum);
+        Range memory excess = Usages.between(p.meter, input.series[0], input.start, input.end).quantity().minus(exactly(minimum));
         Range memory extra = excess.minus(balance).beyond(0);
 
-        bill.add("Minimum", p.minimum * 1e15, "kW.h", exactly(p.minimum * p.pricePerKwh));
+        bill.add("Minimum", minimum * 1e15, "kW.h", exactly(minimum * p.pricePerKwh));
         bill.add("Beyond the minimum and the make-up", extra.estimate * 1e15, "kW.h", extra.times(p.pricePerKwh));
         bill.round(1000);
         bill.carry = abi.encode(balance.minus(excess).beyond(0));

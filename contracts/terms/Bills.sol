@@ -6,11 +6,13 @@ import {Range, Ranges, exactly} from "./Ranges.sol";
 /// @notice One line of a bill, as estimated. Its unit price is the amount divided by the quantity.
 /// @param quantity The quantity with 18 decimals.
 /// @param unit The UCUM unit of the quantity.
+/// @param spread By how much missing readings can change the line. It only explains a held amount.
 struct Line {
     string label;
     int256 quantity;
     string unit;
     int256 amount;
+    int256 spread;
 }
 
 /// @notice The result of terms. Amounts are in the smallest unit of the currency, and negative if the supplier pays.
@@ -36,7 +38,7 @@ library Bills {
     function add(Bill memory bill, string memory label, int256 quantity, string memory unit, Range memory amount) internal pure {
         Line[] memory lines = new Line[](bill.lines.length + 1);
         for (uint256 i = 0; i < bill.lines.length; i++) lines[i] = bill.lines[i];
-        lines[bill.lines.length] = Line(label, quantity, unit, amount.estimate);
+        lines[bill.lines.length] = Line(label, quantity, unit, amount.estimate, amount.most - amount.least);
         (bill.lines, bill.amount) = (lines, bill.amount.plus(amount));
     }
 
@@ -65,6 +67,7 @@ library Bills {
             exact += bill.lines[i].amount;
             bill.lines[i].amount = Ranges.divide(exact, divisor) - rounded;
             rounded += bill.lines[i].amount;
+            bill.lines[i].spread = Ranges.divide(bill.lines[i].spread, divisor);
         }
         bill.amount = bill.amount.over(divisor);
         bill.deferredAmount = bill.deferredAmount.over(divisor);

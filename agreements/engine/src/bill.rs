@@ -7,6 +7,7 @@ use crate::{
     error::Result,
     evaluator::{Billed, Evaluator},
     names::{currency_of, device_name, property_of},
+    notes::{self, IF_NO_ONE_DECIDES, Notes},
     record::terms,
     registry::Registry,
     review::chart_limits,
@@ -15,13 +16,13 @@ use crate::{
 use alloy_primitives::I256;
 use pervade_contracts::agreements::Amount;
 use pervade_rpc_types::{
-    AgreementBill, BillAmounts, BillQuery, BillSeries, LeftOutReadings, PeriodStage, ReadingKind, SeriesGap,
-    SeriesKind, SeriesPoint,
+    AgreementBill, BillQuery, BillSeries, LeftOutReadings, PeriodStage, ReadingKind, SeriesGap, SeriesKind, SeriesPoint,
 };
 use pervade_semantics::{Property, ValueKind};
 use pervade_terms::{
     ItemBill, Period,
-    money::{Currency, format_percent, unit_label},
+    money::{Currency, unit_label},
+    offer::{Description, calendar::format_time},
     review::known_texts,
     series::{Reading, Series, text},
     view,
@@ -43,17 +44,20 @@ pub fn show_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Res
         Choice::of(engine, viewer, query, |it, index| it.period(index).start < it.now())?;
     let terms = terms(engine, &agreement.offer)?;
     let currency = currency_of(engine, &agreement.offer)?;
-    let evaluator = Evaluator::of(engine, &agreement, &annex, &terms)?;
+    let evaluator = Evaluator::of(engine, &agreement, period, &annex, &terms)?;
     let history = History { agreement: &agreement, evaluator };
-    let times = agreement.period(period);
+    let whole = agreement.period(period);
+    let times = whole.of_item(&annex.items[item]).unwrap_or(whole);
     let record = agreement.record(period)?;
     let stage = agreement.stage(period);
     if record.decided.is_none() {
         let as_of = (agreement.now() < times.end).then(|| agreement.time.max(times.start + 1));
-        let billed = history.preview(period, Period { end: as_of.unwrap_or(times.end), ..times }, item)?;
+        let billed = history.preview(period, Period { end: as_of.unwrap_or(whole.end), ..whole }, item)?;
         return Ok(AgreementBill { end: times.end, as_of, stage, ..show(&evaluator, item, &billed)? });
     }
+
     let decided = history.bills(period)?.items[item].clone();
+    let settled = record.settled.as_ref().map(|it| &it.event).filter(|_| decided.split.held > 0);
     let mut shown = match history.decided(period, item)? {
         Some(billed) => show(&evaluator, item, &billed)?,
         None => AgreementBill {
@@ -61,26 +65,18 @@ pub fn show_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Res
             ..without_readings(times, item, &decided, &currency)
         },
     };
-    if let Some(&share) = record.settled.as_ref().and_then(|it| it.event.shares.get(decided.payee))
-        && decided.split.held > 0
-    {
-        let held = &shown.amounts.held;
-        let code = &currency.code;
-        shown
-            .notes
-            .push(format!("The amount due includes {} of the {held} {code} that were held.", format_percent(share)));
-        let amount = Amount { due: decided.split.due, held: decided.split.held }.with_share(share);
+    if let Some(settled) = settled {
+        let amount = Amount::from(decided.split).settled(settled.decider, settled.shares.get(decided.payee).copied());
+        shown.notes.retain(|note| !note.contains(IF_NO_ONE_DECIDES));
+        shown.notes.push(notes::settlement(decided.split, amount, settled.decider, &currency));
         shown.amounts.due = currency.format(amount);
+        shown.amounts.by_default = currency.format(amount);
         shown.amounts.held = currency.format(0);
     }
     Ok(AgreementBill { stage, ..shown })
 }
 
 fn without_readings(period: Period, item: usize, billed: &ItemBill, currency: &Currency) -> AgreementBill {
-    let range = billed.bill.amount;
-    let held = 0_i128.saturating_add_unsigned(billed.split.held);
-    let [least, estimate, most, due, held] =
-        [range.least, range.estimate, range.most, billed.split.due, held].map(|amount| currency.format(amount));
     AgreementBill {
         period: period.index as u32,
         item: item as u32,
@@ -89,7 +85,7 @@ fn without_readings(period: Period, item: usize, billed: &ItemBill, currency: &C
         stage: PeriodStage::Open,
         currency: currency.code.clone(),
         lines: view::lines(&billed.bill, currency),
-        amounts: BillAmounts { least, estimate, most, due, held },
+        amounts: view::split_amounts(billed.bill.amount, billed.split, currency),
         failure: billed.failure.clone(),
         ..AgreementBill::default()
     }
@@ -101,10 +97,22 @@ pub(crate) fn show(evaluator: &Evaluator<'_>, item: usize, billed: &Billed) -> R
     let evidence = &billed.evidence;
     let period = evidence.input.period;
     let bill = &evidence.bill;
-    let mut shown = without_readings(period, item, &evidence.item_bill(0), &currency_of(engine, offer)?);
+    let currency = currency_of(engine, offer)?;
+    let zone = Description::parse(annex.details.as_bytes()).zone();
+    let mut shown = without_readings(period, item, &evidence.item_bill(0), &currency);
     let end = bill.completed_at.unwrap_or(period.end).max(period.start).min(period.end);
 
-    for (index, (source, series)) in annex.items[item].sources.iter().zip(&billed.series).enumerate() {
+    for (index, (original, series)) in annex.items[item].sources.iter().zip(&billed.series).enumerate() {
+        let mut source = original;
+        let changes_of_source = annex.items[item].sourceChanges.iter().filter(|it| usize::from(it.source) == index);
+        for change in changes_of_source.filter(|it| it.time < period.end) {
+            if change.time >= period.start && device_of(&change.next) != device_of(source) {
+                let old = device_name(engine, has_private_role, source)?;
+                let new = device_name(engine, has_private_role, &change.next)?;
+                shown.notes.push(format!("{new} replaced {old} at {}.", format_time(change.time, &zone)));
+            }
+            source = &change.next;
+        }
         let property = property_of(engine, source)?;
         let device = device_name(engine, has_private_role, source)?;
         let name = property.as_ref().and_then(|it| it.iri.rsplit(['/', '#', ':']).next()).unwrap_or("unknown property");
@@ -145,9 +153,7 @@ pub(crate) fn show(evaluator: &Evaluator<'_>, item: usize, billed: &Billed) -> R
     if let count @ 1.. = billed.omitted_batches {
         shown.notes.push(format!("The arbiter has left out {count} batches of readings that it did not get in time."));
     }
-    if let seconds @ 1.. = bill.deferred_seconds {
-        shown.notes.push(format!("The last {seconds} seconds will be billed once a later reading covers them."));
-    }
+    shown.notes.extend(Notes { evidence, series: &shown.series, currency: &currency, zone: &zone }.all());
     Ok(shown)
 }
 

@@ -1,14 +1,15 @@
 //! What metered agreements say about counters, so that a query judges their readings as a bill does.
 use crate::{
     Agreement, Agreements,
-    details::{candidates, if_known, names_of},
+    details::if_known,
     error::{Deadline, Result, internal},
+    involved::{involving, names_of},
     names::member_of,
     record::Head,
     sources::device_of,
 };
 use alloy_primitives::B256;
-use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements, Phase, Source, Successor};
+use pervade_contracts::agreements::{Phase, Source, SourceChange};
 use pervade_evm_ext::things;
 use pervade_history::{
     HistoryError,
@@ -16,10 +17,7 @@ use pervade_history::{
 };
 use pervade_semantics::counter::{Counter, Exchange};
 use pervade_terms::{parameters::Schema, templates};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-};
+use std::{collections::BTreeMap, ops::Range};
 
 /// The most blocks with offers for a device or fleet that a query examines. They are the latest ones.
 const OFFER_BLOCKS_MAX: usize = 1_024;
@@ -49,17 +47,8 @@ fn installations(
     let deadline = Deadline::of_call(engine);
     let mut found = Installations::new();
     let template = templates::by_name("metered").ok_or_else(|| internal("the metered template is missing"))?;
-    let names = [names_of(engine, has_private_role, name)?];
-
-    let mut ids = BTreeSet::new();
-    let mut newest = head.call(AGREEMENTS_ADDRESS, &IAgreements::agreementCountCall {})?;
-    for _ in 0..OFFER_BLOCKS_MAX {
-        deadline.check()?;
-        let offers = candidates(engine, &head, &names, newest)?;
-        let Some(oldest) = offers.first() else { break };
-        newest = oldest.id - 1;
-        ids.extend(offers.iter().filter(|it| it.is_match).map(|it| it.id));
-    }
+    let names = names_of(engine, has_private_role, name)?;
+    let ids = involving(engine, &names, OFFER_BLOCKS_MAX, deadline)?;
 
     // The IDs ascend, so the limits of a newer agreement replace those of an older one.
     for id in ids {
@@ -70,19 +59,19 @@ fn installations(
         let is_relevant = agreement.offer.termsHash == template.terms.code_hash()
             && matches!(agreement.state.phase, Phase::Active | Phase::Ended)
             && (start <= times.end && times.start <= end)
-            && has_owners_consent(engine, &agreement, &names[0])?;
+            && has_owners_consent(engine, &agreement, &names)?;
         if is_relevant && let Some(annex) = if_known(agreement.annex(engine, has_private_role))? {
-            let agreement = agreement.with_history(&head, deadline)?;
             let schema = Schema::of_template(template)?;
             for (index, item) in annex.items.iter().enumerate() {
                 deadline.check()?;
                 if !agreement.sources(&annex, index).any(|source| devices.contains(&device_of(source))) {
                     continue;
                 }
-                for ((source, counter), position) in item.sources.iter().zip(schema.counters(&item.parameters)).zip(0..)
-                {
-                    let all = agreement.successors.iter().map(|it| &it.event);
-                    let own = all.filter(|it| (it.item as usize, it.source) == (index, position));
+                // The limits in force at the end of the queried time apply.
+                let change = item.parameterChanges.iter().rfind(|it| it.time < times.end);
+                let counters = schema.counters(change.map_or(&item.parameters, |it| &it.parameters));
+                for ((source, counter), position) in item.sources.iter().zip(counters).zip(0..) {
+                    let own = item.sourceChanges.iter().filter(|it| it.source == position);
                     install(&mut found, source, counter, own.map(|it| (it.time, it)).collect());
                 }
             }
@@ -106,14 +95,14 @@ fn has_owners_consent(engine: &Agreements, agreement: &Agreement, names: &[B256]
     Ok(has_consent)
 }
 
-/// Records the devices that have served as one source, given its successors by time.
-fn install(found: &mut Installations, source: &Source, counter: Counter, successors: BTreeMap<u64, &Successor>) {
+/// Records the devices that have served as one source, given its changes by time.
+fn install(found: &mut Installations, source: &Source, counter: Counter, changes: BTreeMap<u64, &SourceChange>) {
     let mut old = (device_of(source), source.property);
     found.entry(old).or_default().counter = counter;
-    for (time, successor) in successors {
-        let new = (device_of(&successor.next), successor.next.property);
-        let values = u64::try_from(successor.lastValue).ok().zip(u64::try_from(successor.firstValue).ok());
-        let exchange = values.filter(|_| successor.isCounter).map(|(last, first)| Exchange { time, last, first });
+    for (time, change) in changes {
+        let new = (device_of(&change.next), change.next.property);
+        let values = u64::try_from(change.lastValue).ok().zip(u64::try_from(change.firstValue).ok());
+        let exchange = values.filter(|_| change.isCounter).map(|(last, first)| Exchange { time, last, first });
         for key in [old, new] {
             let it = found.entry(key).or_default();
             it.counter = counter;

@@ -21,6 +21,9 @@ pub struct Line {
     /// The amount.
     #[serde(with = "integer")]
     pub amount: i128,
+    /// By how much missing readings can change the line. It only explains a held amount.
+    #[serde(with = "integer")]
+    pub spread: i128,
     /// The start of the line's part of the period, if the parameters change within the period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<u64>,
@@ -36,6 +39,7 @@ impl Line {
             quantity: I256::exp10(18),
             unit: "1".to_owned(),
             amount,
+            spread: 0,
             from: None,
             until: None,
         }
@@ -83,8 +87,13 @@ impl Bill {
 
     /// Returns the ABI encoding, which lacks the times of the lines.
     pub fn encode(&self) -> Vec<u8> {
-        let line =
-            |Line { label, quantity, unit, amount, .. }| abi::Line { label, quantity, unit, amount: wide(amount) };
+        let line = |Line { label, quantity, unit, amount, spread, .. }| abi::Line {
+            label,
+            quantity,
+            unit,
+            amount: wide(amount),
+            spread: wide(spread),
+        };
         let range = |it: Range| [it.least, it.estimate, it.most].map(wide);
         let bill = abi::Bill {
             lines: self.lines.iter().cloned().map(line).collect(),
@@ -106,15 +115,10 @@ impl Bill {
             .map_err(|_| Failure::InvalidBill("the result is not the struct Bill of ITerms.sol"))?;
         let amount = |it: I256| i128::try_from(it).map_err(|_| Failure::InvalidBill("an amount exceeds int128"));
         let seconds = |it: I256, fault| u64::try_from(it).map_err(|_| Failure::InvalidBill(fault));
-        let line = |it: abi::Line| {
-            amount(it.amount).map(|amount| Line {
-                label: it.label,
-                quantity: it.quantity,
-                unit: it.unit,
-                amount,
-                from: None,
-                until: None,
-            })
+        let line = |it: abi::Line| -> Result<Line, Failure> {
+            let abi::Line { label, quantity, unit, .. } = it;
+            let spread = amount(it.spread)?;
+            Ok(Line { label, quantity, unit, amount: amount(it.amount)?, spread, from: None, until: None })
         };
         let range = |[least, estimate, most]: [I256; 3]| -> Result<Range, Failure> {
             Ok(Range { least: amount(least)?, estimate: amount(estimate)?, most: amount(most)? })

@@ -22,7 +22,7 @@ pub(crate) mod abi {
             bytes parameters; uint256 index; int256 start; int256 end; int256 periodSeconds;
             Change[] utcOffsets; bool isLast; bytes carry; uint256[][] series;
         }
-        struct Line { string label; int256 quantity; string unit; int256 amount; }
+        struct Line { string label; int256 quantity; string unit; int256 amount; int256 spread; }
         struct Bill {
             Line[] lines; int256[3] amount; bytes carry; int256 deferredSeconds; int256[3] deferredAmount;
             int256 completedAt;
