@@ -2,6 +2,7 @@
 //!
 //! Each model also runs with planted faults, and names the promise that each of them breaks. The models use only the
 //! standard library, so `rustc --edition 2024 --test mod.rs` builds them too.
+mod amendment;
 mod carry;
 mod period;
 mod quorum;
@@ -9,11 +10,11 @@ mod quorum;
 use std::{collections::BTreeMap, fmt::Debug};
 
 /// A promise that a play can break.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Promise {
     /// The honest party gets what it is owed, within the tolerance.
     FairPay,
-    /// If no one rules, neither party loses more than its reviewed share of what was held.
+    /// If no one rules, a party loses no more of a held amount than the offer lets it bear.
     SilenceWinsNothing,
     /// No person is needed if the honest party has all readings.
     Automatic,
@@ -21,6 +22,10 @@ enum Promise {
     Prompt,
     /// Each increase of a counter is in exactly one bill.
     BilledOnce,
+    /// An amendment applies only as each account that it needs has signed it, and only while that signature stands.
+    Consent,
+    /// What was paid for an amendment that never applies goes back.
+    MoneyReturns,
     /// Every play ends.
     Ends,
 }

@@ -2,7 +2,8 @@
 //!
 //! One party is honest. The other orders all transactions, states anything or nothing, censors, and chooses when the
 //! chain halts and when the honest node is down. If it owns the source, it also decides which readings are committed,
-//! and who gets them when. A public source is the case in which everyone gets them at once.
+//! and who gets them when. A public source is the case in which everyone gets them at once. The hostile party can also
+//! keep the named arbiter away.
 //!
 //! There are two readings, and a set of them is a bit mask. A good reading earns its mask in money, so the tolerance
 //! covers the small one but not the large one. A hostile statement matters only by being equal to the honest one or
@@ -25,7 +26,6 @@ enum Fault {
     SilenceIsConsent,
     AnyAccountStates,
     NoArbiter,
-    AdvancePaysEstimate,
     EarlyStatementCloses,
     StatementOutlivesStage,
     NoEarlyStatements,
@@ -35,8 +35,12 @@ enum Fault {
     HaltsCount,
     AnyProposerEndsStage,
     WaitCoversOnlyOutage,
-    DefaultIsEstimate,
+    AbsentArbiterStays,
+    TimeoutReleases,
+    NewArbiterDoesNotWait,
+    DefaultIsHalf,
     DefaultIsRefund,
+    BearerAcceptsEstimate,
     NoDefault,
 }
 use Fault::*;
@@ -55,10 +59,27 @@ enum Stage {
     Disputed,
     Held(Bill),
     Settled(u8),
-    /// Settled without a ruling, with the amount that was paid and the one that was held.
-    Split(u8, u8),
+    /// Settled without a ruling, with the amount that was paid and the loss that the honest party's review has shown.
+    Unruled(u8, u8),
 }
 use Stage::*;
+
+/// Who bears missing readings.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Bearer {
+    Honest,
+    Hostile,
+    Neither,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Arbiter {
+    #[default]
+    Named,
+    Absent,
+    /// The validators, or an arbiter that the referee has approved.
+    Replaced,
+}
 
 /// The one disturbance of a play, in addition to single censored blocks.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -76,8 +97,7 @@ struct State {
     at_honest: u8,
     at_arbiter: u8,
     statement: Option<Bill>,
-    /// What the supplier has withdrawn. It may have no collateral, so this never returns.
-    advance: u8,
+    arbiter: Arbiter,
     was_censored: bool,
     was_disturbed: bool,
 }
@@ -123,7 +143,7 @@ impl Game {
 
     fn enter(&self, state: State, stage: Stage) -> State {
         match stage {
-            Settled(_) | Split(..) => State { stage, advance: state.advance, ..State::default() },
+            Settled(_) | Unruled(..) => State { stage, ..State::default() },
             Held(_) => State { stage, elapsed: 0, statement: None, committed: 0, at_arbiter: 0, ..state },
             Closed if !self.has(StatementOutlivesStage) => State { stage, elapsed: 0, statement: None, ..state },
             _ => State { stage, elapsed: 0, ..state },
@@ -137,8 +157,7 @@ impl Game {
         } else if state.stage != Open || self.has(EarlyStatementCloses) {
             self.enter(state, Held(bill))
         } else {
-            let advance = if self.has(AdvancePaysEstimate) { self.estimate(bill) } else { bill.least };
-            State { advance: state.advance.max(advance), ..state }
+            state
         }
     }
 
@@ -177,10 +196,23 @@ impl Game {
             Open if has_passed => self.enter(state, Closed),
             Closed if has_passed && state.statement.is_none() && self.has(SilenceIsConsent) => self.lie(state),
             Closed if has_passed => self.enter(state, Disputed),
+            Disputed if state.arbiter == Arbiter::Absent && has_passed => self.appeal(state),
+            Disputed if state.arbiter == Arbiter::Absent => state,
             Disputed if may_rule && !self.has(NoArbiter) => {
                 self.evaluate(state.at_arbiter).map_or(state, |bill| self.decide(state, bill))
             }
             _ => state,
+        }
+    }
+
+    /// Lets the honest party hand an overdue dispute to another arbiter, which has no readings yet.
+    fn appeal(&self, state: State) -> State {
+        let replaced = State { arbiter: Arbiter::Replaced, at_arbiter: 0, ..state };
+        match self.fault {
+            Some(AbsentArbiterStays) => state,
+            Some(TimeoutReleases) => self.lie(state),
+            Some(NewArbiterDoesNotWait) => replaced,
+            _ => self.enter(replaced, Disputed),
         }
     }
 
@@ -189,17 +221,28 @@ impl Game {
         self.enter(state, Settled(self.estimate(Bill { least: 0, most: ALL })))
     }
 
-    /// Returns the state after a ruling by a referee who finds the truth, and the one after no ruling.
-    fn release(&self, state: State, bill: Bill) -> Vec<State> {
+    /// Returns the state after a ruling by a referee who finds the truth, and those after no ruling.
+    fn release(&self, state: State, bill: Bill, bearer: Bearer) -> Vec<State> {
         let held = bill.most - bill.least;
-        let unruled = match self.fault {
-            Some(NoDefault) => return Vec::new(),
-            Some(DefaultIsEstimate) => self.estimate(bill),
-            Some(DefaultIsRefund) => bill.least,
-            _ => bill.least + held / 2,
+        let middle = bill.least + held / 2;
+        let worst = self.estimate(bill);
+        let (by_default, shown) = match bearer {
+            Bearer::Honest => (worst, held),
+            Bearer::Hostile => (bill.least + bill.most - worst, 0),
+            Bearer::Neither => (middle, held.div_ceil(2)),
         };
-        let ruled = self.good.clamp(bill.least, bill.most);
-        vec![self.enter(state, Settled(ruled)), self.enter(state, Split(unruled, held))]
+        let by_default = match self.fault {
+            Some(NoDefault) => return Vec::new(),
+            Some(DefaultIsHalf) => middle,
+            Some(DefaultIsRefund) => bill.least,
+            _ => by_default,
+        };
+        let mut stages = vec![Settled(self.good.clamp(bill.least, bill.most)), Unruled(by_default, shown)];
+        // The hostile party accepts the estimate.
+        if bearer == Bearer::Honest || self.has(BearerAcceptsEstimate) {
+            stages.push(Unruled(middle, shown));
+        }
+        stages.into_iter().map(|stage| self.enter(state, stage)).collect()
     }
 
     fn disturb(&self, state: State, disturbance: Disturbance) -> State {
@@ -232,16 +275,16 @@ impl Model for Game {
 
     fn is_over(&self, state: State) -> Result<bool, Promise> {
         let loss = |paid: u8| match self.is_supplier_hostile {
-            true => paid.max(state.advance).saturating_sub(self.good),
-            false => self.good.saturating_sub(paid.max(state.advance)),
+            true => paid.saturating_sub(self.good),
+            false => self.good.saturating_sub(paid),
         };
         let is_decidable = self.honest_source.unwrap_or(state.at_honest) == ALL && self.fails_for != Some(ALL);
         let undisputed = self.honest_source.and_then(|readings| self.evaluate(readings));
-        let is_waiting = |bill: Bill| bill.least == bill.most || state.advance < bill.least;
+        let is_waiting = |bill: Bill| bill.least == bill.most;
         match state.stage {
             Settled(paid) if loss(paid) > TOLERANCE => Err(Promise::FairPay),
-            Split(paid, held) if loss(paid) > held.div_ceil(2) => Err(Promise::SilenceWinsNothing),
-            Settled(_) | Split(..) => Ok(true),
+            Unruled(paid, shown) if loss(paid) > shown => Err(Promise::SilenceWinsNothing),
+            Settled(_) | Unruled(..) => Ok(true),
             Held(_) if is_decidable => Err(Promise::Automatic),
             Closed if self.is_peaceful && undisputed.is_some_and(is_waiting) => Err(Promise::Prompt),
             _ => Ok(false),
@@ -250,7 +293,8 @@ impl Model for Game {
 
     fn successors(&self, state: State) -> Vec<State> {
         if let Held(bill) = state.stage {
-            return self.release(state, bill);
+            let bearers = [Bearer::Honest, Bearer::Hostile, Bearer::Neither];
+            return bearers.into_iter().flat_map(|bearer| self.release(state, bill, bearer)).collect();
         }
         let agree = |state: State| state.statement.map_or(state, |bill| self.decide(state, bill));
         if self.is_peaceful {
@@ -266,6 +310,9 @@ impl Model for Game {
         }
         if state.stage == Closed && state.statement.is_some() {
             next.push(self.enter(state, Disputed));
+        }
+        if state.stage == Disputed && state.arbiter == Arbiter::Named {
+            next.push(State { arbiter: Arbiter::Absent, ..state });
         }
         if state.stage == Disputed && self.has(AnyAccountStates) {
             next.push(self.lie(state));
@@ -294,14 +341,15 @@ fn no_party_gains_more_than_the_tolerance_or_stalls() {
 
 #[test]
 fn each_planted_fault_breaks_its_promise() {
-    let cases: [(Promise, &[Fault]); 7] = [
+    let cases: [(Promise, &[Fault]); 8] = [
         (Promise::FairPay, &[MissingIsWorstCase, EstimateIsAlwaysDue, FailurePaysNothing]),
-        (Promise::FairPay, &[SilenceIsConsent, AnyAccountStates, AdvancePaysEstimate]),
-        (Promise::SilenceWinsNothing, &[DefaultIsEstimate, DefaultIsRefund]),
+        (Promise::FairPay, &[SilenceIsConsent, AnyAccountStates, TimeoutReleases]),
+        (Promise::SilenceWinsNothing, &[DefaultIsHalf, DefaultIsRefund, BearerAcceptsEstimate]),
         (Promise::Automatic, &[EarlyStatementCloses, StatementOutlivesStage, OnlyOwnerSuppliesEvidence]),
         (Promise::Automatic, &[ArbiterDoesNotWait, HaltsCount, AnyProposerEndsStage, WaitCoversOnlyOutage]),
+        (Promise::Automatic, &[NewArbiterDoesNotWait]),
         (Promise::Prompt, &[NoEarlyStatements]),
-        (Promise::Ends, &[FailureIsNeverStated, NoArbiter, ArbiterWaitsForever, NoDefault]),
+        (Promise::Ends, &[FailureIsNeverStated, NoArbiter, ArbiterWaitsForever, AbsentArbiterStays, NoDefault]),
     ];
     for (promise, faults) in cases {
         for fault in faults {
