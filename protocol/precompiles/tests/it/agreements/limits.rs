@@ -1,6 +1,6 @@
 //! Each limit at its edge, and the costs of the smallest and the largest agreement.
 use super::*;
-use abi::{OfferFault, StatementFault, SuccessorFault};
+use abi::{AmendmentFault, OfferFault, StatementFault};
 
 const YEAR: usize = 366 * 86_400;
 
@@ -33,7 +33,7 @@ fn a_shipment_takes_little_gas_and_leaves_four_slots() {
 #[test]
 fn an_offer_can_reach_each_limit_but_not_exceed_it() {
     type Set = fn(&mut Offer, usize);
-    let cases: [(OfferFault, usize, Set); 15] = [
+    let cases: [(OfferFault, usize, Set); 16] = [
         (OfferFault::Payees, PAYEES_MAX, |it, n| it.payees = payees(n)),
         (OfferFault::Annex, ITEMS_MAX, |it, n| it.itemCount = n.try_into().unwrap()),
         (OfferFault::Annex, ANNEX_BYTES_MAX, |it, n| it.annexBytes = n.try_into().unwrap()),
@@ -45,8 +45,9 @@ fn an_offer_can_reach_each_limit_but_not_exceed_it() {
         (OfferFault::Durations, YEAR, |it, n| it.timing.waitingSeconds = n.try_into().unwrap()),
         (OfferFault::Durations, YEAR, |it, n| it.timing.responseSeconds = n.try_into().unwrap()),
         (OfferFault::Durations, YEAR, |it, n| it.timing.rulingSeconds = n.try_into().unwrap()),
+        (OfferFault::Durations, YEAR, |it, n| it.timing.noticeSeconds = n.try_into().unwrap()),
+        (OfferFault::Durations, YEAR, |it, n| it.timing.correctionSeconds = n.try_into().unwrap()),
         (OfferFault::Durations, 60 * 86_400, |it, n| it.timing.expiry = START + n as u64),
-        (OfferFault::Amounts, 10_000, |it, n| it.money.defaultShare = n.try_into().unwrap()),
         (OfferFault::Amounts, 0, |it, n| it.money.maxCharge = (1 << 120) - 1 + n as u128),
         (OfferFault::Amounts, 0, |it, n| it.money.maxCredit = (1 << 120) - 1 + n as u128),
     ];
@@ -60,7 +61,7 @@ fn an_offer_can_reach_each_limit_but_not_exceed_it() {
 #[test]
 fn an_offer_that_could_not_settle_is_refused() {
     type Change = fn(&mut Offer);
-    let cases: [(OfferFault, Change); 15] = [
+    let cases: [(OfferFault, Change); 17] = [
         (OfferFault::Parties, |it| it.customer = SUPPLIER),
         (OfferFault::Parties, |it| it.customer = Address::ZERO),
         (OfferFault::Parties, |it| it.proposer = GATEWAY),
@@ -76,6 +77,8 @@ fn an_offer_that_could_not_settle_is_refused() {
         (OfferFault::Durations, |it| it.timing.waitingSeconds = 0),
         (OfferFault::Currency, |it| it.money.token = PAYEE),
         (OfferFault::Confidential, |it| it.isConfidential = true),
+        (OfferFault::Amendment, |it| it.timing.earlyEnd = START + 1),
+        (OfferFault::Amendment, |it| it.amendment.lumpSums = vec![1]),
     ];
     for (fault, change) in cases {
         fails(Deal::new(1).private(SUPPLIER).with(change).propose(1), &abi::InvalidOffer { fault });
@@ -119,13 +122,21 @@ fn the_largest_annex_is_published_in_order_before_the_acceptance() {
 #[test]
 fn statements_are_checked_and_counted() {
     let mut deal = Deal::new(1).started();
-    let valid = deal.bill(0, &[(i128::MAX - 1, 1)]);
+    let valid = deal.bill(0, &[(i128::MAX, 0)]);
+    let held = deal.bill(0, &[(i128::MAX - 1, 1)]);
+    let with_parts = |by_default, by_estimate| {
+        let amount = Amount { byDefault: by_default, byEstimate: by_estimate, ..held.amounts[0].clone() };
+        Statement { amounts: vec![amount], ..held.clone() }
+    };
     let offer = deal.offer.clone();
     deal.run_to(0, Stage::Open);
     for (fault, statement) in [
         (StatementFault::Amounts, deal.bill(0, &[])),
         (StatementFault::Amounts, deal.bill(0, &[(i128::MAX, 1)])),
-        (StatementFault::HeldFlag, Statement { isHeld: false, ..valid.clone() }),
+        (StatementFault::HeldFlag, Statement { isHeld: false, ..held.clone() }),
+        (StatementFault::Amounts, with_parts(2, 1)),
+        (StatementFault::Amounts, with_parts(1, 2)),
+        (StatementFault::Early, with_parts(1, 1)),
         (StatementFault::BilledUntil, Statement { billedUntil: deal.end(0) + 1, ..valid.clone() }),
     ] {
         fails(deal.state(SUPPLIER, 0, &statement), &abi::InvalidStatement { fault });
@@ -141,48 +152,65 @@ fn statements_are_checked_and_counted() {
         (0..allowed).for_each(|_| deal.send(SUPPLIER, &call(BASIS_BYTES_MAX)).unwrap());
         fails(deal.send(SUPPLIER, &call(0)), &abi::TooManyStatements {});
     }
+    deal.rule(ARBITER, ARBITER, 0, &with_parts(1, 1)).unwrap();
 }
 
 #[test]
-fn a_successor_must_name_a_possible_source() {
-    let mut deal = Deal::new(1).started();
-    for (item, source, key_bytes, is_valid) in
-        [(0, 63, 128, true), (1, 0, 0, false), (0, 64, 0, false), (0, 0, 129, false)]
+fn an_amendment_can_reach_each_limit_but_not_exceed_it() {
+    let mut deal = Deal::new(2).with(on_account).started();
+    let largest = (1 << 120) - 1;
+    for (lump_sums, is_valid) in [(vec![largest], true), (vec![-largest], true), (vec![-largest - 1], false)]
+        .into_iter()
+        .chain([(vec![largest + 1], false), (vec![1, 1], false)])
     {
-        let mut changed = Successor { item, source, ..successor(START + 1, B256::ZERO, 0) };
-        changed.next.key = vec![1; key_bytes].into();
-        assert_eq!(deal.succeed(SUPPLIER, &changed).is_ok(), is_valid, "{changed:?}");
+        let offer = deal.draft(SUPPLIER, |offer| offer.amendment.lumpSums = lump_sums);
+        match is_valid {
+            true => deal.amend(&offer).unwrap(),
+            false => fails(deal.amend(&offer), &invalid(AmendmentFault::LumpSums)),
+        }
+    }
+    for (valid, beyond) in [(START, START - 1), (deal.end(1), deal.end(1) + 1)] {
+        deal.suggest(SUPPLIER, |offer| offer.timing.earlyEnd = valid);
+        let offer = deal.draft(SUPPLIER, |offer| offer.timing.earlyEnd = beyond);
+        fails(deal.amend(&offer), &abi::InvalidOffer { fault: OfferFault::Boundaries });
     }
 }
 
 #[test]
+fn long_an_agreement_with_the_most_amendments_still_settles() {
+    let mut deal = Deal::new(1).started();
+    (0..AMENDMENTS_MAX).for_each(|_| deal.change(|_| {}));
+    let offer = deal.draft(SUPPLIER, |_| {});
+    fails(deal.amend(&offer), &invalid(AmendmentFault::TooMany));
+    deal.agree_at(0, Stage::Open, &[(80, 0)]);
+    assert_eq!((deal.period(0).version, deal.outcome(0)), (1_000, Some(80)));
+}
+
+/// Returns an agreement with the most periods and things, whose calls have the gas of `step_gas_limit`.
+fn large(payee_count: usize, streams: usize) -> Deal {
+    let mut deal = (0..streams).fold(Deal::new(PERIODS_MAX as u64), |deal, _| deal.private(OPERATOR));
+    deal.offer.payees = payees(payee_count);
+    deal.offer.things = vec![B256::repeat_byte(1); THINGS_MAX];
+    deal.offer.money.maxCharge = 10_000;
+    deal.set_policy(OPERATOR, &PARTIES, ROLE_OWNER | ROLE_ARBITER);
+    let mut deal = deal.started();
+    deal.harness.gas_limit = deal.offer.step_gas_limit(4);
+    deal
+}
+
+const SIZES: [(usize, usize); 4] = [(1, 0), (1, 1), (1, STREAMS_MAX), (PAYEES_MAX, STREAMS_MAX)];
+
+#[test]
 fn every_step_of_the_largest_agreement_fits_its_gas_limit() {
-    for (payee_count, streams, has_advance) in [(1, 0, true), (1, 1, false), (256, 16, true), (256, 16, false)] {
-        let mut deal = (0..streams).fold(Deal::new(PERIODS_MAX as u64), |deal, _| deal.private(OPERATOR));
-        deal.offer.payees = payees(payee_count);
-        deal.offer.things = vec![B256::repeat_byte(1); THINGS_MAX];
-        deal.offer.money.maxCharge = 10_000;
-        deal.set_policy(OPERATOR, &PARTIES, ROLE_OWNER);
-        let mut deal = deal.started();
-        for shared in deal.offer.streams.clone() {
-            let next = successor(START + 1, shared.stream, 2);
-            assert_eq!(PARTIES.map(|party| deal.succeed(party, &next).unwrap()), [false, true]);
-        }
-        if streams == STREAMS_MAX {
-            let next = successor(START + 1, deal.offer.streams[0].stream, 3);
-            fails(deal.succeed(SUPPLIER, &next), &abi::InvalidSuccessor { fault: SuccessorFault::PrivateSource });
-        }
-        deal.harness.gas_limit = deal.offer.step_gas_limit(4, streams);
-        if has_advance {
-            deal.agree_at(0, Stage::Open, &vec![(5, 20); payee_count]);
-        }
+    for ((payee_count, streams), held) in SIZES.into_iter().flat_map(|size| [(size, 0), (size, 1)]) {
+        let mut deal = large(payee_count, streams);
         deal.run_to(0, Stage::Disputed);
-        let amounts = vec![(10, u128::from(has_advance)); payee_count];
-        let last = Statement { isComplete: true, ..deal.bill(0, &amounts) };
+        let last = Statement { isComplete: true, ..deal.bill(0, &vec![(10, held); payee_count]) };
         let offer = deal.offer.clone();
         let basis = vec![1; BASIS_BYTES_MAX].into();
         deal.send(ARBITER, &abi::ruleCall { offer, period: 0, arbiter: ARBITER, statement: last.clone(), basis })
             .unwrap();
+        println!("{} gas to rule for {payee_count} payees and {streams} streams", deal.harness.gas_used);
         if last.isHeld {
             deal.share(REFEREE, 0, &last, &vec![FULL_SHARE; payee_count]).unwrap();
         }
@@ -190,4 +218,20 @@ fn every_step_of_the_largest_agreement_fits_its_gas_limit() {
     }
     let mut deal = (0..=STREAMS_MAX).fold(Deal::new(1), |deal, _| deal.private(OPERATOR));
     fails(deal.propose(1), &abi::InvalidOffer { fault: OfferFault::Streams });
+}
+
+#[test]
+fn the_largest_amendments_of_a_dispute_fit_into_a_transaction() {
+    let changes: [fn(&mut Offer); 2] = [|offer| offer.arbiter = OPERATOR, |offer| offer.timing.earlyEnd = START];
+    for ((payee_count, streams), change) in SIZES.into_iter().flat_map(|size| changes.map(|change| (size, change))) {
+        let mut deal = large(payee_count, streams);
+        deal.run_to(0, Stage::Disputed);
+        // EIP-7825 limits the gas of a transaction.
+        deal.harness.gas_limit = 1 << 24;
+        deal.change(|offer| {
+            offer.amendment.lumpSums = vec![1; payee_count];
+            change(offer);
+        });
+        println!("{} gas to amend for {payee_count} payees and {streams} streams", deal.harness.gas_used);
+    }
 }

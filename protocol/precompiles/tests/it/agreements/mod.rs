@@ -1,9 +1,12 @@
 //! Tests of `Agreements.sol` on the real precompiles, on a chain with four validators.
 //!
 //! The contract sees only statements, so these tests make them up. The cluster tests derive them from readings.
+mod amendments;
 mod attacks;
+mod corrections;
 mod games;
 mod limits;
+mod mandates;
 mod money;
 mod offers;
 mod periods;
@@ -27,6 +30,13 @@ sol! {
         function approve(address spender, uint256 value) external returns (bool);
         function balanceOf(address account) external view returns (uint256);
     }
+
+    interface OddToken {
+        error Blocked(address account);
+        function configure(uint256 fee, bytes callback) external;
+        function setBlocked(address account, bool isBlocked) external;
+        function answer() external view returns (bytes);
+    }
 }
 
 const SUPPLIER: Address = Address::repeat_byte(0xa1);
@@ -39,6 +49,10 @@ const OPERATOR: Address = Address::repeat_byte(0xa5);
 const GATEWAY: Address = Address::repeat_byte(0xa6);
 const AGENT: Address = Address::repeat_byte(0xa7);
 const PAYEE: Address = Address::repeat_byte(0xa8);
+/// An account of the supplier's member.
+const SELLER: Address = Address::repeat_byte(0xa9);
+/// An account of the customer's member.
+const BUYER: Address = Address::repeat_byte(0xaa);
 const PARTIES: [Address; 2] = [SUPPLIER, CUSTOMER];
 const TERMS: Address = Address::repeat_byte(0xc1);
 const TERMS_CODE: &[u8] = &[0xfe];
@@ -46,10 +60,14 @@ const ODD_TOKEN: Address = Address::repeat_byte(0xc2);
 /// The length of a period in seconds.
 const PERIOD: u64 = 20;
 const DEPOSIT: u128 = 7;
+/// The time for corrections in seconds.
+const CORRECTION: u32 = 500;
+/// Funds as many periods as an amendment has.
+const ALL: u16 = u16::MAX;
 
 type Sent = Result<(), Failure>;
 
-/// A chain, and the offer that the calls refer to.
+/// A chain, and the offer that the calls refer to, which is replaced by each amendment that comes into force.
 struct Deal {
     harness: Harness,
     validators: Vec<Address>,
@@ -57,11 +75,13 @@ struct Deal {
     retired: Vec<Address>,
     offer: Offer,
     id: u64,
+    /// The number of drafted amendments, which makes their hashes differ.
+    drafts: u64,
     /// The gas of all calls to the contract, except for views.
     gas: u64,
 }
 
-/// Returns an escrow of up to 100 wei per period.
+/// Returns an escrow of up to 100 wei per period, whose gaps the supplier bears.
 fn offer(start: u64, periods: u64) -> Offer {
     let timing = Timing {
         expiry: start + 10,
@@ -70,6 +90,8 @@ fn offer(start: u64, periods: u64) -> Offer {
         waitingSeconds: 20,
         responseSeconds: 10,
         rulingSeconds: 15,
+        correctionSeconds: CORRECTION,
+        ..Timing::default()
     };
     Offer {
         proposer: SUPPLIER,
@@ -83,7 +105,7 @@ fn offer(start: u64, periods: u64) -> Offer {
         annexBytes: 600,
         itemCount: 1,
         timing,
-        money: Money { maxCharge: 100, defaultShare: 5_000, arbitrationDeposit: DEPOSIT, ..Money::default() },
+        money: Money { maxCharge: 100, gapBearer: Bearer::Supplier, arbitrationDeposit: DEPOSIT, ..Money::default() },
         ..Offer::default()
     }
 }
@@ -96,8 +118,8 @@ impl Deal {
         let mut chain = PervadeConfig::new((1..=4).map(Device::new).map(validator).collect(), 200_000_000);
         let validators = chain.validators.iter().map(|validator| validator.account).collect();
         let members = vec![
-            MemberConfig::new("carrier", SUPPLIER),
-            MemberConfig::new("retailer", CUSTOMER),
+            MemberConfig { accounts: vec![SELLER], ..MemberConfig::new("carrier", SUPPLIER) },
+            MemberConfig { accounts: vec![BUYER], ..MemberConfig::new("retailer", CUSTOMER) },
             MemberConfig { accounts: vec![GATEWAY, REFEREE], ..MemberConfig::new("auditor", ARBITER) },
             MemberConfig::new("operator", OPERATOR),
         ];
@@ -107,8 +129,9 @@ impl Deal {
         // The file is read at run time, so that a change to the contract can be tried without compiling Rust.
         let contract = std::fs::read("../../contracts/agreements/Agreements.bin").unwrap();
         let code = [(AGREEMENTS_ADDRESS, &contract[..]), (TERMS, TERMS_CODE), (ODD_TOKEN, &token[..])];
-        let harness = Harness::with_code(chain, &[SUPPLIER, CUSTOMER, GATEWAY], &code);
-        let mut deal = Self { harness, validators, retired: Vec::new(), offer: offer(START, periods), id: 0, gas: 0 };
+        let harness = Harness::with_code(chain, &[SUPPLIER, CUSTOMER, GATEWAY, SELLER, BUYER], &code);
+        let mut deal =
+            Self { harness, validators, retired: Vec::new(), offer: offer(START, periods), id: 0, drafts: 0, gas: 0 };
         deal.harness.gas_limit = 1 << 24;
         deal.block(0);
         deal.set_policy(ARBITER, &PARTIES, ROLE_ARBITER);
@@ -123,6 +146,13 @@ impl Deal {
 
     /// Adds a device of a new private fleet to the offer.
     fn private(mut self, owner: Address) -> Self {
+        let shared = self.register(owner);
+        self.offer.streams.push(shared);
+        self.with(|offer| offer.annexBytes = 0)
+    }
+
+    /// Returns a device of a new private fleet.
+    fn register(&mut self, owner: Address) -> SharedStream {
         let register = IPrivateStreams::registerPrivateCall {
             blindedId: keccak256(self.offer.streams.len().to_be_bytes()),
             isFleet: true,
@@ -130,8 +160,7 @@ impl Deal {
             gateways: vec![owner],
         };
         let stream = self.harness.send(owner, THINGS_ADDRESS, U256::ZERO, &register).unwrap();
-        self.offer.streams.push(SharedStream { stream, device: B256::repeat_byte(1) });
-        self.with(|offer| offer.annexBytes = 0)
+        SharedStream { stream, device: B256::repeat_byte(1), from: 0, until: 0 }
     }
 
     /// Pays in a new ERC-20 token, of which each party has a million.
@@ -166,8 +195,12 @@ impl Deal {
         self.pay(from, U256::ZERO, call).map(drop)
     }
 
+    /// Calls a view, and keeps the events of the last call.
     fn view<C: SolCall>(&mut self, call: &C) -> C::Return {
-        self.harness.send(GATEWAY, AGREEMENTS_ADDRESS, U256::ZERO, call).unwrap()
+        let logs = std::mem::take(&mut self.harness.logs);
+        let output = self.harness.send(GATEWAY, AGREEMENTS_ADDRESS, U256::ZERO, call).unwrap();
+        self.harness.logs = logs;
+        output
     }
 
     fn things(&mut self, from: Address, call: &impl SolCall) -> Sent {
@@ -215,18 +248,109 @@ impl Deal {
         self.send(from, &abi::declineCall { offer: self.offer.clone() })
     }
 
+    fn give_notice(&mut self, from: Address) -> Sent {
+        self.send(from, &abi::giveNoticeCall { offer: self.offer.clone() })
+    }
+
+    /// Returns an amendment of the offer in force that expires in about 1,000 seconds.
+    fn draft(&mut self, proposer: Address, change: impl FnOnce(&mut Offer)) -> Offer {
+        let amendment = Amendment { agreement: self.id, replaces: self.offer.offer_hash(), ..Amendment::default() };
+        let mut offer = Offer { proposer, annexBytes: 0, amendment, ..self.offer.clone() };
+        self.drafts += 1;
+        offer.things.pop();
+        offer.things.push(U256::from(self.drafts).into());
+        offer.timing.expiry = self.now() + 1_000;
+        change(&mut offer);
+        offer
+    }
+
+    fn cost(&mut self, offer: &Offer, party: Address, periods: u16) -> abi::costOfReturn {
+        self.view(&abi::costOfCall { current: self.offer.clone(), offer: offer.clone(), party, periods })
+    }
+
+    /// Sends a call that can put an amendment in force.
+    fn advance(&mut self, from: Address, value: U256, offer: &Offer, call: &impl SolCall) -> Sent {
+        self.pay(from, value, call)?;
+        if !self.events::<abi::Amended>().is_empty() {
+            self.offer = offer.clone();
+        }
+        Ok(())
+    }
+
+    /// Proposes an amendment, and pays what `costOf` asks of its proposer.
+    fn amend_as(&mut self, from: Address, offer: &Offer, periods: u16) -> Sent {
+        let cost = self.cost(offer, offer.proposer, periods);
+        let annex = vec![1; ANNEX_PART_BYTES.min(offer.annexBytes as usize)].into();
+        let call = abi::amendCall { current: self.offer.clone(), offer: offer.clone(), periods: cost.funded, annex };
+        self.advance(from, cost.value, offer, &call)
+    }
+
+    fn amend(&mut self, offer: &Offer) -> Sent {
+        self.amend_as(offer.proposer, offer, ALL)
+    }
+
+    /// Accepts an amendment for the party that has not proposed it.
+    fn sign_as(&mut self, from: Address, offer: &Offer, periods: u16) -> Sent {
+        let cost = self.cost(offer, other(offer.proposer), periods);
+        self.advance(from, cost.value, offer, &abi::acceptCall { offer: offer.clone(), periods: cost.funded })
+    }
+
+    fn sign(&mut self, offer: &Offer) -> Sent {
+        self.sign_as(other(offer.proposer), offer, ALL)
+    }
+
+    fn approve(&mut self, from: Address, offer: &Offer) -> Sent {
+        self.advance(from, U256::ZERO, offer, &abi::consentCall { offer: offer.clone() })
+    }
+
+    fn enact(&mut self, offer: &Offer) -> Sent {
+        self.advance(GATEWAY, U256::ZERO, offer, &abi::proceedCall { offer: offer.clone(), period: 0 })
+    }
+
+    fn refuse(&mut self, from: Address, offer: &Offer) -> Sent {
+        self.send(from, &abi::declineCall { offer: offer.clone() })
+    }
+
+    fn awaited(&mut self, offer: &Offer) -> Vec<Address> {
+        self.view(&abi::awaitedCall { offer: offer.clone() })
+    }
+
+    /// Lets a party propose an amendment, and returns it.
+    #[track_caller]
+    fn suggest(&mut self, proposer: Address, change: impl FnOnce(&mut Offer)) -> Offer {
+        let offer = self.draft(proposer, change);
+        self.amend(&offer).map_err(|failure| failure.reason()).unwrap();
+        offer
+    }
+
+    /// Puts an amendment in force that needs only both parties.
+    #[track_caller]
+    fn change(&mut self, change: impl FnOnce(&mut Offer)) {
+        let offer = self.suggest(SUPPLIER, change);
+        self.sign(&offer).map_err(|failure| failure.reason()).unwrap();
+        assert_eq!(self.offer, offer);
+    }
+
     fn proceed(&mut self, period: u16) -> Sent {
         self.send(GATEWAY, &abi::proceedCall { offer: self.offer.clone(), period })
     }
 
-    /// Returns a statement with what is due and held for each payee.
+    /// Returns a statement with what is due and held for each payee. An estimate is a quarter of the held amount.
     fn bill(&self, period: u16, amounts: &[(i128, u128)]) -> Statement {
+        let amount = |&(due, held): &(i128, u128)| {
+            let by_default = match self.offer.money.gapBearer {
+                Bearer::Supplier => 0,
+                Bearer::Customer => held,
+                _ => held / 4,
+            };
+            Amount { due, held, byDefault: by_default, byEstimate: held / 4 }
+        };
         Statement {
             bills: B256::repeat_byte(0xb1),
             billedUntil: self.end(period),
             isHeld: amounts.iter().any(|(_, held)| *held != 0),
-            isComplete: false,
-            amounts: amounts.iter().map(|&(due, held)| Amount { due, held }).collect(),
+            amounts: amounts.iter().map(amount).collect(),
+            ..Statement::default()
         }
     }
 
@@ -269,18 +393,18 @@ impl Deal {
         self.send(from, &abi::shareCall { offer, period, statement, shares: shares.to_vec() })
     }
 
-    fn share_by_default(&mut self, period: u16, statement: &Statement) -> Sent {
-        self.send(GATEWAY, &abi::shareByDefaultCall { offer: self.offer.clone(), period, statement: statement.clone() })
+    fn settle_by_default(&mut self, period: u16, statement: &Statement) -> Sent {
+        let offer = self.offer.clone();
+        self.send(GATEWAY, &abi::settleByDefaultCall { offer, period, statement: statement.clone() })
     }
 
-    /// Approves a successor, and returns whether that has put it in force.
-    fn succeed(&mut self, from: Address, successor: &Successor) -> Result<bool, Failure> {
-        self.send(from, &abi::succeedCall { offer: self.offer.clone(), successor: successor.clone() })?;
-        Ok(!self.events::<abi::Succeeded>().is_empty())
+    fn accept_estimate(&mut self, from: Address, period: u16, statement: &Statement) -> Sent {
+        let offer = self.offer.clone();
+        self.send(from, &abi::acceptEstimateCall { offer, period, statement: statement.clone() })
     }
 
     fn withdraw(&mut self, from: Address, token: Address) -> Sent {
-        self.send(from, &abi::withdrawCall { token, to: from })
+        self.send(from, &abi::withdrawCall { account: from, token, to: from })
     }
 
     fn agreement(&mut self) -> AgreementState {
@@ -322,7 +446,7 @@ impl Deal {
     }
 
     fn end(&self, period: u16) -> u64 {
-        self.offer.timing.boundaries[usize::from(period) + 1]
+        self.offer.boundary(period + 1)
     }
 
     fn block_of(&mut self, validator: usize, seconds: u64) {
@@ -345,6 +469,13 @@ impl Deal {
             self.block(5);
             let result = self.proceed(period);
             assert!(self.now() < self.end(period) + 2_000, "{result:?}");
+        }
+    }
+
+    /// Lets blocks pass until the deadline of a period's stage has passed.
+    fn wait_out(&mut self, period: u16) {
+        while !self.period(period).hasPassed {
+            self.block(5);
         }
     }
 
@@ -383,18 +514,30 @@ fn confidential(offer: &mut Offer) {
     offer.money.maxCharge = 0;
 }
 
-fn successor(time: u64, thing: B256, device: u8) -> Successor {
-    let next = Source {
-        thing,
-        device: B256::repeat_byte(device),
-        mappingId: B256::ZERO,
-        subject: B256::ZERO,
-        property: B256::ZERO,
-        minTrustLevel: IThings::TrustLevel::Gateway,
-        keyType: IThings::KeyType::None,
-        key: Bytes::new(),
-    };
-    Successor { item: 0, source: 0, time, next, isCounter: true, lastValue: 900, firstValue: 0 }
+fn other(party: Address) -> Address {
+    if party == SUPPLIER { CUSTOMER } else { SUPPLIER }
+}
+
+/// Changes the items from a time on, as a new price or a replaced meter does.
+fn new_items(offer: &mut Offer, time: u64) {
+    offer.annexRoot = keccak256(offer.offer_hash());
+    offer.annexBytes = offer.is_public().into();
+    offer.amendment.time = time;
+}
+
+fn one_more_period(offer: &mut Offer) {
+    let boundaries = &mut offer.timing.boundaries;
+    boundaries.push(boundaries[boundaries.len() - 1] + PERIOD);
+}
+
+fn correction(offer: &mut Offer, period: u16, lump_sums: &[i128]) {
+    offer.amendment.isCorrection = true;
+    offer.amendment.period = period;
+    offer.amendment.lumpSums = lump_sums.to_vec();
+}
+
+fn invalid(fault: abi::AmendmentFault) -> abi::InvalidAmendment {
+    abi::InvalidAmendment { fault }
 }
 
 #[track_caller]

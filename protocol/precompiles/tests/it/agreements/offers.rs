@@ -1,6 +1,5 @@
-//! Offers, consents, funding and successors.
+//! Offers, consents, funding and notices.
 use super::*;
-use abi::SuccessorFault;
 
 #[test]
 fn an_agreement_starts_with_the_last_consent() {
@@ -57,7 +56,7 @@ fn a_period_is_the_last_unless_the_next_is_funded_before_its_end() {
     let mut deal = Deal::new(3);
     deal.propose(1).unwrap();
     for periods in [0, 4] {
-        fails(deal.accept(CUSTOMER, periods), &abi::InvalidPeriodCount { funded: 0, maximum: 3 });
+        fails(deal.accept(CUSTOMER, periods), &abi::InvalidPeriodCount { minimum: 1, maximum: 3 });
     }
     deal.accept(CUSTOMER, 1).unwrap();
     deal.block(PERIOD - 1);
@@ -71,14 +70,15 @@ fn a_period_is_the_last_unless_the_next_is_funded_before_its_end() {
 }
 
 #[test]
-fn a_decline_keeps_the_running_period() {
+fn a_notice_keeps_the_running_period() {
     for (seconds, periods, refund) in [(PERIOD - 1, 1, 200), (PERIOD, 2, 100)] {
         let mut deal = Deal::new(3).started();
         deal.block(seconds);
-        fails(deal.decline(GATEWAY), &abi::WrongRole { account: GATEWAY });
-        deal.decline(SUPPLIER).unwrap();
+        fails(deal.decline(SUPPLIER), &abi::WrongPhase { phase: Phase::Active });
+        fails(deal.give_notice(GATEWAY), &abi::WrongRole { account: GATEWAY });
+        deal.give_notice(SUPPLIER).unwrap();
         assert_eq!(deal.credits(PARTIES), [0, refund]);
-        fails(deal.fund(CUSTOMER, periods + 1), &abi::InvalidPeriodCount { funded: periods, maximum: periods });
+        fails(deal.fund(CUSTOMER, periods + 1), &abi::InvalidPeriodCount { minimum: periods + 1, maximum: periods });
     }
 }
 
@@ -92,7 +92,7 @@ fn reading_rights_follow_the_funded_periods_and_the_dispute() {
     deal.fund(CUSTOMER, 4).unwrap();
     assert_eq!(deal.readers(), [customer(4)]);
     deal.block(2 * PERIOD);
-    deal.decline(SUPPLIER).unwrap();
+    deal.give_notice(SUPPLIER).unwrap();
     deal.agree(0, &Statement { billedUntil: START + 15, ..deal.bill(0, &[(1, 0)]) });
     deal.run_to(1, Stage::Disputed);
     assert_eq!(deal.readers(), [customer(3), (3, START + 12, START + 2 * PERIOD + 4)]);
@@ -103,34 +103,46 @@ fn reading_rights_follow_the_funded_periods_and_the_dispute() {
 }
 
 #[test]
-fn a_successor_takes_two_approvals_and_cannot_reach_into_a_closed_period() {
-    for [first, second] in [PARTIES, [REFEREE, SUPPLIER], [CUSTOMER, REFEREE]] {
-        let mut deal = Deal::new(2).started();
-        let at = |time| successor(time, B256::repeat_byte(9), 0);
-        let closed = at(deal.end(0));
-        let open = at(deal.end(0) + 1);
-        assert_eq!(deal.succeed(first, &closed), Ok(false));
-        deal.run_to(0, Stage::Closed);
-        fails(deal.succeed(second, &closed), &abi::InvalidSuccessor { fault: SuccessorFault::Time });
-        fails(deal.succeed(ARBITER, &open), &abi::WrongRole { account: ARBITER });
-        assert_eq!([first, first, second].map(|from| deal.succeed(from, &open).unwrap()), [false, false, true]);
-        fails(deal.succeed(first, &open), &abi::InvalidSuccessor { fault: SuccessorFault::Repeated });
+fn a_notice_respects_the_minimum_term_and_the_notice_period() {
+    // The periods end after 20, 40, 60, 80 and 100 seconds.
+    for (term, notice, seconds, periods) in
+        [(60, 0, 0, 3), (61, 0, 0, 4), (60, 0, 60, 4), (0, 30, 10, 2), (0, 30, 11, 3), (60, 30, 31, 4), (0, 30, 99, 5)]
+    {
+        for party in PARTIES {
+            let bound =
+                |offer: &mut Offer| (offer.timing.minimumEnd, offer.timing.noticeSeconds) = (START + term, notice);
+            let mut deal = Deal::new(5).with(bound).started();
+            deal.block(seconds);
+            deal.give_notice(party).unwrap();
+            assert_eq!(deal.events::<abi::NoticeGiven>(), [abi::NoticeGiven { id: 1, party, periods }]);
+            assert_eq!(deal.offer.bound_periods(deal.now() + 1, deal.now()), periods);
+            assert_eq!(
+                (deal.agreement().periods, deal.credits(PARTIES)),
+                (periods, [0, 500 - 100 * u128::from(periods)])
+            );
+        }
     }
 }
 
 #[test]
-fn the_parties_cannot_read_another_private_device_without_its_owner() {
-    let mut deal = Deal::new(1).private(OPERATOR);
+fn a_party_cannot_evade_the_minimum_term_or_the_notice_by_not_funding() {
+    let mut deal = Deal::new(5).with(|offer| offer.timing.minimumEnd = START + 3 * PERIOD);
+    let too_few = abi::InvalidPeriodCount { minimum: 3, maximum: 5 };
     deal.propose(1).unwrap();
-    deal.consent(OPERATOR).unwrap();
-    deal.accept(CUSTOMER, 1).unwrap();
-    let next = successor(START + 1, deal.offer.streams[0].stream, 2);
-    assert_eq!((PARTIES.map(|from| deal.succeed(from, &next).unwrap()), deal.readers().len()), ([false; 2], 2));
-    assert_eq!((deal.succeed(OPERATOR, &next), deal.readers().len()), (Ok(true), 4));
-    deal.agree_at(0, Stage::Open, &[(1, 0)]);
-    assert!(deal.readers().is_empty());
+    fails(deal.accept(CUSTOMER, 2), &too_few);
+    deal.accept(CUSTOMER, 3).unwrap();
+    let offer = deal.suggest(SUPPLIER, |offer| offer.money.maxCharge = 90);
+    fails(deal.send(CUSTOMER, &abi::acceptCall { offer: offer.clone(), periods: 2 }), &too_few);
+    deal.sign_as(CUSTOMER, &offer, 3).unwrap();
+    assert_eq!((deal.agreement().periods, deal.credits(PARTIES)), (3, [0, 30]));
 
-    deal.offer = offer(deal.now(), 1);
-    let next = Successor { time: deal.end(0), ..next };
-    fails(deal.started().succeed(SUPPLIER, &next), &abi::InvalidSuccessor { fault: SuccessorFault::PrivateSource });
+    let mut deal = Deal::new(5).with(|offer| offer.timing.noticeSeconds = 30);
+    deal.propose(1).unwrap();
+    fails(deal.accept(CUSTOMER, 1), &abi::InvalidPeriodCount { minimum: 2, maximum: 5 });
+    deal.accept(CUSTOMER, 2).unwrap();
+    deal.block(9);
+    deal.fund(CUSTOMER, 3).unwrap();
+    // From now on, the supplier can rely on the end after 60 seconds.
+    deal.block(21);
+    fails(deal.fund(CUSTOMER, 4), &abi::LastPeriodOver { end: START + 30 });
 }

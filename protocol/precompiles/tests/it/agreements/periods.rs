@@ -5,8 +5,11 @@ use abi::StatementFault;
 #[test]
 fn a_statement_from_before_the_closing_cannot_discard_late_readings() {
     let mut deal = Deal::new(1).started();
-    let early = deal.agree_at(0, Stage::Open, &[(30, 70)]);
-    assert_eq!((deal.period(0).stage, deal.credits(PARTIES)), (Stage::Open, [30, 0]));
+    let early = deal.bill(0, &[(30, 0)]);
+    deal.run_to(0, Stage::Open);
+    let incomplete = deal.bill(0, &[(30, 70)]);
+    fails(deal.state(SUPPLIER, 0, &incomplete), &abi::InvalidStatement { fault: StatementFault::Early });
+    deal.state(SUPPLIER, 0, &early).unwrap();
     deal.run_to(0, Stage::Closed);
     assert_eq!(deal.period(0).closedBlock, deal.harness.block().0);
     deal.state(CUSTOMER, 0, &early).unwrap();
@@ -66,15 +69,52 @@ fn both_parties_can_divide_a_held_amount_but_their_agents_cannot() {
 }
 
 #[test]
-fn the_default_share_applies_after_the_ruling_time() {
-    let mut deal = Deal::new(2).with(|offer| offer.money.defaultShare = 3_000).started();
-    let held = deal.agree_at(0, Stage::Closed, &[(10, 45)]);
-    (0..14).for_each(|_| deal.block(1));
-    fails(deal.share_by_default(0, &held), &abi::TooEarly {});
-    (0..3).for_each(|_| deal.block(1));
-    deal.share_by_default(0, &held).unwrap();
-    fails(deal.share_by_default(0, &held), &abi::WrongPeriodStage { stage: Stage::Settled });
-    assert_eq!((deal.outcome(0), held.amounts[0].with_share(3_000)), (Some(23), 23));
+fn the_bearer_of_gaps_loses_a_held_amount_after_the_ruling_time() {
+    // 10 are due and 44 held, and the estimate is a quarter of those.
+    for (bearer, paid) in [(Bearer::Supplier, 10), (Bearer::Customer, 54), (Bearer::Neither, 21)] {
+        let mut deal = Deal::new(2).with(|offer| offer.money.gapBearer = bearer).started();
+        let held = deal.agree_at(0, Stage::Closed, &[(10, 44)]);
+        (0..14).for_each(|_| deal.block(1));
+        fails(deal.settle_by_default(0, &held), &abi::TooEarly {});
+        (0..3).for_each(|_| deal.block(1));
+        deal.settle_by_default(0, &held).unwrap();
+        fails(deal.settle_by_default(0, &held), &abi::WrongPeriodStage { stage: Stage::Settled });
+        assert_eq!((deal.outcome(0), held.amounts[0].settled(Decider::Timeout, None)), (Some(paid), paid));
+        assert_eq!(deal.credits(PARTIES), [paid, 100 - paid].map(i128::unsigned_abs));
+    }
+}
+
+#[test]
+fn the_estimate_needs_each_party_that_does_not_bear_the_gaps() {
+    for (bearer, first) in [(Bearer::Supplier, SUPPLIER), (Bearer::Customer, CUSTOMER)]
+        .into_iter()
+        .chain(PARTIES.map(|party| (Bearer::Neither, party)))
+    {
+        let mut deal = Deal::new(2).with(|offer| offer.money.gapBearer = bearer).started();
+        let held = deal.agree_at(0, Stage::Closed, &[(10, 44)]);
+        fails(deal.accept_estimate(REFEREE, 0, &held), &abi::WrongRole { account: REFEREE });
+        deal.accept_estimate(first, 0, &held).unwrap();
+        deal.share(first, 0, &held, &[]).unwrap();
+        assert_eq!(deal.outcome(0), None);
+        deal.accept_estimate(other(first), 0, &held).unwrap();
+        if bearer == Bearer::Neither {
+            assert_eq!(deal.outcome(0), None, "the first party has retracted");
+            deal.accept_estimate(first, 0, &held).unwrap();
+        }
+        assert_eq!(deal.events::<abi::Settled>()[0].decider, Decider::Estimate);
+        assert_eq!(deal.credits(PARTIES), [21, 79]);
+    }
+}
+
+#[test]
+fn a_new_bearer_does_not_bear_the_gaps_of_a_decided_period() {
+    let mut deal = Deal::new(2).started();
+    let first = deal.agree_at(0, Stage::Closed, &[(0, 100)]);
+    deal.change(|offer| offer.money.gapBearer = Bearer::Customer);
+    let second = deal.agree_at(1, Stage::Closed, &[(0, 100)]);
+    deal.accept_estimate(SUPPLIER, 0, &first).unwrap();
+    deal.accept_estimate(SUPPLIER, 1, &second).unwrap();
+    assert_eq!((deal.outcome(0), deal.outcome(1)), (None, Some(25)));
 }
 
 #[test]
