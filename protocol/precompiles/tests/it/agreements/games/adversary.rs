@@ -2,16 +2,12 @@
 use super::*;
 
 impl Game<'_> {
-    fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
-        choices[self.random.random_range(0..choices.len())].clone()
-    }
-
     /// Returns the truth, the greediest lie, a truth that ends the agreement, or an old statement of the honest party.
     fn claim(&mut self, period: u16) -> Statement {
         let truth = self.evaluate(period);
-        let greed = if self.hostile == SUPPLIER { 42 } else { -10 };
+        let greed = if self.hostile == SUPPLIER { READINGS_MAX } else { -10 };
         match (self.random.random_range(0..6), self.rounds[usize::from(period)].stated.first()) {
-            (0, Some((_, old))) => old.clone(),
+            (0, Some((.., old))) => old.clone(),
             (1, _) => Statement { isComplete: true, ..truth },
             (2 | 3, _) => truth,
             _ => self.deal.bill(period, &vec![(greed, 0); truth.amounts.len()]),
@@ -19,7 +15,10 @@ impl Game<'_> {
     }
 
     pub(super) fn attack(&mut self) {
-        let any = self.random.random_range(0..self.deal.offer.period_count());
+        if self.random.random_ratio(1, 6) {
+            return self.negotiate();
+        }
+        let any = self.random.random_range(0..self.deal.offer.period_count().max(1));
         let current =
             (0..self.periods).find(|period| self.rounds[usize::from(*period)].settled.is_none()).unwrap_or(any);
         let period = self.pick(&[any, current]);
@@ -43,13 +42,14 @@ impl Game<'_> {
                 let statement = self.pick(&[&decided, &decided, &claim]);
                 self.call(|deal| deal.share(from, period, statement, &shares))
             }
-            (10..15, Stage::Held) => self.call(|deal| deal.share_by_default(period, &decided)),
+            (10..13, Stage::Held) => self.call(|deal| deal.settle_by_default(period, &decided)),
+            (13..15, Stage::Held) => self.call(|deal| deal.accept_estimate(party, period, &decided)),
             (0..12, _) => self.call(|deal| deal.state_as(party, party, period, stage, &claim)),
             (12, _) => self.call(|deal| deal.state_as(key, account, period, stage, &claim)),
             (13..17, _) => self.call(|deal| deal.proceed(period)),
             _ => self.administer(key),
         };
-        assert!(result.as_ref().err().is_none_or(|failure| failure.reason().contains(": ")), "undeclared {result:?}");
+        assert_declared(&result);
     }
 
     fn commit(&mut self, period: u16) {
@@ -73,20 +73,26 @@ impl Game<'_> {
         let now = self.deal.now();
         match self.random.random_range(0..7) {
             0 => {
-                self.deal.decline(key)?;
+                self.deal.give_notice(key)?;
                 assert_eq!(key, party);
-                self.periods = 1 + (0..self.periods).find(|period| now < self.deal.end(*period)).unwrap();
+                self.periods = self.periods.min(self.bound_periods());
             }
             1 | 2 => {
                 self.deal.fund(party, self.periods + 1)?;
-                assert!(now < self.deal.end(self.periods - 1), "the last period has changed after its end");
+                let notice = u64::from(self.deal.offer.timing.noticeSeconds);
+                assert!(now + notice < self.deal.end(self.periods - 1), "the last period has changed too late");
                 self.periods += 1;
             }
             3 => self.deal.set_agent(party, key),
             4 => self.deal.withdraw(key, self.deal.offer.money.token)?,
-            5 => assert!(!self.deal.succeed(key, &successor(self.deal.end(0), B256::ZERO, 0))?),
+            5 => assert!(self.deal.decline(key).is_err()),
             _ => assert!(self.deal.accept(party, 1).is_err() && self.deal.consent(key).is_err()),
         }
         Ok(())
     }
+}
+
+/// Asserts that the contract has not panicked or run out of gas.
+pub(super) fn assert_declared(result: &Sent) {
+    assert!(result.as_ref().err().is_none_or(|failure| failure.reason().contains(": ")), "undeclared {result:?}");
 }
