@@ -1,6 +1,6 @@
-//! An agreement on a private device, with its holds and the clock of its deadlines.
+//! Agreements on a private device, with their holds and the clock of their deadlines.
 use super::*;
-use alloy_sol_types::SolCall;
+use alloy_sol_types::{SolCall, SolValue};
 use pervade_contracts::{IAgreements as abi, ISettlement, addresses::AGREEMENTS_ADDRESS};
 
 const DEPOSIT: u128 = 1_000_000_000_000_000_000;
@@ -26,7 +26,7 @@ fn offer(chain: &mut Recorder, stream: B256, device: B256) -> abi::Offer {
         itemCount: 1,
         maxReadings: 100,
         things: Vec::new(),
-        streams: vec![abi::SharedStream { stream, device }],
+        streams: vec![abi::SharedStream { stream, device, from: 0, until: 0 }],
         isConfidential: false,
         timing: abi::Timing {
             expiry: chain.now + 60,
@@ -35,15 +35,18 @@ fn offer(chain: &mut Recorder, stream: B256, device: B256) -> abi::Offer {
             waitingSeconds: 100,
             responseSeconds: 20,
             rulingSeconds: 86_400,
+            correctionSeconds: 86_400,
+            ..abi::Timing::default()
         },
         money: abi::Money {
             token: Address::ZERO,
             currency: (*b"EUR").into(),
             maxCharge: 1_000,
             maxCredit: 0,
-            defaultShare: 5_000,
+            gapBearer: abi::Bearer::Supplier,
             arbitrationDeposit: DEPOSIT,
         },
+        amendment: abi::Amendment::default(),
     }
 }
 
@@ -75,8 +78,8 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
         bills: word(2),
         billedUntil: agreed.timing.boundaries[1],
         isHeld: true,
-        isComplete: false,
-        amounts: vec![abi::Amount { due: 700, held: 300 }],
+        amounts: vec![abi::Amount { due: 700, held: 300, byDefault: 0, byEstimate: 200 }],
+        ..abi::Statement::default()
     };
     let arbiter = ADMIN.address();
     let basis = Bytes::new();
@@ -95,9 +98,72 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
     chain.send(OWNER, IThings::retireCall { thing: stream });
 }
 
+/// Returns an amendment that the supplier proposes.
+fn amendment(chain: &Recorder, id: u64, current: &abi::Offer) -> abi::Offer {
+    let amendment = abi::Amendment { agreement: id, replaces: keccak256(current.abi_encode()), ..Default::default() };
+    let timing = abi::Timing { expiry: chain.now + 600, ..current.timing.clone() };
+    abi::Offer { timing, amendment, ..current.clone() }
+}
+
+/// Takes an agreement through a notice, a move to another device, a held amount and a correction.
+fn amend(chain: &mut Recorder) {
+    let stream = Stream::register(chain, 81, true).name;
+    let mut first = offer(chain, stream, word(1));
+    let start = chain.now;
+    first.timing.boundaries = vec![start, start + 100, start + 200];
+    let id = 2;
+    let deposit = U256::from(2 * DEPOSIT);
+    send(chain, ADMIN, abi::setPolicyCall { parties: addresses(&[OWNER, OTHER]), roles: 1 });
+    send(chain, ADMIN, abi::setAgentCall { agent: ADMIN.address() });
+    send(chain, OTHER, abi::setTrustCall { subject: first.termsHash, isTrusted: true });
+    send(chain, OTHER, abi::setMandateCall { colleague: OUTSIDER.address(), mandate: abi::Mandate::default() });
+    send(chain, OWNER, abi::proposeCall { offer: first.clone(), periods: 2, annex: Bytes::new() }).value(deposit);
+    send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 2 }).value(deposit).gives("HoldSet");
+    send(chain, OTHER, abi::giveNoticeCall { offer: first.clone() }).gives("HoldSet");
+
+    let proposal = |current: &abi::Offer, offer: &abi::Offer| abi::amendCall {
+        current: current.clone(),
+        offer: offer.clone(),
+        periods: 1,
+        annex: Bytes::new(),
+    };
+    let declined = amendment(chain, id, &first);
+    send(chain, OWNER, proposal(&first, &declined));
+    send(chain, OTHER, abi::declineCall { offer: declined });
+    let mut moved = amendment(chain, id, &first);
+    moved.streams[0].until = start + 50;
+    moved.streams.push(abi::SharedStream { stream, device: word(2), from: start + 50, until: 0 });
+    send(chain, OWNER, proposal(&first, &moved));
+    send(chain, OTHER, abi::acceptCall { offer: moved.clone(), periods: 1 }).gives("HoldSet");
+
+    for _ in 0..2 {
+        (0..30).for_each(|_| chain.wait(5));
+        send(chain, OUTSIDER, abi::proceedCall { offer: moved.clone(), period: 0 });
+    }
+    let amounts = vec![abi::Amount { due: 700, held: 300, byDefault: 0, byEstimate: 200 }];
+    let statement = abi::Statement { billedUntil: start + 100, isHeld: true, amounts, ..Default::default() };
+    for party in [OWNER, OTHER] {
+        let offer = moved.clone();
+        let statement = statement.clone();
+        let stage = abi::Stage::Closed;
+        let call = abi::stateCall { offer, period: 0, party: party.address(), stage, statement, basis: Bytes::new() };
+        send(chain, party, call);
+    }
+    send(chain, OTHER, abi::acceptEstimateCall { offer: moved.clone(), period: 0, statement }).gives("HoldReleased");
+
+    let mut corrected = amendment(chain, id, &moved);
+    corrected.amendment.isCorrection = true;
+    corrected.amendment.lumpSums = vec![-50];
+    send(chain, OWNER, proposal(&moved, &corrected));
+    send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1 });
+    send(chain, OWNER, abi::recordPaymentCall { offer: corrected, period: 0, version: 2, payee: 0, note: filler(1) });
+    send(chain, OUTSIDER, abi::withdrawCall { account: OTHER.address(), token: Address::ZERO, to: OTHER.address() });
+}
+
 pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     finish_recovery(chain);
     dispute(chain, true, |_| {});
+    amend(chain);
     let stream = word(1);
     let device = word(1);
     let readers = Vec::new();
