@@ -346,14 +346,19 @@ impl Agenda {
         let state = context.agreements.view(&agreementOfCall { id })?;
         let was_missing = self.missing_offers.remove(&id).is_some();
         let was_unread = self.unread_offers.remove(&id);
-        let pending = context.agreements.view(&pendingOfCall { id })?;
-        let mut proposed_block = pending.bySupplier.proposedBlock.max(pending.byCustomer.proposedBlock);
-        if state.version > 0 {
-            let in_force = context.agreements.view(&versionOfCall { id, version: state.version })?;
-            proposed_block = proposed_block.max(in_force.proposedBlock);
+        let proposal = latest_proposal(context, id, state.version)?;
+        let proposed_block = proposal.map_or(0, |(block, _)| block);
+        let note = |block| context.records.is_unfinished(id, block, standing.member, &context.clients);
+        let mut is_unfinished = if was_missing || was_unread { Some(true) } else { note(0) };
+        // Most amendments are those of other members. Their own offers show that, without the agreement's older blocks.
+        if let Some((block, hash)) =
+            proposal.filter(|_| is_unfinished == Some(false) && note(proposed_block) == Some(true))
+        {
+            is_unfinished = match context.agreements.proposed_offer(id, hash, block) {
+                Err(AgreementError::NoHistory { .. }) => Some(true),
+                offer => Some(context.has_part(offer?.as_ref(), state.phase, state.offeredBlock)?),
+            };
         }
-        let noted = context.records.is_unfinished(id, proposed_block, standing.member, &context.clients);
-        let is_unfinished = if was_missing || was_unread { Some(true) } else { noted };
 
         let is_open = matches!(state.phase, Phase::Offered | Phase::Active);
         let is_final = state.phase == Phase::Ended && is_unfinished != Some(false);
@@ -383,11 +388,7 @@ impl Agenda {
             }
             offer => offer?,
         };
-        let mut has_part = arbitrates;
-        for account in [offer.supplier, offer.customer, offer.arbiter, offer.referee] {
-            has_part = has_part || context.serves(account)?;
-        }
-        if has_part {
+        if arbitrates || context.has_part(&offer, state.phase, state.offeredBlock)? {
             let member = |account| context.member_of(account).map(Option::unwrap_or_default);
             let pair = Pair { supplier: member(offer.supplier)?, customer: member(offer.customer)? };
             let plan = Plan::default();
@@ -498,6 +499,17 @@ impl Agenda {
         calls.sort_by_key(|(turn, _)| *turn);
         calls.into_iter().map(|(_, call)| call).collect()
     }
+}
+
+/// Returns the block and the hash of the latest amendment that is in force or pending.
+fn latest_proposal(context: &Context, id: u64, version: u16) -> Result<Option<(u64, B256)>> {
+    let pending = context.agreements.view(&pendingOfCall { id })?;
+    let mut proposals = Vec::from([pending.bySupplier, pending.byCustomer].map(|it| (it.proposedBlock, it.offerHash)));
+    if version > 0 {
+        let in_force = context.agreements.view(&versionOfCall { id, version })?;
+        proposals.push((in_force.proposedBlock, in_force.offerHash));
+    }
+    Ok(proposals.into_iter().filter(|(_, hash)| !hash.is_zero()).max())
 }
 
 impl Entry {

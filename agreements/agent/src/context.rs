@@ -103,6 +103,17 @@ impl Context {
         Ok(self.serves(offer.supplier)? || self.serves(offer.customer)?)
     }
 
+    /// Returns whether the node works for an account that an offer names, and can have work in its agreement.
+    ///
+    /// After the end, a referee only judges corrections, for which the node does not download pruned blocks.
+    pub(crate) fn has_part(&self, offer: &Offer, phase: Phase, offered_block: u64) -> Result<bool> {
+        let has_ended = phase == Phase::Ended;
+        let can_referee = !has_ended || offered_block >= self.storage().first_block();
+        Ok(self.serves_party(offer)?
+            || (!has_ended && self.serves(offer.arbiter)?)
+            || (can_referee && self.serves(offer.referee)?))
+    }
+
     /// Returns those of an offer's arbiter or of the validators for which the node can rule.
     pub(crate) fn arbiters(&self, offer: &Offer) -> Result<Vec<Speaker>> {
         match offer.arbiter.is_zero() {

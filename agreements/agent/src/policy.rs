@@ -69,10 +69,12 @@ pub(crate) struct Change {
 impl Change {
     /// Returns the Unix second before which the party does not state the period. `ended_at` is its end, once that is over.
     ///
-    /// The other party's proposal gets only the waiting time, which that party could also use up by stating nothing.
+    /// The other party's proposal gets only the waiting time. Proposing again gains nothing, because the period still
+    /// closes on time, and stating nothing would delay it as long.
     pub(crate) fn postpones_until(self, ended_at: Option<u64>, waiting_seconds: u64) -> u64 {
         let expired = self.expiry.saturating_add(1);
-        if self.is_signed { expired } else { expired.min(ended_at.unwrap_or(self.proposed_at) + waiting_seconds) }
+        let since = self.proposed_at.max(ended_at.unwrap_or_default());
+        if self.is_signed { expired } else { expired.min(since + waiting_seconds) }
     }
 }
 
@@ -222,7 +224,10 @@ mod tests {
     #[test]
     fn a_period_waits_for_a_signed_amendment_until_it_expires_and_for_another_one_for_the_waiting_time() {
         let proposed = Change { is_signed: false, proposed_at: 100, expiry: 999 };
-        assert_eq!([None, Some(500), Some(990)].map(|end| proposed.postpones_until(end, 60)), [160, 560, 1_000]);
+        assert_eq!(
+            [None, Some(10), Some(500), Some(990)].map(|end| proposed.postpones_until(end, 60)),
+            [160, 160, 560, 1_000]
+        );
         assert_eq!(Change { is_signed: true, ..proposed }.postpones_until(Some(500), 60), 1_000);
     }
 

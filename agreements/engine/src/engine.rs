@@ -151,6 +151,12 @@ impl Agreements {
         Journal::offer_at(&Head::new(self)?, id, None)
     }
 
+    /// Returns the amendment with a hash, which the contract says was proposed in a block. It reads only that block.
+    pub fn proposed_offer(&self, id: u64, hash: B256, block: u64) -> Result<Arc<Offer>> {
+        let (_, journal) = Journal::open(&Head::new(self)?, id)?;
+        journal.offer(self, hash, block)
+    }
+
     /// Like [`Self::get`], without the periods. It reads only the blocks of the offers.
     pub fn get_offers(&self, id: u64) -> Result<Agreement> {
         Agreement::without_history(&Head::new(self)?, id)

@@ -42,7 +42,7 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Returns the state of an agreement that exists, and its logs.
-    pub(super) fn open(head: &Head<'_>, id: u64) -> Result<(AgreementState, Self)> {
+    pub(crate) fn open(head: &Head<'_>, id: u64) -> Result<(AgreementState, Self)> {
         let state = head.call(AGREEMENTS_ADDRESS, &agreementOfCall { id })?;
         if state.phase == Phase::None {
             return Err(AgreementError::Unknown { id });
@@ -68,7 +68,7 @@ impl Journal {
     }
 
     /// Returns the offer with a hash, which was made in a block.
-    pub(super) fn offer(&self, engine: &Agreements, hash: B256, block: u64) -> Result<Arc<Offer>> {
+    pub(crate) fn offer(&self, engine: &Agreements, hash: B256, block: u64) -> Result<Arc<Offer>> {
         if let Some(known) = engine.cache.offers.lock().get(&hash) {
             return Ok(known.clone());
         }
