@@ -1,0 +1,86 @@
+//! Ends, cancels and extends an agreement.
+use super::AmendmentDraft;
+use crate::offer::{At, OfferError, calendar, invalid};
+use pervade_contracts::agreements::PERIODS_MAX;
+
+impl AmendmentDraft<'_> {
+    /// Applies `end`, `cancel` or `periods`.
+    pub(super) fn reschedule(&mut self) -> Result<(), OfferError> {
+        let file = self.file;
+        let current = self.current.offer;
+        let state = self.current.state;
+        let start = current.boundary(0);
+        let (field, end) = match (&file.end, file.cancel, file.periods) {
+            (None, false, None) => return Ok(()),
+            (Some(text), false, None) => ("end", self.parse_time("end", text)?),
+            (None, true, None) => ("cancel", start),
+            (None, false, Some(count)) => ("periods", self.extend(count)?),
+            _ => return Err(invalid("end", "use only one of end, cancel and periods")),
+        };
+
+        let undecided = self.undecided_start(field)?;
+        if state.decided > 0 && file.cancel {
+            return Err(invalid(
+                field,
+                "a period is already decided; end the agreement, and correct that bill instead",
+            ));
+        }
+        if state.decided > 0 && end == undecided {
+            // That bill was not the last one, so it may have left an estimate or some consumption to the next.
+            let reason = format!(
+                "period {} is already decided, and a final bill must follow it; end the agreement at {}",
+                state.decided,
+                self.show_time(end + 1).replace(' ', "T"),
+            );
+            return Err(invalid(field, reason));
+        }
+        if state.decided > 0 && end < undecided {
+            return Err(self.already_decided(field, undecided));
+        }
+        if end <= start && !file.cancel {
+            return Err(invalid(
+                field,
+                format!("the agreement starts at {}; cancel it instead", self.show_time(start)),
+            ));
+        }
+
+        // The contract takes the periods of any new schedule, so a later end would undo a notice unnoticed.
+        let ends_now = current.boundary(state.maxPeriods);
+        if state.maxPeriods < current.period_count() && end > ends_now {
+            let reason = format!("a party has given notice for {}; make a new offer", self.show_time(ends_now));
+            return Err(invalid(field, reason));
+        }
+        let last = self.offer.timing.boundaries.last().copied().unwrap_or_default();
+        if end > last {
+            let reason = format!("the last period ends at {}; raise `periods` first", self.show_time(last));
+            return Err(invalid(field, reason));
+        }
+
+        if end == current.end() {
+            return Err(invalid(field, format!("the agreement already ends at {}", self.show_time(end))));
+        }
+        self.offer.timing.earlyEnd = if end == last { 0 } else { end };
+        self.changes_bills_after(end.min(ends_now));
+        Ok(())
+    }
+
+    /// Appends boundaries by the offer's calendar until there are enough, and returns the end of that many periods.
+    fn extend(&mut self, count: u32) -> Result<u64, OfferError> {
+        if !(1..=PERIODS_MAX).contains(&(count as usize)) {
+            return Err(invalid("periods", format!("use 1 to {PERIODS_MAX}")));
+        }
+        let known = &self.current.offer.timing.boundaries;
+        if let Some(end) = known.get(count as usize) {
+            return Ok(*end);
+        }
+        let unknown = "the offer does not say how long further periods are; make a new offer";
+        let period = self.description.period.as_deref().ok_or(unknown).at("periods")?;
+        let all = calendar::boundaries(known[0], period, count, &self.zone).at("periods")?;
+        if !all.starts_with(known) {
+            return Err(invalid("periods", unknown));
+        }
+        let end = all[count as usize];
+        self.offer.timing.boundaries = all;
+        Ok(end)
+    }
+}
