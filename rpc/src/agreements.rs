@@ -5,8 +5,8 @@ use crate::{
 };
 use jsonrpsee::server::RegisterMethodError;
 use pervade_agreements::{
-    Customer, Viewer, archive_bills, describe_agreement, draft_offer, list_agreements, prepare_action, prove_bill,
-    render_invoice, review_offer, show_bill, terms_forms, try_terms,
+    Customer, Viewer, archive_bills, describe_agreement, draft_amendment, draft_offer, list_agreements, list_bills,
+    list_mandates, prepare_action, prove_bill, render_invoice, review_offer, show_bill, terms_forms, try_terms,
 };
 use pervade_rpc_types::{AgreementFilter, CustomTerms};
 
@@ -20,6 +20,9 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_draftAgreement", 1, |api, arguments| {
         json(&draft_offer(&api.agreements, &viewer(arguments), arguments.required(0)?)?)
     })?;
+    heavy(module, "pervade_draftAmendment", 1, |api, arguments| {
+        json(&draft_amendment(&api.agreements, &viewer(arguments), arguments.required(0)?)?)
+    })?;
     heavy(module, "pervade_reviewAgreement", 1, |api, arguments| {
         json(&review_offer(&api.agreements, &viewer(arguments), arguments.required(0)?)?)
     })?;
@@ -30,11 +33,18 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let filter: AgreementFilter = arguments.optional(0)?.unwrap_or_default();
         json(&list_agreements(&api.agreements, &viewer(arguments), &filter)?)
     })?;
+    heavy(module, "pervade_getBills", 1, |api, arguments| {
+        let filter: AgreementFilter = arguments.optional(0)?.unwrap_or_default();
+        json(&list_bills(&api.agreements, &viewer(arguments), &filter)?)
+    })?;
     heavy(module, "pervade_getAgreement", 1, |api, arguments| {
         json(&describe_agreement(&api.agreements, &viewer(arguments), arguments.required(0)?)?)
     })?;
     heavy(module, "pervade_prepareAgreementAction", 1, |api, arguments| {
         json(&prepare_action(&api.agreements, &viewer(arguments), &arguments.required(0)?)?)
+    })?;
+    heavy(module, "pervade_getMandates", 1, |api, arguments| {
+        json(&list_mandates(&api.agreements, &arguments.required(0)?)?)
     })?;
     heavy(module, "pervade_getAgreementBill", 1, |api, arguments| {
         json(&show_bill(&api.agreements, &viewer(arguments), &arguments.required(0)?)?)

@@ -46,6 +46,7 @@ mod mandates;
 mod membership;
 mod names;
 mod next_step;
+mod notes;
 mod pauses;
 mod private;
 mod proof;
@@ -59,6 +60,7 @@ mod review;
 mod shortfalls;
 mod sources;
 mod table;
+mod terms_in_force;
 
 pub use actions::prepare_action;
 pub use amendments::draft_amendment;

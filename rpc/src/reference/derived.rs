@@ -16,9 +16,14 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<pervade_rpc_types::ActionRequest>();
     generator.subschema_for::<pervade_rpc_types::AgreementBill>();
     generator.subschema_for::<pervade_rpc_types::AgreementDetails>();
+    generator.subschema_for::<pervade_rpc_types::AgreementFilter>();
+    generator.subschema_for::<pervade_rpc_types::BillPage>();
     generator.subschema_for::<pervade_rpc_types::AgreementPage>();
     generator.subschema_for::<pervade_rpc_types::AgreementQuery>();
+    generator.subschema_for::<pervade_rpc_types::AmendmentRequest>();
     generator.subschema_for::<pervade_rpc_types::BillQuery>();
+    generator.subschema_for::<pervade_rpc_types::Mandates>();
+    generator.subschema_for::<pervade_rpc_types::MandatesQuery>();
     generator.subschema_for::<ConsumptionPage>();
     generator.subschema_for::<CustomerDevice>();
     generator.subschema_for::<EventPage>();

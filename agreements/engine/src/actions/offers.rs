@@ -1,0 +1,103 @@
+//! The steps on a first offer, and on a pending amendment.
+use super::{Actor, action, actor::funded, name_agent, unprepared};
+use crate::{Pending, error::Result};
+use alloy_primitives::Address;
+use pervade_contracts::agreements::{IAgreements, Offer, Phase};
+use pervade_history::private::latest_state;
+use pervade_rpc_types::{ActionKind, AgreementAction, AgreementStatus};
+
+pub(super) fn on_offer(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
+    let agreement = actor.agreement;
+    let offer = &*agreement.offer;
+    let party = actor.party();
+    let mut all = Vec::new();
+    if agreement.status() == AgreementStatus::Offered {
+        all.extend(signature(actor, offer, &agreement.awaited(actor.engine)?, "the offer")?);
+        let label = if party == Some(offer.proposer) { "Withdraw the offer" } else { "Decline the offer" };
+        all.extend(party.map(|_| decline(offer, label)));
+    } else if let Some(party) = party {
+        let cancel = decline(offer, "Cancel the expired offer, and free its deposits");
+        all.push(AgreementAction { is_awaited: funded(agreement, party) > 0, ..cancel });
+    }
+    Ok(all.into_iter().map(|step| AgreementAction { offer_hash: Some(agreement.hash), ..step }).collect())
+}
+
+pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<AgreementAction>> {
+    let agreement = actor.agreement;
+    let offer = &*pending.offer;
+    let party = actor.party_for(offer);
+    let kind = if offer.amendment.isCorrection { "correction" } else { "change" };
+    let name = format!("the {kind} that {} has proposed", actor.name(offer.proposer)?);
+    let is_possible = agreement.state.phase == Phase::Active || offer.amendment.isCorrection;
+    let is_open = is_possible && !pending.has_expired(agreement.now()) && pending.applies_to(agreement);
+
+    let mut all = Vec::new();
+    if is_open && pending.is_published {
+        let awaited = agreement.awaited_by(actor.engine, offer)?;
+        let absent = actor.other_party(offer.proposer);
+        if pending.referee_can_sign && actor.account == offer.referee && awaited.contains(&absent) {
+            let label = format!("Review {name}, and sign it in place of {}", actor.name(absent)?);
+            let waits_for = actor.names(awaited.into_iter().filter(|it| ![absent, actor.account].contains(it)))?;
+            all.push(AgreementAction { is_awaited: true, waits_for, ..unprepared(ActionKind::Consent, label) });
+        } else {
+            all.extend(signature(actor, offer, &awaited, &name)?);
+        }
+    }
+    let label = match party {
+        None => None,
+        Some(_) if !is_open => Some(format!("Clear the lapsed {kind}, and free what was paid for it")),
+        Some(party) if party == offer.proposer => Some(format!("Withdraw the proposed {kind}")),
+        Some(_) if pending.referee_can_sign => Some(format!("Object to {name}. The referee can still sign it")),
+        Some(_) => Some(format!("Decline {name}")),
+    };
+    all.extend(label.map(|label| decline(offer, &label)));
+    Ok(all.into_iter().map(|step| AgreementAction { offer_hash: Some(pending.hash), ..step }).collect())
+}
+
+fn decline(offer: &Offer, label: &str) -> AgreementAction {
+    action(ActionKind::Decline, label, &IAgreements::declineCall { offer: offer.clone() })
+}
+
+/// Returns the account's signature if an offer needs it, or else the step that puts a fully signed one in force.
+fn signature(actor: &Actor<'_>, offer: &Offer, awaited: &[Address], name: &str) -> Result<Option<AgreementAction>> {
+    let party = actor.party_for(offer);
+    let signer = party.unwrap_or(actor.account);
+    if awaited.is_empty() {
+        let label = if offer.is_amendment() { format!("Put {name} in force") } else { "Start the agreement".into() };
+        let start = action(ActionKind::Proceed, label, &IAgreements::proceedCall { offer: offer.clone(), period: 0 });
+        return Ok(Some(AgreementAction { is_awaited: party.is_some(), ..start }));
+    }
+    if !awaited.contains(&signer) {
+        return Ok(None);
+    }
+    let step = match party {
+        Some(_) => unprepared(ActionKind::Accept, format!("Review and accept {name}")),
+        None => consent(actor, offer, name)?,
+    };
+    let waits_for = actor.names(awaited.iter().copied().filter(|account| *account != signer))?;
+    Ok(Some(AgreementAction { is_awaited: true, waits_for, ..step }))
+}
+
+/// Returns the consent to all of the account's roles. The label names them, because the node of a neutral member
+/// cannot review the items of a private offer.
+fn consent(actor: &Actor<'_>, offer: &Offer, name: &str) -> Result<AgreementAction> {
+    let account = actor.account;
+    let mut state = latest_state(&actor.engine.stores);
+    let mut is_owner = false;
+    for shared in &offer.streams {
+        is_owner |= state.stream(shared.stream)?.is_some_and(|stream| stream.owner == account);
+    }
+    let roles = [
+        (account == offer.arbiter).then_some("be the arbiter"),
+        (account == offer.referee).then_some("be the referee"),
+        is_owner.then_some("share private readings with the parties"),
+    ];
+    let mut label = format!("Consent to {}", Vec::from_iter(roles.into_iter().flatten()).join(" and to "));
+    if offer.is_amendment() {
+        label = format!("{label} until {}, under {name}", actor.time(offer.end()));
+    }
+    let agent = if account == offer.arbiter { name_agent(actor.engine, account)? } else { None };
+    let mut consent = action(ActionKind::Consent, label, &IAgreements::consentCall { offer: offer.clone() });
+    consent.transactions.splice(..0, agent);
+    Ok(consent)
+}

@@ -1,0 +1,123 @@
+//! The steps that conclude a payment: the note of one on account, and the withdrawal from the escrow.
+use super::{Actor, money, prepared, unprepared};
+use crate::{
+    details::if_known,
+    error::{Result, invalid},
+    names::token_currency,
+    record::{Head, contract},
+};
+use alloy_primitives::{Address, U256, hex};
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements};
+use pervade_evm_ext::{CallOutcome, revert_reason};
+use pervade_rpc_types::{ActionKind, AgreementAction};
+use std::collections::BTreeSet;
+
+/// The longest note of a payment that the contract accepts.
+const NOTE_BYTES_MAX: usize = 140;
+/// The gas of a trial withdrawal, which runs the code of a token or of the recipient.
+const PAYOUT_GAS_MAX: u64 = 2_000_000;
+/// The longest reason of a token that is shown.
+const REASON_CHARS_MAX: usize = 200;
+
+/// Returns the payees whose payment the account would record: its own, or else all of them if it acts for the supplier.
+///
+/// A `version` other than zero stands for that amendment's lump sums.
+fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>> {
+    let Actor { engine, agreement, .. } = *actor;
+    let offer = &agreement.offer;
+    let is_payee = offer.payees.iter().any(|payee| actor.invoicing.contains(payee));
+    if !is_payee && !actor.invoicing.contains(&offer.supplier) {
+        return Ok(BTreeSet::new());
+    }
+    let mut unpaid =
+        if version == 0 { agreement.unpaid(engine, period)? } else { agreement.unpaid_lump_sums(engine, version)? };
+    if version != 0 && !unpaid.is_empty() {
+        // Only the annex shows whether a confidential amendment has lump sums.
+        let sums = if_known(agreement.lump_sums(engine, version, actor.has_private_role))?.unwrap_or_default();
+        unpaid.retain(|payee| sums.get(usize::from(*payee)).is_some_and(|sum| *sum != 0));
+    }
+    unpaid.retain(|payee| !is_payee || actor.invoicing.contains(&offer.payees[usize::from(*payee)]));
+    Ok(unpaid)
+}
+
+fn bill_name(actor: &Actor<'_>, period: u16, version: u16) -> String {
+    match actor.agreement.versions.get(usize::from(version)).map(|it| &it.offer.amendment) {
+        Some(amendment) if amendment.isCorrection => {
+            format!("the correction of period {} (amendment {version})", amendment.period + 1)
+        }
+        _ if version != 0 => format!("the fee of amendment {version}"),
+        _ => format!("period {}", period + 1),
+    }
+}
+
+fn note_step(actor: &Actor<'_>, period: u16, version: u16) -> Result<Option<AgreementAction>> {
+    let label = format!("Record the payment of {}", bill_name(actor, period, version));
+    Ok((!unpaid(actor, period, version)?.is_empty()).then(|| unprepared(ActionKind::RecordPayment, label)))
+}
+
+pub(super) fn unpaid_period(actor: &Actor<'_>, period: u16) -> Result<Option<AgreementAction>> {
+    note_step(actor, period, 0)
+}
+
+pub(super) fn unpaid_lump_sum(actor: &Actor<'_>, version: u16) -> Result<Option<AgreementAction>> {
+    Ok(note_step(actor, 0, version)?.map(|step| AgreementAction { version: Some(version.into()), ..step }))
+}
+
+pub(super) fn record_payment(actor: &Actor<'_>, period: u16, version: u16, note: &str) -> Result<AgreementAction> {
+    if note.len() > NOTE_BYTES_MAX {
+        return Err(invalid(format!("reference: use at most {NOTE_BYTES_MAX} bytes")));
+    }
+    let label = format!("Record that {} has been paid", bill_name(actor, period, version));
+    let record = |payee| {
+        let call = IAgreements::recordPaymentCall { offer: actor.offer(), period, version, payee, note: note.into() };
+        prepared(&label, &call, U256::ZERO)
+    };
+    let transactions = unpaid(actor, period, version)?.into_iter().map(record).collect();
+    Ok(AgreementAction { transactions, ..unprepared(ActionKind::RecordPayment, label) })
+}
+
+/// Returns the withdrawal of the credit from all agreements, in ether and in this one's token.
+///
+/// Credit goes only to its owner. A payout that would fail gets no transaction, so that it blocks no other one, and
+/// the label names its cause.
+pub(super) fn withdrawal(actor: &Actor<'_>) -> Result<Option<AgreementAction>> {
+    let engine = actor.engine;
+    let mut payable = Vec::new();
+    let mut failures = Vec::new();
+    let mut transactions = Vec::new();
+    for account in actor.companies.iter().copied() {
+        for token in BTreeSet::from([Address::ZERO, actor.agreement.offer.money.token]) {
+            let credit = contract(engine, &IAgreements::creditOfCall { account, token })?;
+            if credit.is_zero() {
+                continue;
+            }
+            let mut amount = money(&token_currency(engine, token)?, credit);
+            if account != actor.account {
+                amount = format!("{amount} to {}", actor.name(account)?);
+            }
+            let call = IAgreements::withdrawCall { account, token, to: account };
+            match cause(&Head::new(engine)?.outcome(AGREEMENTS_ADDRESS, &call, PAYOUT_GAS_MAX)?) {
+                Some(cause) => failures.push(format!("The payout of {amount} fails, and the credit stays: {cause}")),
+                None => {
+                    transactions.push(prepared(format!("Withdraw {amount}"), &call, U256::ZERO));
+                    payable.push(amount);
+                }
+            }
+        }
+    }
+    let paid = (!payable.is_empty()).then(|| format!("Withdraw {}", payable.join(" and ")));
+    let label = Vec::from_iter(paid.into_iter().chain(failures)).join(". ");
+    Ok((!label.is_empty()).then(|| AgreementAction { transactions, ..unprepared(ActionKind::Withdraw, label) }))
+}
+
+/// Returns why a payout has failed, in the words of the token or of the recipient.
+fn cause(outcome: &CallOutcome) -> Option<String> {
+    let cause = match outcome {
+        CallOutcome::Success { .. } => return None,
+        CallOutcome::Halt { message, .. } => message.clone(),
+        CallOutcome::Revert { output, .. } => revert_reason(output).unwrap_or_else(|| {
+            format!("it was refused with the error {}", hex::encode_prefixed(output.get(..4).unwrap_or_default()))
+        }),
+    };
+    Some(cause.chars().take(REASON_CHARS_MAX).collect())
+}

@@ -1,0 +1,132 @@
+//! Drafts amendments, and checks those that a referee is to sign in place of a party.
+use crate::{
+    Agreement, AgreementError, Agreements, Viewer,
+    draft::deposit,
+    error::{Result, invalid},
+    invoicing::{self, Invoicing},
+    mandates::Signer,
+    names::currency_of,
+    record::terms,
+    registry::Registry,
+    review::{examine, proposing},
+};
+use alloy_primitives::Address;
+use pervade_contracts::agreements::{Offer, Phase};
+use pervade_rpc_types::{AgreementReview, AmendmentRequest, PeriodStage};
+use pervade_terms::amendment::{AmendmentDraft, InForce, changes_only_sources};
+
+/// Turns an amendment file into the next version of an agreement, reviews it, and prepares its transactions if the
+/// review approves it.
+pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentRequest) -> Result<AgreementReview> {
+    let AmendmentRequest { agreement: id, account, amendment: mut file, overrides } = request;
+    let registry = Registry::new(engine, viewer.has_private_role);
+    let agreement = Agreement::load(engine, id)?;
+    let current = &*agreement.offer;
+    if !matches!(agreement.state.phase, Phase::Active | Phase::Ended) {
+        return Err(invalid(format!("agreement: {id} is not in force; decline the offer, and make a new one")));
+    }
+    let stranger = || invalid(format!("account: {account} is no party of agreement {id}, and has no mandate of one"));
+    let signer = Signer::in_offer(engine, current, account)?.ok_or_else(stranger)?;
+    // A small mandate must not give away a large agreement.
+    signer.check(engine, current)?;
+    if let Some(period) = file.corrects {
+        check_settled(&agreement, period)?;
+    }
+    if let Some(settings) = &mut file.invoice {
+        invoicing::complete_settings(engine, current.money.token, settings)?;
+    }
+
+    let annex = agreement.annex(engine, registry.has_private_role)?;
+    let terms = terms(engine, current)?;
+    let currency = currency_of(engine, current)?;
+    let state = &agreement.state;
+    let in_force = InForce { id, offer: current, annex: &annex, state, terms: &terms, currency: &currency };
+    let mut draft = AmendmentDraft::new(&registry, in_force, &file, signer.party)?;
+    draft.disclose(registry.prove_devices(&draft.offer)?);
+    let encoded = draft.seal()?;
+    let AmendmentDraft { mut offer, annex, .. } = draft;
+    if file.invoice.is_some() {
+        Invoicing::of(&offer, &annex).check_draft()?;
+    }
+    // The contract checks the deposit again only if the amendment asks more of an arbiter.
+    if offer.arbiter != current.arbiter
+        || offer.maxReadings > current.maxReadings
+        || offer.payees.len() > current.payees.len()
+    {
+        offer.money.arbitrationDeposit = deposit(engine, &offer)?.max(current.money.arbitrationDeposit);
+    }
+    signer.check(engine, &offer)?;
+
+    let mut review = examine(&registry, &offer, &annex, &terms, Some(&agreement), account, &overrides)?;
+    if review.is_approved {
+        review.transactions = proposing(&registry, &offer, Some(current), account, &encoded)?;
+    }
+    Ok(review)
+}
+
+fn check_settled(agreement: &Agreement, period: u32) -> Result<()> {
+    let count = agreement.periods.len();
+    let number = u64::from(period) + 1;
+    let index = u16::try_from(period).ok().filter(|index| usize::from(*index) < count);
+    match index.map(|index| agreement.stage(index)) {
+        Some(PeriodStage::Settled) => Ok(()),
+        Some(PeriodStage::Held) => Err(invalid(format!("corrects: settle the held amount of period {number} first"))),
+        None | Some(PeriodStage::Canceled) => Err(invalid(format!("corrects: the agreement has no period {number}"))),
+        Some(_) => Err(invalid(format!(
+            "corrects: period {number} is not settled yet; change its parameters or its sources instead"
+        ))),
+    }
+}
+
+/// Fails if an account is the referee, and would sign for a party what only that party can agree to.
+///
+/// The contract lets the referee sign any change of the annex, because it knows only the annex's root.
+pub(crate) fn check_stand_in(
+    engine: &Agreements,
+    agreement: &Agreement,
+    offer: &Offer,
+    account: Address,
+    has_private_role: bool,
+) -> Result<()> {
+    let hash = offer.offer_hash();
+    let stands_in =
+        account == offer.referee && agreement.pending.iter().any(|it| it.hash == hash && it.referee_can_sign);
+    if !stands_in || offer.annexRoot == agreement.offer.annexRoot {
+        return Ok(());
+    }
+    let refusal = |what: &str| -> AgreementError {
+        invalid(format!("account: the referee cannot sign for a party, because {what}; both parties must sign"))
+    };
+    let before = agreement.annex(engine, has_private_role)?;
+    let after = agreement.annex_of(engine, hash, has_private_role)?;
+    let amendment = &offer.amendment;
+    if !changes_only_sources(&before, &after, amendment.isCorrection) {
+        return Err(refusal("the amendment changes more than sources or the details of a corrected invoice"));
+    }
+
+    // The contract applies these limits to the lump sums that it can see.
+    let sums = agreement.lump_sums_of(engine, hash, has_private_role)?;
+    if !offer.isConfidential || sums.iter().all(|sum| *sum == 0) {
+        return Ok(());
+    }
+    if !amendment.isCorrection {
+        return Err(refusal("the amendment has a fee"));
+    }
+    let total = |amounts: &[i128]| amounts.iter().copied().fold(0, i128::saturating_add);
+    let with_history = Agreement::load(engine, agreement.id)?;
+    let mut settled =
+        total(&with_history.final_amounts(engine, amendment.period, has_private_role)?.unwrap_or_default());
+    for version in &agreement.versions {
+        let earlier = &version.offer.amendment;
+        if earlier.isCorrection && earlier.period == amendment.period {
+            settled = settled.saturating_add(total(&agreement.lump_sums(engine, version.number, has_private_role)?));
+        }
+    }
+    let lowest = settled.min(-before.max_credit().cast_signed());
+    let highest = settled.max(before.max_charge().cast_signed());
+    let moved = sums.iter().map(|sum| sum.unsigned_abs()).fold(0, u128::saturating_add);
+    if moved / 2 > highest.abs_diff(lowest) || !(lowest..=highest).contains(&settled.saturating_add(total(&sums))) {
+        return Err(refusal("the corrected bill would be outside the limits of the agreement"));
+    }
+    Ok(())
+}
