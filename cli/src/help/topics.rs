@@ -137,4 +137,10 @@ pub(super) const LAYOUTS: &[Layout] = &[
     },
     Layout { commands: &["device publish"], topics: &[("Signature", "thing generation cose")], ..PLAIN },
     Layout { commands: &["agreement replace"], topics: &[("Source", "item source property subject mapping")], ..PLAIN },
+    Layout { commands: &["agreement amend"], topics: &[("Items and roles", "item remove arbiter referee")], ..PLAIN },
+    Layout {
+        commands: &["agreement amend", "agreement replace", "agreement correct", "agreement end"],
+        topics: &[("Proposal", "reason expiry override details")],
+        ..PLAIN
+    },
 ];

@@ -2,7 +2,10 @@
 //!
 //! The node drafts, reviews and prepares the transactions. These commands only show its responses and sign, so a party
 //! must use a node that it trusts. People count periods, items, sources and payees from 1, and the RPC methods from 0.
+mod amend;
+mod colleague;
 mod documents;
+mod list;
 mod offer;
 mod offer_file;
 pub(super) mod report;
@@ -14,7 +17,6 @@ pub(super) use show::{BillChoice, explain};
 use super::text::printable;
 use crate::{CliError, remote::Remote};
 use clap::Subcommand;
-use pervade_rpc_types::ActionKind;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use std::time::Duration;
@@ -27,39 +29,52 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 pub enum AgreementCommand {
     /// Print an offer file for a template, to edit
     New(offer_file::NewArgs),
-    /// Print what an offer file would bill, for a CSV file without a node or for the history of its devices
+    /// Print what an offer file would bill for a CSV file or the past
     Try(offer_file::TryArgs),
     /// Review an offer file, and make the offer
     Offer(offer::OfferArgs),
-    /// Show what an offer pays and whom you must trust, and fail if it needs an override
+    /// Show what an offer or amendment means, and fail if it has risks
     Review(offer::ReviewArgs),
-    /// Review and accept an offer: as a party, which funds any escrow, or as its arbiter, referee or source's owner
+    /// Review and sign an offer or amendment, in any role
     Accept(offer::AcceptArgs),
-    /// List agreements, newest first
-    List(show::ListArgs),
-    /// Show an agreement with its periods and its next step
+    /// Decline or withdraw an offer or amendment
+    Decline(steps::DeclineArgs),
+    /// List, search and export agreements
+    List(list::ListArgs),
+    /// List, search and export bills and their payments
+    Bills(list::ListArgs),
+    /// Show an agreement's history, periods and next step
     Show(show::ShowArgs),
     /// Print the bill of a period, or the amount so far
     Bill(show::BillArgs),
-    /// Divide a held amount: propose the supplier's share as a party, or rule on it as the referee
+    /// Divide a held amount, as a party or as the referee
     Settle(steps::SettleArgs),
-    /// Write the invoice of a settled period as UBL, as a printable page and as CSV
+    /// Write an invoice as UBL, as a printable page and as CSV
     Invoice(documents::InvoiceArgs),
-    /// Write the proof of a bill, which `pervade verify` checks offline
+    /// Write the proof of a bill, for `pervade verify`
     Prove(documents::ProveArgs),
     /// As a payee, record that an invoice was paid
     Paid(steps::PaidArgs),
     /// Pay for further periods of an escrow
     Fund(steps::FundArgs),
-    /// Collect your credit in the currency of an agreement, and returned deposits
+    /// Collect your credit from escrows, and returned deposits
     Withdraw(steps::PartyArgs),
-    /// Approve a new meter, key or mapping for a source. It takes two of the supplier, the customer and the referee
-    Replace(steps::ReplaceArgs),
-    /// Decline an offer, or make the running period the last one
-    End(steps::StepArgs),
+    /// Propose new prices, items, periods or roles
+    Amend(amend::AmendArgs),
+    /// Propose a new meter, key or mapping for a source
+    Replace(amend::ReplaceArgs),
+    /// Propose a correction of a settled bill
+    Correct(amend::CorrectArgs),
+    /// Give notice, or propose an earlier end or a cancellation
+    End(amend::EndArgs),
+    /// Let colleagues sign or handle invoices for your company
+    #[command(subcommand)]
+    Colleague(colleague::ColleagueCommand),
+    /// Trust a token, terms or a mapping in all your reviews
+    Trust(steps::TrustArgs),
     /// Name the key that states bills for your account
     Agent(steps::AgentArgs),
-    /// Consent in advance to be the arbiter or the referee in all offers among some parties
+    /// Consent in advance to be the arbiter or referee of some parties
     Consent(steps::ConsentArgs),
 }
 
@@ -75,7 +90,8 @@ pub fn run(command: &AgreementCommand) -> Result<(), CliError> {
         AgreementCommand::Offer(args) => block_on(offer::offer(args))?,
         AgreementCommand::Review(args) => block_on(offer::review(args))?,
         AgreementCommand::Accept(args) => block_on(offer::accept(args))?,
-        AgreementCommand::List(args) => block_on(show::list(args))?,
+        AgreementCommand::List(args) => block_on(list::agreements(args))?,
+        AgreementCommand::Bills(args) => block_on(list::bills(args))?,
         AgreementCommand::Show(args) => block_on(show::show(args))?,
         AgreementCommand::Bill(args) => block_on(show::bill(args))?,
         AgreementCommand::Settle(args) => block_on(steps::settle(args))?,
@@ -84,8 +100,13 @@ pub fn run(command: &AgreementCommand) -> Result<(), CliError> {
         AgreementCommand::Paid(args) => block_on(steps::paid(args))?,
         AgreementCommand::Fund(args) => block_on(steps::fund(args))?,
         AgreementCommand::Withdraw(args) => block_on(steps::withdraw(args))?,
-        AgreementCommand::Replace(args) => block_on(steps::replace(args))?,
-        AgreementCommand::End(args) => block_on(steps::plain(args, ActionKind::Decline))?,
+        AgreementCommand::Decline(args) => block_on(steps::decline(args))?,
+        AgreementCommand::Amend(args) => block_on(amend::amend(args))?,
+        AgreementCommand::Replace(args) => block_on(amend::replace(args))?,
+        AgreementCommand::Correct(args) => block_on(amend::correct(args))?,
+        AgreementCommand::End(args) => block_on(amend::end(args))?,
+        AgreementCommand::Colleague(command) => block_on(colleague::run(command))?,
+        AgreementCommand::Trust(args) => block_on(steps::trust(args))?,
         AgreementCommand::Agent(args) => block_on(steps::agent(args))?,
         AgreementCommand::Consent(args) => block_on(steps::consent(args))?,
     }

@@ -78,7 +78,7 @@ pub(super) fn try_terms(args: &TryArgs) -> Result<(), CliError> {
 
 /// Reads an offer file, and the artifact and the company files that it names by paths relative to itself.
 pub(super) fn read(path: &Path) -> Result<OfferFile, CliError> {
-    let mut offer = read_with_companies(path)?;
+    let mut offer: OfferFile = read_with_companies(path)?;
     if let TermsChoice::Custom(terms) = &mut offer.terms
         && let Some(artifact) = terms.artifact.take()
     {
@@ -89,8 +89,8 @@ pub(super) fn read(path: &Path) -> Result<OfferFile, CliError> {
     Ok(offer)
 }
 
-/// Reads an offer file, and replaces each party of its invoices that is a path with the details in that file.
-fn read_with_companies(path: &Path) -> Result<OfferFile, CliError> {
+/// Reads an offer or amendment file, and replaces each party of its invoices that is a path with that file's details.
+pub(super) fn read_with_companies<T: DeserializeOwned>(path: &Path) -> Result<T, CliError> {
     let mut offer: Value = read_json(path)?;
     let mut parties = Vec::new();
     for (field, value) in offer.get_mut("invoice").and_then(Value::as_object_mut).into_iter().flatten() {

@@ -111,10 +111,51 @@ impl Report {
         self
     }
 
+    /// Appends a step that was signed. It is done only if it waits for no one.
+    pub(super) fn step(&mut self, label: &str, awaited: &[NamedAccount]) -> &mut Self {
+        self.field(if awaited.is_empty() { "done" } else { "signed" }, label).awaited(awaited)
+    }
+
+    pub(super) fn awaited(&mut self, accounts: &[NamedAccount]) -> &mut Self {
+        if accounts.is_empty() {
+            return self;
+        }
+        self.field("waits for", &Vec::from_iter(accounts.iter().map(name)).join(", "))
+    }
+
     /// Appends a review. The findings come last, where a long mapping cannot push them off the screen.
-    pub(super) fn review(&mut self, review: &AgreementReview) -> &mut Self {
+    pub(super) fn review(&mut self, review: &AgreementReview, shows_details: bool) -> &mut Self {
+        self.field("offer", &review.title).field("hash", &review.offer_hash.to_string()).heading("Summary");
+        for sentence in &review.summary {
+            self.line(&format!("  - {sentence}"));
+        }
+        if !review.changes.is_empty() {
+            let rows = review.changes.iter().map(|it| [it.label.clone(), it.before.clone(), it.after.clone()]);
+            let header = ["", "before", "after"].map(String::from);
+            self.heading("Changes").table([Align::Left; 3], [header].into_iter().chain(rows));
+        }
+
+        self.line("");
+        if shows_details {
+            self.review_details(review);
+        } else {
+            self.field("details", "pass --details for all terms, sources and mappings, and for example bills");
+        }
+
+        for finding in review.findings.iter().rev() {
+            let label = match finding.severity {
+                FindingSeverity::Error => "error",
+                FindingSeverity::Override if finding.is_overridden => "overridden",
+                FindingSeverity::Override => "risk",
+                FindingSeverity::Note => "note",
+            };
+            self.field(label, &format!("{}: {}", finding.code, finding.message));
+        }
+        self
+    }
+
+    fn review_details(&mut self, review: &AgreementReview) {
         let currency = &review.currency;
-        self.field("offer", &review.title);
         for mapping in &review.mappings {
             self.field("mapping", &mapping.name.clone().unwrap_or_else(|| format!("{}, in full:", mapping.id)));
             for line in mapping.document.iter().chain(&mapping.model).flat_map(|text| text.lines()) {
@@ -144,17 +185,6 @@ impl Report {
             let text = format!("{gain} {currency} is the most that withheld readings won in a search. It is no bound.");
             self.field("gain", &text);
         }
-
-        for finding in review.findings.iter().rev() {
-            let label = match finding.severity {
-                FindingSeverity::Error => "error",
-                FindingSeverity::Override if finding.is_overridden => "overridden",
-                FindingSeverity::Override => "risk",
-                FindingSeverity::Note => "note",
-            };
-            self.field(label, &format!("{}: {}", finding.code, finding.message));
-        }
-        self
     }
 }
 
@@ -202,7 +232,7 @@ fn shortened(quantity: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pervade_rpc_types::{Rehearsal, ReviewFact, ReviewFinding, ReviewedMapping};
+    use pervade_rpc_types::{Rehearsal, ReviewChange, ReviewFact, ReviewFinding, ReviewedMapping};
 
     #[test]
     fn the_other_party_cannot_forge_a_line_of_a_review() {
@@ -213,12 +243,14 @@ mod tests {
             tolerance: "900.00".into(),
             sections: vec![ReviewSection { title: text(), facts: vec![ReviewFact { label: text(), value: text() }] }],
             rehearsals: vec![Rehearsal { failure: Some(text()), ..Default::default() }],
+            summary: vec![text()],
+            changes: vec![ReviewChange { label: text(), before: text(), after: text() }],
             trust: vec![text()],
             mappings: vec![ReviewedMapping { document: Some(text()), model: Some(text()), ..Default::default() }],
             findings: vec![ReviewFinding { message: text(), ..Default::default() }],
             ..Default::default()
         };
-        let output = Report::default().review(&review).0.clone();
+        let output = Report::default().review(&review, true).0.clone();
         assert!(!output.contains(['\x1b', '\r', '\u{202e}']), "{output:?}");
         let tolerances: Vec<_> = output.lines().filter(|line| line.starts_with("tolerance")).collect();
         assert!(matches!(tolerances[..], [line] if line.starts_with("tolerance  900.00")), "{output}");

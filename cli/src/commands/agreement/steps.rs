@@ -10,16 +10,12 @@ use crate::{
     account::{Account, AccountArgs},
     commands::private::confirm,
 };
-use alloy_primitives::{Address, B256, keccak256, utils::format_ether};
-use alloy_sol_types::SolCall;
-use clap::Args;
-use pervade_contracts::agreements::IAgreements::succeedCall;
+use alloy_primitives::{Address, B256, utils::format_ether};
+use clap::{ArgGroup, Args};
 use pervade_rpc_types::{
-    ActionKind, ActionRequest, AgreementAction, AgreementPeriod, OfferSource, PeriodStage, PreparedTransaction,
-    SuccessorRequest,
+    ActionKind, ActionRequest, AgreementAction, AgreementPeriod, PeriodStage, PreparedTransaction, TrustRequest,
 };
 use serde_json::Value;
-use std::collections::BTreeSet;
 
 /// An agreement, and an account that has a role in it.
 #[derive(Debug, Args)]
@@ -45,13 +41,20 @@ pub struct StepArgs {
 
 /// Arguments of `pervade agreement settle`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("way").args(["shares", "estimate", "by_default"]).required(true))]
 pub struct SettleArgs {
     /// The agreement and the account.
     #[command(flatten)]
     pub step: StepArgs,
     /// Share of the held amount that the supplier gets, such as 70%, or one share for each payee
-    #[arg(value_name = "SHARE", required = true)]
+    #[arg(value_name = "SHARE")]
     pub shares: Vec<String>,
+    /// Accept the estimate. This settles the amount if the other party bears the missing readings
+    #[arg(long)]
+    pub estimate: bool,
+    /// Settle the amount as the offer says, once the time for a ruling is over
+    #[arg(long = "default")]
+    pub by_default: bool,
     /// Number of the period [default: the only one with a held amount]
     #[arg(long, value_name = "NUMBER", value_parser = parse_index)]
     pub period: Option<u32>,
@@ -69,6 +72,9 @@ pub struct PaidArgs {
     /// Number of the period [default: the only one that is settled and unpaid]
     #[arg(long, value_name = "NUMBER", value_parser = parse_index)]
     pub period: Option<u32>,
+    /// Number of the amendment whose correction or fee was paid, instead of a period
+    #[arg(long, value_name = "NUMBER", conflicts_with = "period")]
+    pub amendment: Option<u32>,
 }
 
 /// Arguments of `pervade agreement fund`.
@@ -82,42 +88,32 @@ pub struct FundArgs {
     pub amount: Option<String>,
 }
 
-/// Arguments of `pervade agreement replace`.
+/// Arguments of `pervade agreement decline`.
 #[derive(Debug, Args)]
-pub struct ReplaceArgs {
-    /// The agreement and the account.
+pub struct DeclineArgs {
+    /// The agreement and the party.
     #[command(flatten)]
     pub step: StepArgs,
-    /// ID of the new device, or of the same one if it has a new key or mapping. Leave it out to approve the others' proposals
-    #[arg(value_name = "DEVICE", requires = "from")]
-    pub device: Option<String>,
-    /// ID of a proposal to approve. Repeat it for several. Without a device, --yes needs it
-    #[arg(long = "proposal", value_name = "ID", conflicts_with = "device")]
-    pub proposals: Vec<B256>,
-    /// Time of the change, such as 2026-10-01T12:00:00Z
-    #[arg(long, value_name = "TIME", requires = "device")]
-    pub from: Option<String>,
-    /// Number of the item
-    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1", requires = "device")]
-    pub item: u32,
-    /// Number of the item's source
-    #[arg(long, value_name = "NUMBER", value_parser = parse_index, default_value = "1", requires = "device")]
-    pub source: u32,
-    /// Property of the new device [default: that of the source]
-    #[arg(long, value_name = "NAME", requires = "device")]
-    pub property: Option<String>,
-    /// Subject of the readings, such as a channel of the new device [default: that of the source]
-    #[arg(long, value_name = "NAME", requires = "device")]
-    pub subject: Option<String>,
-    /// ID of the mapping [default: the one that the device uses]
-    #[arg(long, value_name = "ID", requires = "device")]
-    pub mapping: Option<B256>,
-    /// Last value of the old counter, in the unit of its readings
-    #[arg(long, value_name = "VALUE", requires_all = ["first", "device"])]
-    pub last: Option<String>,
-    /// First value of the new counter
-    #[arg(long, value_name = "VALUE", requires = "last")]
-    pub first: Option<String>,
+    /// Hash of the amendment, if both parties have proposed one
+    #[arg(long, value_name = "HASH")]
+    pub hash: Option<B256>,
+}
+
+/// Arguments of `pervade agreement trust`.
+#[derive(Debug, Args)]
+pub struct TrustArgs {
+    /// Address of a token, hash of the code of terms, or ID of a mapping
+    #[arg(value_name = "SUBJECT")]
+    pub subject: String,
+    /// Stop trusting it instead
+    #[arg(long)]
+    pub remove: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+    /// The account whose reviews this affects.
+    #[command(flatten)]
+    pub account: AccountArgs,
 }
 
 /// Arguments of `pervade agreement agent`.
@@ -151,23 +147,33 @@ pub struct ConsentArgs {
     pub account: AccountArgs,
 }
 
-pub(super) async fn plain(args: &StepArgs, kind: ActionKind) -> Result<(), CliError> {
-    take(&Account::open(&args.party.account).await?, args.request(kind), args.yes).await
+pub(super) async fn decline(DeclineArgs { step, hash }: &DeclineArgs) -> Result<(), CliError> {
+    let action = ActionRequest { offer_hash: *hash, ..step.request(ActionKind::Decline) };
+    take(&Account::open(&step.party.account).await?, action, step.yes).await
 }
 
-pub(super) async fn settle(SettleArgs { step, shares, period }: &SettleArgs) -> Result<(), CliError> {
+pub(super) async fn settle(args: &SettleArgs) -> Result<(), CliError> {
+    let step = &args.step;
     let account = Account::open(&step.party.account).await?;
     let periods = details(&account.node, step.party.agreement, None).await?.periods;
-    let period = Some(choose(*period, &periods, "held", |period| period.stage == PeriodStage::Held)?);
-    take(&account, ActionRequest { period, shares: shares.clone(), ..step.request(ActionKind::Share) }, step.yes).await
+    let period = Some(choose(args.period, &periods, "held", |period| period.stage == PeriodStage::Held)?);
+    let kind = match (args.estimate, args.by_default) {
+        (true, _) => ActionKind::AcceptEstimate,
+        (_, true) => ActionKind::Proceed,
+        _ => ActionKind::Share,
+    };
+    take(&account, ActionRequest { period, shares: args.shares.clone(), ..step.request(kind) }, step.yes).await
 }
 
-pub(super) async fn paid(PaidArgs { step, reference, period }: &PaidArgs) -> Result<(), CliError> {
+pub(super) async fn paid(PaidArgs { step, reference, period, amendment }: &PaidArgs) -> Result<(), CliError> {
     let account = Account::open(&step.party.account).await?;
-    let periods = details(&account.node, step.party.agreement, None).await?.periods;
-    let is_unpaid = |period: &AgreementPeriod| period.stage == PeriodStage::Settled && !period.is_paid;
-    let period = Some(choose(*period, &periods, "settled and unpaid", is_unpaid)?);
-    let action = ActionRequest { period, reference: reference.clone(), ..step.request(ActionKind::RecordPayment) };
+    let mut action =
+        ActionRequest { version: *amendment, reference: reference.clone(), ..step.request(ActionKind::RecordPayment) };
+    if amendment.is_none() {
+        let periods = details(&account.node, step.party.agreement, None).await?.periods;
+        let is_unpaid = |period: &AgreementPeriod| period.stage == PeriodStage::Settled && !period.is_paid;
+        action.period = Some(choose(*period, &periods, "settled and unpaid", is_unpaid)?);
+    }
     take(&account, action, step.yes).await
 }
 
@@ -201,58 +207,10 @@ pub(super) async fn withdraw(args: &PartyArgs) -> Result<(), CliError> {
     take(&Account::open(&args.account).await?, action, true).await
 }
 
-pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), CliError> {
-    let Some(from) = args.from.clone() else { return approve_successors(&args.step, &args.proposals).await };
-    let device = args.device.clone();
-    let property = args.property.clone();
-    let subject = args.subject.clone();
-    let successor = SuccessorRequest {
-        item: args.item,
-        source: args.source,
-        from,
-        to: OfferSource { device, property, subject, mapping: args.mapping, ..Default::default() },
-        last_value: args.last.clone(),
-        first_value: args.first.clone(),
-    };
-    let action = ActionRequest { successor: Some(successor), ..args.step.request(ActionKind::Succeed) };
-    take(&Account::open(&args.step.party.account).await?, action, args.step.yes).await
-}
-
-/// Approves the `chosen` proposals of the others, or all of them if the user confirms them at the prompt. The account's
-/// node need not know their devices yet.
-async fn approve_successors(StepArgs { party, yes }: &StepArgs, chosen: &[B256]) -> Result<(), CliError> {
-    let account = Account::open(&party.account).await?;
-    let actions = details(&account.node, party.agreement, Some(account.address())).await?.actions;
-    let proposals = actions.into_iter().rev().filter(|it| it.kind == ActionKind::Succeed);
-    let mut transactions = Vec::from_iter(proposals.flat_map(|it| it.transactions));
-    let id_of = |it: &PreparedTransaction| keccak256(&it.data);
-    transactions.retain(|it| chosen.is_empty() || chosen.contains(&id_of(it)));
-    if let Some(id) = chosen.iter().find(|id| !transactions.iter().any(|it| id_of(it) == **id)) {
-        let reason = format!("proposal {id} does not await your approval; omit --proposal to see those that do");
-        return Err(CliError::Call { reason });
-    }
-    if transactions.is_empty() {
-        let reason = "no replacement awaits your approval; to propose one, name the device and --from".into();
-        return Err(CliError::Call { reason });
-    }
-    let refuse = |reason: &str| {
-        for it in &transactions {
-            Report::default().field("proposal", &id_of(it).to_string()).field("sign", &it.description).print();
-        }
-        Err(CliError::Call { reason: reason.into() })
-    };
-    let mut sources = BTreeSet::new();
-    let mut calls = transactions.iter().filter_map(|it| succeedCall::abi_decode(&it.data).ok());
-    if !calls.all(|call| sources.insert((call.successor.item, call.successor.source))) {
-        return refuse("a source has several proposals; choose one with --proposal ID");
-    }
-    if *yes && chosen.is_empty() {
-        return refuse("a proposal can change at any time, so --yes needs --proposal ID for each one above");
-    }
-    sign(&account, &transactions, *yes).await?;
-    Report::default().field("done", &format!("approvals: {}", transactions.len())).print();
-    print_next_step(&account.node, party.agreement).await;
-    Ok(())
+pub(super) async fn trust(args: &TrustArgs) -> Result<(), CliError> {
+    let trust = Some(TrustRequest { subject: args.subject.clone(), is_trusted: !args.remove });
+    let action = ActionRequest { kind: ActionKind::Trust, trust, ..Default::default() };
+    take(&Account::open(&args.account).await?, action, args.yes).await
 }
 
 pub(super) async fn agent(args: &AgentArgs) -> Result<(), CliError> {
@@ -267,17 +225,17 @@ pub(super) async fn consent(args: &ConsentArgs) -> Result<(), CliError> {
 }
 
 impl StepArgs {
-    fn request(&self, kind: ActionKind) -> ActionRequest {
+    pub(super) fn request(&self, kind: ActionKind) -> ActionRequest {
         ActionRequest { kind, agreement: Some(self.party.agreement), ..Default::default() }
     }
 }
 
 /// Has the node prepare a step for the account, and signs it.
-async fn take(account: &Account, mut step: ActionRequest, is_confirmed: bool) -> Result<(), CliError> {
+pub(super) async fn take(account: &Account, mut step: ActionRequest, is_confirmed: bool) -> Result<(), CliError> {
     step.account = account.address();
     let action: AgreementAction = request(&account.node, "pervade_prepareAgreementAction", &step).await?;
     sign(account, &action.transactions, is_confirmed).await?;
-    Report::default().field("done", &action.label).print();
+    Report::default().step(&action.label, &action.waits_for).print();
     if let Some(id) = step.agreement {
         print_next_step(&account.node, id).await;
     }
