@@ -39,10 +39,15 @@ const example = (template, sources, changes = {}) => (
   { ...read(`terms/offers/${template}`), supplier: seller.address, customer: buyer.address, referee: referee.address, periods: 1, sources, ...changes }
 );
 
+const FOUND = new Set();
+
 /// Overrides every finding, and sends the transactions. Returns the last receipt.
 async function insist(signer, method, request) {
-  const { findings } = await call(method, { ...request, account: signer.address });
-  const { transactions } = await call(method, { ...request, account: signer.address, overrides: findings.map(({ code }) => code) });
+  const ask = (overrides) => call(method, { ...request, account: signer.address, overrides });
+  // A review takes long, so the first one overrides what earlier ones have found.
+  let { findings, transactions } = await ask([...FOUND]);
+  findings.forEach(({ code }) => FOUND.add(code));
+  if (transactions.length === 0) ({ findings, transactions } = await ask([...FOUND]));
   assert.notEqual(transactions.length, 0, JSON.stringify(findings));
   let receipt;
   for (const { to, data, value } of transactions) receipt = await (await signer.sendTransaction({ to, data, value })).wait();
@@ -128,6 +133,7 @@ const HOSTILE = '=1+1 <b>#ZZ9#</b> ]]> & \u0000';
 const DOMESTIC = { vatPercent: '19', buyerReference: HOSTILE, seller: { ...NORDFROST, name: 'Müller & Söhne' }, buyer: { ...FRESHMART, name: HOSTILE } };
 const BELGIAN = { name: HOSTILE, street: 'Rue 2', postalCode: '1000', city: 'Bruxelles', country: 'BE', vatId: 'BE0123456749', iban: 'BE68539007547034', peppolId: '0208:0123456749' };
 const REVERSE_CHARGE = { ...DOMESTIC, vatPercent: undefined, reverseCharge: true, buyer: BELGIAN };
+const OPPOSITE = { Invoice: 'CreditNote', CreditNote: 'Invoice' };
 const documents = [];
 
 await test('an offer with incomplete invoice details is refused, and one without any gets a note', async () => {
@@ -144,33 +150,70 @@ await test('an offer with incomplete invoice details is refused, and one without
 });
 
 /// Makes an agreement for a past period, and returns its number with a function that waits for its settlement.
-async function agree(file, start) {
+/// Unless `isBilledAtOnce`, the customer states nothing until that function is called.
+async function agree(file, start, isBilledAtOnce = true) {
   const agreement = await propose(seller, { ...file, referee: undefined, start: new Date(start * 1000).toISOString(), title: HOSTILE, orderReference: HOSTILE });
   await assert.rejects(call('getInvoice', { agreement }), /only a settled period/);
+  // A review names the node's agent for an account that has none, so the customer names another key instead.
+  const setAgent = async (agent) => {
+    const [{ to, data }] = (await call('prepareAgreementAction', { kind: 'setAgent', account: buyer.address, agent })).transactions;
+    await (await buyer.sendTransaction({ to, data })).wait();
+  };
+  if (!isBilledAtOnce) await setAgent(referee.address);
   await insist(buyer, 'reviewAgreement', { agreement });
-  const settled = () => until('the settlement', async () => (await call('getAgreement', { agreement })).periods.find(({ stage }) => stage === 'settled'), STEP_MS_MAX);
+  const settled = async () => {
+    if (!isBilledAtOnce) await setAgent();
+    return until('the settlement', async () => (await call('getAgreement', { agreement })).periods.find(({ stage }) => stage === 'settled'), STEP_MS_MAX);
+  };
   return { agreement, settled };
 }
 
-/// Settles an offer, and expects its trial, its settlement, its invoice and the cancellation of that to have the same amount.
-async function settle(file, start, due, [kind, net, gross]) {
+/// Fetches a document, and adds it to those that the rules are applied to.
+async function record(request, format, [kind, net, gross]) {
+  const files = await call('getInvoice', request);
+  assert.deepEqual([files.net, files.gross], [net, gross], files.number);
+  documents.push({ ubl: files.ubl, expected: { format, violated: [], net, gross, kind } });
+  return files;
+}
+
+/// Settles an offer, and expects its trial, its settlement and its invoice to have the same amount.
+async function settle(file, start, due, totals) {
   const offer = { invoice: DOMESTIC, ...file };
   assert.equal((await call('tryTerms', { offer: { ...offer, start: new Date(start * 1000).toISOString() } }))[0].amounts.due, due);
   const { agreement, settled } = await agree(offer, start);
-  const period = await settled();
-  const [files, cancellation] = await Promise.all([false, true].map((cancellation) => call('getInvoice', { agreement, cancellation })));
-  assert.deepEqual([period.due, files.net, files.gross, cancellation.number], [due, net, gross, `${files.number}-C`]);
-  const expected = { format: offer.invoice.format ?? 'en16931', violated: [], net, gross };
-  documents.push({ ubl: files.ubl, expected: { ...expected, kind } });
-  documents.push({ ubl: cancellation.ubl, expected: { ...expected, kind: kind === 'Invoice' ? 'CreditNote' : 'Invoice' } });
-  return { agreement, ...files };
+  assert.equal((await settled()).due, due);
+  return { agreement, ...(await record({ agreement }, offer.invoice.format ?? 'en16931', totals)) };
 }
 
-/// Settles an offer as XRechnung and for Peppol, each at home with 19% and abroad with reverse charge.
+async function amend(agreement, amendment) {
+  await insist(seller, 'draftAmendment', { agreement, amendment });
+  await insist(buyer, 'reviewAgreement', { agreement });
+}
+
+/// Corrects a settled period by a euro, which gives a document of the opposite type. `euro` is a euro with VAT.
+async function correct(agreement, format, kind, euro) {
+  await amend(agreement, { corrects: 0, amount: kind === 'Invoice' ? '-1.00' : '1.00', reason: HOSTILE.replace('\u0000', '') });
+  await record({ agreement, version: 1 }, format, [OPPOSITE[kind], '1.00', euro]);
+}
+
+/// Corrects the order number of a corrected period. That cancels and replaces both an invoice and a credit note.
+async function reissue(agreement, format, [kind, net, gross], euro) {
+  await amend(agreement, { corrects: 0, orderReference: 'PO-4711' });
+  const { bills } = await call('getBills', { agreement, sort: 'start' });
+  for (const [index, [type, ...totals]] of [[kind, net, gross], [OPPOSITE[kind], '1.00', euro]].entries()) {
+    await record({ agreement, number: bills[index].earlierNumbers[1] }, format, [OPPOSITE[type], ...totals]);
+    await record({ agreement, number: bills[index].invoiceNumber }, format, [type, ...totals]);
+  }
+}
+
+/// Settles and corrects an offer as XRechnung and for Peppol, each at home with 19% and abroad with reverse charge.
 async function settleInEachFormat(file, start, due, [kind, net, gross]) {
   for (const format of ['xrechnung', 'peppol']) {
-    await settle({ ...file, invoice: { ...DOMESTIC, format } }, start, due, [kind, net, gross]);
-    await settle({ ...file, invoice: { ...REVERSE_CHARGE, format } }, start, due, [kind, net, net]);
+    for (const [invoice, total, euro] of [[DOMESTIC, gross, '1.19'], [REVERSE_CHARGE, net, '1.00']]) {
+      const { agreement } = await settle({ ...file, invoice: { ...invoice, format } }, start, due, [kind, net, total]);
+      await correct(agreement, format, kind, euro);
+      if (file.terms === 'availability') await reissue(agreement, format, [kind, net, total], euro);
+    }
   }
 }
 
@@ -201,6 +244,15 @@ await test('the day with 25 hours has an invoice, and a credit note at negative 
   const { ubl } = await settle(night, start, '8.90', ['Invoice', '8.90', '10.59']);
   assert.match(ubl, new RegExp(`StartDate>${date}<[^]*EndDate>${date}<[^]*unitCode="KWH">50<`));
   await settle({ ...night, currency: 'ether', invoice: { ...DOMESTIC, format: 'xrechnung', currency: 'CHF', vatPercent: '0' } }, start, '8.90', ['Invoice', '8.90', '8.90']);
+  // The price doubles after the first 10 of the 25 hours, so 20 kWh cost 0.10 and 30 kWh cost 0.20. The amendment also has a fee.
+  for (const format of ['xrechnung', 'peppol']) {
+    const flat = day({ prices: [{ value: '0.10' }] }, { standingCharge: '0' });
+    const cut = await agree({ ...flat, invoice: { ...DOMESTIC, format } }, start, false);
+    await amend(cut.agreement, { from: new Date((start + 10 * HOUR) * 1000).toISOString(), parameters: { registers: [{ prices: [{ value: '0.20' }] }] }, amount: '5.00' });
+    await cut.settled();
+    assert.match((await record({ agreement: cut.agreement }, format, ['Invoice', '8.00', '9.52'])).ubl, /KWH">20<[^]*InvoicePeriod[^]*KWH">30<[^]*InvoicePeriod/);
+    await record({ agreement: cut.agreement, version: 1 }, format, ['Invoice', '5.00', '5.95']);
+  }
   // 40 kWh cost -0.07 each, and 10 kWh cost 0.05.
   const spot = day({ prices: [{ value: '0.01' }], spotFactor: 1 }, { spotSeconds: '1h' });
   await settleInEachFormat({ ...spot, sources: [{ device: house.id }, { device: market.id }] }, start, '-2.00', ['CreditNote', '2.00', '2.38']);

@@ -21,6 +21,8 @@ pub(super) struct Market {
     terms: (Address, B256),
     /// A change to each item of the next offers.
     pub(super) change_item: fn(&mut Item),
+    /// The details in the annex of the next offers.
+    pub(super) details: Value,
 }
 
 impl Market {
@@ -33,7 +35,7 @@ impl Market {
         let hash = Terms::from_creation_code(code.clone().into()).unwrap().code_hash();
         let receipt = fixture.transact(&signer(), TxKind::Create, U256::ZERO, code).await;
         let terms = (receipt["contractAddress"].as_str().unwrap().parse().unwrap(), hash);
-        let market = Self { fixture, start, terms, change_item: |_| () };
+        let market = Self { fixture, start, terms, change_item: |_| (), details: json!({"title": "Sums"}) };
         market.wait_until(0);
         market
     }
@@ -119,7 +121,7 @@ impl Market {
         };
         change(&mut offer);
         let salt = B256::repeat_byte((!offer.is_public()).into());
-        let annex = Annex { salt, details: json!({"title": "Sums"}).to_string(), items };
+        let annex = Annex { salt, details: self.details.to_string(), items };
         let encoded = annex.encode().unwrap();
         let mut published = Vec::new();
         offer.annexRoot = annex.root();

@@ -1,9 +1,11 @@
 //! A node bills exactly the committed readings of public and private devices, or says what it lacks.
 mod archive;
+mod invoices;
 mod life_cycle;
 mod market;
 mod proofs;
 mod scale;
+mod tables;
 mod versions;
 
 use super::*;
