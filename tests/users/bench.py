@@ -14,7 +14,8 @@ from testkit import Scope, require_optimized
 
 PARTS = {part.__name__: part for part in COMPARED + SUSTAINED}
 SIZES = {"devices": "number of devices", "seconds": "duration of the load", "rate": "public messages per second",
-         "days": "length of the billed period", "readings": "quarter hours in each message of a billed meter"}
+         "days": "length of the billed period", "readings": "quarter hours in each message of a billed meter",
+         "agreements": "number of agreements in the tables"}
 
 
 def number(value):
@@ -54,13 +55,15 @@ def main():
     parser.add_argument("binary", type=Path)
     parser.add_argument("--baseline", type=Path, help="an older binary, from release 0.2.0 on")
     parser.add_argument("--only", default=",".join(it.__name__ for it in COMPARED), help="some of " + ",".join(PARTS))
-    parser.add_argument("--runs", type=int, default=3, help="runs per binary; utility, carrier and month run once")
+    parser.add_argument("--runs", type=int, default=3, help="runs per binary; utility, carrier, month and office run once")
+    parser.add_argument("--unoptimized", action="store_true", help="accept a development build, which is slower")
     for name, text in SIZES.items():
         parser.add_argument(f"--{name}", type=int, help=text)
     options = parser.parse_args()
     parts = [PARTS.get(name) or parser.error(f"--only: there is no part {name}") for name in options.only.split(",")]
     binaries = ({"baseline": options.baseline} if options.baseline else {}) | {"current": options.binary}
-    require_optimized(*binaries.values())
+    if not options.unoptimized:
+        require_optimized(*binaries.values())
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     rows, failed = {}, []
     for part in parts:

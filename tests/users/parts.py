@@ -12,6 +12,7 @@ import release_0_2
 from agreements import Agreements
 from fleets import HUMIDITY, Meters, Trucks
 from network import Mqtt, RpcError, chunks, cpu_seconds, peak_mib, progress, sleep_until
+from office import office
 from signing import calldata, keccak, raw
 from testkit import ROOT
 
@@ -292,4 +293,4 @@ def carrier(start, devices=20_000, seconds=1_800):
 
 
 COMPARED = [keys, private, billing, public, backlog, shipment, watching, control]
-SUSTAINED = [utility, carrier, month]
+SUSTAINED = [utility, carrier, month, office]
