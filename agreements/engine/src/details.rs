@@ -10,13 +10,14 @@ use crate::{
     receivables::Receivable,
     review::sections,
     table::{Row, Sums},
+    terms_in_force::terms_in_force,
 };
 use alloy_primitives::{Address, B256};
 use pervade_contracts::agreements::{Amount, Annex, Item, Offer};
 use pervade_history::HistoryError;
 use pervade_rpc_types::{
-    AgreementAmendment, AgreementDetails, AgreementPeriod, AgreementQuery, EscrowBalances, NamedAccount, PeriodStage,
-    ProposedShare,
+    ActionKind, AgreementAmendment, AgreementDetails, AgreementPeriod, AgreementQuery, EscrowBalances, NamedAccount,
+    PeriodStage, ProposedShare,
 };
 use pervade_terms::{
     money::{Currency, format_percent},
@@ -53,6 +54,10 @@ pub fn describe_agreement(engine: &Agreements, viewer: &Viewer, query: Agreement
         }
     }
 
+    let can_amend = actions.iter().any(|it| it.kind == ActionKind::Amend);
+    let amendable = annex.as_deref().filter(|_| can_amend);
+    let in_force = amendable.map(|annex| terms_in_force(engine, has_private_role, offer, annex));
+
     let optional = |account: Address| (!account.is_zero()).then(|| named(engine, account)).transpose();
     Ok(AgreementDetails {
         summary: row.summary(view, waits_for, agreement.now()),
@@ -70,6 +75,7 @@ pub fn describe_agreement(engine: &Agreements, viewer: &Viewer, query: Agreement
         amendments: overview.amendments()?,
         history: history(engine, &agreement)?,
         actions,
+        terms_in_force: if_known(in_force.transpose())?.flatten(),
     })
 }
 

@@ -285,6 +285,9 @@ export type AgreementAmendment = {
 /** One step in an agreement's history. `by` is the colleague who took it for the account. */
 export type AgreementStep = { time: number; text: string; account: NamedAccount | null; by: Hex | null; transaction: Hex | null };
 
+/** The values with which a form for an amendment starts. `parameters` are those of the first item. */
+export type TermsInForce = { form: TermsForm; parameters: Record<string, unknown>; itemNames: string[]; sources: number; invoice: InvoiceSettings | null };
+
 export type AgreementDetails = {
   summary: AgreementSummary;
   nextStep: string;
@@ -301,6 +304,8 @@ export type AgreementDetails = {
   periods: AgreementPeriod[];
   amendments: AgreementAmendment[];
   history: AgreementStep[];
+  /** It is `null` unless the account can propose an amendment. */
+  termsInForce: TermsInForce | null;
   actions: AgreementAction[];
 };
 

@@ -1,8 +1,9 @@
 //! Agreements and their periods.
-use crate::{ActionKind, AgreementAction, GapBearer, ReviewSection};
+use crate::{ActionKind, AgreementAction, GapBearer, InvoiceSettings, ReviewSection, TermsForm};
 use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// An account and the member behind it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,6 +129,25 @@ pub struct AgreementDetails {
     pub history: Vec<AgreementStep>,
     /// What the request's account can do now.
     pub actions: Vec<AgreementAction>,
+    /// What an amendment would start from, if the request's account can propose one.
+    pub terms_in_force: Option<TermsInForce>,
+}
+
+/// The values in force, with which a form for an amendment starts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct TermsInForce {
+    /// The inputs of the terms. It has no fields if the offer does not describe its parameters.
+    pub form: TermsForm,
+    /// The parameters of the first item, as an offer file would have them.
+    pub parameters: Map<String, Value>,
+    /// The names of the first 256 items.
+    pub item_names: Vec<String>,
+    /// The most sources that an item has.
+    pub sources: u32,
+    /// The details of invoices.
+    pub invoice: Option<InvoiceSettings>,
 }
 
 /// A change of an agreement that is in force, or that waits for someone.
