@@ -1,12 +1,12 @@
-// A network for the explorer's tests. The members nordfrost and freshmart each run a validator. Nordfrost has a gateway,
-// an MQTT broker and a fleet of trucks, which freshmart watches with a contract. Nordfrost's node has a login.
+// A network for the explorer's tests, which the members nordfrost and freshmart found as in docs/operate/deploy-a-consortium.md.
+// Nordfrost has a gateway, an MQTT broker and a fleet of trucks, which freshmart watches with a contract. Both nodes have a login.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Contract, ContractFactory, HDNodeWallet, JsonRpcProvider, Wallet, encryptKeystoreJsonSync, id, parseEther, toBeHex, toUtf8Bytes } from 'ethers';
+import { Contract, ContractFactory, JsonRpcProvider, Wallet, id, parseEther, toBeHex, toUtf8Bytes } from 'ethers';
 import { Process, freePort, startMosquitto } from '../kit/testkit.mjs';
-import { MNEMONIC, assert } from './report.mjs';
+import { assert } from './report.mjs';
 import { compile } from './solidity.mjs';
 import { World, library } from './world.mjs';
 
@@ -21,6 +21,8 @@ export const [TRUCK_MESSAGES, ROOM_MESSAGES] = [220, 1_050];
 /// The API keys with which people log in to the explorer. Only the dispatcher's has a wallet key.
 export const LOGINS = { dispatcher: 'key-of-the-dispatcher', visitor: 'key-of-a-visitor' };
 const OPERATOR_KEY = 'key-of-the-operator';
+const MEMBERS = ['nordfrost', 'freshmart'];
+const CHAIN_ID = 4_242;
 const MINUTE_MS = 60_000;
 const BATCH = 150;
 const CITIES = [[53.55, 9.99], [52.52, 13.4], [48.14, 11.58], [50.11, 8.68], [51.92, 4.48], [48.86, 2.35], [50.08, 14.44], [52.23, 21.01], [48.21, 16.37], [47.38, 8.54], [50.85, 4.35]];
@@ -41,40 +43,50 @@ export class Carriers {
 
   async start() {
     [this.ports, this.brokerPort] = [[await freePort(), await freePort()], await freePort()];
-    this.peerPorts = [await freePort(), await freePort()];
-    this.url = `http://127.0.0.1:${this.ports[0]}`;
+    this.urls = this.ports.map((port) => `http://127.0.0.1:${port}`);
+    [this.url] = this.urls;
     this.broker = `mqtt://127.0.0.1:${this.brokerPort}`;
-    execFileSync(this.binary, ['testnet', 'init', '--dir', this.directory, '--validators', '2', '--member', 'nordfrost', '--member', 'freshmart', '--block-period-ms', '50', '--empty-block-period-ms', '500'], { stdio: 'pipe' });
+    this.provider = new JsonRpcProvider(`${this.url}/${OPERATOR_KEY}`, CHAIN_ID, { cacheTimeout: -1, pollingInterval: 50, batchStallTime: 0, staticNetwork: true });
+    this.outsider = new Wallet(id('outsider'), this.provider);
+    await this.found();
     this.writeKeys('first-key-of-the-wallet');
-    this.provider = new JsonRpcProvider(`${this.url}/${OPERATOR_KEY}`, 1337, { cacheTimeout: -1, pollingInterval: 50, batchStallTime: 0, staticNetwork: true });
-    [this.outsider, this.gateway] = [8, 9].map((index) => HDNodeWallet.fromPhrase(MNEMONIC, '', `m/44'/60'/0'/0/${index}`).connect(this.provider));
-    const keystore = encryptKeystoreJsonSync({ address: this.gateway.address, privateKey: this.gateway.privateKey }, 'secret', { scrypt: { N: 16 } });
-    writeFileSync(join(this.directory, 'gateway.json'), keystore, { mode: 0o600 });
-    writeFileSync(join(this.directory, 'gateway.txt'), 'secret\n', { mode: 0o600 });
     this.processes.broker = await startMosquitto(this.brokerPort);
     await Promise.all([this.startNode(0), this.startNode(1)]);
-    const read = (node, file) => readFileSync(join(this.directory, `node${node}`, file), 'utf8');
-    [this.nordfrost, this.freshmart] = [0, 1].map((node) => Wallet.fromEncryptedJsonSync(read(node, 'validator.json'), read(node, 'password.txt').trim()).connect(this.provider));
+
+    // Each member owns things and contracts with the account that also votes.
+    [this.nordfrost, this.freshmart] = [0, 1].map((node) => this.unlock(`keys${node}/voter`));
+    this.admins = [0, 1].map((node) => this.unlock(`keys${node}/admin`));
+    this.gateway = this.unlock('node0/gateway');
     this.world = new World(this.nordfrost);
     this.governance = new Contract('0x0000000000000000000000000000000000007104', compile(library, 'IGovernance.sol').abi, this.freshmart);
-    for (const { address } of [this.nordfrost, this.freshmart]) await (await this.outsider.sendTransaction({ to: address, value: parseEther('100') })).wait();
   }
 
-  /// Writes the API keys of nordfrost's node, with this wallet key for the dispatcher.
+  async found() {
+    const run = (...args) => execFileSync(this.binary, args.map(String), { cwd: this.directory, stdio: 'pipe' });
+    const places = (node) => ['--dir', `node${node}`, '--keys', `keys${node}`];
+    for (const [node, name] of MEMBERS.entries()) run('member', 'init', name, '--host', '127.0.0.1', '--port', await freePort(), ...places(node));
+    const rules = ['--chain-id', CHAIN_ID, '--block-period-ms', 50, '--empty-block-period-ms', 500, '--fund', `${this.outsider.address}=100`];
+    run('genesis', 'new', ...rules, '--out', 'genesis.json', ...MEMBERS.map((name) => `${name}.member.json`));
+    for (const node of MEMBERS.keys()) run('member', 'join', 'genesis.json', '--http.port', this.ports[node], ...places(node));
+  }
+
+  /// Opens one of the members' keystores, such as `keys0/admin`.
+  unlock(path) {
+    const read = (suffix) => readFileSync(join(this.directory, path + suffix), 'utf8');
+    return Wallet.fromEncryptedJsonSync(read('.json'), read('-password.txt').trim()).connect(this.provider);
+  }
+
+  /// Writes the API keys of both nodes, with this wallet key for the dispatcher.
   writeKeys(walletKey) {
     const lines = [`${OPERATOR_KEY} read,send`, `${LOGINS.dispatcher} read,wallet:${walletKey}`, `${LOGINS.visitor} read`];
-    writeFileSync(join(this.directory, 'node0', 'api-keys.txt'), lines.join('\n'));
+    for (const node of MEMBERS.keys()) writeFileSync(join(this.directory, `node${node}`, 'api-keys.txt'), lines.join('\n'));
   }
 
   async startNode(node) {
-    const port = String(this.ports[node]);
-    const gateway = ['--gateway.allow', this.broker, '--gateway.tenants', '*', '--gateway.key', '../gateway.json', '--gateway.password', '../gateway.txt'];
-    const settings = join(this.directory, `node${node}`, 'node.toml');
-    // The generated peer addresses have fixed ports.
-    writeFileSync(settings, readFileSync(settings, 'utf8').replace(/\b3030([34])\b/g, (_, last) => this.peerPorts[last - 3]));
-    const args = ['node', '--config', 'node.toml', '--http.port', port, '--ws.port', port, '--metrics', '127.0.0.1:0', ...(node === 0 ? ['--http.explorer', '--rpc.auth', ...gateway] : [])];
+    const gateway = node === 0 ? ['--gateway.allow', this.broker, '--gateway.tenants', '*'] : [];
+    const args = ['node', '--config', 'node.toml', '--metrics', '127.0.0.1:0', ...gateway];
     this.processes[`node${node}`] = new Process(this.binary, args, { cwd: join(this.directory, `node${node}`) });
-    await this.processes[`node${node}`].serves(`http://127.0.0.1:${port}/health`);
+    await this.processes[`node${node}`].serves(`${this.urls[node]}/health`);
   }
 
   async restartNode() {
@@ -86,10 +98,10 @@ export class Carriers {
     return this.provider.send(method, params);
   }
 
-  /// Runs a `pervade` command with the account of a validator.
+  /// Runs a `pervade` command with the account of a member's voter.
   command(node, ...args) {
-    const file = (name) => join(this.directory, `node${node}`, name);
-    const env = { ...process.env, PERVADE_RPC: `${this.url}/${OPERATOR_KEY}`, PERVADE_KEY: file('validator.json'), PERVADE_PASSWORD: file('password.txt') };
+    const file = (name) => join(this.directory, `keys${node}`, name);
+    const env = { ...process.env, PERVADE_RPC: `${this.url}/${OPERATOR_KEY}`, PERVADE_KEY: file('voter.json'), PERVADE_PASSWORD: file('voter-password.txt') };
     return execFileSync(this.binary, args, { env, encoding: 'utf8', stdio: 'pipe' });
   }
 
