@@ -12,6 +12,7 @@ function load(path) {
 }
 
 const { csvRow } = await load("src/csv.ts");
+const { difference } = await load("src/agreements/difference.ts");
 const { Notation } = await load("src/notation.ts");
 
 test("CSV cells are escaped as in Rust", () => {
@@ -41,8 +42,23 @@ test("an ambiguous or foreign amount is refused, with spellings that are not", (
   }
 });
 
+test("an angle takes either decimal separator, because it has no thousands", () => {
+  for (const text of ["13.405", "13,405"]) assert.deepEqual(new Notation("de").readAngle(text), { amount: "13.405" });
+  assert.equal(new Notation("de").readAngle("1.340,5").problem, "Write degrees such as 52,52.");
+});
+
 test("a stored amount is shown so that it reads as the same value", () => {
   for (const notation of ["de", "en", "fr", "ar-EG"].map((locale) => new Notation(locale))) {
     for (const amount of ["2000.00", "1.859", "-1.859", "0.215", "12"]) assert.equal(Number(notation.read(notation.write(amount)).amount), Number(amount));
   }
+});
+
+test("a change has only the edited parameters, so that other items keep their own values", () => {
+  const before = { charge: "9.50", unit: "kWh", registers: [{ label: "Energy", prices: [{ from: "06:00", value: "0.34" }, { value: "0.21" }] }] };
+  const withPrices = (prices) => ({ ...before, registers: [{ label: "Energy", prices }] });
+  assert.equal(difference(before, structuredClone(before)), undefined);
+  assert.deepEqual(difference(before, { ...before, charge: "10", unit: undefined }), { charge: "10", unit: null });
+  assert.deepEqual(difference(before, withPrices([{ from: "06:00", value: "0.34" }, { value: "0.25" }])), { registers: { 0: { prices: { 1: { value: "0.25" } } } } });
+  // The remaining price must not inherit the time of the removed one.
+  assert.deepEqual(difference(before, withPrices([{ value: "0.21" }])), { registers: { 0: { prices: [{ from: null, value: "0.21" }] } } });
 });

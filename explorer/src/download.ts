@@ -36,7 +36,7 @@ export function save(name: string, extension: string, parts: string[], type: str
   setTimeout(() => URL.revokeObjectURL(anchor.href), SAVE_MS);
 }
 
-const saveCsv = (name: string, rows: Cell[][]): void => save(name, "csv", rows.map(csvRow), "text/csv");
+export const saveCsv = (name: string, rows: Cell[][]): void => save(name, "csv", rows.map(csvRow), "text/csv");
 const iso = (ms: number): string => (isDate(ms) ? new Date(ms).toISOString() : String(ms));
 const plain = (kind: string, value: unknown): Cell => (kind === "position" ? Object.values(position(value)).join(" ") : (value as Cell));
 

@@ -5,6 +5,9 @@ import "uplot/dist/uPlot.min.css";
 import "./style.css";
 import "./agreements/style.css";
 import { AgreementView } from "./agreements/agreement";
+import { AmendmentView } from "./agreements/amendment";
+import { Bills } from "./agreements/bills";
+import { Colleagues } from "./agreements/colleagues";
 import { Agreements } from "./agreements/list";
 import { NewOffer } from "./agreements/offer";
 import { pageOf, useCatalog } from "./catalog";
@@ -37,7 +40,7 @@ const SECTIONS: [name: string, href: string, views: string[], icon: string][] = 
   ["Overview", "#/", [""], "M3 12h4l3-8 4 16 3-8h4"],
   ["Things", "#/things", ["things", "thing", "add"], "M12 20v-8M8.5 15.5a5 5 0 1 1 7 0M5.6 18.4a9 9 0 1 1 12.8 0"],
   ["Alarms", "#/alarms", ["alarms"], "M6 17v-6a6 6 0 0 1 12 0v6l1.5 2h-15zM10 21.5h4"],
-  ["Agreements", "#/agreements", ["agreements", "agreement", "offer"], "M6 3h8l4 4v14H6zM9 11h6M9 15h6"],
+  ["Agreements", "#/agreements", ["agreements", "bills", "colleagues", "agreement", "offer", "change"], "M6 3h8l4 4v14H6zM9 11h6M9 15h6"],
   ["Requests", "#/requests", ["requests", "request", "trigger"], "M4 8h14l-4-4M20 16H6l4 4"],
   ["History", "#/history", ["history"], "M6 19a2 2 0 1 0 0-.1M18 5a2 2 0 1 0 0-.1M8 19h7a3.5 3.5 0 0 0 0-7H9a3.5 3.5 0 0 1 0-7h7"],
   ["Chain", "#/chain", ["chain", "block", "transaction", "account"], "M10 14a4 4 0 0 1 0-5.7l3-3a4 4 0 0 1 5.7 5.7l-1.4 1.4M14 10a4 4 0 0 1 0 5.7l-3 3A4 4 0 0 1 5.3 13l1.4-1.4"],
@@ -52,6 +55,9 @@ function view([name = "", id = "", focus = ""]: string[]): ComponentChildren {
   if (name === "add") return <AddDevice />;
   if (name === "alarms") return <Alarms />;
   if (name === "agreements") return <Agreements />;
+  if (name === "bills") return <Bills />;
+  if (name === "colleagues") return <Colleagues />;
+  if (name === "change" && isNumber) return <AmendmentView id={Number(id)} offerHash={(focus || undefined) as Hex | undefined} />;
   if (name === "offer") return <NewOffer />;
   if (name === "agreement" && isNumber) return <AgreementView key={id} id={Number(id)} device={(focus || undefined) as Hex | undefined} />;
   if (name === "requests") return <RequestList />;

@@ -1,4 +1,4 @@
-/** Reads and writes amounts as a locale spells them. The node takes only a decimal point, and no separators of thousands. */
+/** Reads and writes numbers as a locale spells them. The node takes only a decimal point, and no separators of thousands. */
 
 /** One separator before three digits. `2.000` is two thousand in Berlin and two in London, and people work in foreign browsers. */
 const AMBIGUOUS = /^(-?[1-9]\d{0,2})[.,](\d{3})$/;
@@ -33,6 +33,12 @@ export class Notation {
     const [, sign = "", whole = "", fraction] = this.pattern.exec(number) ?? [];
     if (!whole && !fraction) return { problem: `Write a number such as ${this.format.format(12_345.5)}.` };
     return { amount: `${sign}${whole.replace(/\D/g, "") || "0"}${fraction ? `.${fraction}` : ""}${unit}` };
+  }
+
+  /** Reads a latitude or longitude. It has no thousands, and maps show it with a decimal point in every language. */
+  readAngle(text: string): Reading {
+    const number = text.trim().replace("−", "-").replace(",", ".");
+    return /^-?\d{1,3}(\.\d+)?$/.test(number) ? { amount: number } : { problem: `Write degrees such as ${this.write("52.52")}.` };
   }
 
   /** Spells an amount in the node's notation so that `read` returns the same value. Any other text stays as it is. */

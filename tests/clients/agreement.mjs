@@ -19,14 +19,14 @@ const MAPPING = 'models/cold-chain/json-tracker.mapping.json';
 
 export const shows = (page, expected) => showsWithin(page, expected, WAIT_MS_MAX);
 export const click = (page, name) => page.getByRole('button', { name }).click({ timeout: WAIT_MS_MAX });
-const expand = (page, name) => page.locator('summary', { hasText: name }).click();
+export const expand = (page, name) => page.locator('summary', { hasText: name }).click();
 const ADDRESS = { Street: 'Kai 1', 'Postal code': '20457', City: 'Hamburg', 'Country code': 'DE' };
 const group = (page, name) => page.getByRole('group', { name, exact: true });
 export const minutesAgo = (minutes) => Math.floor(Date.now() / 60_000 - minutes) * 60;
 export const localTime = (seconds) => new Date(seconds * 1000).toISOString().slice(0, 16);
 
 /// Returns a trip's readings every five minutes, from before its start until after its arrival in the 150th minute.
-const trip = (start, degrees) => Array.from({ length: 36 }, (_, index) => index - 1).map((step) => (
+export const trip = (start, degrees) => Array.from({ length: 36 }, (_, index) => index - 1).map((step) => (
   { ts: start + step * 300, temperature: degrees(step) ?? 4 + (step % 3) / 2, lat: 52.52, lon: +(13.405 - Math.max(0, 30 - step) * 0.08).toFixed(3) }
 ));
 
@@ -40,7 +40,7 @@ async function choose(page, values) {
 
 /// Checks that each risk of a review blocks the signature, and then signs. `expected` must be among the risks.
 export async function sign(page, name, expected) {
-  await shows(page, 'What one period would pay');
+  await page.getByRole('button', { name }).waitFor({ timeout: WAIT_MS_MAX }).catch(() => shows(page, name));
   const risks = await page.getByRole('checkbox').evaluateAll((boxes) => boxes.map((box) => box.name));
   assert.ok(!expected || risks.includes(expected), `the review demands only ${risks}`);
   for (const risk of risks) {
@@ -48,11 +48,11 @@ export async function sign(page, name, expected) {
     await page.locator(`[name=${risk}]`).check();
   }
   await click(page, name);
-  await page.getByRole('heading', { name: /^The (offer|terms)$/ }).waitFor({ timeout: WAIT_MS_MAX });
+  await shows(page, 'What happens next');
 }
 
-async function download(page, name) {
-  const [file] = await Promise.all([page.waitForEvent('download'), click(page, name)]);
+export async function download(page, name, scope = page) {
+  const [file] = await Promise.all([page.waitForEvent('download'), click(scope, name)]);
   return { path: await file.path(), contents: readFileSync(await file.path(), 'utf8') };
 }
 
@@ -110,7 +110,8 @@ export async function testAgreements(binary) {
     await shows(other, 'Review the offer');
     await audit(other, 'agreements');
     await openWaiting(other, 'Medicine');
-    await shows(other, 'If all goes well');
+    await expand(other, 'What one period would pay');
+    await expand(other, 'All terms');
     assert.match(await other.locator('summary', { hasText: 'If all goes well' }).innerText(), /2,000\.00\sEUR/);
     await shows(other, `Temperature from ${truck} of carrier`);
     await audit(other, 'review');
@@ -128,15 +129,29 @@ export async function testAgreements(binary) {
     await shows(carrier, 'Final amount\n1,950.00 EUR');
     await carrier.getByRole('img', { name: /Limit: 2\s°C, 8\s°C/ }).waitFor();
     await audit(carrier, 'agreement');
-    assert.match((await download(carrier, 'UBL')).contents, /xrechnung[^]*PO-4711[^]*PayableAmount currencyID="EUR">2320\.50</);
-    await carrier.getByLabel('Download the credit note').check();
-    assert.match((await download(carrier, 'Printable credit note')).contents, /Credit note P[\w-]+-C<[^]*Cancels[^]*2320\.50/);
+    assert.match((await download(carrier, 'E-invoice')).contents, /xrechnung[^]*PO-4711[^]*PayableAmount currencyID="EUR">2320\.50</);
     assert.match(command('verify', (await download(carrier, 'Download proof')).path, '--from-genesis', join(directory, 'genesis.json')), /1950\.00 EUR/);
-    await shows(carrier, 'No payment recorded');
+    await shows(carrier, 'Unpaid\n1,950.00 EUR');
     await expand(carrier, 'Record');
     await fill(carrier, { 'Bank reference': 'SEPA 42' });
     await click(carrier, 'The money has arrived');
-    await shows(carrier, 'EUR\nPaid');
+    await carrier.locator('.ledger').getByText('Paid', { exact: true }).waitFor({ timeout: WAIT_MS_MAX });
+
+    // New invoice details cancel the invoice, and give a new one.
+    await carrier.getByRole('link', { name: 'Correct a bill or an invoice' }).click();
+    await click(carrier, 'Change the invoice details');
+    await fill(group(carrier, 'Buyer'), { Street: 'Markt 2' });
+    await click(carrier, 'Review the change');
+    await sign(carrier, 'Sign and propose');
+    const buyer = await visit(RETAILER, 'agreement/1');
+    await buyer.getByRole('link', { name: 'Review the change' }).click();
+    await shows(buyer, 'Markt 2');
+    await sign(buyer, 'Sign and accept');
+    await done(buyer);
+    await expand(carrier, 'Replaced and canceled');
+    const printed = async (scope) => (await download(carrier, 'Printable', scope)).contents;
+    assert.match(await printed(carrier.locator('.document').first()), /Invoice [^]*Markt 2[^]*2320\.50/);
+    assert.match(await printed(carrier.locator('.document').last()), /Credit note [^]*Cancels[^]*2320\.50/);
 
     await carrier.goto(`${urls[CARRIER]}/#/offer`);
     await click(carrier, 'Cold chain');
@@ -156,7 +171,7 @@ export async function testAgreements(binary) {
     return device;
   }
 
-  await step('a German browser reads German amounts, and refuses an ambiguous one', async () => {
+  await step('a German browser reads German numbers, and refuses an ambiguous one', async () => {
     const truck = await logger('truck-9', trip(minutesAgo(180), () => undefined).slice(0, 1));
     const page = await visit(CARRIER, 'offer', { locale: 'de-DE', ...SIZES.phone });
     await click(page, 'Cold chain');
@@ -164,14 +179,17 @@ export async function testAgreements(binary) {
     await choose(page, { Supplier: 'carrier', Customer: 'retailer' });
     for (const source of ['1. Delivery', '2. Probe']) await fill(group(page, source), { Device: truck.id });
     await expand(page, 'Deadlines');
-    await fill(page, { 'Freight (EUR)': '2.500,50', 'Highest amount per period (EUR)': '3.000' });
+    await fill(page, { 'Freight (EUR)': '2.500,50', 'Highest temperature (°C)': '7,5', 'Highest amount per period (EUR)': '3.000' });
+    await fill(group(page, 'Destination'), { 'Longitude (°)': '13.405' });
     await expand(page, 'Deadlines');
     await click(page, 'Review the offer');
     await shows(page, '3.000 is ambiguous. Write 3000 or 3.');
     await fill(page, { 'Highest amount per period (EUR)': '3000,00' });
     await click(page, 'Review the offer');
-    await shows(page, 'If all goes well');
+    await expand(page, 'What one period would pay');
     assert.match(await page.locator('summary', { hasText: 'If all goes well' }).innerText(), /2\.500,50\sEUR/);
+    await expand(page, 'All terms');
+    for (const value of ['7.5', '13.405']) await shows(page, `\n${value}`);
     await done(page);
   }, STEP_MS_MAX);
 
@@ -203,13 +221,14 @@ export async function testAgreements(binary) {
     await click(carrier, /Propose 72.5%, which is 7.25\sether/);
     await shows(retailer, 'carrier proposes 72.5% for carrier, which is 7.25 ether');
     await shows(retailer, 'No readings for 1 hour');
+    await shows(retailer, 'If no one decides in time, it comes to 0.00 ether');
     await shows(retailer, 'The next deadline is');
     await audit(retailer, 'held');
     await click(retailer, 'Agree and settle');
     await shows(carrier, 'Final amount\n7.25 ether');
     await shows(carrier, 'Amount due\t7.25 ether');
-    await shows(carrier, 'The offer has no invoice details');
-    assert.doesNotMatch(await text(carrier), /Printable invoice/);
+    await shows(carrier, 'The agreement has no invoice details');
+    assert.doesNotMatch(await text(carrier), /Printable/);
     const balance = () => providers[CARRIER].getBalance(accounts[CARRIER]);
     const before = await balance();
     await click(carrier, /Withdraw 7\./);
@@ -255,13 +274,12 @@ export async function testAgreements(binary) {
     await click(page, /^Fund/);
     await shows(page, 'Done.');
     assert.equal((await escrow()) - before, parseEther('2.5'));
-    await page.getByRole('listitem').filter({ hasText: 'Settled' }).getByRole('button').click();
-    for (const [name, injected] of [['Printable', /<img/], ['UBL', /<img/], ['CSV', /(^|,)"?=/m]]) {
+    for (const [name, injected] of [['Printable', /<img/], ['E-invoice', /<img/], ['CSV', /(^|,)"?=/m]]) {
       const { contents } = await download(page, name);
       assert.match(contents, /onerror/);
       assert.doesNotMatch(contents, injected);
     }
-    await page.getByRole('link', { name: 'carrier' }).click();
+    await page.getByRole('link', { name: 'carrier' }).first().click();
     await page.getByRole('link', { name: MARKUP }).waitFor();
     await done(page);
   }, STEP_MS_MAX);

@@ -1,8 +1,9 @@
-// Tests the explorer's fleets, alarms, charts, downloads and wallet actions on a node with a login. browser.mjs runs these steps.
+// Tests the explorer's fleets, alarms, charts, downloads and wallet actions on a founded network with a login. browser.mjs runs these steps.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ContractFactory, concat, id, keccak256, toUtf8Bytes, zeroPadValue } from 'ethers';
 import { Carriers, DEAD, LOGINS, ROOM_MESSAGES, STALE, TEMPERATURE, TRUCKS, TRUCK_MESSAGES, WARM } from './carriers.mjs';
+import { testCompanies } from './company.mjs';
 import { SIZES, audit, done, open, shows, step, text } from './pages.mjs';
 import { assert, until } from './report.mjs';
 import { World, encode } from './world.mjs';
@@ -259,6 +260,8 @@ export async function testOperations(binary) {
     await shows(page, '6.5 °C');
     await done(page);
   }, LONG_STEP_MS_MAX);
+
+  await testCompanies(net);
 
   await step('gives a wallet only the wallet key, and then its replacement', async () => {
     const status = async (url) => (await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"jsonrpc":"2.0","id":1,"method":"eth_chainId"}' })).status;

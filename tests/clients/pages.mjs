@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import axe from 'axe-core';
-import { JsonRpcProvider } from 'ethers';
+import { JsonRpcProvider, TypedDataEncoder } from 'ethers';
 import { chromium } from 'playwright-core';
 import { assert, step as runStep, until } from './report.mjs';
 
@@ -34,6 +34,11 @@ export async function newContext(options = {}) {
 async function walletRequest(account, urls, { method, params }) {
   if (method === 'eth_requestAccounts') return { result: [account.address] };
   if (method === 'wallet_switchEthereumChain') return urls.length > 0 ? { result: null } : { error: { code: 4902 } };
+  if (method === 'eth_signTypedData_v4') {
+    const { domain, types: { EIP712Domain, ...types }, message } = JSON.parse(params[1]);
+    assert.deepEqual(EIP712Domain, TypedDataEncoder.getPayload(domain, types, message).types.EIP712Domain);
+    return { result: await account.signTypedData(domain, types, message) };
+  }
   const url = method === 'wallet_addEthereumChain' ? params[0].rpcUrls[0] : urls.at(-1);
   const provider = new JsonRpcProvider(url, Number(params[0].chainId), { staticNetwork: true, batchStallTime: 0 });
   try {

@@ -131,7 +131,7 @@ export async function testTemplates(binary) {
     await agree(page);
     // 15 mm are 65 of the 69 from the strike to the exit.
     await shows(page, 'Final amount\n9,420.29 EUR');
-    assert.doesNotMatch(await text(page), /Printable invoice|by invoice/);
+    assert.doesNotMatch(await text(page), /Printable|by invoice/);
     await done(page);
   }, STEP_MS_MAX);
 

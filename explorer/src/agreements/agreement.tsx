@@ -1,15 +1,17 @@
-/** The page of an agreement: what happens next, the money, and the terms. */
+/** The page of an agreement: what happens next, the money, the history and the terms. */
 import { useState } from "preact/hooks";
+import { Clock, ClockContext, useClock } from "../clock";
 import { Badge, Panel, QueryView } from "../components/layout";
 import { Account, Thing } from "../components/names";
 import { KeyPrompt } from "../components/private";
-import { dateTime, plural } from "../format";
+import { plural } from "../format";
 import { useQuery } from "../live";
 import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
 import { Bill, Stage } from "./bill";
-import { type AgreementDetails, type AgreementPeriod, between, isInsurance, isNonzero, money, sdk } from "./client";
-import { Invoice } from "./invoice";
+import { Invoices } from "./bills";
+import { type AgreementDetails, type AgreementPeriod, day, isInsurance, isNonzero, localizedAmounts, money, sdk } from "./client";
+import { History, Proposals } from "./history";
 import { Status } from "./list";
 import { Review, Sections } from "./review";
 import { Steps } from "./steps";
@@ -18,20 +20,23 @@ import { UserChoice } from "./user";
 /** A period can end, and unpublished terms can arrive, without a block. */
 const REFRESH_MS = 2_000;
 
+export const useAgreement = (id: number, user?: User) => useQuery(`agreement ${id} ${user?.account}`, () => sdk(user).getAgreement({ agreement: id }), false, REFRESH_MS);
+
 /** `device` selects the bill of that device among those of a fleet. */
 export function AgreementView({ id, device }: { id: number; device?: Hex }) {
   const { user } = useUser();
-  const query = useQuery(`agreement ${id} ${user?.account}`, () => sdk(user).getAgreement({ agreement: id }), false, REFRESH_MS);
-  return <QueryView query={query}>{(details) => <Agreement key={user?.account} details={details} user={user} device={device} />}</QueryView>;
+  return (
+    <QueryView query={useAgreement(id, user)}>
+      {(details) => <ClockContext.Provider value={Clock.of(details.summary.timeZone)}><Agreement key={user?.account} details={details} user={user} device={device} /></ClockContext.Provider>}
+    </QueryView>
+  );
 }
 
 function Agreement({ details, user, device }: { details: AgreementDetails; user?: User; device?: Hex }) {
-  const { summary, nextStep, actions, sections, devices, escrow, periods, items } = details;
-  const { id, status, due, held, currency } = summary;
-  const [chosen, choose] = useState<number>();
-  const started = status === "active" || status === "ended" ? periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled") : [];
-  const deadline = Math.min(...started.map(({ stage, deadline }) => (stage !== "settled" && deadline) || Infinity));
-  const period = started.find(({ index }) => index === chosen) ?? started.find(({ stage }) => stage === "held") ?? started.at(-1);
+  const { summary, actions, sections, devices, escrow } = details;
+  const { id, status, currency } = summary;
+  const acceptance = status === "offered" && actions.find(({ kind }) => kind === "accept");
+  const zone = `All times are in ${useClock().zone}.`;
   return (
     <>
       <header class="title">
@@ -39,56 +44,79 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
         <p class="status"><Status status={status} />{summary.isConfidential && <Badge tone="plain">Confidential</Badge>}</p>
         <UserChoice />
       </header>
-      <p class="muted">
-        Agreement {id}: <Account address={summary.customer.address} /> pays <Account address={summary.supplier.address} />{" "}
-        {summary.isOnAccount ? `${isInsurance(summary.template) ? "by bank transfer" : "by invoice"}. The amount is guaranteed, but its payment is not.` : "from an escrow."}
-        {escrow && status === "active" && ` The customer has ${money(escrow.customer, currency)} in it, and ${plural(escrow.fundedPeriods, "period is", "periods are")} funded.`}
-      </p>
-      {due !== null && (isNonzero(due) || isNonzero(held) || status === "ended") && (
-        <dl class="figures amounts">
-          <div><dt>{status === "ended" ? "Final amount" : "Decided so far"}{due.startsWith("-") && ", which the supplier pays"}</dt><dd>{money(due, currency)}</dd>{period && periods.length === 1 && <dd class="note">{payment(period)}</dd>}</div>
-          {isNonzero(held) && <div><dt>Held</dt><dd>{money(held, currency)}</dd></div>}
-        </dl>
-      )}
-      {details.arbiter && <KeyPrompt />}
-      <div class="columns">
-        <Panel title="What happens next">
-          <p>{nextStep}{deadline < Infinity && ` The next deadline is ${dateTime(deadline * 1000)}.`}</p>
-          {user && <Steps details={details} user={user} />}
-        </Panel>
-        {period?.stage === "settled" && period.due !== null && !isInsurance(summary.template) && <Invoice details={details} period={period.index} />}
-      </div>
-      {user && actions.some(({ kind }) => kind === "accept") ? (
+      {user && acceptance ? (
         // The sections change when unpublished terms reach this node, which needs a new review.
-        <Review key={sections.length} label="Sign and accept" load={(overrides) => sdk(user).reviewAgreement({ agreement: id, overrides })} sign={(review, report) => sdk(user, report).acceptAgreement(review)} />
+        <Review key={sections.length} label="Sign and accept" load={(overrides) => sdk(user).reviewAgreement({ agreement: id, overrides })} sign={(review, report) => sdk(user, report).acceptAgreement(review)}>
+          <Steps details={details} user={user} actions={actions.filter(({ kind }) => kind === "decline")} />
+        </Review>
       ) : (
         <>
-          {period && periods.length > 1 && <Periods periods={started} currency={currency} selected={period.index} onSelect={choose} />}
-          {period && <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} items={items} />}
-          <h2 class="section">{status === "offered" ? "The offer" : "The terms"}</h2>
-          <Sections sections={sections} />
+          <p class="muted">
+            Agreement {id}{summary.orderReference && <>, order <bdi>{summary.orderReference}</bdi></>}: <Account address={summary.customer.address} /> pays <Account address={summary.supplier.address} />{" "}
+            {summary.isOnAccount ? `${isInsurance(summary.template) ? "by bank transfer" : "by invoice"}. The amount is guaranteed, but its payment is not.` : "from an escrow."}
+            {escrow && status === "active" && ` The customer has ${money(escrow.customer, currency)} in it, and ${plural(escrow.fundedPeriods, "period is", "periods are")} funded.`} {zone}
+          </p>
+          <Progress details={details} user={user} device={device} />
+          <details class="fold" open={status === "offered"}><summary>{status === "offered" ? "The offer" : "The terms"}</summary><Sections sections={sections} currency={currency} /></details>
         </>
       )}
+      <History details={details} />
       {devices.length > 0 && <p class="muted">Devices: {devices.map((thing, index) => <span key={thing}>{index > 0 && ", "}<Thing id={thing} /></span>)}</p>}
     </>
   );
 }
 
-const payment = ({ stage, isPaid }: AgreementPeriod) => stage === "settled" && (isPaid ? "Paid" : "No payment recorded");
+function Progress({ details, user, device }: { details: AgreementDetails; user?: User; device?: Hex }) {
+  const { summary: { id, status, currency }, nextStep, actions, amendments, periods, items } = details;
+  const clock = useClock();
+  const [chosen, choose] = useState<number>();
+  const started = status === "active" || status === "ended" ? periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled") : [];
+  const deadline = Math.min(...started.map(({ stage, deadline }) => (stage !== "settled" && deadline) || Infinity));
+  const period = started.find(({ index }) => index === chosen) ?? started.find(({ stage }) => stage === "held") ?? started.at(-1);
+  // The steps on a proposed change are on the page that shows it.
+  const steps = actions.filter(({ offerHash }) => !amendments.some((amendment) => amendment.isPending && amendment.offerHash === offerHash));
+  return (
+    <>
+      <Figures details={details} />
+      {details.arbiter && <KeyPrompt />}
+      <div class="columns">
+        <Proposals details={details} />
+        <Panel title="What happens next">
+          <p>{localizedAmounts(nextStep, currency)}{deadline < Infinity && ` The next deadline is ${clock.show(deadline)}.`}</p>
+          {user && <Steps details={details} user={user} actions={steps} />}
+        </Panel>
+      </div>
+      {status !== "offered" && <Invoices details={details} />}
+      {period && started.length > 1 && <Periods periods={started} currency={currency} selected={period.index} onSelect={choose} />}
+      {period && <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} version={details.summary.version} items={items} />}
+    </>
+  );
+}
+
+function Figures({ details: { summary, periods } }: { details: AgreementDetails }) {
+  const { status, due, held, unpaid, isOverdue, currency } = summary;
+  if (due === null || !(isNonzero(due) || isNonzero(held) || status === "ended")) return null;
+  const [dueDate] = periods.flatMap(({ isPaid, dueDate }) => (!isPaid && dueDate) || []).sort();
+  return (
+    <dl class="figures amounts">
+      <div><dt>{status === "ended" ? "Final amount" : "Decided so far"}{due.startsWith("-") && ", which the supplier pays"}</dt><dd>{money(due, currency)}</dd></div>
+      {isNonzero(held) && <div><dt>Held</dt><dd>{money(held, currency)}</dd></div>}
+      {isNonzero(unpaid) && <div><dt>{isOverdue ? "Unpaid and overdue" : "Unpaid"}</dt><dd>{money(unpaid, currency)}</dd>{dueDate && <dd class="note">Due on {day(dueDate)}</dd>}</div>}
+    </dl>
+  );
+}
 
 function Periods({ periods, currency, selected, onSelect }: { periods: AgreementPeriod[]; currency: string; selected: number; onSelect: (index: number) => void }) {
+  const clock = useClock();
   return (
-    <Panel title="Periods" more={<small>Select one for its bill and invoice.</small>}>
+    <Panel title="Periods" more={<small>Select one for its bill and its readings.</small>}>
       <ul class="rows agreements">
-        {periods.map((period) => {
-          const { index, start, end, stage, due, held } = period;
-          return (
-            <li key={index}>
-              <span><button type="button" class="small" aria-pressed={index === selected} onClick={() => onSelect(index)}>Period {index + 1}: {between(start, end)}</button> <Stage stage={stage} /></span>
-              <span class="aside">{money(due, currency)}<small class="line">{payment(period) || (isNonzero(held) && `${money(held, currency)} held`)}</small></span>
-            </li>
-          );
-        })}
+        {periods.map(({ index, start, end, stage, due, held }) => (
+          <li key={index}>
+            <span><button type="button" class="small" aria-pressed={index === selected} onClick={() => onSelect(index)}>Period {index + 1}: {clock.between(start, end)}</button> <Stage stage={stage} /></span>
+            <span class="aside">{money(due, currency)}{isNonzero(held) && <small class="line">{money(held, currency)} held</small>}</span>
+          </li>
+        ))}
       </ul>
     </Panel>
   );

@@ -1,16 +1,19 @@
 /** A bill, and the readings that explain it. Nothing here knows a particular template. */
 import { useMemo, useState } from "preact/hooks";
+import { useClock } from "../clock";
 import { useAction } from "../components/action";
 import { Chart } from "../components/chart";
 import { Badge, Empty, Panel, QueryView } from "../components/layout";
+import { RouteMap } from "../components/map";
 import { PriceKeyForm, needsKey } from "../components/private";
 import { Pages } from "../components/table";
 import { save } from "../download";
-import { count, displayed, localized, plural, shortDateTime, span } from "../format";
+import { count, displayed, localized, plural, span } from "../format";
 import { useLive, useQuery } from "../live";
 import type { Hex } from "../types";
-import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, between, isNonzero, money, sdk } from "./client";
-import { nameOf, useAgreements } from "./list";
+import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, isNonzero, localizedAmounts, money, nameOf, sdk } from "./client";
+import { usePages } from "./ledger";
+import { AGREEMENTS } from "./list";
 
 /** The interval at which the node evaluates an undecided bill again. */
 const REFRESH_MS = 15_000;
@@ -21,14 +24,15 @@ const QUANTITY = new Intl.NumberFormat(undefined, { maximumFractionDigits: 3 });
 export const Stage = ({ stage }: { stage: PeriodStage }) => <Badge tone={STAGES[stage][1]}>{STAGES[stage][0]}</Badge>;
 
 export function Lines({ lines, amounts, currency, total = "Total" }: { lines: BillLine[]; amounts: BillAmounts; currency: string; total?: string }) {
+  const clock = useClock();
   const isHeld = isNonzero(amounts.held);
   const isAdjusted = !isHeld && amounts.due !== amounts.estimate;
   return (
     <table class="lines">
       <tbody>
-        {lines.map(({ label, quantity, unit, amount }, index) => (
+        {lines.map(({ label, quantity, unit, amount, from, until }, index) => (
           <tr key={index}>
-            <td><bdi>{label}</bdi> {unit && <small title={localized(quantity)}>{QUANTITY.format(Number(quantity))} <bdi>{unit}</bdi></small>}</td>
+            <td><bdi>{label}</bdi> {unit && <small title={localized(quantity)}>{QUANTITY.format(Number(quantity))} <bdi>{unit}</bdi></small>}{!!from && !!until && <small class="line">{clock.between(from, until)}</small>}</td>
             <td class="number">{money(amount, currency)}</td>
           </tr>
         ))}
@@ -41,11 +45,12 @@ export function Lines({ lines, amounts, currency, total = "Total" }: { lines: Bi
   );
 }
 
-/** `stage` is the period's stage if the caller knows it, so that a change reloads the bill at once. */
-export function Bill({ request, stage, items = 1, title = "Bill" }: { request: BillQuery; stage?: PeriodStage; items?: number; title?: string }) {
+/** A change of the period's `stage` or of the agreement's `version` reloads the bill at once. */
+export function Bill({ request, stage, version, items = 1 }: { request: BillQuery; stage?: PeriodStage; version?: number; items?: number }) {
+  const clock = useClock();
   const [item, setItem] = useState<number>();
   const selected = item === undefined ? request : { ...request, item, device: undefined };
-  const query = useQuery(`bill ${JSON.stringify(selected)} ${stage}`, () => sdk().getAgreementBill(selected), false, isDecided(stage) ? 0 : REFRESH_MS);
+  const query = useQuery(`bill ${JSON.stringify(selected)} ${stage} ${version}`, () => sdk().getAgreementBill(selected), false, isDecided(stage) ? 0 : REFRESH_MS);
   const { isRunning, run, outcome } = useAction();
   const { status } = useLive();
   const saveProof = async ({ period, item }: AgreementBill) => {
@@ -58,13 +63,13 @@ export function Bill({ request, stage, items = 1, title = "Bill" }: { request: B
   const { value } = query;
   return (
     <div class="columns">
-      <Panel title={value ? `${title} for ${between(value.start, value.end)}` : title} more={value && <Stage stage={value.stage} />}>
+      <Panel title={value ? `Bill for ${clock.between(value.start, value.end)}` : "Bill"} more={value && <Stage stage={value.stage} />}>
         <QueryView query={query}>
           {(bill) => (
             <div class="stack">
-              {bill.failure ? <p class="problem">The terms failed to compute this bill: {bill.failure}</p> : <Lines {...bill} total={bill.asOf === null ? "Total" : `Amount so far, at ${shortDateTime(bill.asOf * 1000)}`} />}
+              {bill.failure ? <p class="problem">The terms failed to compute this bill: {bill.failure}</p> : <Lines {...bill} total={bill.asOf === null ? "Total" : `Amount so far, at ${clock.show(bill.asOf)}`} />}
               {isNonzero(bill.amounts.held) && <p class="notice">{explainHeld(bill)}</p>}
-              {bill.notes.map((note) => <p key={note} class="note">{note}</p>)}
+              {bill.notes.map((note) => <p key={note} class={isNonzero(bill.amounts.held) ? undefined : "note"}>{localizedAmounts(note, bill.currency)}</p>)}
               {isDecided(bill.stage) && <div class="actions"><button type="button" disabled={isRunning} onClick={() => run(() => saveProof(bill))}>Download proof</button>{outcome}</div>}
             </div>
           )}
@@ -80,17 +85,24 @@ const isDecided = (stage?: PeriodStage) => stage === "held" || stage === "settle
 const hasChart = ({ kind }: BillSeries) => kind !== "text" && kind !== "position";
 
 function explainHeld({ amounts: { least, most, held }, currency, stage }: AgreementBill): string {
-  const fate = stage === "running" || stage === "open" ? "will be held unless more readings arrive" : "is held until it is divided";
+  const fate = stage === "running" || stage === "open" ? "will be held unless more readings arrive" : stage === "settled" ? "was held, and has been settled" : "is held until it is divided";
   return `The readings prove only that the amount is between ${money(least, currency)} and ${money(most, currency)}. The difference of ${money(held, currency)} ${fate}.`;
 }
 
-function place(position: string): string {
-  const [latitude, longitude] = position.split(",").map(Number);
-  return displayed({ kind: "position", value: { latitude, longitude }, unit: "" });
+function Route({ points }: Pick<BillSeries, "points">) {
+  const clock = useClock();
+  const markers = points.map(({ time, value }) => {
+    const [latitude = 0, longitude = 0] = value.split(",").map(Number);
+    return { latitude, longitude, title: clock.show(time) };
+  });
+  const last = markers.at(-1);
+  const seen = `Last seen at ${displayed({ kind: "position", value: last, unit: "" })}, ${last?.title}.`;
+  return <div class="stack"><RouteMap markers={markers} label={`The route. ${seen}`} /><p class="note">{seen}</p></div>;
 }
 
 function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
   const { label, kind, unit, points, gaps, leftOut } = series;
+  const clock = useClock();
   const [isExpanded, expand] = useState(false);
   const last = points.at(-1);
   const chart = useMemo(() => ({
@@ -100,18 +112,18 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
   }), [series]);
   const changes = points.filter(({ value }, index) => value !== points[index - 1]?.value);
   return (
-    <Panel title={label.replace(/^geo /, "Position ")} more={<small>{plural(series.count, "reading")}</small>}>
+    <Panel title={label.replace(/^geo /, "Route ")} more={<small>{plural(series.count, "reading")}</small>}>
       {!last ? <Empty>No readings count for this period.</Empty> : hasChart(series) ? (
         <Chart {...chart} shaded={[]} unit={unit} label={label} range={[bill.start * 1000, Math.max(last.time, gaps.at(-1)?.to ?? 0) * 1000]} />
       ) : kind === "position" ? (
-        <p>Last seen at {place(last.value)}, {shortDateTime(last.time * 1000)}.</p>
+        <Route points={points} />
       ) : (
         <ul class="rows">
           {changes.length > LISTED_MAX && !isExpanded && <li><button type="button" class="small" onClick={() => expand(true)}>Show the last {count(changes.length)} changes</button></li>}
-          {changes.slice(isExpanded ? 0 : -LISTED_MAX).map(({ time, value }, index) => <li key={index}><span>{value}</span><span class="timestamp">{shortDateTime(time * 1000)}</span></li>)}
+          {changes.slice(isExpanded ? 0 : -LISTED_MAX).map(({ time, value }, index) => <li key={index}><span>{value}</span><span class="timestamp">{clock.show(time)}</span></li>)}
         </ul>
       )}
-      {gaps.slice(0, LISTED_MAX).map(({ from, to }) => <p key={from} class="note gap">No readings for {span(to - from)}: {between(from, to)}</p>)}
+      {gaps.slice(0, LISTED_MAX).map(({ from, to }) => <p key={from} class="note gap">No readings for {span(to - from)}: {clock.between(from, to)}</p>)}
       {gaps.length > LISTED_MAX && <p class="note">Further gaps: {count(gaps.length - LISTED_MAX)}</p>}
       {leftOut.map(({ reason, count }) => <p key={reason} class="notice">{plural(count, "reading")} did not count. {reason}</p>)}
     </Panel>
@@ -120,8 +132,8 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
 
 /** The bills of one device, for a customer whose credential cannot open the agreements. */
 export function DeviceBills({ device }: { device: Hex }) {
-  const { query, pages } = useAgreements({ device }, 1);
-  const agreement = query.value?.agreements[0];
+  const { query, pages } = usePages(AGREEMENTS, { device }, 1);
+  const agreement = query.value?.rows[0];
   return (
     <>
       {agreement && <p class="muted">Agreement {agreement.id}: {nameOf(agreement.customer)} pays {nameOf(agreement.supplier)}.</p>}

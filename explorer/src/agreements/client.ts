@@ -1,8 +1,9 @@
 /** The SDK's actions for agreements, and the words and amounts that all their views share. */
-import type { Amount, PeriodStage } from "../../../sdk/javascript/src/agreement-types";
+import type { Amount, NamedAccount, PeriodStage } from "../../../sdk/javascript/src/agreement-types";
 import { agreementActions } from "../../../sdk/javascript/src/agreements";
+import { Clock } from "../clock";
 import type { Tone } from "../components/layout";
-import { localized } from "../format";
+import { localized, shorten } from "../format";
 import { call } from "../rpc";
 import { type User, send } from "../wallet";
 
@@ -39,7 +40,12 @@ export const STAGES: Record<PeriodStage, [string, Tone]> = {
   canceled: ["Canceled", "plain"],
 };
 
-const RANGE = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+export const nameOf = ({ member, address }: NamedAccount): string => member ?? shorten(address);
+export const namesOf = (accounts: NamedAccount[]): string => [...new Set(accounts.map(nameOf))].join(" and ");
 
-/** Formats the time between two Unix seconds, in the user's time zone. */
-export const between = (start: number, end: number): string => RANGE.formatRange(start * 1000, end * 1000);
+/** Formats a day such as `2027-03-31`, which is the same in every time zone. */
+export const day = (date: string): string => Clock.of("UTC").show(Date.parse(date) / 1000, "day");
+
+/** Spells the amounts in one of the node's sentences as the browser does. */
+export const localizedAmounts = (text: string, currency: string): string =>
+  text.replace(/(?<![\w.,])(-?\d+(?:\.\d{1,20})?) (\w+)/g, (found, amount: string, unit: string) => (unit === currency ? money(amount, unit) : found));

@@ -63,15 +63,15 @@ export function Input({ place, label, help, suggestions, type, ...rest }: InputP
 
 const NOTATION = new Notation();
 
-/** Returns what the document holds for a typed amount. The question mark keeps a saved file from passing a refused text as a number. */
-const stored = (text: string): string => (text.trim() ? NOTATION.read(text).amount ?? `${text}?` : "");
-
-/** An amount or a percentage in the browser's notation. A text that has no clear value keeps the form from being submitted. */
-export function AmountInput({ place, label, help, placeholder, required }: Omit<InputProps, "type" | "suggestions">) {
+/** An amount, a percentage or a quantity in the browser's notation. A text that has no clear value keeps the form from being submitted. */
+export function NumberInput({ place, label, help, placeholder, required, isAngle }: Omit<InputProps, "type" | "suggestions"> & { isAngle?: boolean }) {
   const [typed, setTyped] = useState("");
+  const read = (text: string) => (isAngle ? NOTATION.readAngle(text) : NOTATION.read(text));
+  // The question mark keeps a saved file from passing a refused text as a number.
+  const stored = (text: string) => (text.trim() ? read(text).amount ?? `${text}?` : "");
   const value = String(place.value ?? "");
   const text = stored(typed) === value ? typed : NOTATION.write(value);
-  const problem = text.trim() ? NOTATION.read(text).problem : undefined;
+  const problem = text.trim() ? read(text).problem : undefined;
   const edit = (next: string) => {
     setTyped(next);
     place.set(stored(next));
@@ -97,6 +97,21 @@ export function AmountInput({ place, label, help, placeholder, required }: Omit<
   );
 }
 
+export function Select({ place, label, help, required, choices }: Pick<InputProps, "place" | "label" | "help" | "required"> & { choices: [value: string, text: string][] }) {
+  return (
+    <Labeled label={label} help={help}>
+      {(attributes) => (
+        <select {...attributes} required={required} value={String(place.value ?? choices[0]?.[0])} onChange={(event) => place.set(event.currentTarget.value)}>
+          {choices.map(([value, text]) => <option key={value} value={value}>{text}</option>)}
+        </select>
+      )}
+    </Labeled>
+  );
+}
+
+/** Opens the section around an invalid field. A browser refuses the form without a word if it cannot show that field. */
+export const unfold = ({ target }: Event) => (target as Element).closest("details")?.setAttribute("open", "");
+
 export const Check = ({ place, label }: { place: Place; label: string }) => (
   <label class="check"><input type="checkbox" checked={place.value === true} onChange={(event) => place.set(event.currentTarget.checked)} />{label}</label>
 );
@@ -114,8 +129,8 @@ export function Parameter({ field, place, currency, isNeeded = true }: { field: 
   if (kind === "bool") return <Check place={place} label={label} />;
   if (kind !== "group" && kind !== "list") {
     const unit = [kind === "money" && currency, field.unit].filter(Boolean).join(" ");
-    const Field = kind === "money" ? AmountInput : Input;
-    return <Field place={place} label={unit ? `${label} (${unit})` : label} help={help} required={required} placeholder={field.default ?? (kind === "duration" ? "such as 30m or 2h" : undefined)} />;
+    const props = { place, label: unit ? `${label} (${unit})` : label, help, required, placeholder: field.default ?? (kind === "duration" ? "such as 30m or 2h" : undefined) };
+    return kind === "money" || kind === "number" ? <NumberInput {...props} isAngle={unit === "°"} /> : <Input {...props} />;
   }
   const [element, values] = [fields[0], listOf(place)];
   return (

@@ -1,17 +1,15 @@
-/** Lists of agreements: the user's, those that wait for the user, and those of an account or a device. */
-import { useState } from "preact/hooks";
+/** Lists of agreements: the table, those that wait for the user, and those of an account or a device. */
+import { Clock } from "../clock";
 import { Badge, Empty, Panel, QueryView, type Tone } from "../components/layout";
-import { shorten } from "../format";
-import { useQuery } from "../live";
 import { link } from "../router";
 import { useUser } from "../wallet";
-import { type ActionKind, type AgreementFilter, type AgreementSummary, type NamedAccount, between, isNonzero, money, sdk } from "./client";
-import { UserChoice } from "./user";
+import { type ActionKind, type AgreementFilter, type AgreementSummary, isNonzero, money, nameOf, sdk } from "./client";
+import { AgreementsHeader } from "./header";
+import { FilteredTable, type Ledger, Parties, usePages } from "./ledger";
 
-const PAGE_ROWS = 20;
-const REFRESH_MS = 5_000;
+const LIST_ROWS = 10;
 const STATUSES: Record<AgreementSummary["status"], [string, Tone]> = { offered: ["Offered", "wait"], active: ["In force", "good"], ended: ["Ended", "plain"], declined: ["Declined or expired", "plain"] };
-const TASKS: Record<ActionKind, string> = {
+const TASKS: Partial<Record<ActionKind, string>> = {
   accept: "Review the offer",
   consent: "Consent to your role",
   setAgent: "Let your node settle for you",
@@ -19,68 +17,96 @@ const TASKS: Record<ActionKind, string> = {
   decline: "Cancel the offer",
   proceed: "Continue after the deadline",
   share: "Decide the held amount",
-  succeed: "Approve a replaced device",
+  acceptEstimate: "Decide the held amount",
   withdraw: "Withdraw your money",
-  recordPayment: "Record the payment",
+  recordPayment: "Record the payment when it arrives",
 };
 
-export const nameOf = ({ member, address }: NamedAccount): string => member ?? shorten(address);
+const taskOf = ({ status }: AgreementSummary, kind: ActionKind) => (status !== "offered" && (kind === "accept" || kind === "consent") ? "Review the proposed change" : TASKS[kind]);
+
 export const Status = ({ status }: Pick<AgreementSummary, "status">) => <Badge tone={STATUSES[status][1]}>{STATUSES[status][0]}</Badge>;
 
-export function Agreements() {
+const isBilled = ({ status, due, held }: AgreementSummary) => status === "ended" || isNonzero(due) || isNonzero(held);
+
+/** Shows what has been billed, or before the first bill the price. */
+function Amount({ row }: { row: AgreementSummary }) {
+  const { due, held, price, currency, isConfidential } = row;
+  if (due === null && isConfidential) return <>Confidential</>;
+  if (!isBilled(row)) return <>{money(price, currency)} <small class="line">{price !== null && "at most, per period"}</small></>;
+  return <>{money(due, currency)} {isNonzero(held) && <small class="line">{money(held, currency)} held</small>}</>;
+}
+
+function Payment({ row: { due, held, unpaid, isOverdue, currency } }: { row: AgreementSummary }) {
+  if (isNonzero(unpaid)) return <><Badge tone={isOverdue ? "bad" : "wait"}>{isOverdue ? "Overdue" : "Unpaid"}</Badge> {unpaid !== due && <small class="line">{money(unpaid, currency)}</small>}</>;
+  return unpaid !== null && isNonzero(due) && !isNonzero(held) ? <Badge tone="good">Paid</Badge> : null;
+}
+
+const days = ({ timeZone, start, end }: AgreementSummary) => Clock.of(timeZone).between(start, Math.max(start, end - 1), "day");
+
+export const AGREEMENTS: Ledger<AgreementSummary> = {
+  noun: "agreement",
+  searches: "Title, company, order or invoice",
+  empty: "There are none yet. An agreement pays a supplier according to the readings of devices.",
+  statuses: Object.entries(STATUSES).map(([status, [text]]) => [status, text]),
+  load: (filter) => sdk().getAgreements(filter).then((page) => ({ ...page, rows: page.agreements })),
+  key: ({ id }) => id,
+  columns: [
+    { title: "Title", sort: "title", cell: ({ id, title, orderReference }) => <><a href={link("agreement", id)}>{title}</a> <small class="line">No. {id}{orderReference && <>, order <bdi>{orderReference}</bdi></>}</small></> },
+    { title: "Other party", sort: "party", cell: (row, company) => <Parties {...row} company={company} /> },
+    { title: "Time", sort: "start", cell: days },
+    { title: "Status", cell: ({ status }) => <Status status={status} /> },
+    { title: "Amount", sort: "amount", class: "number", cell: (row) => <Amount row={row} /> },
+    { title: "Payment", sort: "dueDate", class: "payment", cell: (row) => <Payment row={row} /> },
+  ],
+  csv: {
+    agreement: ({ id }) => id,
+    title: ({ title }) => title,
+    order: ({ orderReference }) => orderReference,
+    status: ({ status }) => status,
+    supplier: ({ supplier }) => supplier.member ?? supplier.address,
+    customer: ({ customer }) => customer.member ?? customer.address,
+    start: ({ start, timeZone }) => Clock.of(timeZone).input(start),
+    end: ({ end, timeZone }) => Clock.of(timeZone).input(end),
+    time_zone: ({ timeZone }) => Clock.of(timeZone).zone,
+    currency: ({ currency }) => currency,
+    price: ({ price }) => price,
+    amount: ({ due }) => due,
+    held: ({ held }) => held,
+    unpaid: ({ unpaid }) => unpaid,
+    overdue: ({ isOverdue }) => isOverdue,
+  },
+};
+
+export const Agreements = () => (
+  <>
+    <AgreementsHeader view="agreements" />
+    <WaitingForMe />
+    <FilteredTable ledger={AGREEMENTS} />
+  </>
+);
+
+export function WaitingForMe() {
   const account = useUser().user?.account;
-  const [isAll, setAll] = useState(false);
-  const mine = isAll ? undefined : account;
-  return (
-    <>
-      <header class="title">
-        <h1>Agreements</h1>
-        <a class="button primary" href={link("offer")}>New offer</a>
-        <UserChoice />
-      </header>
-      {account && <AgreementList key={`waiting ${account}`} title="Waiting for you" filter={{ account, waiting: true }} empty="Nothing is waiting for you." />}
-      <AgreementList key={mine} title={mine ? "My agreements" : "All agreements"} filter={{ account: mine }} empty="There are none yet. An agreement pays a supplier according to the readings of devices." />
-      {account && <p><button type="button" onClick={() => setAll(!isAll)}>{isAll ? "Show only mine" : "Show those of all members"}</button></p>}
-    </>
-  );
+  return account ? <AgreementList key={account} title="Waiting for you" filter={{ account, waiting: true }} /> : null;
 }
 
-/** Loads one page at a time. `pages` has the buttons that turn them. */
-export function useAgreements(filter: AgreementFilter, limit: number) {
-  const [cursors, setCursors] = useState<number[]>([]);
-  const request = { ...filter, cursor: cursors.at(-1), limit };
-  const query = useQuery(`agreements ${JSON.stringify(request)}`, () => sdk().getAgreements(request), REFRESH_MS);
-  const next = query.value?.next ?? null;
-  const pages = (next !== null || cursors.length > 0) && (
-    <div class="pages">
-      <button type="button" disabled={cursors.length === 0} onClick={() => setCursors(cursors.slice(0, -1))}>Newer agreements</button>
-      <button type="button" disabled={next === null} onClick={() => next !== null && setCursors([...cursors, next])}>Older agreements</button>
-    </div>
-  );
-  return { query, pages };
-}
-
-/** Without a text for `empty`, the panel appears only if there are agreements. */
-export function AgreementList({ title = "Agreements", filter, empty }: { title?: string; filter: AgreementFilter; empty?: string }) {
-  const { query, pages } = useAgreements(filter, PAGE_ROWS);
-  if (!empty && !pages && !query.value?.agreements.length) return null;
+/** The panel appears only if there are agreements. */
+export function AgreementList({ title = "Agreements", filter }: { title?: string; filter: AgreementFilter }) {
+  const { query, pages } = usePages(AGREEMENTS, filter, LIST_ROWS);
+  if (!pages && !query.value?.rows.length) return null;
   return (
     <Panel title={title}>
       <QueryView query={query}>
-        {({ agreements }) => agreements.length === 0 ? <Empty>{pages ? "There are none on this page." : empty}</Empty> : (
+        {({ rows }) => rows.length === 0 ? <Empty>There are none on this page.</Empty> : (
           <ul class="rows agreements">
-            {agreements.map(({ id, title, status, supplier, customer, start, end, due, held, currency, isConfidential, waitsFor }) => (
-              <li key={id}>
+            {rows.map((row) => (
+              <li key={row.id}>
                 <span>
-                  <a href={filter.device ? link("agreement", id, filter.device) : link("agreement", id)}>{title}</a>
-                  <small class="line">No. {id} · {nameOf(customer)} pays {nameOf(supplier)} · {between(start, end)}</small>
-                  {filter.waiting && [...new Set(waitsFor)].map((kind) => <strong key={kind} class="line">{TASKS[kind]}</strong>)}
+                  <a href={filter.device ? link("agreement", row.id, filter.device) : link("agreement", row.id)}>{row.title}</a>
+                  <small class="line">No. {row.id} · {nameOf(row.customer)} pays {nameOf(row.supplier)} · {days(row)}</small>
+                  {filter.waiting && [...new Set(row.waitsFor.map((kind) => taskOf(row, kind)))].map((task) => <strong key={task} class="line">{task}</strong>)}
                 </span>
-                <span class="aside">
-                  <Status status={status} />
-                  <span class="line">{due === null && isConfidential ? "Confidential" : (isNonzero(due) || status === "ended") && money(due, currency)}</span>
-                  {isNonzero(held) && <small class="line">{money(held, currency)} held</small>}
-                </span>
+                <span class="aside"><Status status={row.status} /><span class="line"><Amount row={row} /></span></span>
               </li>
             ))}
           </ul>

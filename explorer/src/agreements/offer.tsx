@@ -1,6 +1,7 @@
 /** A new offer: the choice of terms, the form that fills an offer file, and its review. */
 import { useState } from "preact/hooks";
 import { pageOf, queryCatalog } from "../catalog";
+import { Clock } from "../clock";
 import { useAction } from "../components/action";
 import { Panel, QueryView } from "../components/layout";
 import { KeyPrompt } from "../components/private";
@@ -10,15 +11,18 @@ import { useQuery } from "../live";
 import { go, link } from "../router";
 import { useUser } from "../wallet";
 import { type FormField, type OfferFile, type TermsForm, isInsurance, sdk } from "./client";
-import { AmountInput, Check, Input, Labeled, Parameter, type Place, at, blank, listOf } from "./fields";
-import { InvoiceFields, rememberCompanies, withInvoiceLabel } from "./invoice";
+import { Check, Input, Labeled, NumberInput, Parameter, type Place, Select, at, blank, listOf, unfold } from "./fields";
+import { InvoiceFields, rememberCompanies } from "./invoice";
+import { LABELS, leavesOf, withLabels } from "./labels";
 import { Review } from "./review";
-import { UserChoice, useKnownAccounts } from "./user";
+import { UserChoice, useCompany, useKnownAccounts } from "./user";
 
 const DRAFT_KEY = "pervade.offer";
 const SUGGESTIONS = 10;
 /** The longest text for which the catalog searches. */
 const SEARCH_MAX = 64;
+/** An offer expires at its start, so the suggested start leaves the other party this many hours. */
+const HOURS_TO_ACCEPT = 24;
 
 interface Draft {
   form: TermsForm;
@@ -46,11 +50,9 @@ function useDraft(): [Draft | undefined, (draft?: Draft) => void] {
   return [draft, set];
 }
 
-/** Opens the section around an invalid field. A browser refuses the form without a word if it cannot show that field. */
-const unfold = ({ target }: Event) => (target as Element).closest("details")?.setAttribute("open", "");
-
 export function NewOffer() {
   const { user } = useUser();
+  const company = useCompany();
   const [draft, setDraft] = useDraft();
   const [isReviewing, setReviewing] = useState(false);
   const show = (review: boolean) => {
@@ -65,11 +67,11 @@ export function NewOffer() {
         <UserChoice />
       </header>
       {!isReviewing && <KeyPrompt />}
-      {!draft ? <TermsChoice supplier={user?.account} onChoice={setDraft} /> : isReviewing && user ? (
+      {!draft ? <TermsChoice supplier={company} isReady={!user || !!company} onChoice={setDraft} /> : isReviewing && user ? (
         <Review
           key={user.account}
           label="Sign and send the offer"
-          load={(overrides) => sdk(user).draftAgreement({ offer: draft.offer, overrides }).catch((error) => Promise.reject(withInvoiceLabel(withLabel(error, draft.form))))}
+          load={(overrides) => sdk(user).draftAgreement({ offer: draft.offer, overrides }).catch((error) => Promise.reject(withLabels(error, draft.form)))}
           sign={async (review, report) => {
             go(link("agreement", await sdk(user, report).offerAgreement(review)));
             rememberCompanies(draft.offer);
@@ -90,12 +92,13 @@ export function NewOffer() {
   );
 }
 
-function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (draft: Draft) => void }) {
+function TermsChoice({ supplier, isReady, onChoice }: { supplier?: string; isReady: boolean; onChoice: (draft: Draft) => void }) {
   const query = useQuery("forms", () => sdk().getTermsForms());
   const { run, outcome } = useAction();
-  const start = (form: TermsForm, terms: OfferFile["terms"]) => {
+  const begin = (form: TermsForm, terms: OfferFile["terms"]) => {
     const { currency = "EUR", period = "1 month", periods, parameters = blank({ ...form, kind: "group" }) as OfferFile["parameters"], sources = [{}] } = form.example ?? {};
-    onChoice({ form, offer: { terms, title: form.title, supplier: isInsurance(terms) ? undefined : supplier, currency, timeZone, period, periods, parameters, sources: sources.map(() => ({})) } });
+    const start = Clock.of().input(Math.ceil(Date.now() / 3_600_000 + HOURS_TO_ACCEPT) * 3_600);
+    onChoice({ form, offer: { terms, title: form.title, supplier: isInsurance(terms) ? undefined : supplier, currency, timeZone, start, period, periods, parameters, sources: sources.map(() => ({})) } });
   };
   const open = async (file: File) => {
     const json = JSON.parse(await file.text());
@@ -104,13 +107,13 @@ function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (dra
     const form = typeof terms === "string" ? (await sdk().getTermsForms()).find(({ name }) => name === terms) : terms.abi && (await sdk().getTermsForms(terms))[0];
     if (!form) throw new Error("The file must be a compiled contract, or an offer whose terms are a template or have an abi.");
     if (json.terms) onChoice({ form, offer: json });
-    else start(form, terms);
+    else begin(form, terms);
   };
   return (
     <>
       <p class="lead">What is the payment for?</p>
       <QueryView query={query}>
-        {(forms) => <div class="templates">{forms.map((form) => <button key={form.name} type="button" onClick={() => start(form, form.name)}><strong>{form.title}</strong><span class="muted">{form.description}</span></button>)}</div>}
+        {(forms) => <div class="templates">{forms.map((form) => <button key={form.name} type="button" disabled={!isReady} onClick={() => begin(form, form.name)}><strong>{form.title}</strong><span class="muted">{form.description}</span></button>)}</div>}
       </QueryView>
       <Panel title="A saved offer, or your own terms">
         <div class="fields">
@@ -122,19 +125,6 @@ function TermsChoice({ supplier, onChoice }: { supplier?: string; onChoice: (dra
       </Panel>
     </>
   );
-}
-
-const leavesOf = (fields: FormField[], prefix = ""): [path: string, field: FormField][] =>
-  fields.flatMap((field) => {
-    const { kind, name, label } = field;
-    if (kind === "list") return leavesOf(field.fields.map((element) => ({ ...element, name, label })), prefix);
-    return kind === "group" ? leavesOf(field.fields, `${prefix}${name}.`) : [[prefix + name, field]];
-  });
-
-/** Replaces the path of a parameter in an error with its label in the form. */
-function withLabel(error: Error, form: TermsForm): Error {
-  const fields = new Map(leavesOf(form.fields, "parameters."));
-  return Object.assign(error, { message: error.message.replace(/parameters\.[\w.[\]]+/, (path) => fields.get(path.replace(/\[\d+\]/g, ""))?.label ?? path) });
 }
 
 /** Asks for the meaning of the integers of custom terms, which an ABI does not have. */
@@ -152,13 +142,27 @@ function Units({ form, place, sources }: { form: TermsForm; place: Place; source
   );
 }
 
+/** Returns whether a form shows a parameter without folding it away. */
+export const isMain = (form: TermsForm, { name, isOptional }: FormField): boolean => !isOptional || name in (form.example?.parameters ?? {});
+
+/** `unset` is the text for leaving the choice open. */
+export function BearerFields({ bearer, cap, currency, unset }: { bearer: Place; cap: Place; currency: string; unset: string }) {
+  const choices: [string, string][] = [["", unset], ["supplier", "The supplier: the least is paid"], ["customer", "The customer: the most is paid"], ["neither", "Neither: the estimate is paid"]];
+  return (
+    <>
+      <Select place={bearer} label={LABELS.gapsBorneBy} choices={choices} help="This applies if a gap leaves the amount open, and no one decides. The review shows what it can cost." />
+      <NumberInput place={cap} label={`${LABELS.gapCap} (${currency})`} help="Optional. It limits that party’s loss per period, compared with the estimate." />
+    </>
+  );
+}
+
 function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (offer: OfferFile) => void }) {
   const custom = typeof offer.terms === "string" ? undefined : { abi: offer.terms.abi, units: offer.terms.units };
   const form = useQuery(`form ${JSON.stringify(custom)}`, async () => custom && sdk().getTermsForms(custom)).value?.[0] ?? initial;
   const field = (name: keyof OfferFile) => at({ value: offer, set: onChange }, name);
   const currency = offer.currency?.startsWith("0x") ? "tokens" : offer.currency;
-  const isMain = ({ name, isOptional }: TermsForm["fields"][number]) => !isOptional || name in (form.example?.parameters ?? {});
-  const parameters = (main: boolean) => form.fields.filter((one) => isMain(one) === main).map((one) => <Parameter key={one.name} field={one} place={at(field("parameters"), one.name)} currency={currency} />);
+  const labeled = (name: keyof OfferFile & keyof typeof LABELS) => ({ place: field(name), label: LABELS[name] });
+  const parameters = (main: boolean) => form.fields.filter((one) => isMain(form, one) === main).map((one) => <Parameter key={one.name} field={one} place={at(field("parameters"), one.name)} currency={currency} />);
   return (
     <>
       <Panel title="Parties">
@@ -172,10 +176,12 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
       <Panel title="Order">
         <div class="grid">
           <Input place={field("title")} label="Title" help="Include the ID of a private device, so that the other party can verify it. A title cannot be erased." />
-          <Input place={field("orderReference")} label="Order number" />
-          <Input place={field("start")} label="Start" type={/^(\d{4}-..-..T..:..(:..)?)?$/.test(offer.start ?? "") ? "datetime-local" : undefined} help={`Time in ${offer.timeZone ?? "UTC"}. Leave it empty to start now.`} />
+          <Input {...labeled("orderReference")} />
+          <Input place={field("start")} label="Start" type={/^(\d{4}-..-..T..:..(:..)?)?$/.test(offer.start ?? "") ? "datetime-local" : undefined} help={`Time in ${offer.timeZone ?? "UTC"}. The other party must accept before then. Without a start, it starts now and leaves 15 minutes for that.`} />
           <Input place={field("period")} label="Length of a period" required help="Such as 24h or 1 month. Each period has its own bill." />
           <Input place={field("periods")} label="Number of periods" type="number" placeholder="1" />
+          {(offer.periods ?? 1) > 1 && <Input {...labeled("minimumTerm")} placeholder="none" help="Such as 12 months. Until then, no party can end the agreement alone." />}
+          {(offer.periods ?? 1) > 1 && <Input {...labeled("notice")} placeholder="none" help="Such as 30d, before the end of a period." />}
           <Input place={field("currency")} label="Currency" required help="A code such as EUR is paid by invoice. With ether or a token’s address, the customer pays into an escrow first." />
           <Check place={field("confidential")} label="Hide the prices from other members" />
         </div>
@@ -186,20 +192,21 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
         <div class="grid">
           {custom && <Units form={initial} place={at(field("terms"), "units")} sources={offer.sources?.length ?? 0} />}
           {parameters(true)}
+          <BearerFields bearer={field("gapsBorneBy")} cap={field("gapCap")} currency={currency} unset="As usual for these terms" />
         </div>
-        {!form.fields.every(isMain) && <details><summary>More terms and assumptions</summary><div class="grid">{parameters(false)}</div></details>}
+        {!form.fields.every((one) => isMain(form, one)) && <details><summary>More terms and assumptions</summary><div class="grid">{parameters(false)}</div></details>}
         <details>
           <summary>Deadlines and limits</summary>
           <div class="grid">
-            <Input place={field("expiry")} label="Offer valid until" placeholder="the start, or a day from now" help="A date such as 2027-03-01, or a delay such as +2h." />
-            <Input place={field("waitingTime")} label="Wait for late readings" placeholder="4d" />
-            <Input place={field("responseTime")} label="Time to confirm a bill" placeholder="1h" />
-            <Input place={field("rulingTime")} label="Time to divide a held amount" placeholder="30d" />
-            <AmountInput place={field("defaultShare")} label="Supplier’s share after that time" placeholder="50%" />
-            <AmountInput place={field("tolerance")} label="Tolerance" placeholder="0.5%" help="The largest uncertainty at which the estimate is paid." />
-            <AmountInput place={field("lowest")} label={`Lowest amount per period (${currency})`} />
-            <AmountInput place={field("highest")} label={`Highest amount per period (${currency})`} />
-            <Input place={field("timeZone")} label="Time zone" placeholder="UTC" />
+            <Input {...labeled("expiry")} placeholder="the start" help="A date such as 2027-03-01, or a delay such as +2h." />
+            <Input {...labeled("waitingTime")} placeholder="4d" />
+            <Input {...labeled("responseTime")} placeholder="1h" />
+            <Input {...labeled("rulingTime")} placeholder="30d" />
+            <Input {...labeled("correctionTime")} placeholder="365d" />
+            <NumberInput place={field("tolerance")} label="Tolerance" placeholder="0.5%" help="The largest uncertainty at which the estimate is paid." />
+            <NumberInput place={field("lowest")} label={`Lowest amount per period (${currency})`} />
+            <NumberInput place={field("highest")} label={`Highest amount per period (${currency})`} />
+            <Input {...labeled("timeZone")} placeholder="UTC" />
           </div>
         </details>
         <details hidden={isInsurance(offer.terms)}>
@@ -211,18 +218,21 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
   );
 }
 
-/** A choice among the members' accounts, or any address. `none` is the text for no account, if that is allowed. */
-function AccountField({ place, label, help, none }: { place: Place; label: string; help: string; none?: string }) {
-  const known = useKnownAccounts();
+/** A choice among the members' accounts, or any address. `none` is the text for no account, if that is allowed, and `special` is a further choice. */
+export function AccountField({ place, label, help, none, special }: { place: Place; label: string; help: string; none?: string; special?: [string, string] }) {
+  const { companies, others } = useKnownAccounts();
+  const known = special ? [special, ...companies] : companies;
+  const options = (accounts: [string, string][]) => accounts.map(([account, name]) => <option key={account} value={account}>{name}</option>);
   const value = String(place.value ?? "").toLowerCase();
-  const isOther = value !== "" && !known.some(([account]) => account === value);
+  const isOther = value !== "" && ![...known, ...others].some(([account]) => account === value);
   return (
     <div>
       <Labeled label={label} help={help}>
         {(attributes) => (
           <select {...attributes} required={!none} value={isOther ? "0x" : value} onChange={(event) => place.set(event.currentTarget.value)}>
             <option value="">{none ?? "Choose"}</option>
-            {known.map(([account, name]) => <option key={account} value={account}>{name}</option>)}
+            {options(known)}
+            {others.length > 0 && <optgroup label="Single accounts of members">{options(others)}</optgroup>}
             <option value="0x">Another account</option>
           </select>
         )}
@@ -232,32 +242,37 @@ function AccountField({ place, label, help, none }: { place: Place; label: strin
   );
 }
 
+/** Returns what the source at an index can be. After a repeated source, it is either another one of those or one of the following kinds. */
+function kindsOf({ sources }: TermsForm, index: number): TermsForm["sources"] {
+  const repeated = sources.findIndex(({ isRepeated }) => isRepeated);
+  return repeated >= 0 && index > repeated ? sources.slice(repeated) : sources.slice(index, index + 1);
+}
+
+export const sourceLabel = (form: TermsForm, index: number): string => kindsOf(form, index).map(({ label }) => label).join(" or ") || "Source";
+
 function Sources({ form, place, items }: { form: TermsForm; place: Place; items: number }) {
   const sources = listOf(place);
-  const repeated = form.sources.findIndex(({ isRepeated }) => isRepeated);
-  // After a repeated source, a row can be either another one of those or one of the following kinds.
-  const kindsOf = (index: number) => (repeated >= 0 && index > repeated ? form.sources.slice(repeated) : form.sources.slice(index, index + 1));
   return (
     <Panel title="Devices">
       {items > 0 && <p class="note">The file lists separately billed items, which can name their own devices and prices. The review shows them.</p>}
       <div class="grid">
         {sources.map((_, index) => (
           <fieldset key={index} class="grid">
-            <legend>{index + 1}. {kindsOf(index).map(({ label }) => label).join(" or ") || "Source"}</legend>
-            <small class="whole">{kindsOf(index).map(({ help }) => help).join(" ")}</small>
+            <legend>{index + 1}. {sourceLabel(form, index)}</legend>
+            <small class="whole">{kindsOf(form, index).map(({ help }) => help).join(" ")}</small>
             <SourceFields place={at(place, index)} required={items === 0} />
           </fieldset>
         ))}
       </div>
       <div class="actions">
-        {(form.sources.length === 0 || kindsOf(sources.length).length > 0) && <button type="button" class="small" onClick={() => place.set([...sources, {}])}>Add a device</button>}
+        {(form.sources.length === 0 || kindsOf(form, sources.length).length > 0) && <button type="button" class="small" onClick={() => place.set([...sources, {}])}>Add a device</button>}
         {sources.length > Math.max(1, form.sources.filter(({ isOptional }) => !isOptional).length) && <button type="button" class="small" onClick={() => place.set(sources.slice(0, -1))}>Remove the last device</button>}
       </div>
     </Panel>
   );
 }
 
-function SourceFields({ place, required }: { place: Place; required: boolean }) {
+export function SourceFields({ place, required }: { place: Place; required: boolean }) {
   const text = String(at(place, "device").value ?? "");
   const things = useQuery(`devices ${text}`, () => queryCatalog("pervade_getCatalog", { text: text.slice(0, SEARCH_MAX), ...pageOf(0, SUGGESTIONS) })).value?.things ?? [];
   const values = things.find(({ id }) => id === text)?.values ?? [];

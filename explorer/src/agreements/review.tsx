@@ -1,44 +1,52 @@
 /** The review before an offer or an acceptance. The user signs exactly the transactions of the review on the screen. */
+import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { useAction } from "../components/action";
 import { DetailList, Panel } from "../components/layout";
 import { PriceKeyForm, needsKey } from "../components/private";
 import { ether, plural, shorten } from "../format";
+import { useUser } from "../wallet";
 import { Lines } from "./bill";
-import { type AgreementReview, type ReviewSection, isNonzero, money } from "./client";
+import { type AgreementReview, type Hex, type ReviewSection, isNonzero, localizedAmounts, money, namesOf, sdk } from "./client";
 
-const CASES: Record<string, string> = { recent: "With the recent readings", perfect: "If all goes well", lossy: "If a few readings are lost", bad: "If it goes badly", silent: "If no readings arrive" };
+const CASES: Record<string, string> = {
+  recent: "With the recent readings", perfect: "If all goes well", lossy: "If a few readings are lost", outage: "If the connection fails for a while",
+  withheld: "If bad readings are withheld", bad: "If it goes badly", silent: "If no readings arrive",
+};
 
 const TIME_UNITS = { d: "day", h: "hour", m: "minute", s: "second" };
 
 /** Spells out a duration, and sets addresses and hashes in small print. They stay complete, because an abbreviation can be forged. */
-function readable(text: string) {
+function readable(text: string, currency: string) {
   if (/^(\d+ of )?(\d+[dhms] ?)+$/.test(text)) return text.replace(/(\d+)([dhms])/g, (_, number, unit: keyof typeof TIME_UNITS) => plural(Number(number), TIME_UNITS[unit]));
-  return text.split(/(\(?0x[0-9a-f]{40,}\)?)/i).map((part, index) => (index % 2 ? <small key={index} class="hash">{part}</small> : part));
+  return text.split(/(\(?0x[0-9a-f]{40,}\)?)/i).map((part, index) => (index % 2 ? <small key={index} class="hash">{part}</small> : localizedAmounts(part, currency)));
 }
 
 /** Lists facts. The path that nested parameters share, such as "Registers / Counter", becomes their heading. */
-function Facts({ facts }: Pick<ReviewSection, "facts">) {
+function Facts({ facts, currency }: { facts: ReviewSection["facts"]; currency: string }) {
   const groups = new Map<string, ReviewSection["facts"]>([["", []]]);
   for (const { label, value } of facts) {
     const [, path = "", name = label] = /^(.+) \/ (.+)$/.exec(label) ?? [];
     groups.set(path, [...(groups.get(path) ?? []), { label: name, value }]);
   }
-  return <>{[...groups].map(([path, own]) => <div key={path}>{path && <h3 class="group">{path}</h3>}<DetailList items={own.map(({ label, value }) => [label, readable(value)])} /></div>)}</>;
+  return <>{[...groups].map(([path, own]) => <div key={path}>{path && <h3 class="group">{path}</h3>}<DetailList items={own.map(({ label, value }) => [label, readable(value, currency)])} /></div>)}</>;
 }
 
-export const Sections = ({ sections }: { sections: ReviewSection[] }) => (
-  <div class="flow">{sections.map(({ title, facts }, index) => <Panel key={index} title={title}><Facts facts={facts} /></Panel>)}</div>
+export const Sections = ({ sections, currency }: { sections: ReviewSection[]; currency: string }) => (
+  <div class="flow">{sections.map(({ title, facts }, index) => <Panel key={index} title={title}><Facts facts={facts} currency={currency} /></Panel>)}</div>
 );
 
 interface ReviewProps {
   load(overrides: string[]): Promise<AgreementReview>;
-  sign(review: AgreementReview, report: (progress: string) => void): Promise<void>;
-  /** The text of the button that signs. */
-  label: string;
+  sign(review: AgreementReview, report: (progress: string) => void): Promise<unknown>;
+  /** The text of the button that signs. Without it, the user has nothing to sign. */
+  label?: string;
+  /** The other steps that the user can take instead. */
+  children?: ComponentChildren;
 }
 
-export function Review({ load, sign, label }: ReviewProps) {
+export function Review({ load, sign, label, children }: ReviewProps) {
+  const { user } = useUser();
   const [{ review, error }, setResult] = useState<{ review?: AgreementReview; error?: Error }>({});
   const [accepted, setAccepted] = useState<string[]>([]);
   const [isBusy, setBusy] = useState(true);
@@ -51,7 +59,7 @@ export function Review({ load, sign, label }: ReviewProps) {
   useEffect(() => void reload([]), []);
   const again = <p><button type="button" disabled={isBusy} onClick={() => reload(accepted)}>Review again</button></p>;
   if (needsKey(error)) return <PriceKeyForm />;
-  if (error) return <><p class="problem" role="alert">{error.message}</p>{again}</>;
+  if (error) return <><p class="problem" role="alert">{error.message}</p>{again}{children}</>;
   if (!review) return <div class="loading" role="status" aria-label="Rehearsing the offer" />;
 
   const findings = (severity: string) => review.findings.filter((finding) => finding.severity === severity);
@@ -64,46 +72,87 @@ export function Review({ load, sign, label }: ReviewProps) {
   };
   // Some transactions may have succeeded before a failure, so the next attempt needs a new list.
   const submit = () => run((report) => sign(review, report).then(() => setBusy(true), (reason) => reload(accepted).then(() => Promise.reject(reason))));
+  const trust = (subject: Hex) => run((report) => sdk(user, report).actOnAgreement({ kind: "trust", trust: { subject, isTrusted: true } }).then(() => reload(accepted)));
+  const show = (text: string) => readable(text, review.currency);
+  const decision = (
+    <div class="fields" aria-busy={isBusy}>
+      {risks.length > 0 && <p>To sign, check each risk that you accept.</p>}
+      {risks.map((code) => {
+        const own = findings("override").filter((finding) => finding.code === code);
+        return (
+          <div key={code} class="stack">
+            <label class="check notice">
+              <input type="checkbox" name={code} checked={accepted.includes(code)} disabled={isBusy || isRunning} onChange={() => toggle(code)} />
+              <span>{own.map(({ message }) => <span key={message} class="line">{show(message)}</span>)}</span>
+            </label>
+            {[...new Set(own.flatMap((finding) => finding.trust ?? []))].map((subject) => (
+              <p key={subject} class="actions">
+                <button type="button" class="small" disabled={isBusy || isRunning} onClick={() => trust(subject)}>Trust {shorten(subject)} from now on</button>
+                <small>Once you have checked it, no later review asks again.</small>
+              </p>
+            ))}
+          </div>
+        );
+      })}
+      {findings("error").length > 0 && <><p>The errors at the top prevent signing.</p>{again}</>}
+      <button type="button" class="primary" disabled={isBusy || isRunning || !review.isApproved || !covers(accepted)} onClick={submit}>{label}</button>
+      {review.awaited.length > 0 && <p class="note">It then waits for {namesOf(review.awaited)}.</p>}
+    </div>
+  );
   return (
     <>
-      {findings("error").map(({ message }) => <p key={message} class="problem" role="alert">{message}</p>)}
-      <Rehearsals review={review} />
-      <Sections sections={review.sections} />
-      <Panel title="Whom you must trust">
-        <ul class="steps">{review.trust.map((sentence) => <li key={sentence}>{readable(sentence)}</li>)}</ul>
-        {review.mappings.map(({ id, name, document, model }) => name ? <p key={id} class="note">Messages are decoded with the bundled mapping {name}.</p> : (
-          <details key={id}><summary>How messages are decoded (mapping {shorten(id)})</summary><pre tabIndex={0}>{document}{"\n\n"}{model}</pre></details>
-        ))}
+      {label && findings("error").map(({ message }) => <p key={message} class="problem" role="alert">{show(message)}</p>)}
+      <Panel title="Summary">
+        {review.changes.length > 0 && (
+          <table class="changes">
+            <thead><tr><th>What changes</th><th>Before</th><th>After</th></tr></thead>
+            <tbody>{review.changes.map(({ label, before, after }, index) => <tr key={index}><td>{label}</td><td>{show(before)}</td><td>{show(after)}</td></tr>)}</tbody>
+          </table>
+        )}
+        <ul class="summary-list">{review.summary.map((sentence) => <li key={sentence}>{show(sentence)}</li>)}</ul>
       </Panel>
-      <Panel title="Your decision">
-        <div class="fields" aria-busy={isBusy}>
-          {findings("note").map(({ message }) => <p key={message} class="note">{readable(message)}</p>)}
-          {risks.length > 0 && <p>To sign, check each risk that you accept.</p>}
-          {risks.map((code) => (
-            <label key={code} class="check notice">
-              <input type="checkbox" name={code} checked={accepted.includes(code)} disabled={isBusy || isRunning} onChange={() => toggle(code)} />
-              <span>{findings("override").filter((finding) => finding.code === code).map(({ message }) => <span key={message} class="line">{readable(message)}</span>)}</span>
-            </label>
+      {label ? <Panel title="Your decision">{decision}{outcome}{children}</Panel> : children}
+      <Details review={review} />
+    </>
+  );
+}
+
+function Details({ review }: { review: AgreementReview }) {
+  const { rehearsals, sections, trust, mappings, findings, transactions, offerHash, currency } = review;
+  const notes = findings.filter(({ severity }) => severity === "note");
+  const fold = (title: string, content: ComponentChildren) => <details class="fold"><summary>{title}</summary>{content}</details>;
+  const sentences = (all: string[]) => <ul class="steps">{all.map((sentence) => <li key={sentence}>{readable(sentence, currency)}</li>)}</ul>;
+  return (
+    <>
+      {notes.length > 0 && fold(`${plural(notes.length, "thing")} to know`, <div class="panel">{sentences(notes.map(({ message }) => message))}</div>)}
+      {rehearsals.length > 0 && fold("What one period would pay", <Rehearsals review={review} />)}
+      {fold("All terms", <Sections sections={sections} currency={currency} />)}
+      {fold("Whom you must trust", (
+        <div class="panel">
+          {sentences(trust)}
+          {mappings.map(({ id, name, document, model }) => name ? <p key={id} class="note">Messages are decoded with the bundled mapping {name}.</p> : (
+            <details key={id}><summary>How messages are decoded (mapping {shorten(id)})</summary><pre tabIndex={0}>{document}{"\n\n"}{model}</pre></details>
           ))}
-          {review.transactions.length > 0 && <ol class="steps" aria-label="Transactions">{review.transactions.map(({ description, value }, index) => <li key={index}>{readable(description)}{BigInt(value) > 0n && <small> (sends {ether(value, 18)})</small>}</li>)}</ol>}
-          {findings("error").length > 0 && <><p>The errors at the top prevent signing.</p>{again}</>}
-          <button type="button" class="primary" disabled={isBusy || isRunning || !review.isApproved || !covers(accepted)} onClick={submit}>{label}</button>
         </div>
-        {outcome}
-      </Panel>
+      ))}
+      {transactions.length > 0 && fold("What your wallet will sign", (
+        <div class="panel">
+          <ol class="steps">{transactions.map(({ description, value }, index) => <li key={index}>{readable(description, currency)}{BigInt(value) > 0n && <small> (sends {ether(value, 18)})</small>}</li>)}</ol>
+          <p class="note">The text that you sign has the hash <span class="hash">{offerHash}</span>.</p>
+        </div>
+      ))}
     </>
   );
 }
 
 function Rehearsals({ review: { rehearsals, currency, tolerance, largestGain } }: { review: AgreementReview }) {
-  if (rehearsals.length === 0) return null;
   return (
-    <Panel title="What one period would pay">
+    <div class="panel">
       {rehearsals.map(({ name, description, lines, amounts, failure }, index) => (
         <details key={index} class="case">
           <summary>
-            <span>{CASES[name] ?? name}<small class="line">{failure ?? description}</small></span>
-            <span class="aside">{amounts ? <><strong>{money(amounts.due, currency)}</strong>{isNonzero(amounts.held) && <small class="line">plus {money(amounts.held, currency)} held</small>}</> : <small>Not rehearsed</small>}</span>
+            <span>{CASES[name] ?? name}<small class="line">{failure ?? localizedAmounts(description, currency)}</small></span>
+            <span class="aside">{amounts ? <><strong>{money(amounts.due, currency)}</strong>{isNonzero(amounts.held) && <small class="line">plus {money(amounts.held, currency)} held; {money(amounts.byDefault, currency)} in all if no one decides</small>}</> : <small>Not rehearsed</small>}</span>
           </summary>
           {amounts ? <Lines lines={lines} amounts={amounts} currency={currency} /> : <p>{description}</p>}
         </details>
@@ -112,6 +161,6 @@ function Rehearsals({ review: { rehearsals, currency, tolerance, largestGain } }
         If missing readings make the bill uncertain by up to {money(tolerance, currency)}, the estimate is paid. A larger uncertain amount is held until people divide it.
         {largestGain !== null && ` In a search, withholding readings gained up to ${money(largestGain, currency)}. These terms may allow more.`}
       </p>
-    </Panel>
+    </div>
   );
 }

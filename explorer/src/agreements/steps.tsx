@@ -1,11 +1,13 @@
 /** The steps that the user can take on an agreement. */
 import { useState } from "preact/hooks";
 import { formatUnits, parseUnits } from "viem/utils";
+import { useClock } from "../clock";
 import { useAction } from "../components/action";
+import { link } from "../router";
 import type { User } from "../wallet";
-import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, between, money, sdk } from "./client";
+import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, type Hex, localizedAmounts, money, nameOf, namesOf, sdk } from "./client";
 import { Input, Labeled } from "./fields";
-import { nameOf } from "./list";
+import { useCompany } from "./user";
 
 interface StepProps {
   details: AgreementDetails;
@@ -14,17 +16,21 @@ interface StepProps {
   take(step: ActionRequest | AgreementAction): void;
 }
 
-export function Steps({ details, user }: { details: AgreementDetails; user: User }) {
+export function Steps({ details, user, actions }: { details: AgreementDetails; user: User; actions: AgreementAction[] }) {
   const { isRunning, run, outcome } = useAction();
-  const take: StepProps["take"] = (step) => run((report) => sdk(user, report).actOnAgreement(step).then(() => "Done."));
+  const take: StepProps["take"] = (step) =>
+    run(async (report) => {
+      const { waitsFor } = await sdk(user, report).actOnAgreement(step);
+      return waitsFor.length > 0 ? `Signed. This now waits for ${namesOf(waitsFor)}.` : "Done.";
+    });
   // Nodes proceed by themselves, and the only credit from an agreement on account is a small deposit.
   const isMinor = ({ kind, isAwaited }: AgreementAction) => !isAwaited && (kind === "proceed" || (kind === "withdraw" && details.summary.isOnAccount));
-  const steps = (minor: boolean) => details.actions.filter((action) => isMinor(action) === minor).map((action) => <Step key={action.label + action.period} {...{ details, action, user, take }} />);
+  const steps = (minor: boolean) => actions.filter((action) => isMinor(action) === minor).map((action) => <Step key={[action.kind, action.period, action.version, action.offerHash].join()} {...{ details, action, user, take }} />);
   return (
     <>
       <fieldset class="stack" disabled={isRunning}>
         {steps(false)}
-        {details.actions.some(isMinor) && <details><summary>Optional steps</summary>{steps(true)}</details>}
+        {actions.some(isMinor) && <details><summary>Optional steps</summary>{steps(true)}</details>}
       </fieldset>
       {outcome}
     </>
@@ -32,16 +38,21 @@ export function Steps({ details, user }: { details: AgreementDetails; user: User
 }
 
 function Step(props: StepProps) {
-  const { action, take } = props;
-  if (action.kind === "share") return <Share {...props} />;
-  if (action.kind === "recordPayment") return <Payment {...props} />;
-  if (action.kind === "accept") return <strong>Read the review below. You can accept the offer at its end.</strong>;
-  if (action.transactions.length === 0) return null;
-  if (action.kind === "decline") return <details><summary>{action.label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Confirm</button></p></details>;
+  const { details: { summary }, action, take } = props;
+  const { kind, isAwaited, waitsFor } = action;
+  const label = localizedAmounts(action.label, summary.currency);
+  if (kind === "share") return <Share {...props} />;
+  if (kind === "recordPayment") return <Payment {...props} />;
+  if (kind === "amend") return <p class="actions"><a class="button" href={link("change", summary.id)}>{summary.status === "ended" ? "Correct a bill or an invoice" : "Change, correct or end"}</a></p>;
+  if (kind === "decline" || kind === "giveNotice") return <details><summary>{label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Confirm</button></p></details>;
+  if (action.transactions.length === 0 && kind !== "withdraw") return null;
+  // A payout without transactions is blocked, and preparing it returns the cause.
+  const step = action.transactions.length > 0 ? action : ({ kind: "withdraw", agreement: summary.id } as const);
   return (
     <p class="actions">
-      <button type="button" class={action.isAwaited ? "primary" : undefined} onClick={() => take(action)}>{action.label}</button>
-      {action.kind === "withdraw" && <small>This is your credit from all agreements, including returned deposits.</small>}
+      <button type="button" class={isAwaited ? "primary" : undefined} onClick={() => take(step)}>{label}</button>
+      {kind === "withdraw" && <small>This is your credit from all agreements, including returned deposits.</small>}
+      {waitsFor.length > 0 && <small>It then waits for {namesOf(waitsFor)}.</small>}
     </p>
   );
 }
@@ -55,6 +66,8 @@ function shareOf(amount: Amount, percent: string, isOnAccount: boolean): Amount 
 }
 
 function Share({ details: { summary, periods, referee, payees }, action, user, take }: StepProps) {
+  const clock = useClock();
+  const company = useCompany();
   const [percent, setPercent] = useState("");
   const period = periods.find(({ index }) => index === action.period);
   if (!period) return null;
@@ -65,11 +78,13 @@ function Share({ details: { summary, periods, referee, payees }, action, user, t
   const share = (shares: string[]) => take({ kind: "share", agreement: summary.id, period: period.index, shares });
   return (
     <form class="fields" onSubmit={(event) => { event.preventDefault(); share([`${percent}%`]); }}>
-      <strong>Divide {period.held ? money(period.held, summary.currency) : "the amount"} held for {between(period.start, period.end)}</strong>
+      <strong>Divide {period.held ? money(period.held, summary.currency) : "the amount"} held for {clock.between(period.start, period.end)}</strong>
+      {period.estimate !== null && <p>By the estimate, the period comes to {money(period.estimate, summary.currency)}. If no one decides in time, it comes to {money(period.byDefault, summary.currency)}.</p>}
+      {period.estimateAcceptedBy.length > 0 && <p>{namesOf(period.estimateAcceptedBy)} would settle at the estimate.</p>}
       {period.proposedShares.map(({ account, shares }) => (
         <p key={account.address} class="actions">
           {nameOf(account)} proposes {shares.join(", ")} for {payee}{worth(shares.join().replace("%", ""))}.
-          {!isReferee && account.address.toLowerCase() !== user.account && <button type="button" class="primary" onClick={() => share(shares)}>Agree and settle</button>}
+          {!isReferee && ![user.account, company].includes(account.address.toLowerCase() as Hex) && <button type="button" class="primary" onClick={() => share(shares)}>Agree and settle</button>}
         </p>
       ))}
       <div class="grid">
@@ -86,8 +101,8 @@ function Payment({ details, action, take }: StepProps) {
   const [reference, set] = useState<string>();
   return (
     <details>
-      <summary>{action.label}</summary>
-      <form class="fields" onSubmit={(event) => { event.preventDefault(); take({ kind: "recordPayment", agreement: details.summary.id, period: action.period ?? undefined, reference }); }}>
+      <summary>{localizedAmounts(action.label, details.summary.currency)}</summary>
+      <form class="fields" onSubmit={(event) => { event.preventDefault(); take({ kind: "recordPayment", agreement: details.summary.id, period: action.period ?? undefined, version: action.version ?? undefined, reference }); }}>
         <div class="grid"><Input place={{ value: reference, set }} label="Bank reference" help="Every member can read it." /></div>
         <button type="submit" class="primary">The money has arrived</button>
       </form>

@@ -5,6 +5,9 @@ import { shorten } from "../format";
 import { useLive, useQuery } from "../live";
 import type { Hex } from "../types";
 import { choose, connectWallet, useUser } from "../wallet";
+import { sdk } from "./client";
+
+const COMPANY_REFRESH_MS = 10_000;
 
 const isOf = (member: Member, account?: Hex) => member.accounts.some((other) => other.toLowerCase() === account);
 
@@ -15,14 +18,21 @@ function useMembers(): { all: Member[]; host?: Member } {
   return { all, host: useLive().status?.cluster ? all.find((member) => isOf(member, accounts[0])) : undefined };
 }
 
-/** Returns the accounts that an offer can name, with their labels. A test member acts with its admin account. */
-export function useKnownAccounts(): [account: string, label: string][] {
+/** Returns the account for which the user acts: the admin who has given the user rights, or else the user's own. */
+export function useCompany(): Hex | undefined {
+  const { user } = useUser();
+  const { value } = useQuery(`company of ${user?.account}`, async () => user && (await sdk(user).getMandates()).company.address, COMPANY_REFRESH_MS);
+  return value?.toLowerCase() as Hex | undefined;
+}
+
+type Labeled = [account: string, label: string];
+
+/** Returns the accounts that an offer can name, with their labels. A company's agreements are those of its admin. */
+export function useKnownAccounts(): { companies: Labeled[]; others: Labeled[] } {
   const { all, host } = useMembers();
-  return all.filter(({ expelled }) => !expelled).flatMap(({ name, admin, accounts }): [string, string][] => {
-    const ordinary = accounts.filter((account) => account !== admin);
-    if (host) return [[admin.toLowerCase(), name]];
-    return [admin, ...ordinary].map((account) => [account.toLowerCase(), `${name} (${account === admin ? "admin, " : ""}${shorten(account.toLowerCase())})`]);
-  });
+  const current = all.filter(({ expelled }) => !expelled);
+  const othersOf = ({ name, admin, accounts }: Member) => accounts.filter((account) => account !== admin).map((account): Labeled => [account.toLowerCase(), `${name} (${shorten(account.toLowerCase())})`]);
+  return { companies: current.map(({ name, admin }) => [admin.toLowerCase(), name]), others: host ? [] : current.flatMap(othersOf) };
 }
 
 export function UserChoice() {

@@ -1,7 +1,8 @@
 /** A time series chart with limit lines, shaded excursions and drag-to-zoom. */
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { dateTime, formatNumber, toDisplayUnit, unitSymbol } from "../format";
+import { Clock, useClock } from "../clock";
+import { formatNumber, toDisplayUnit, unitSymbol } from "../format";
 import type { Limit, Series } from "../series";
 
 type LimitLine = Omit<Limit, "comparison"> & { label?: string };
@@ -44,13 +45,14 @@ export function Chart(props: ChartProps) {
   const plot = useRef<uPlot>(undefined);
   const current = useRef(props);
   current.current = props;
+  const clock = useClock();
 
   useEffect(() => {
     const host = container.current;
     if (!host) return;
     const draw = () => {
       plot.current?.destroy();
-      plot.current = new uPlot(options(host.clientWidth, () => current.current), columns(current.current), host);
+      plot.current = new uPlot(options(host.clientWidth, clock, () => current.current), columns(current.current), host);
     };
     draw();
     const sizes = new ResizeObserver(() => plot.current?.setSize({ width: host.clientWidth, height: HEIGHT }));
@@ -63,7 +65,7 @@ export function Chart(props: ChartProps) {
       plot.current?.destroy();
       plot.current = undefined;
     };
-  }, [unitSymbol(props.unit)]);
+  }, [unitSymbol(props.unit), clock]);
 
   useEffect(() => plot.current?.setData(columns(props)), [props.series, props.limits]);
 
@@ -76,21 +78,18 @@ function visibleLimits({ limits = [], series: { points } }: ChartProps): LimitLi
 }
 
 const DIGITS = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 7, maximumFractionDigits: 3, roundingPriority: "morePrecision" });
-const CLOCK = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit" });
-const CLOCK_SECONDS = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
-const DAY = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
 const DAY_SECONDS = 86_400;
 
 /** Returns the labels of ticks that are `step` seconds apart. The first tick of each day also has the date. */
-function timeLabels(ticks: number[], step: number): string[] {
+function timeLabels(ticks: number[], step: number, clock: Clock): string[] {
   let before = "";
   return ticks.map((seconds) => {
-    const day = DAY.format(seconds * 1000);
+    const day = clock.show(seconds, "day");
     const isNew = day !== before;
     before = day;
     if (step >= DAY_SECONDS) return day;
-    const clock = (step < 60 ? CLOCK_SECONDS : CLOCK).format(seconds * 1000);
-    return isNew ? `${clock}\n${day}` : clock;
+    const hour = clock.show(seconds, step < 60 ? "hourWithSeconds" : "hour");
+    return isNew ? `${hour}\n${day}` : hour;
   });
 }
 
@@ -131,7 +130,7 @@ function axisWidth({ ctx }: uPlot, labels: string[] | null): number {
   return Math.ceil(Math.max(48, ...widths)) + 12;
 }
 
-function options(width: number, props: () => ChartProps): uPlot.Options {
+function options(width: number, clock: Clock, props: () => ChartProps): uPlot.Options {
   const [ink, line, accent] = [color("--muted"), color("--line"), color("--accent")];
   const axis: uPlot.Axis = { stroke: ink, font: AXIS_FONT, grid: { stroke: line, width: 1 }, ticks: { show: false } };
   const symbol = unitSymbol(props().unit);
@@ -154,14 +153,15 @@ function options(width: number, props: () => ChartProps): uPlot.Options {
   return {
     width,
     height: HEIGHT,
+    ...(clock !== Clock.of() && { tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), clock.zone) }),
     legend: { markers: { show: false } },
     cursor: { y: false, points: { size: 7 }, drag: { x: !!props().onRange, setScale: false } },
     hooks: { setSelect: [select], drawAxes: [(chart) => drawLimits(chart, props())] },
     scales: { x: { range: timeRange }, y: { range: valueRange } },
-    axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step) }, { ...axis, size: axisWidth, values: (_, ticks) => ticks.map(format) }],
+    axes: [{ ...axis, space: 100, grid: { show: false }, values: (_, ticks, __, ___, step) => timeLabels(ticks, step, clock) }, { ...axis, size: axisWidth, values: (_, ticks) => ticks.map(format) }],
     bands: [{ series: [2, 3], fill: `color-mix(in srgb, ${accent} 22%, transparent)` }],
     series: [
-      { label: "Time", value: (_, seconds) => (seconds ? dateTime(seconds * 1000) : "–") },
+      { label: "Time", value: (_, seconds) => (seconds ? clock.show(seconds, "second") : "–") },
       { label: "Value", value: (_, value) => format(value), stroke: accent, width: 1.75, points: { show: false, filter: isolated, size: 6, fill: accent } },
       extreme,
       { ...extreme },

@@ -184,7 +184,7 @@ export interface MapMarker {
   longitude: number;
   title: string;
   /** The link that a click on the marker opens. */
-  href: string;
+  href?: string;
 }
 
 /** Draws positions in order, connected by a line. */
@@ -199,7 +199,7 @@ export function RouteMap({ markers, label }: { markers: MapMarker[]; label: stri
           {markers.map((marker, index) => {
             const [[x, y], isLast] = [pixel(marker), index === markers.length - 1];
             return (
-              <circle key={`${index} ${marker.title}`} class={isLast ? "marker last" : "marker"} cx={x} cy={y} r={isLast ? 7 : 3} onClick={() => go(marker.href)}>
+              <circle key={`${index} ${marker.title}`} class={isLast ? "marker last" : "marker"} cx={x} cy={y} r={isLast ? 7 : 3} onClick={() => marker.href && go(marker.href)}>
                 <title>{marker.title}</title>
               </circle>
             );

@@ -45,13 +45,13 @@ export function Pages({ label, page, size, total, onPage }: { label: string; pag
 }
 
 /** A search field that reports its text once the user pauses. */
-export function FilterField({ label, value, onChange }: { label: string; value: string; onChange: (text: string) => void }) {
+export function FilterField({ label, placeholder = "Name or ID", value, onChange }: { label: string; placeholder?: string; value: string; onChange: (text: string) => void }) {
   const [text, setText] = useState(value);
   useEffect(() => {
     const timer = setTimeout(() => text.trim() !== value && onChange(text.trim()), FILTER_DELAY_MS);
     return () => clearTimeout(timer);
   }, [text]);
-  return <input type="search" placeholder="Name or ID" aria-label={label} maxLength={64} value={text} onInput={(event) => setText(event.currentTarget.value)} />;
+  return <input type="search" placeholder={placeholder} aria-label={label} maxLength={64} value={text} onInput={(event) => setText(event.currentTarget.value)} />;
 }
 
 /** Warns that the node's catalog lacks some things or alarms. */

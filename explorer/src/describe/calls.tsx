@@ -5,6 +5,7 @@ import { ABI_TABLE, useIdentity } from "../directory";
 import { REQUEST_FAILURES, dateTime, ether, plural } from "../format";
 import { Account, RequestNumber, Thing, TriggerNumber } from "../components/names";
 import type { Hex, Transaction } from "../types";
+import { AGREEMENT_CALLS } from "./agreements";
 import { proposal } from "./proposals";
 import { AbiFields } from "./values";
 
@@ -113,6 +114,7 @@ const DESCRIPTIONS: Record<string, CallDescriptions> = {
   "Contract Database": DATABASE_CALLS,
   Semantics: SEMANTICS_CALLS,
   Governance: GOVERNANCE_CALLS,
+  Agreements: AGREEMENT_CALLS,
 };
 
 /**

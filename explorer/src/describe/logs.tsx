@@ -8,8 +8,8 @@ import { useIdentity } from "../directory";
 import { REQUEST_FAILURES, MESSAGE_REJECTIONS, count, ether, plural, shorten } from "../format";
 import { Account, RequestNumber, Source, Thing, TriggerNumber } from "../components/names";
 import { Reading } from "../components/properties";
-import { link } from "../router";
 import type { Hex, Log, Observation } from "../types";
+import { AGREEMENT_EVENTS } from "./agreements";
 import { describeOperations, until } from "./calls";
 import { proposal } from "./proposals";
 import { describeFiring, suspensionReason } from "./triggers";
@@ -136,11 +136,8 @@ export function LogDescription({ log }: { log: Log }) {
   const abi = useIdentity(log.address)?.contract?.abi;
   const decoded = decodeLog(log, abi);
   if (decoded && abi) return <><Account address={log.address} /> emitted <strong>{decoded.name}</strong>{Object.keys(decoded.args).length > 0 && <>: <AbiFields values={decoded.args} /></>}</>;
-  if (decoded && log.address === AGREEMENTS_ADDRESS) {
-    const { name, args: { id } } = decoded;
-    return <>{id ? <a href={link("agreement", id)}>Agreement {String(id)}</a> : <Account address={log.address} />} emitted <strong>{name}</strong></>;
-  }
-  const known = decoded && (PRECOMPILES[log.address.toLowerCase()] ? PRECOMPILE_EVENTS : TOKEN_EVENTS)[decoded.name];
+  const events = log.address === AGREEMENTS_ADDRESS ? AGREEMENT_EVENTS : PRECOMPILES[log.address.toLowerCase()] ? PRECOMPILE_EVENTS : TOKEN_EVENTS;
+  const known = decoded && events[decoded.name];
   if (known) return known(decoded.args);
   return <><Account address={log.address} /> emitted a log{log.topics[0] && <> <span class="code">{shorten(log.topics[0])}</span></>}</>;
 }

@@ -1,6 +1,7 @@
 /** The overview: the state of all things, open alarms, recent blocks, the latest observations, validators and gateways. */
 import { useRef } from "preact/hooks";
 import { toHex } from "viem/utils";
+import { WaitingForMe } from "../agreements/list";
 import { pageOf, useCatalog } from "../catalog";
 import { GOVERNANCE, readPrecompile } from "../chain";
 import { type BlockSummary, addressOfKey, summaries } from "../blocks";
@@ -33,6 +34,7 @@ export function Overview() {
   return (
     <>
       <h1>Overview</h1>
+      <WaitingForMe />
       <Operations />
       <h2 class="section">Network</h2>
       <Statistics blocks={blocks} />

@@ -1,0 +1,275 @@
+/** Changes to an agreement: the form that proposes one, and the page on which the others review it. */
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { Clock } from "../clock";
+import { Empty, Panel, QueryView } from "../components/layout";
+import { KeyPrompt } from "../components/private";
+import { go, link } from "../router";
+import type { Hex } from "../types";
+import { type User, useUser } from "../wallet";
+import { useAgreement } from "./agreement";
+import { type AgreementDetails, type AmendmentFile, type TermsInForce, isInsurance, money, nameOf, sdk } from "./client";
+import { difference } from "./difference";
+import { Input, NumberInput, Parameter, type Place, Select, at, unfold } from "./fields";
+import { InvoiceFields } from "./invoice";
+import { withLabels } from "./labels";
+import { AccountField, BearerFields, SourceFields, isMain, sourceLabel } from "./offer";
+import { Review } from "./review";
+import { Steps } from "./steps";
+import { UserChoice } from "./user";
+
+/** What the form holds. It has whole parameters, and values that `toFile` turns into those of an amendment file. */
+type Entries = Omit<AmendmentFile, "corrects" | "items" | "remove" | "replace"> & {
+  item?: string;
+  period?: string;
+  payer?: "customer" | "supplier";
+  replacement?: { source?: string; to?: object; lastValue?: string; firstValue?: string };
+};
+
+interface FieldsProps {
+  details: AgreementDetails;
+  terms: TermsInForce;
+  entries: Entries;
+  field(name: keyof Entries): Place;
+}
+
+interface Change {
+  title: string;
+  isPossible(details: AgreementDetails): boolean;
+  /** Returns the entries with which the form starts. */
+  initial?(details: AgreementDetails, terms: TermsInForce): Entries;
+  Fields(props: FieldsProps): ComponentChildren;
+}
+
+const isActive = ({ summary }: AgreementDetails) => summary.status === "active";
+const settledPeriods = ({ periods }: AgreementDetails) => periods.filter(({ stage }) => stage === "settled").reverse();
+
+const CHANGES: Record<string, Change> = {
+  terms: { title: "Change the price or other terms", isPossible: isActive, initial: (_, { parameters }) => ({ parameters }), Fields: TermsFields },
+  replace: { title: "Replace a device", isPossible: isActive, Fields: ReplacementFields },
+  remove: { title: "Stop billing one item", isPossible: (details) => isActive(details) && details.items > 1, Fields: (props) => <><ItemField {...props} required /><TimeField {...props} name="from" label="From" /></> },
+  end: { title: "End the agreement early", isPossible: isActive, Fields: (props) => <><TimeField {...props} name="end" label="End" required /><SumFields {...props} label="Fee" /></> },
+  cancel: {
+    title: "Cancel the agreement",
+    isPossible: (details) => isActive(details) && !details.periods.some(({ stage }) => stage === "held" || stage === "settled"),
+    initial: () => ({ cancel: true }),
+    Fields: (props) => <><p class="whole">No period will be billed.</p><SumFields {...props} label="Fee" /></>,
+  },
+  extend: { title: "Extend the agreement", isPossible: isActive, Fields: ({ field, details }) => <Input place={field("periods")} label="Number of periods" type="number" required help={`The new total. It is ${details.periods.length} now.`} /> },
+  correct: {
+    title: "Correct a bill",
+    isPossible: (details) => settledPeriods(details).length > 0,
+    initial: (details) => ({ period: String(settledPeriods(details)[0]?.index), payer: "supplier" }),
+    Fields: (props) => <><PeriodField {...props} label="Bill" /><SumFields {...props} label="Difference" required /></>,
+  },
+  invoice: {
+    title: "Change the invoice details",
+    isPossible: (details) => !isInsurance(details.summary.template) && (isActive(details) || settledPeriods(details).length > 0),
+    initial: (details, { invoice }) => ({ invoice: invoice ?? undefined, period: isActive(details) ? undefined : String(settledPeriods(details)[0]?.index) }),
+    Fields: InvoiceChangeFields,
+  },
+  neutrals: { title: "Change the referee or the arbiter", isPossible: isActive, Fields: NeutralFields },
+  names: {
+    title: "Change the title or the order number",
+    isPossible: isActive,
+    Fields: ({ field, details: { summary } }) => <><Input place={field("title")} label="Title" placeholder={summary.title} /><Input place={field("orderReference")} label="Order number" placeholder={summary.orderReference ?? undefined} /></>,
+  },
+};
+
+function toFile(kind: string, { item, period, payer, replacement, parameters, amount, ...rest }: Entries, terms: TermsInForce): AmendmentFile {
+  const choice = item && /^\d+$/.test(item) && !terms.itemNames.includes(item) ? Number(item) - 1 : item;
+  const chosen = choice === undefined ? undefined : [choice];
+  return {
+    ...rest,
+    ...(kind === "terms" && { items: chosen, parameters: difference(terms.parameters, parameters) }),
+    ...(kind === "remove" && { remove: chosen }),
+    ...(kind === "replace" && { replace: [{ to: {}, ...replacement, item: choice, source: Number(replacement?.source ?? 0) }] }),
+    ...(period !== undefined && { corrects: Number(period) }),
+    ...(amount && { amount: payer === "supplier" ? `-${amount}` : amount }),
+  } as AmendmentFile;
+}
+
+function Heading({ details: { summary }, title, children }: { details: AgreementDetails; title: string; children?: ComponentChildren }) {
+  return (
+    <>
+      <header class="title"><h1>{title}</h1>{children}<UserChoice /></header>
+      <p class="muted">Agreement {summary.id}: <a href={link("agreement", summary.id)}>{summary.title}</a>. All times are in {Clock.of(summary.timeZone).zone}.</p>
+    </>
+  );
+}
+
+/** `offerHash` selects a proposed change. Without it, the page is the form for a new one. */
+export function AmendmentView({ id, offerHash }: { id: number; offerHash?: Hex }) {
+  const { user } = useUser();
+  return (
+    <QueryView query={useAgreement(id, user)}>
+      {(details) => (offerHash ? <Proposal key={user?.account} {...{ details, user, offerHash }} /> : <NewAmendment key={user?.account} details={details} user={user} />)}
+    </QueryView>
+  );
+}
+
+/** The page's address has the hash, so a later proposal cannot take the place of the one on the screen. */
+function Proposal({ details, user, offerHash }: { details: AgreementDetails; user?: User; offerHash: Hex }) {
+  const { id } = details.summary;
+  const amendment = details.amendments.find((one) => one.offerHash === offerHash);
+  const actions = details.actions.filter((action) => action.offerHash === offerHash);
+  const step = actions.find(({ kind }) => kind === "accept" || kind === "consent");
+  return (
+    <>
+      <Heading details={details} title={amendment ? `Change proposed by ${nameOf(amendment.proposer)}` : "Proposed change"} />
+      {!amendment?.isPending ? <p class="notice" role="status">{amendment ? "This change is in force." : "This proposal was declined, withdrawn or replaced, or it has expired."}</p> : !user ? <Empty>Choose a wallet to review the change.</Empty> : (
+        <Review
+          key={step?.kind}
+          label={step && (step.kind === "accept" ? "Sign and accept" : "Sign and consent")}
+          load={(overrides) => sdk(user).reviewAgreement({ agreement: id, offerHash, overrides })}
+          sign={(review, report) => sdk(user, report).acceptAgreement(review).then(() => go(link("agreement", id)))}
+        >
+          <Steps details={details} user={user} actions={actions.filter((action) => action !== step)} />
+        </Review>
+      )}
+    </>
+  );
+}
+
+function NewAmendment({ details, user }: { details: AgreementDetails; user?: User }) {
+  // The form keeps the terms that it has shown, so that it sends only what the user has edited.
+  const [draft, setDraft] = useState<{ kind: string; terms: TermsInForce; entries: Entries }>();
+  const [isReviewing, setReviewing] = useState(false);
+  const { summary: { id }, termsInForce, actions } = details;
+  const change = draft && CHANGES[draft.kind];
+  const show = (review: boolean) => {
+    setReviewing(review);
+    scrollTo(0, 0);
+  };
+
+  if (!user || !termsInForce) {
+    const reason = actions.some(({ kind }) => kind === "amend") ? "This node cannot show you the terms of this agreement." : "Only a party, or a colleague who may sign for it, can propose a change.";
+    return <><Heading details={details} title="Propose a change" /><KeyPrompt /><Empty>{reason}</Empty></>;
+  }
+  if (!draft || !change) {
+    const start = (kind: string, { initial }: Change) => setDraft({ kind, terms: termsInForce, entries: initial?.(details, termsInForce) ?? {} });
+    return (
+      <>
+        <Heading details={details} title="Propose a change" />
+        <p class="lead">Nothing changes until the other party has accepted.</p>
+        <div class="templates">{Object.entries(CHANGES).filter(([, one]) => one.isPossible(details)).map(([kind, one]) => <button key={kind} type="button" onClick={() => start(kind, one)}>{one.title}</button>)}</div>
+      </>
+    );
+  }
+
+  const { kind, terms, entries } = draft;
+  const field = (name: keyof Entries) => at({ value: entries, set: (next) => setDraft({ ...draft, entries: next ?? {} }) }, name);
+  return (
+    <>
+      <Heading details={details} title={isReviewing ? "Review your change" : change.title}>
+        <button type="button" onClick={() => (isReviewing ? show(false) : setDraft(undefined))}>{isReviewing ? "Back to the form" : "Start over"}</button>
+      </Heading>
+      {isReviewing ? (
+        <Review
+          label="Sign and propose the change"
+          load={(overrides) => sdk(user).draftAmendment({ agreement: id, amendment: toFile(kind, entries, terms), overrides }).catch((error) => Promise.reject(withLabels(error, terms.form)))}
+          sign={(review, report) => sdk(user, report).proposeAmendment(review).then(() => go(link("agreement", id)))}
+        />
+      ) : (
+        <form class="fields" onInvalidCapture={unfold} onSubmit={(event) => { event.preventDefault(); show(true); }}>
+          <Panel title="The change">
+            <div class="grid">
+              <change.Fields {...{ details, terms, entries, field }} />
+              <div class="whole"><Input place={field("reason")} label="Reason" help="For the other party, and for the invoice of a fee or a correction. It cannot be erased." /></div>
+            </div>
+          </Panel>
+          <div class="actions"><button type="submit" class="primary">Review the change</button><small>You sign nothing yet.</small></div>
+        </form>
+      )}
+    </>
+  );
+}
+
+function TimeField({ field, name, label, required, help = "Leave it empty for now." }: FieldsProps & { name: "from" | "end"; label: string; required?: boolean; help?: string }) {
+  return <Input place={field(name)} label={label} type="datetime-local" required={required} help={required ? undefined : help} />;
+}
+
+function ItemField({ details, terms, field, required }: FieldsProps & { required?: boolean }) {
+  if (details.items === 1) return null;
+  const help = `Its name, or its number from 1 to ${details.items}.${required ? "" : " The values below are those of item 1, and only your edits are applied."}`;
+  return <Input place={field("item")} label="Item" required={required} placeholder={required ? undefined : "All items"} help={help} suggestions={terms.itemNames.filter(Boolean).map((name) => [name])} />;
+}
+
+function TermsFields(props: FieldsProps) {
+  const { details: { summary }, terms: { form }, field } = props;
+  const parameters = (main: boolean) => form.fields.filter((one) => isMain(form, one) === main).map((one) => <Parameter key={one.name} field={one} place={at(field("parameters"), one.name)} currency={summary.currency} />);
+  return (
+    <>
+      <ItemField {...props} />
+      <TimeField {...props} name="from" label="From" help="Leave it empty for now. A trip’s terms change for the whole trip." />
+      {parameters(true)}
+      {!form.fields.every((one) => isMain(form, one)) && <details class="whole"><summary>More terms and assumptions</summary><div class="grid">{parameters(false)}</div></details>}
+      <details class="whole">
+        <summary>Missing readings and limits</summary>
+        <div class="grid">
+          <BearerFields bearer={field("gapsBorneBy")} cap={field("gapCap")} currency={summary.currency} unset="As before" />
+          <NumberInput place={field("tolerance")} label="Tolerance" placeholder="as before" help="The largest uncertainty at which the estimate is paid." />
+          <NumberInput place={field("lowest")} label={`Lowest amount per period (${summary.currency})`} />
+          <NumberInput place={field("highest")} label={`Highest amount per period (${summary.currency})`} />
+        </div>
+      </details>
+    </>
+  );
+}
+
+function ReplacementFields(props: FieldsProps) {
+  const { terms: { form, sources }, field } = props;
+  const replacement = field("replacement");
+  return (
+    <>
+      <ItemField {...props} required />
+      {sources > 1 && <Select place={at(replacement, "source")} label="What to replace" choices={Array.from({ length: sources }, (_, index) => [String(index), `${index + 1}. ${sourceLabel(form, index)}`])} />}
+      <TimeField {...props} name="from" label="Replaced at" />
+      <fieldset class="grid">
+        <legend>The new device</legend>
+        <small class="whole">After a new key or mapping, enter the same device again.</small>
+        <SourceFields place={at(replacement, "to")} required />
+      </fieldset>
+      <NumberInput place={at(replacement, "lastValue")} label="Last value of the old meter" help="Only for a counter, in the unit of its readings." />
+      <NumberInput place={at(replacement, "firstValue")} label="First value of the new meter" />
+    </>
+  );
+}
+
+function PeriodField({ details, field, label, none, help }: FieldsProps & { label: string; none?: string; help?: string }) {
+  const { timeZone, currency } = details.summary;
+  const periods = settledPeriods(details).map(({ index, start, end, due }): [string, string] => [String(index), `${Clock.of(timeZone).between(start, end)}: ${money(due, currency)}`]);
+  return <Select place={field("period")} label={label} help={help} choices={none ? [["", none], ...periods] : periods} />;
+}
+
+function SumFields({ details: { summary, payees }, entries, field, label, required }: FieldsProps & { label: string; required?: boolean }) {
+  const [supplier, customer] = [summary.supplier, summary.customer].map(nameOf);
+  return (
+    <>
+      <NumberInput place={field("amount")} label={`${label} (${summary.currency})`} required={required} placeholder={required ? undefined : "none"} />
+      {entries.amount && <Select place={field("payer")} label="Who pays it" choices={[["customer", `${customer}, the customer`], ["supplier", `${supplier}, the supplier, as a credit`]]} />}
+      {entries.amount && payees.length > 1 && <Select place={field("payee")} label="Payee" required choices={[["", "Choose"], ...payees.map((one): [string, string] => [one.address, `${nameOf(one)} (${one.address})`])]} />}
+    </>
+  );
+}
+
+function InvoiceChangeFields(props: FieldsProps) {
+  const { details, entries, field } = props;
+  const { supplier, customer, currency, isOnAccount, isConfidential } = details.summary;
+  const offer = { supplier: supplier.address, customer: customer.address, currency: isOnAccount ? currency : "ether", confidential: isConfidential, invoice: entries.invoice };
+  return (
+    <>
+      {settledPeriods(details).length > 0 && <PeriodField {...props} label="Invoice to replace" none={isActive(details) ? "None, only future invoices change" : undefined} help="A credit note cancels it, and a new invoice takes its place." />}
+      <div class="whole"><InvoiceFields offer={offer} place={field("invoice")} /></div>
+    </>
+  );
+}
+
+function NeutralFields({ details: { referee, arbiter }, field }: FieldsProps) {
+  return (
+    <>
+      <AccountField place={field("referee")} label="Referee" none="As before" special={["none", "No one"]} help={`Now: ${referee ? nameOf(referee) : "no one"}.`} />
+      <AccountField place={field("arbiter")} label="Arbiter" none="As before" special={["validators", "The validators"]} help={`Now: ${arbiter ? nameOf(arbiter) : "the validators"}.`} />
+    </>
+  );
+}
