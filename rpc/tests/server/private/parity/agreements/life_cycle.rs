@@ -44,7 +44,10 @@ async fn prepared_steps_take_an_escrow_from_the_offer_to_the_withdrawal() {
         market.take(&supplier, step("withdraw")).await,
         format!("Withdraw {} ether", wei(2 * 10_u64.pow(16) + 74))
     );
-    assert_eq!(market.details(id, &supplier).await.actions, []);
+    assert_eq!(
+        Vec::from_iter(market.details(id, &supplier).await.actions.iter().map(|it| it.kind)),
+        [ActionKind::Amend]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

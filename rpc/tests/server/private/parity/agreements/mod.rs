@@ -5,6 +5,7 @@ mod life_cycle;
 mod market;
 mod proofs;
 mod scale;
+mod steps;
 mod tables;
 mod versions;
 

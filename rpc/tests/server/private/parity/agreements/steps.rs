@@ -1,0 +1,223 @@
+//! The steps of colleagues, referees and parties that the node prepares, and those that it refuses.
+use super::*;
+use alloy_sol_types::{SolError, sol};
+use pervade_contracts::{
+    IGovernance, JoinMember,
+    addresses::GOVERNANCE_ADDRESS,
+    agreements::{Bearer, Offer, ROLE_OWNER},
+    digest,
+};
+use pervade_rpc_types::{ActionKind, AgreementAction, Mandates};
+
+sol! {
+    function setBlocked(address account, bool isBlocked);
+    error Blocked(address account);
+}
+
+impl Market {
+    /// Returns the error with which the node refuses a request of an account.
+    async fn refusal(&self, key: &PrivateKeySigner, method: &str, mut request: Value) -> String {
+        request["account"] = json!(key.address());
+        self.fixture.node.error(method, json!([request])).await.1
+    }
+
+    async fn refused_step(&self, key: &PrivateKeySigner, request: Value) -> String {
+        self.refusal(key, "pervade_prepareAgreementAction", request).await
+    }
+
+    async fn step_kinds(&self, id: u64, key: &PrivateKeySigner) -> Vec<ActionKind> {
+        self.details(id, key).await.actions.iter().map(|it| it.kind).collect()
+    }
+
+    /// Returns the members for which a step would wait.
+    async fn waits_after(&self, key: &PrivateKeySigner, mut request: Value) -> Vec<String> {
+        request["account"] = json!(key.address());
+        let action: AgreementAction = self.call("pervade_prepareAgreementAction", request).await;
+        action.waits_for.into_iter().filter_map(|it| it.member).collect()
+    }
+
+    /// Adds an account with some ether to the member of an admin.
+    async fn employ(&self, admin: &PrivateKeySigner, member: &str, employee: &PrivateKeySigner) {
+        let hash = digest(&JoinMember { member: member.into() }, self.fixture.node.spec.signing_domain());
+        let consent = employee.sign_hash_sync(&hash).unwrap().as_bytes().into();
+        let call = IGovernance::addAccountCall { account: employee.address(), consent };
+        self.fixture.transact(admin, TxKind::Call(GOVERNANCE_ADDRESS), U256::ZERO, call.abi_encode()).await;
+        self.fixture.transact(admin, TxKind::Call(employee.address()), U256::from(10_u64.pow(18)), Vec::new()).await;
+    }
+
+    /// Settles the first period, whose readings are complete and add up to 0.06.
+    async fn settle_first_period(&mut self, id: u64) {
+        self.wait_until(61);
+        self.deliver(SIGNING, 0..=3).await;
+        self.settle(id).await;
+    }
+}
+
+fn confidential_with_referee(offer: &mut Offer) {
+    confidential(offer);
+    offer.referee = arbiter_key().address();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_colleague_acts_within_its_rights_until_they_are_taken_back() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let clerk = PrivateKeySigner::from_slice(&[9; 32]).unwrap();
+    let id = market.agree(PUBLIC, &[SIGNING], |_| ()).await;
+    let mandate = |mut rights: Value| {
+        rights["colleague"] = json!(clerk.address());
+        json!({"kind": "setMandate", "mandate": rights})
+    };
+    // The agreement has two periods of up to 10.00.
+    let up_to = |limit: &str| mandate(json!({"canSign": true, "limit": limit, "currency": "EUR"}));
+    assert!(market.refused_step(&signer(), up_to("20")).await.contains("pervade member add-account"));
+    market.employ(&signer(), "owner", &clerk).await;
+    assert_eq!(market.step_kinds(id, &clerk).await, []);
+
+    market.take(&signer(), up_to("19.99")).await;
+    let notice = json!({"kind": "giveNotice", "agreement": id});
+    let end = json!({"agreement": id, "amendment": {"periods": 1}});
+    let expected = "may sign up to 19.99 EUR, but this agreement can cost 20.00 EUR";
+    assert!(market.refused_step(&clerk, notice).await.contains(expected));
+    assert!(market.refusal(&clerk, "pervade_draftAmendment", end).await.contains(expected));
+
+    // The correction below adds 0.50.
+    market.take(&signer(), up_to("20.50")).await;
+    let Mandates { company, granted } = market.call("pervade_getMandates", json!({"account": clerk.address()})).await;
+    assert_eq!((company.address, granted[0].limit.as_deref()), (signer().address(), Some("20.5")));
+    market.settle_first_period(id).await;
+    market.propose(&clerk, id, json!({"corrects": 0, "amount": "0.50"})).await;
+    market.countersign(&reader_key(), id).await;
+    assert_eq!(market.get(id).offer.proposer, signer().address());
+    assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::Amend]);
+
+    market.take(&signer(), mandate(json!({"canInvoice": true}))).await;
+    assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::RecordPayment; 2]);
+    let payment = json!({"kind": "recordPayment", "agreement": id, "version": 1});
+    let label = market.take(&clerk, payment).await;
+    assert_eq!(label, "Record that the correction of period 1 (amendment 1) has been paid");
+    let left = market.details(id, &clerk).await.actions;
+    assert_eq!(Vec::from_iter(left.iter().map(|it| (it.period, it.version))), [(Some(0), None)]);
+
+    market.take(&signer(), mandate(json!({}))).await;
+    assert_eq!(market.step_kinds(id, &clerk).await, []);
+    let mandates: Mandates = market.call("pervade_getMandates", json!({"account": signer().address()})).await;
+    assert_eq!(mandates.granted, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_policy_for_arbitration_keeps_the_consent_as_an_owner() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let key = arbiter_key();
+    let parties = [signer().address(), reader_key().address()];
+    market.send(&key, &IAgreements::setPolicyCall { parties: vec![parties[0]], roles: ROLE_OWNER }).await;
+    let roles = || {
+        let of = |party| IAgreements::policyOfCall { account: key.address(), party };
+        parties.map(|party| market.fixture.node.rpc.agreements.view(&of(party)).unwrap())
+    };
+    market.take(&key, json!({"kind": "consent", "parties": ["owner", "reader"]})).await;
+    assert_eq!(roles(), [ROLE_OWNER | 3, 3]);
+    market.take(&key, json!({"kind": "decline", "parties": ["owner", "reader"]})).await;
+    assert_eq!(roles(), [ROLE_OWNER, 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn funding_and_notice_end_when_the_notice_starts() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let escrow = |offer: &mut Offer| {
+        offer.money.currency = Default::default();
+        offer.timing.noticeSeconds = 1_800;
+    };
+    let id = market.agree(PUBLIC, &[SIGNING], escrow).await;
+    market.wait_until(29);
+    let actions = market.details(id, &reader_key()).await.actions;
+    assert_eq!(
+        Vec::from_iter(actions.iter().map(|it| it.kind)),
+        [ActionKind::Fund, ActionKind::GiveNotice, ActionKind::Amend]
+    );
+    assert!(actions[0].is_awaited && actions[0].label.ends_with("before 2100-01-01 00:30:00+00:00"), "{actions:?}");
+    assert!(actions[1].label.ends_with("ends with period 1, at 2100-01-01 01:00:00+00:00"), "{actions:?}");
+
+    market.wait_until(31);
+    assert_eq!(market.step_kinds(id, &reader_key()).await, [ActionKind::Amend]);
+    let refusal = market.refused_step(&reader_key(), json!({"kind": "giveNotice", "agreement": id})).await;
+    assert!(refusal.contains("propose an earlier end"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_estimate_needs_only_the_party_that_does_not_bear_the_gaps() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(PUBLIC, &[SIGNING], |offer| offer.money.gapBearer = Bearer::Supplier).await;
+    market.wait_until(61);
+    market.deliver(SIGNING, [0, 1, 3]).await;
+    market.proceed(id, 2).await;
+    market.settle(id).await;
+    let estimate = json!({"kind": "acceptEstimate", "agreement": id});
+    let share = json!({"kind": "share", "agreement": id, "shares": ["50%"]});
+    assert_eq!(market.waits_after(&signer(), estimate.clone()).await, ["reader"]);
+    assert_eq!(market.waits_after(&reader_key(), share.clone()).await, ["owner"]);
+    market.take(&signer(), share.clone()).await;
+    assert_eq!(market.waits_after(&reader_key(), share).await, [""; 0]);
+
+    assert_eq!(market.waits_after(&reader_key(), estimate.clone()).await, [""; 0]);
+    market.take(&reader_key(), estimate).await;
+    let period = market.details(id, &signer()).await.periods.remove(0);
+    assert_eq!((period.stage, period.due.as_deref()), (PeriodStage::Settled, Some("0.04")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_referee_signs_for_a_party_only_what_the_contract_means_it_to() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(PUBLIC, &[SIGNING], confidential_with_referee).await;
+    market.settle_first_period(id).await;
+    // The contract sees only a new root in each of these. The bill is 0.06, and can be at most 10.00.
+    for (amendment, reason) in [
+        (json!({"title": "Gas"}), "more than sources"),
+        (json!({"amount": "0.01"}), "has a fee"),
+        (json!({"corrects": 0, "amount": "9.95"}), "outside the limits"),
+        (json!({"corrects": 0, "amount": "-0.07"}), "outside the limits"),
+    ] {
+        let proposal = market.propose(&signer(), id, amendment).await;
+        let hash = proposal.offer_hash;
+        let risks = Vec::from_iter(proposal.findings.into_iter().map(|it| it.code));
+        assert!(market.get(id).pending[0].referee_can_sign);
+        let review = json!({"agreement": id, "offerHash": hash, "overrides": risks});
+        let refusal = market.refusal(&arbiter_key(), "pervade_reviewAgreement", review).await;
+        assert!(refusal.contains(reason), "{refusal}");
+        let consent = json!({"kind": "consent", "agreement": id, "offerHash": hash});
+        assert!(market.refused_step(&arbiter_key(), consent).await.contains("only pervade_reviewAgreement"));
+    }
+    market.propose(&signer(), id, json!({"corrects": 0, "amount": "9.94"})).await;
+    market.take(&reader_key(), json!({"kind": "decline", "agreement": id})).await;
+    market.countersign(&arbiter_key(), id).await;
+    assert_eq!(market.get(id).state.version, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocked_token_is_named_and_does_not_block_the_ether() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let code = hex::decode(include_str!("../../../../../../tests/contracts/OddToken.hex").trim()).unwrap();
+    // The file has the runtime code, and these 12 bytes return what follows them.
+    let code = [&[0x61][..], &(code.len() as u16).to_be_bytes(), &hex!("80600c6000396000f3"), &code].concat();
+    let receipt = market.fixture.transact(&signer(), TxKind::Create, U256::ZERO, code).await;
+    let token: Address = receipt["contractAddress"].as_str().unwrap().parse().unwrap();
+    let in_tokens = |offer: &mut Offer| {
+        offer.money.currency = Default::default();
+        offer.money.token = token;
+    };
+    let id = market.agree(PUBLIC, &[SIGNING], in_tokens).await;
+    market.settle_first_period(id).await;
+    let block = async |is_blocked| {
+        let call = setBlockedCall { account: signer().address(), isBlocked: is_blocked };
+        market.fixture.transact(&signer(), TxKind::Call(token), U256::ZERO, call.abi_encode()).await;
+    };
+    block(true).await;
+
+    // The supplier gets back its deposits of 0.01 ether for each of two periods.
+    let withdraw = json!({"kind": "withdraw", "agreement": id});
+    let label = market.take(&signer(), withdraw.clone()).await;
+    let cause = hex::encode_prefixed(Blocked::SELECTOR);
+    assert!(label.starts_with("Withdraw 0.02 ether. The payout of 6 ") && label.ends_with(&cause), "{label}");
+    assert!(market.refused_step(&signer(), withdraw.clone()).await.contains(&cause));
+    block(false).await;
+    assert_eq!(market.take(&signer(), withdraw).await, format!("Withdraw 6 {token}"));
+}
