@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {Calendar} from "./pervade/terms/Calendar.sol";
 import {Bill, ITerms, Input} from "./pervade/terms/ITerms.sol";
 import {Range, exactly} from "./pervade/terms/Ranges.sol";
 import {Sensor, Signal, Signals} from "./pervade/terms/Signals.sol";
@@ -31,8 +32,9 @@ contract NAME is ITerms {
         Signal memory room = Signal(input.series[0], p.sensor, input.start, exactly(input.end));
         Range memory cold = room.secondsOutside(p.minimum, type(int128).max);
 
-        bill.add("Heating", exactly(p.fee));
+        int256 fee = Calendar.prorated(input, p.fee);
+        bill.add("Heating", exactly(fee));
         bill.add("Rebate for a cold room", cold.estimate * 1e18 / 1 hours, "h", cold.times(-p.rebatePerHour).over(1 hours));
-        bill.clamp("Rebate beyond the fee", 0, p.fee);
+        bill.clamp("Rebate beyond the fee", 0, fee);
     }
 }

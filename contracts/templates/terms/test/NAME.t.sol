@@ -28,11 +28,15 @@ contract NAMEBillsTest is TermsTest {
         require(_largestGain(terms, _day(), TOLERANCE, 100) <= TOLERANCE, "a party gains from missing readings");
     }
 
+    function test_anHonestSensorThatLosesOnePercentHasLittleHeld() public view {
+        require(_medianHeld(terms, _day(), TOLERANCE, 1, 21) < 34, "the median day holds 1% of its bill or more");
+    }
+
     /// @dev Returns a day with hourly readings of 21 °C, and of 19.5 °C at 06:00 and 07:00.
     function _day() private pure returns (Input memory input) {
         Sensor memory sensor = Sensor({maxStepSeconds: 90 minutes, shortGapSeconds: 2 hours, maxChangePerHour: 2_00, lowest: 0, highest: 40_00});
         input.parameters = abi.encode(NAME.Parameters({fee: 40_00, rebatePerHour: 3_00, minimum: 20_00, sensor: sensor}));
-        (input.start, input.end, input.isLast) = (START, START + 1 days, true);
+        (input.start, input.end, input.periodSeconds, input.isLast) = (START, START + 1 days, 1 days, true);
         input.series = new Reading[][](1);
         input.series[0] = new Reading[](25);
         for (int256 hour = 0; hour <= 24; hour++) {

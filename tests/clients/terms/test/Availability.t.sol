@@ -43,6 +43,12 @@ contract AvailabilityTest is Fixture {
         }
     }
 
+    function test_APartOfAPeriodHasItsShareOfTheFeeAndTheCredit() external view {
+        Input memory input = _fail(_machine(500), 7, 11);
+        input.periodSeconds *= 4;
+        _expect(_evaluate(terms, input).amount, (FEE - 50_000) / 4);
+    }
+
     function test_LostReportsCostNothingAndSilenceIsHeld() external view {
         Input memory input = _fail(_machine(1_440), 100, 7);
         Reading[] memory all = input.series[0];

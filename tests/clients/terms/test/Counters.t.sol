@@ -2,7 +2,7 @@
 pragma solidity ^0.8.24;
 
 import {Counter} from "pervade/terms/Counters.sol";
-import {Change, Tariffs, Window} from "pervade/terms/Tariffs.sol";
+import {Tariffs, Window} from "pervade/terms/Tariffs.sol";
 import {Baseline, Usage, Usages} from "pervade/terms/Usages.sol";
 import "./Fixture.sol";
 
@@ -49,7 +49,8 @@ contract CountersTest is Fixture {
             series[4] = Readings.pack(START + 3 hours, firsts[i] + 13, 0);
             for (int256 end = START; end <= START + 3 hours; end += 30 minutes) {
                 for (int256 delay = 1; delay < 2 hours; delay += 1 hours) {
-                    Baseline memory baseline = Baseline(START, Reading.wrap(0));
+                    Baseline memory baseline;
+                    baseline.time = START;
                     Range memory first = Usages.take(_meter(0), _without(series, end + delay, type(int256).max), baseline, end, false).quantity();
                     _expect(first.plus(Usages.take(_meter(0), series, baseline, START + 3 hours, true).quantity()), 27);
                 }
@@ -60,7 +61,9 @@ contract CountersTest is Fixture {
     function test_EachIncreaseIsBilledOnceWhicheverReadingsEachPeriodSees() external pure {
         Reading[] memory series = _hourly("[9800, 9850, 9850, 9930, 9999, 70, 71, 160, 200, 290, 333]");
         for (uint256 seed = 0; seed < 300; seed++) {
-            (Baseline memory baseline, int256 sum) = (Baseline(START, Reading.wrap(0)), 0);
+            Baseline memory baseline;
+            baseline.time = START;
+            int256 sum;
             for (uint256 period = 1; period <= 4; period++) {
                 bool[] memory isLost = new bool[](series.length);
                 for (uint256 i = 1; i < 10; i++) isLost[i] = _random(seed, 16 * period + i) % 2 == 0;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {DailyAllowanceTerms} from "pervade/examples/DailyAllowanceTerms.sol";
 import {DetentionTerms, Geofence} from "pervade/examples/DetentionTerms.sol";
 import {Sensor, SpotCheckTerms} from "pervade/examples/SpotCheckTerms.sol";
 import {Counter, TakeOrPayTerms} from "pervade/examples/TakeOrPayTerms.sol";
@@ -48,6 +49,44 @@ contract ExamplesTest is Fixture {
         for (uint256 i = 0; i < track.length; i++) if (i < 40 || i >= 90) track[i] = track[i].withValue(Readings.position(53e7, 13e7));
         Range memory amount = _evaluate(vm.deployCode("DetentionTerms.sol"), input).amount;
         require(amount.least == 0 && amount.estimate == 0 && amount.most > 0, "the fee is not held");
+    }
+
+    function test_InaccuratePositionsAtTheDockEarnNoDetention() external {
+        ITerms terms = vm.deployCode("DetentionTerms.sol");
+        Input memory input = _dockDay();
+        Reading[][] memory both = new Reading[][](2);
+        (both[0], both[1]) = (input.series[0], _regular(START, START + 1 days, 6 minutes, 300, 0));
+        input.series = both;
+        _expect(_evaluate(terms, input).amount, 180_00);
+        both[1] = _regular(START, START + 1 days, 6 minutes, 2_000, 0);
+        Range memory amount = _evaluate(terms, input).amount;
+        require(amount.least == 0 && amount.most >= 180_00, "the fee is not held");
+    }
+
+    /// @dev Returns the days from Friday, October 23 to the Monday after the clocks go back. The meter draws 4 kW from 07:00 to 09:00 UTC.
+    function _longWeekend() private pure returns (Input memory input) {
+        input = _period(abi.encode(DailyAllowanceTerms.Parameters(20_00, 50, 1_000, 9 hours, 17 hours, Counter(22 minutes, 10_000, 1, 0))), 97 hours, 1);
+        (input.start, input.end) = (START + 22 days, START + 22 days + 97 hours);
+        Reading[] memory meter = input.series[0] = _regular(input.start - 1 hours, input.end + 1 hours, 15 minutes, 1, 0);
+        for (uint256 i = 1; i < meter.length; i++) {
+            int256 second = meter[i].time() % 1 days;
+            meter[i] = meter[i].withValue(meter[i - 1].value() + (second > 7 hours && second <= 9 hours ? int256(1_000) : int256(0)));
+        }
+    }
+
+    function test_PeakHoursFollowTheLocalClock() external {
+        ITerms terms = vm.deployCode("DailyAllowanceTerms.sol");
+        // The peak hours start at 07:00 UTC on Friday, and at 08:00 on Monday. So 8 - 1 and 4 - 1 kWh cost 0.50 each.
+        _expect(_evaluate(terms, _longWeekend()).amount, 25_00);
+        require(_largestGain(terms, _longWeekend(), 0, 30) == 0, "withholding gains");
+        _requireLittleHeld(terms, _longWeekend());
+    }
+
+    function test_HalfAPeriodHasHalfTheMinimum() external {
+        bytes memory parameters = abi.encode(TakeOrPayTerms.Parameters(20, 48_000, Counter(90 minutes, 10_000, 1, 0)));
+        Input memory input = _onePeriod(parameters, START, START + 12 hours, _regular(START, START + 12 hours, 1 hours, 1, 0));
+        input.periodSeconds = 1 days;
+        _expect(_evaluate(vm.deployCode("TakeOrPayTerms.sol"), input).amount, 4_80);
     }
 
     function test_AShortfallIsMadeUpLater() external {

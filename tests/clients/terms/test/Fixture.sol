@@ -4,6 +4,7 @@ pragma solidity ^0.8.24;
 import {Bill, ITerms, Input} from "pervade/terms/ITerms.sol";
 import {Range, exactly} from "pervade/terms/Ranges.sol";
 import {Reading, Readings} from "pervade/terms/Readings.sol";
+import {Change} from "pervade/terms/Tariffs.sol";
 import {TermsTest} from "pervade/terms/TermsTest.sol";
 import {Expected} from "./Expected.sol";
 
@@ -40,7 +41,9 @@ abstract contract Fixture is TermsTest {
     }
 
     function _period(bytes memory parameters, int256 duration, uint256 sources) internal pure returns (Input memory) {
-        return Input(parameters, 0, START, START + duration, true, "", new Reading[][](sources));
+        Change[] memory berlin = new Change[](2);
+        (berlin[0], berlin[1]) = (Change(0, 2 hours), Change(1_792_890_000, 1 hours));
+        return Input(parameters, 0, START, START + duration, duration, berlin, true, "", new Reading[][](sources));
     }
 
     function _expect(Range memory range, int256 least, int256 estimate, int256 most) internal pure {
@@ -54,18 +57,8 @@ abstract contract Fixture is TermsTest {
     }
 
     /// @dev Requires that most of 11 periods that lose 1% of their readings hold less than 1% of their amount.
-    function _requireLittleHeld(ITerms terms, Input memory input) internal pure {
-        int256 owed = _evaluate(terms, input).amount.estimate;
-        Reading[][] memory complete = input.series;
-        uint256 holding;
-        for (uint256 seed = 0; seed < 11; seed++) {
-            input.series = new Reading[][](complete.length);
-            for (uint256 i = 0; i < complete.length; i++) input.series[i] = _lossy(complete[i], 1, 64 * seed + i);
-            (, int256 held) = _evaluate(terms, input).split(0);
-            if (100 * held >= owed) holding++;
-        }
-        input.series = complete;
-        require(holding <= 5, "the median period holds 1% or more");
+    function _requireLittleHeld(ITerms terms, Input memory input) internal view {
+        require(100 * _medianHeld(terms, input, 0, 1, 11) < _evaluate(terms, input).amount.estimate, "the median period holds 1% or more");
     }
 
     /// @dev Reports the gas per reading, and requires it to stay below 10,000.

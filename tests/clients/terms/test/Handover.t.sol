@@ -32,6 +32,20 @@ contract HandoverTest is Fixture {
         _expect(_evaluate(terms, input).amount, 0, 0, 300);
     }
 
+    function test_AnInaccurateFixProvesNoMeeting() external view {
+        Input memory input = _passing(0);
+        Reading[][] memory all = new Reading[][](4);
+        (all[0], all[1], all[2]) = (input.series[0], input.series[1], _regular(START, START + 11 minutes, 60, 50, 0));
+        input.series = all;
+        _expect(_evaluate(terms, input).amount, 300);
+        all[2][5] = all[2][5].withValue(51);
+        _expect(_evaluate(terms, input).amount, 0, 0, 300);
+    }
+
+    function test_LosingOnePercentOfThePositionsHoldsNothing() external view {
+        _requireLittleHeld(terms, _passing(0));
+    }
+
     function test_HidingTheMeetingHoldsThePrice() external view {
         for (uint256 source = 0; source < 2; source++) {
             Input memory input = _passing(0);

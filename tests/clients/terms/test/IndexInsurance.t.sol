@@ -2,7 +2,6 @@
 pragma solidity ^0.8.24;
 
 import {Counter} from "pervade/terms/Counters.sol";
-import {Change} from "pervade/terms/Tariffs.sol";
 import {IndexInsuranceTerms} from "pervade/terms/templates/IndexInsuranceTerms.sol";
 import "./Fixture.sol";
 
@@ -49,7 +48,14 @@ contract IndexInsuranceTest is Fixture {
         Range memory payout = _evaluate(terms, input).amount;
         require(payout.least > 0 && payout.least <= Expected.DROUGHT_PAYOUT && Expected.DROUGHT_PAYOUT <= payout.most && payout.most < SUM, "one fails");
         input.series[1] = new Reading[](0);
-        _expect(_evaluate(terms, input).amount, 0, SUM, SUM);
+        _expect(_evaluate(terms, input).amount, 0, 0, SUM);
+    }
+
+    function test_APeriodThatEndsEarlyHasItsShareOfTheStrikeAndTheSum() external view {
+        // Half of a period with twice the strike, the exit and the length has half of the sum insured.
+        Input memory input = _season(1_600, 220, 720);
+        input.periodSeconds *= 2;
+        vm.assertApproxEqAbs(_evaluate(terms, input).amount.estimate, Expected.DROUGHT_PAYOUT / 2, 1, "payout");
     }
 
     function test_DroppingReadingsGainsNothing() external view {

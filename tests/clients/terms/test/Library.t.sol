@@ -26,7 +26,7 @@ contract LibraryTest is Fixture {
         require(reading.time() == 0x0102030405 && reading.value() == -2 && !reading.has(Readings.CONFLICT), "fields");
         require(uint128(int128(Readings.position(1, -1))) == 0x0000000000000001_ffffffffffffffff, "position");
         require(uint128(int128(Readings.text(""))) == 0xc5d2460186f7233c927e7db2dcc703c0, "text");
-        require(ITerms.evaluate.selector == bytes4(keccak256("evaluate((bytes,uint256,int256,int256,bool,bytes,uint256[][]))")), "selector");
+        require(ITerms.evaluate.selector == bytes4(keccak256("evaluate((bytes,uint256,int256,int256,int256,(int256,int256)[],bool,bytes,uint256[][]))")), "selector");
     }
 
     function test_RoundsHalfAwayFromZeroAndOncePerBill() external pure {

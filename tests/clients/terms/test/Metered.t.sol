@@ -2,7 +2,6 @@
 pragma solidity ^0.8.24;
 
 import {Counter} from "pervade/terms/Counters.sol";
-import {Change} from "pervade/terms/Tariffs.sol";
 import {MeteredTerms} from "pervade/terms/templates/MeteredTerms.sol";
 import "./Fixture.sol";
 
@@ -20,15 +19,13 @@ contract MeteredTest is Fixture {
 
     function _parameters(Price price) private pure returns (MeteredTerms.Parameters memory p) {
         (p.standingCharge, p.unit, p.countsPerUnit, p.cycleSeconds) = (STANDING_CHARGE, "kW.h", 1_000, 1 days);
-        p.utcOffsets = new Change[](2);
-        (p.utcOffsets[0], p.utcOffsets[1]) = (Change(0, 2 hours), Change(1_792_890_000, 1 hours));
         Change[] memory prices = new Change[](price == Price.TimeOfUse ? 6 : 1);
         prices[0].value = price == Price.Fixed ? int256(31.17e6) : int256(1.5e6);
         for (uint256 i = 0; price == Price.TimeOfUse && i < 6; i++) {
             prices[i] = Change([int256(0), 2, 3, 11, 15, 22][i] * 1 hours, [int256(21), 9, 34, -2, 38, 21][i] * 1e6);
         }
         p.registers = new MeteredTerms.Register[](1);
-        p.registers[0] = MeteredTerms.Register("Energy", Counter(1_350, 43_000, 1, 1e8), prices, 0, false, false, false, new Change[](0));
+        p.registers[0] = MeteredTerms.Register("Energy", Counter(1_350, 43_000, 1, 1e8), prices, 0, false, false, false, new Change[](0), 0);
         if (price == Price.Spot) (p.registers[0].spotFactor, p.spotSeconds, p.spotFloor, p.spotCap) = (1_000, 15 minutes, -50_000, 400_000);
     }
 
@@ -48,9 +45,9 @@ contract MeteredTest is Fixture {
     function _twoBills(Input memory input, int256 boundary, Reading[] memory early) private view returns (Bill memory first, Bill memory second) {
         Reading[] memory all = input.series[0];
         input.series[0] = early;
-        first = _evaluate(terms, Input(input.parameters, 0, input.start, boundary, false, "", input.series));
+        first = _evaluate(terms, Input(input.parameters, 0, input.start, boundary, boundary - input.start, input.utcOffsets, false, "", input.series));
         input.series[0] = _without(all, 0, boundary - first.deferredSeconds - 1 hours);
-        second = _evaluate(terms, Input(input.parameters, 1, boundary, input.end, true, first.carry, input.series));
+        second = _evaluate(terms, Input(input.parameters, 1, boundary, input.end, input.end - boundary, input.utcOffsets, true, first.carry, input.series));
         input.series[0] = all;
     }
 
@@ -72,7 +69,7 @@ contract MeteredTest is Fixture {
         MeteredTerms.Parameters memory p = _parameters(Price.Fixed);
         MeteredTerms.Register memory energy = p.registers[0];
         p.registers = new MeteredTerms.Register[](2);
-        (p.registers[0], p.registers[1]) = (energy, MeteredTerms.Register("Export", energy.counter, energy.prices, 0, true, false, false, energy.restarts));
+        (p.registers[0], p.registers[1]) = (energy, MeteredTerms.Register("Export", energy.counter, energy.prices, 0, true, false, false, energy.restarts, 0));
         Input memory input = _period(abi.encode(p), 3 hours, 2);
         (input.series[0], input.series[1]) = (_hourly("[1, 1, 1, 1001]"), _hourly("[1, 40001, 80001, 101001]"));
         _expect(_evaluate(terms, input).amount, STANDING_CHARGE - 3_117);
