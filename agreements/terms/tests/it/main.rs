@@ -7,6 +7,7 @@ mod fairness;
 mod installations;
 mod restarts;
 mod sandbox;
+mod silence;
 mod statements;
 mod support;
 mod trips;

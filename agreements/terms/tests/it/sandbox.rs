@@ -3,7 +3,8 @@ use crate::support::{PERIOD, exact, returning};
 use alloy_primitives::{B256, Bytes, U256, hex};
 use alloy_sol_types::{Panic, Revert, SolError};
 use pervade_terms::{
-    Bill, Evidence, Failure, Input, LIMITS, LINES_MAX, Limits, Split, TEXT_BYTES_MAX, Terms, series::Reading, templates,
+    Bill, Evidence, Failure, Input, LIMITS, LINES_MAX, Limits, PARTS_MAX, Split, TEXT_BYTES_MAX, Terms,
+    series::Reading, templates,
 };
 
 const READING: Reading = Reading { time: 1, value: 0, flags: 0 };
@@ -39,10 +40,15 @@ fn failed_terms_hold_the_whole_range_and_say_why() {
         (returning(&huge), "exceeds int128"),
         (templates::by_name("metered").unwrap().terms.clone(), "take these parameters"),
     ] {
-        let evidence = Evidence::new(&terms, B256::ZERO, Limits { lowest: -5, highest: 100, tolerance: 1 }, input());
+        let evidence = Evidence::new(
+            &terms,
+            B256::ZERO,
+            Limits { lowest: -5, highest: 100, tolerance: 1, ..Limits::default() },
+            input(),
+        );
         let failure = evidence.failure.clone().unwrap();
         assert!(failure.contains(reason) && failure.len() < 400, "{reason}: {failure}");
-        assert_eq!(evidence.split(), Split { due: -5, held: 105 });
+        assert_eq!(evidence.split(), Split { due: -5, held: 105, by_default: 5, by_estimate: 5 });
         assert_eq!(evidence.verify(&terms), Ok(evidence.leaf()));
     }
 }
@@ -63,7 +69,7 @@ fn exactly_the_instructions_that_see_a_chain_are_forbidden() {
 
 #[test]
 fn an_inconsistent_bill_is_a_failure() {
-    let cases: [(fn(&mut Bill), &str); 8] = [
+    let cases: [(fn(&mut Bill), &str); 10] = [
         (|it| it.lines[0].amount = 8, "do not add up"),
         (|it| it.lines.extend(exact(i128::MAX).lines), "do not add up"),
         (|it| it.amount.least = 8, "outside the range"),
@@ -72,6 +78,8 @@ fn an_inconsistent_bill_is_a_failure() {
         (|it| it.completed_at = Some(PERIOD.start), "outside the period"),
         (|it| it.completed_at = Some(PERIOD.end + 1), "outside the period"),
         (|it| (it.completed_at, it.deferred_seconds) = (Some(PERIOD.end), 1), "the last bill defers"),
+        (|it| it.deferred_amount.most = 1, "deferredAmount needs deferredSeconds"),
+        (|it| (it.deferred_seconds, it.deferred_amount.estimate) = (1, 1), "outside its range"),
     ];
     for (spoil, reason) in cases {
         let mut bill = exact(7);
@@ -83,11 +91,15 @@ fn an_inconsistent_bill_is_a_failure() {
 
 #[test]
 fn each_limit_holds_at_its_edge() {
-    let cases: [(usize, fn(&mut Input, &mut Bill, usize)); 8] = [
+    let cases: [(usize, fn(&mut Input, &mut Bill, usize)); 9] = [
         (LIMITS.sources_max, |input, _, n| input.series = vec![Vec::new(); n]),
         (LIMITS.readings_max, |input, _, n| input.series = vec![vec![READING; n - 1], vec![READING]]),
         (LIMITS.parameters_bytes_max, |input, _, n| input.parameters = vec![0; n].into()),
         (LIMITS.carry_bytes_max, |_, bill, n| bill.carry = vec![0; n].into()),
+        (PARTS_MAX, |input, bill, n| {
+            input.changes = Vec::from_iter((1..n as u64).map(|second| (PERIOD.start + second, Bytes::new())));
+            bill.lines.clear();
+        }),
         (LINES_MAX, |_, bill, n| bill.lines = vec![bill.lines[0].clone(); n]),
         (TEXT_BYTES_MAX, |_, bill, n| bill.lines[0].label = "x".repeat(n)),
         (105, |input, bill, n| (input.carry.deferred_seconds, bill.deferred_seconds) = (5, n as u64)),
@@ -106,6 +118,26 @@ fn each_limit_holds_at_its_edge() {
     let two_readings = Input { series: vec![vec![READING; 2]], ..input() };
     // An endless loop uses up the base of 10,000,000 gas, and 30,000 for each reading.
     assert_eq!(code("5b 5f 56").evaluate(&two_readings), Err(Failure::OutOfGas(10_060_000)));
+}
+
+#[test]
+fn long_terms_that_defer_everything_cannot_get_the_gas_of_their_readings_in_every_part() {
+    let terms = returning(&Bill { deferred_seconds: 10, ..exact(0) }.encode());
+    let series = vec![vec![Reading { time: 105, ..READING }; LIMITS.readings_max]];
+    // Each part defers ten seconds, so the window of the second one has the readings again, and so would the third's.
+    let cut = |times: &[u64]| {
+        let changes = Vec::from_iter(times.iter().map(|time| (*time, Bytes::new())));
+        terms.evaluate(&Input { changes, series: series.clone(), ..input() })
+    };
+    assert!(cut(&[110]).is_ok());
+    assert!(matches!(cut(&[110, 111]), Err(Failure::TooLarge { what: "readings in all parts", .. })));
+}
+
+#[test]
+fn only_terms_that_say_so_cannot_complete_early() {
+    for template in templates::all() {
+        assert_eq!(template.terms.can_complete(), template.name == "cold-chain");
+    }
 }
 
 #[test]

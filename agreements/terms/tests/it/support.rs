@@ -1,5 +1,6 @@
 //! Agreements with the default terms, and the messages of their devices. Amounts are in cents.
-use alloy_primitives::{B256, Bytes, I256};
+use alloy_primitives::{B256, I256};
+use pervade_contracts::agreements::{Item, ParameterChange, UtcOffset};
 use pervade_semantics::TimeSource;
 use pervade_terms::{
     Bill, Carry, Evidence, Input, Limits, Line, Period, Range, Terms, offer,
@@ -14,7 +15,7 @@ pub const DAY: u64 = 24 * HOUR;
 pub const START: u64 = 1_790_805_600;
 /// The time at which Berlin's clocks go back.
 pub const WINTER: u64 = 1_792_890_000;
-pub const PERIOD: Period = Period { index: 0, start: 100, end: 200, is_last: false };
+pub const PERIOD: Period = Period { index: 0, start: 100, end: 200, is_last: false, seconds: 100 };
 
 /// Returns terms that always return these bytes.
 pub fn returning(result: &[u8]) -> Terms {
@@ -23,7 +24,9 @@ pub fn returning(result: &[u8]) -> Terms {
 }
 
 pub fn exact(amount: i128) -> Bill {
-    let lines = vec![Line { label: "Fee".into(), quantity: I256::ONE, unit: String::new(), amount }];
+    let label = "Fee".into();
+    let lines =
+        vec![Line { label, quantity: I256::ONE, unit: String::new(), amount, spread: 0, from: None, until: None }];
     Bill { lines, amount: Range { least: amount, estimate: amount, most: amount }, ..Bill::default() }
 }
 
@@ -53,7 +56,7 @@ pub struct Agreement {
     pub limits: Limits,
     pub boundaries: Vec<u64>,
     pub most_hidden: i128,
-    parameters: Bytes,
+    pub item: Item,
     margin: u64,
 }
 
@@ -65,8 +68,15 @@ impl Agreement {
         file["periods"] = json!(1);
         edit(&mut file);
         let item = offer::OfflineItem::new(&serde_json::from_value(file).unwrap(), START).unwrap();
-        let offer::OfflineItem { terms, limits, boundaries, parameters, margin, most_hidden } = item;
-        Self { terms, limits, boundaries, parameters, margin, most_hidden }
+        let offer::OfflineItem { terms, limits, boundaries, parameters, margin, most_hidden, utc_offsets, .. } = item;
+        let offsets = utc_offsets.into_iter().map(|(from, offset)| UtcOffset { from, offset });
+        let item = Item { parameters, utcOffsets: offsets.collect(), ..Item::default() };
+        Self { terms, limits, boundaries, item, margin, most_hidden }
+    }
+
+    /// Applies the parameters of another agreement after a time.
+    pub fn change_at(&mut self, time: u64, other: &Self) {
+        self.item.parameterChanges.push(ParameterChange { time, parameters: other.item.parameters.clone() });
     }
 
     /// Returns daily bills for one register, without a standing charge.
@@ -83,9 +93,11 @@ impl Agreement {
     pub fn bill(&self, index: usize, carry: &Carry, sources: &[Vec<Segment>]) -> Evidence {
         let start = self.boundaries[index];
         let end = self.boundaries[index + 1];
-        let period = Period { index: index as u64, start, end, is_last: index + 2 == self.boundaries.len() };
-        let series = sources.iter().map(|it| series::build(it, period.window(carry, self.margin)).readings).collect();
-        let input = Input { parameters: self.parameters.clone(), period, carry: carry.clone(), series };
+        let is_last = index + 2 == self.boundaries.len();
+        let period = Period { index: index as u64, start, end, is_last, seconds: end - start };
+        let mut input = Input::new(&self.item, period, carry.clone());
+        let window = input.window(self.margin);
+        input.series = sources.iter().map(|it| series::build(it, window).readings).collect();
         let evidence = Evidence::new(&self.terms, B256::ZERO, self.limits, input);
         assert_eq!(evidence.failure, None);
         evidence
@@ -113,4 +125,9 @@ pub fn device(messages: Vec<Message>) -> Vec<Segment> {
 
 pub fn total(bills: &[Evidence]) -> (i128, i128) {
     bills.iter().map(Evidence::split).fold((0, 0), |(due, held), it| (due + it.due, held + it.held.cast_signed()))
+}
+
+/// Returns what the bills pay in all if no one decides their held amounts.
+pub fn paid_by_default(bills: &[Evidence]) -> i128 {
+    bills.iter().map(|it| it.split().paid_by_default()).sum()
 }

@@ -5,11 +5,11 @@
 //!                  └─► device: loss, jitter, drift, reboots, outage ─► bills ─► due, held
 //! ```
 //!
-//! `--no-capture` shows the share of the pay that is held.
+//! `--no-capture` shows the share of the pay that is held, and what is paid if no one decides.
 mod trucks;
 mod truth;
 
-use crate::support::{Agreement, DAY, HOUR, START, device, message, total};
+use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, total};
 use pervade_terms::{Evidence, series::Message};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
@@ -87,6 +87,9 @@ struct Tally {
     owed: i128,
     /// The agreements that hold 1% of their pay or more.
     holding: usize,
+    /// What is paid if no one decides, and the agreements in which that is over 1% from what is owed.
+    paid: i128,
+    mispaid: usize,
 }
 
 fn check(name: &str, periods: usize) {
@@ -135,12 +138,19 @@ fn check(name: &str, periods: usize) {
             tally.held += held;
             tally.holding += usize::from(held > 0 && held * 100 >= owed);
             tally.owed += owed;
+            let paid = paid_by_default(&bills);
+            tally.paid += paid;
+            tally.mispaid += usize::from((paid - owed).abs() * 100 > owed);
         }
     }
-    for (faults, Tally { promised, kept, held_periods, held, owed, holding }) in FAULTS.into_iter().zip(tallies) {
+    for (faults, Tally { promised, kept, held_periods, held, owed, holding, paid, mispaid }) in
+        FAULTS.into_iter().zip(tallies)
+    {
         let share = 100.0 * held as f64 / owed as f64;
         println!("{name}, {faults:?}: {kept} of {promised} settle; {held_periods} periods hold {share:.3}% of the pay");
         assert!(faults.loss_percent > 1 || 2 * holding < periods / count, "the median agreement holds 1% or more");
+        println!("  If no one decides, {:.3}% of what is owed is paid", 100.0 * paid as f64 / owed as f64);
+        assert!(faults.loss_percent > 1 || 2 * mispaid < periods / count, "the median agreement is paid over 1% amiss");
     }
     assert!(outside.is_empty(), "beyond the tolerance and the forgiven gaps, {tolerance}: {outside:#?}");
     assert!(tallies.iter().all(|it| it.kept * 100 >= it.promised * 99), "fewer than 99% settle within 0.5%");

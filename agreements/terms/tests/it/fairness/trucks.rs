@@ -1,6 +1,6 @@
 //! Trucks with stray and stale fixes, doors, tunnels and late starts, under the default terms.
 use super::truth::shipment_with_doors;
-use crate::support::{Agreement, DAY, HOUR, START, approaching, message};
+use crate::support::{Agreement, DAY, HOUR, START, approaching, message, paid_by_default, total};
 use pervade_terms::series::{Message, position};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{ops::Range, sync::Mutex, thread};
@@ -54,6 +54,9 @@ struct Tally {
     largest_miss: i128,
     /// The held amounts of the carriers that drop no readings on purpose.
     held: Vec<i128>,
+    /// What those carriers lose in all if no one decides, and the most that one of the others gains.
+    honest_loss: i128,
+    largest_gain: i128,
 }
 
 fn drive(agreement: &Agreement, seed: u64, tally: &Mutex<Tally>) {
@@ -81,7 +84,9 @@ fn drive(agreement: &Agreement, seed: u64, tally: &Mutex<Tally>) {
         sources[1].push(message(sequence, clock, (truth.value)(1, planned)));
     }
 
-    let (due, held) = agreement.pay(&sources);
+    let bills = agreement.bills(&sources);
+    let (due, held) = total(&bills);
+    let paid = paid_by_default(&bills);
     let owed = truth.owed;
     let miss = (due - owed).max(owed - due - held) - agreement.limits.tolerance;
     assert!(miss <= agreement.most_hidden, "seed {seed}: {owed} is owed, {due} due and {held} held");
@@ -90,8 +95,10 @@ fn drive(agreement: &Agreement, seed: u64, tally: &Mutex<Tally>) {
     tally.missed += usize::from(miss > 0);
     tally.largest_miss = tally.largest_miss.max(miss);
     if cheats {
+        tally.largest_gain = tally.largest_gain.max(paid - owed);
         return;
     }
+    tally.honest_loss += owed - paid;
     tally.held.push(held);
     if truth.is_well_within && missing <= BUDGET_READINGS {
         let settles = held == 0 && (due - owed).abs() * 200 <= owed;
@@ -112,7 +119,8 @@ fn check(trips: u64) {
             scope.spawn(move || drive_from(first));
         }
     });
-    let Tally { promised, kept, missed, largest_miss, mut held } = tally.into_inner().unwrap();
+    let Tally { promised, kept, missed, largest_miss, mut held, honest_loss, largest_gain } =
+        tally.into_inner().unwrap();
     held.sort_unstable();
     let median = held[held.len() / 2];
     let mean = held.iter().sum::<i128>() / held.len() as i128;
@@ -120,6 +128,12 @@ fn check(trips: u64) {
         "{kept} of {promised} harmless trips settle; honest trips hold {median} cents in the median, {mean} in the mean"
     );
     println!("{missed} ranges miss, by up to {largest_miss} cents; the review shows {}", agreement.most_hidden);
+    let mean_loss = honest_loss / held.len() as i128;
+    println!(
+        "If no one decides, honest trips lose {mean_loss} cents in the mean, and a cheat gains up to {largest_gain}"
+    );
+    let shown = agreement.most_hidden + agreement.limits.tolerance;
+    assert!(largest_gain <= shown, "withholding gains more than the review shows");
     assert!(promised > 0 && kept * 100 >= promised * 99, "fewer than 99% settle within 0.5%");
     assert!(median * 100 < agreement.limits.highest, "the median trip holds 1% of the freight or more");
 }

@@ -1,0 +1,209 @@
+//! Meters that fall silent. The household draws 0.4 kW, so 30 days at 0.30 per kWh cost 86.40. Amounts are in cents.
+use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, regular, total};
+use pervade_terms::{Carry, Evidence, series::Message};
+use serde_json::{Value, json};
+
+const MONTH: u64 = 30 * DAY;
+
+fn household(time: u64) -> i128 {
+    (1_000 + (time - START) / 9).into()
+}
+
+fn hourly(from: u64, to: u64, value: impl Fn(u64) -> i128) -> Vec<Message> {
+    regular(START + from..=START + to, HOUR, value)
+}
+
+fn supply(prices: Value, months: u32, edit: impl FnOnce(&mut Value)) -> Agreement {
+    Agreement::metered(prices, months, |file| {
+        file["period"] = json!("720h");
+        file["parameters"]["registers"][0]["counter"]["maxStepSeconds"] = json!("90m");
+        edit(&mut file["parameters"]["registers"][0]);
+    })
+}
+
+fn flat(price: &str, months: u32) -> Agreement {
+    supply(json!([{"value": price}]), months, |_| ())
+}
+
+/// Bills two periods, of which the second also sees `later`.
+fn two_bills(agreement: &Agreement, early: Vec<Message>, later: Vec<Message>) -> [Evidence; 2] {
+    let first = agreement.bill(0, &Carry::default(), &[device(early.clone())]);
+    let second = agreement.bill(1, &first.next(), &[device([early, later].concat())]);
+    [first, second]
+}
+
+#[test]
+fn a_cut_link_is_estimated_from_the_history_and_not_from_the_rating() {
+    for kilowatts in ["43", "43000"] {
+        let agreement = supply(json!([{"value": "0.30"}]), 1, |it| it["counter"]["maxPerHour"] = json!(kilowatts));
+        let bills = agreement.bills(&[hourly(0, DAY, household)]);
+        assert_eq!((total(&bills).0, paid_by_default(&bills)), (288, 8_640), "{kilowatts} kW");
+        let late_start = agreement.bills(&[hourly(5 * DAY, MONTH, household)]);
+        assert_eq!((total(&late_start).0, paid_by_default(&late_start)), (7_200, 8_640), "{kilowatts} kW");
+        assert_eq!(agreement.pay(&[hourly(0, MONTH, household)]), (8_640, 0));
+    }
+}
+
+#[test]
+fn the_offer_stands_in_for_a_missing_or_short_history() {
+    let assuming = |kwh: &str| supply(json!([{"value": "0.30"}]), 1, |it| it["assumedPerDay"] = json!(kwh));
+    assert_eq!(["9.6", "0"].map(|kwh| paid_by_default(&assuming(kwh).bills(&[Vec::new()]))), [8_640, 0]);
+    // One hour at 12 kW counts as a twelfth of the history, so 719 hours are estimated at 1 kW.
+    let peak = vec![message(0, START, 1_000), message(1, START + HOUR, 13_000)];
+    assert_eq!(paid_by_default(&assuming("0").bills(&[peak])), (12 + 719) * 30);
+}
+
+#[test]
+fn the_next_reading_corrects_an_estimate_in_either_direction() {
+    let agreement = flat("0.30", 2);
+    let first_day = || hourly(0, DAY, household);
+    for factor in [0, 1, 2] {
+        let meter = |time| household(START + DAY) + factor * (household(time) - household(START + DAY));
+        let bills = two_bills(&agreement, first_day(), hourly(45 * DAY, 2 * MONTH, meter));
+        // Each of the 59 days after the first costs 2.88 times the factor.
+        assert_eq!([total(&bills[..1]), total(&bills)], [(8_640, 0), (288 + 59 * 288 * factor, 0)]);
+    }
+
+    let never = two_bills(&agreement, first_day(), Vec::new());
+    assert_eq!((total(&never).0, paid_by_default(&never)), (288, 2 * 8_640));
+}
+
+#[test]
+fn an_escrow_pays_no_estimate() {
+    let mut agreement = flat("0.30", 2);
+    agreement.limits.is_on_account = false;
+    let bills = two_bills(&agreement, hourly(0, DAY, household), hourly(45 * DAY, 2 * MONTH, household));
+    assert_eq!([total(&bills[..1]), total(&bills)], [(288, 0), (2 * 8_640, 0)]);
+}
+
+#[test]
+fn the_wait_for_a_regular_reading_gets_no_estimate() {
+    let estimate = |silent: u64| {
+        let readings = regular(START + 1_800..=START + MONTH - silent, 1_800, household);
+        flat("0.30", 2).bill(0, &Carry::default(), &[device(readings)]).bill.deferred_amount.estimate
+    };
+    assert_eq!([estimate(5_400), estimate(2 * HOUR)], [0, 24]);
+}
+
+#[test]
+fn a_charger_that_reports_only_in_sessions_is_estimated_as_idle() {
+    let agreement = Agreement::metered(json!([{"value": "0.30"}]), 1, |file| file["period"] = json!("72h"));
+    let times = |sessions: &[u64], hours: u64| {
+        let session = |hour: &u64| (START + hour * HOUR..=START + (hour + hours) * HOUR).step_by(900);
+        Vec::from_iter(sessions.iter().flat_map(session))
+    };
+    let paid = |times: &[u64], value: &dyn Fn(u64) -> i128| {
+        let readings = times.iter().zip(7..).map(|(time, n)| message(n, *time, value(*time)));
+        paid_by_default(&agreement.bills(&[readings.collect()]))
+    };
+
+    // At 20 kW, three sessions of two hours or one of six have 120 kWh.
+    for (sessions, hours) in [(&[14, 30, 46][..], 2), (&[14][..], 6)] {
+        let charged = |time: u64| -> u64 {
+            sessions.iter().map(|hour| time.saturating_sub(START + hour * HOUR).min(hours * HOUR)).sum()
+        };
+        assert_eq!(paid(&times(sessions, hours), &|time| (500 + charged(time) * 50 / 9).into()), 3_600);
+    }
+    // A meter that rises between the same reports is not idle, and owes three days.
+    assert_eq!(paid(&times(&[14, 30, 46], 2), &household), 3 * 288);
+}
+
+#[test]
+fn a_false_value_that_has_ended_a_bill_is_not_charged_again() {
+    let agreement = flat("0.30", 2);
+    let bills = |excess: i128| {
+        let early = hourly(0, MONTH, |time| household(time) + if time == START + MONTH { excess } else { 0 });
+        two_bills(&agreement, early, hourly(MONTH + HOUR, 2 * MONTH, household))
+    };
+    // The meter needs 25 readings to catch up with 10 kWh.
+    for (excess, first) in [(0, 8_640), (10_000, 8_940)] {
+        let bills = bills(excess);
+        assert_eq!([total(&bills[..1]), total(&bills)], [(first, 0), (2 * 8_640, 0)]);
+    }
+
+    // A reset is no spike, so nothing is refunded, and the hour in which it happened is estimated.
+    let after_reset = hourly(MONTH + HOUR, 2 * MONTH, |time| household(time) - household(START + MONTH));
+    assert_eq!(paid_by_default(&two_bills(&agreement, hourly(0, MONTH, household), after_reset)), 2 * 8_640);
+}
+
+#[test]
+fn time_that_is_deferred_across_a_change_of_price_keeps_the_earlier_price() {
+    for day in [25, 30, 40] {
+        let mut agreement = flat("0.30", 2);
+        agreement.change_at(START + day * DAY, &flat("0.40", 2));
+        // A day of 9.6 kWh costs 2.88 before the change, and 3.84 after it.
+        let owed = i128::from(day * 288 + (60 - day) * 384);
+        let early = || hourly(0, 20 * DAY, household);
+        assert_eq!(total(&two_bills(&agreement, early(), hourly(0, 2 * MONTH, household))), (owed, 0), "day {day}");
+
+        // Without the backlog, only the price of the 288 kWh in the gap is open.
+        let bills = two_bills(&agreement, early(), hourly(50 * DAY, 2 * MONTH, household));
+        assert_eq!((total(&bills).1, paid_by_default(&bills)), (288 * 10, owed), "day {day}");
+    }
+}
+
+#[test]
+fn a_long_silence_before_a_change_of_varying_prices_is_a_range() {
+    let prices = json!([{"from": "06:00", "value": "0.34"}, {"from": "22:00", "value": "0.21"}]);
+    let mut agreement = supply(prices, 2, |_| ());
+    let all = || hourly(0, 2 * MONTH, household);
+    let pay = |agreement: &Agreement, last: u64| total(&two_bills(agreement, hourly(0, last, household), all()));
+    assert_eq!(pay(&agreement, 20 * DAY).1, 0, "without a change, a backlog is exact");
+
+    agreement.change_at(START + MONTH, &flat("0.40", 2));
+    let (owed, _) = pay(&agreement, MONTH);
+    let (due, held) = pay(&agreement, MONTH - 12 * HOUR);
+    assert!(held == 0 && due.abs_diff(owed) <= 1, "the carry has these windows: {due} for {owed}");
+    // The 96 kWh of ten days cost 21 to 34 cents each.
+    let (due, held) = pay(&agreement, 20 * DAY);
+    assert!(held == 96 * 13 && (due..due + held).contains(&owed), "{due} and {held} for {owed}");
+}
+
+#[test]
+fn a_move_between_two_readings_bills_each_unit_and_cent_once() {
+    let month = || {
+        Agreement::metered(json!([{"value": "0.30"}]), 1, |file| {
+            file["period"] = json!("72h");
+            file["parameters"]["standingCharge"] = json!("9.50");
+        })
+    };
+    let meter = [regular(START..=START + 3 * DAY, 900, |time| household(time) * 7 / 3)];
+    let whole = month().bills(&meter).remove(0).bill.lines;
+    for second in [DAY, DAY + 1, DAY + 449, 2 * DAY + 899] {
+        let mut old = month();
+        let mut new = month();
+        old.item.until = START + second;
+        new.item.from = START + second;
+        let [old, new] = [old, new].map(|it| it.bills(&meter).remove(0).bill.lines);
+        assert_eq!(old[0].amount + new[0].amount, 950);
+        assert_eq!(old[1].quantity + new[1].quantity, whole[1].quantity);
+        assert!(old[0].amount > 300 && new[0].amount > 300);
+    }
+}
+
+#[test]
+fn an_item_that_ends_with_a_decided_period_still_bills_its_deferred_time() {
+    let mut agreement = flat("0.30", 2);
+    let doubled = |time| 2 * household(time) - household(START + DAY);
+    let first = agreement.bill(0, &Carry::default(), &[device(hourly(0, DAY, household))]);
+    agreement.item.until = START + MONTH;
+    let second = agreement.bill(1, &first.next(), &[device(hourly(DAY, 2 * MONTH, doubled))]);
+    assert_eq!(total(&[first, second]), (288 + 29 * 2 * 288, 0));
+}
+
+#[test]
+fn slow_a_month_of_ten_second_readings_is_billed_despite_faults() {
+    for restarts in [Value::Null, json!("year")] {
+        let agreement = Agreement::metered(json!([{"value": "0.50"}]), 2, |file| {
+            file["period"] = json!("744h");
+            file["parameters"]["registers"][0]["counter"]["maxStepSeconds"] = json!("15s");
+            file["parameters"]["registers"][0]["restarts"] = restarts;
+        });
+        let meter = |time: u64| if time % DAY == 5_000 { 0 } else { (1_000 + time - START).into() };
+        let end = START + 31 * DAY;
+        let first = agreement.bill(0, &Carry::default(), &[device(regular(end - DAY..=end, 10, meter))]);
+        let second = agreement.bill(1, &first.next(), &[device(regular(end..=end + 31 * DAY, 10, meter))]);
+        // The meter draws 3.6 kW for 744 hours.
+        assert_eq!((second.input.readings(), total(&[second])), (267_841, (744 * 180, 0)));
+    }
+}
