@@ -8,7 +8,8 @@ use crate::{
     names::currency_of,
     record::terms,
     registry::Registry,
-    review::{examine, proposing},
+    review::examine,
+    signing::proposing,
 };
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{Offer, Phase};

@@ -1,29 +1,29 @@
 //! The queries that take an offer file: forms, trials on history, and drafts.
 use crate::{
-    Agreement, Agreements, Viewer,
-    actions::prepared,
-    bill,
+    Agreement, Agreements, Viewer, bill,
     error::{Result, invalid},
     evaluator::Evaluator,
     invoicing::{self, Invoicing},
+    mandates::mandate_of,
     names::token_currency,
     record::{Head, contract},
     registry::Registry,
-    review::{base_fee, examine, signing, validators},
+    review::{base_fee, examine, validators},
+    signing::proposing,
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_chainspec::params::CREATE2_DEPLOYER_ADDRESS;
-use pervade_contracts::agreements::{ANNEX_PART_BYTES, IAgreements, Source};
+use pervade_contracts::agreements::{IAgreements, Offer};
 use pervade_history::HistoryError;
 use pervade_rpc_types::{
-    AgreementBill, AgreementReview, CustomTerms, DraftRequest, OfferFile, OfferSource, PreparedTransaction,
-    TermsChoice, TermsForm, TrialRequest,
+    AgreementBill, AgreementReview, CustomTerms, DraftRequest, OfferFile, PreparedTransaction, TermsChoice, TermsForm,
+    TrialRequest,
 };
 use pervade_storage::StateReader;
 use pervade_terms::{
     Carry, Period, Terms,
     money::Currency,
-    offer::{self, Chain, Draft, creation_code, named_currency},
+    offer::{Chain, Draft, creation_code, named_currency},
     parameters::Schema,
     templates,
 };
@@ -38,8 +38,9 @@ pub(crate) fn resolve_account(engine: &Agreements, name: &str) -> Result<Address
     found.ok_or_else(|| invalid(format!("{name:?} is neither an address nor the name of a member")))
 }
 
-pub(crate) fn resolve_source(engine: &Agreements, has_private_role: bool, source: &OfferSource) -> Result<Source> {
-    Ok(offer::resolve_source(&Registry::new(engine, has_private_role), source)?)
+/// Returns the wei that each party of a draft deposits per period for the arbiter.
+pub(crate) fn deposit(engine: &Agreements, offer: &Offer) -> Result<u128> {
+    Ok(offer.least_deposit(base_fee(engine), validators(engine)?.len()).saturating_mul(DEPOSIT_FACTOR))
 }
 
 /// Returns the form of some custom terms, or else those of all templates.
@@ -64,10 +65,10 @@ pub fn try_terms(engine: &Agreements, viewer: &Viewer, request: TrialRequest) ->
     let mut bills = Vec::new();
     let mut carry = Carry::default();
     for (index, pair) in periods.iter().enumerate() {
-        let start = pair[0];
         let end = pair[1].min(registry.now());
         let is_last = index + 1 == periods.len();
-        let billed = evaluator.item(item as usize, Period { index: index as u64, start, end, is_last }, carry)?;
+        let period = Period { end, ..Period::of(&offer, index as u16, is_last) };
+        let billed = evaluator.item(item as usize, period, carry)?;
         let shown = bill::show(&evaluator, item as usize, &billed)?;
         bills.push(AgreementBill { end: pair[1], as_of: (end < pair[1]).then_some(end), ..shown });
         if billed.evidence.bill.completed_at.is_some() {
@@ -84,39 +85,41 @@ pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) 
     let registry = Registry::new(engine, viewer.has_private_role);
     let terms = terms_of(engine, &file.terms)?;
     if let Some(settings) = &mut file.invoice {
-        invoicing::resolve_payees(engine, settings)?;
+        invoicing::complete_settings(engine, file.currency.parse().unwrap_or_default(), settings)?;
     }
     let mut draft = Draft::new(&registry, &file, &terms, &currency(engine, &file)?)?;
     draft.disclose(&file, registry.prove_devices(&draft.offer)?)?;
-    let encoded = draft.seal(&registry, &file, account, B256::new(rand::random()))?;
+    let encoded = draft.seal(&registry, &file, party_of(&registry, &file, account)?, B256::new(rand::random()))?;
     let Draft { mut offer, annex } = draft;
     Invoicing::of(&offer, &annex).check_draft()?;
     if !offer.is_public() && !registry.has_private_role {
         return Err(HistoryError::PrivateRoleRequired.into());
     }
     let (address, deployment) = deployment(engine, &file.terms, &terms, account)?;
-    let least = offer.least_deposit(base_fee(engine), validators(engine)?.len());
     offer.terms = address;
-    offer.money.arbitrationDeposit = least.saturating_mul(DEPOSIT_FACTOR);
+    offer.money.arbitrationDeposit = deposit(engine, &offer)?;
 
     let mut review = examine(&registry, &offer, &annex, &terms, None, account, &overrides)?;
-    if !review.is_approved {
-        return Ok(review);
-    }
-    if !offer.is_public() {
-        let host = engine.host.as_ref().ok_or(HistoryError::NotReader)?;
-        host.put_draft(offer.offer_hash(), offer.timing.expiry, &encoded).map_err(invalid)?;
-    }
-    let mut parts = encoded[..offer.annexBytes as usize].chunks(ANNEX_PART_BYTES).map(Bytes::copy_from_slice);
-    let first = parts.next().unwrap_or_default();
-    let propose = |periods| IAgreements::proposeCall { offer: offer.clone(), periods, annex: first };
-    review.transactions.extend(deployment);
-    review.transactions.extend(signing(&registry, &offer, account, "Make the offer", propose)?);
-    for (part, index) in parts.zip(1usize..) {
-        let call = IAgreements::publishCall { offer: offer.clone(), offset: (index * ANNEX_PART_BYTES) as u32, part };
-        review.transactions.push(prepared(format!("Publish part {} of the items", index + 1), &call, U256::ZERO));
+    if review.is_approved {
+        review.transactions.extend(deployment);
+        review.transactions.extend(proposing(&registry, &offer, None, account, &encoded)?);
     }
     Ok(review)
+}
+
+/// Returns the party of an offer file that has given an account a mandate, or else the account itself.
+fn party_of(registry: &Registry<'_>, file: &OfferFile, account: Address) -> Result<Address> {
+    let mut parties = Vec::new();
+    for name in [&file.supplier, &file.customer] {
+        parties.extend(registry.account(name)?);
+    }
+    let mut found = account;
+    for party in parties.iter().copied().filter(|_| !parties.contains(&account)) {
+        if mandate_of(registry.engine, party, account)?.is_some_and(|it| it.canSign || found == account) {
+            found = party;
+        }
+    }
+    Ok(found)
 }
 
 fn currency(engine: &Agreements, file: &OfferFile) -> Result<Currency> {

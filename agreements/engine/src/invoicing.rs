@@ -102,7 +102,7 @@ impl<'a> Invoicing<'a> {
             code: "no-invoice".into(),
             severity: FindingSeverity::Note,
             message: visible(&message),
-            is_overridden: false,
+            ..ReviewFinding::default()
         })
     }
 }

@@ -58,6 +58,7 @@ mod registry;
 mod retention;
 mod review;
 mod shortfalls;
+mod signing;
 mod sources;
 mod table;
 mod terms_in_force;

@@ -4,7 +4,7 @@ use crate::{
     error::{AgreementError, Deadline, Result, internal},
     evaluator::Evaluator,
     names::named,
-    record::Head,
+    record::{Head, contract},
     sources::device_of,
 };
 use alloy_primitives::{Address, B256, Bytes};
@@ -12,7 +12,7 @@ use pervade_contracts::{
     IGovernance, ISemantics,
     IThings::{KeyType, TrustLevel},
     addresses::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS},
-    agreements::{Annex, Item, Offer, STREAMS_MAX, Source},
+    agreements::{Annex, IAgreements, Item, Offer, STREAMS_MAX, Source},
     fleet::instance_name,
 };
 use pervade_history::{
@@ -27,7 +27,7 @@ use pervade_private_store::Definition;
 use pervade_rpc_types::ProvedDevice;
 use pervade_terms::{
     Carry, Period, Terms,
-    offer::{Chain, Description, Device, MappingDocument, OfferError, Report},
+    offer::{Chain, Description, Device, MappingDocument, OfferError, Report, empty_item},
     series::{Series, Window},
 };
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::SystemTime};
@@ -149,6 +149,11 @@ impl<'a> Registry<'a> {
         Ok(found.iter().filter_map(|it| std::str::from_utf8(&it.record.data).ok()).map(str::to_owned).collect())
     }
 
+    /// Returns the owner of a private stream.
+    pub(crate) fn owner_of(&self, stream: B256) -> Result<Option<Address>> {
+        Ok(self.thing(stream)?.map(|it| it.owner))
+    }
+
     fn private(&self) -> Option<PrivateView<'a>> {
         PrivateView::if_available(&self.engine.stores, self.has_private_role)
     }
@@ -266,15 +271,15 @@ impl<'a> Registry<'a> {
         if self.private().is_none() {
             offer.streams.clear();
         }
+        // The recent readings can be older than an item that an amendment adds.
+        for shared in &mut offer.streams {
+            shared.from = 0;
+        }
         // The evaluator builds the series as for a bill. Empty terms spare it the bill itself.
-        let name = String::new();
-        let parameters = Bytes::new();
-        let sources = sources.to_vec();
-        let items = vec![Item { name, payee: 0, lowest: 0, highest: 0, tolerance: 0, parameters, sources }];
-        let annex = Annex { items, ..Annex::default() };
+        let annex = Annex { items: vec![Item { sources: sources.to_vec(), ..empty_item() }], ..Annex::default() };
         let terms = Terms::new(Bytes::new());
         let evaluator = Evaluator::new(self.engine, &offer, &annex, &terms, self.has_private_role)?;
-        let period = Period { index: 0, start: window.start, end: window.end, is_last: true };
+        let period = Period { start: window.start, end: window.end, is_last: true, ..Period::default() };
         match (Evaluator { deadline: self.deadline, ..evaluator }).item(0, period, Carry::default()) {
             Err(AgreementError::NoHistory { .. } | AgreementError::History(HistoryError::NotReader)) => Ok(Vec::new()),
             billed => Ok(billed?.series),
@@ -304,6 +309,10 @@ impl Chain for Registry<'_> {
 
     fn member(&self, account: Address) -> Result<Option<String>, OfferError> {
         Ok(cached(&self.members, account, || Ok(named(self.engine, account)?.member))?)
+    }
+
+    fn trusts(&self, account: Address, subject: B256) -> Result<bool, OfferError> {
+        Ok(contract(self.engine, &IAgreements::trustsCall { account, subject })?)
     }
 
     fn find(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>, OfferError> {

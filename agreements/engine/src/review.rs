@@ -1,36 +1,40 @@
-//! Gathers the circumstances of an offer for the review, and prepares the signing of an approved one.
+//! Gathers the circumstances of an offer or an amendment for the review.
 use crate::{
     Agreement, Agreements, Membership, Viewer,
-    actions::{approval, name_agent, prepared},
-    error::{AgreementError, Deadline, Result},
+    amendments::check_stand_in,
+    error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
+    involved::involving,
     logs::header,
-    names::currency_of,
-    record::{Head, contract, overlapping_ids, terms},
+    mandates::Signer,
+    names::{currency_of, named},
+    record::{Head, overlapping_ids, terms},
     registry::Registry,
     retention,
+    signing::{accepting, awaited_by_draft, consenting, needed_consents},
 };
-use alloy_primitives::{Address, U256};
-use alloy_sol_types::{SolCall, SolValue};
+use alloy_primitives::{Address, B256};
+use alloy_sol_types::SolValue;
 use pervade_contracts::{
     IGovernance,
     addresses::GOVERNANCE_ADDRESS,
-    agreements::{Annex, IAgreements, Offer, Phase},
+    agreements::{Annex, Offer, Phase},
 };
 use pervade_history::private::latest_state;
 use pervade_rpc_types::{
-    AgreementReview, AgreementStatus, ChartLimit, FindingSeverity, PreparedTransaction, ReviewFinding, ReviewRequest,
-    ReviewSection,
+    AgreementReview, AgreementStatus, ChartLimit, FindingSeverity, ReviewFinding, ReviewRequest, ReviewSection,
 };
 use pervade_terms::{
     Terms,
     offer::Chain,
-    review::{self, Concurrent, Proposal},
+    review::{self, Concurrent, Proposal, Replaced},
 };
-use std::time::Instant;
+use std::{collections::BTreeSet, time::Instant};
 
-/// The most bytes of the items of a customer's other agreements that a review compares.
+/// The most bytes of the items of other agreements that a review compares.
 const CONCURRENT_BYTES_MAX: usize = 128 << 20;
+/// The most recent blocks with offers on the same devices, in which a review looks for the supplier's other customers.
+const SUPPLIER_BLOCKS_MAX: usize = 1_024;
 
 pub(crate) fn sections(
     engine: &Agreements,
@@ -61,29 +65,82 @@ pub(crate) fn validators(engine: &Agreements) -> Result<Vec<(Address, u64)>> {
     Ok(all.iter().map(|it| (it.account, it.power)).collect())
 }
 
-/// Reviews an offer for an account, and prepares the account's acceptance or consent if the review approves it.
+/// Reviews an offer or an amendment for an account, and prepares the account's acceptance or consent if it is awaited
+/// and the review approves.
 pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest) -> Result<AgreementReview> {
-    let ReviewRequest { agreement, account, overrides } = request;
+    let ReviewRequest { agreement, offer_hash, account, overrides } = request;
     let registry = Registry::new(engine, viewer.has_private_role);
     let agreement = Agreement::without_history(&Head::new(engine)?, agreement)?;
-    let offer = &*agreement.offer;
-    let annex = agreement.annex(engine, registry.has_private_role)?;
+    let signer = Signer::in_offer(engine, &agreement.offer, account)?;
+    let principal = signer.as_ref().map_or(account, |it| it.party);
+    let hash = offer_hash.map_or_else(|| default_offer(engine, &agreement, principal), Ok)?;
+    let offer = &**agreement.offer_with(hash).ok_or_else(|| agreement.unknown_offer(hash))?;
+    let annex = agreement.annex_of(engine, hash, registry.has_private_role)?;
     let mut review = examine(&registry, offer, &annex, &terms(engine, offer)?, Some(&agreement), account, &overrides)?;
-    let is_open = review.is_approved && agreement.status() == AgreementStatus::Offered;
-    if is_open && contract(engine, &IAgreements::awaitedCall { offer: offer.clone() })?.contains(&account) {
-        review.transactions = if [offer.supplier, offer.customer].contains(&account) {
-            let accept = |periods| IAgreements::acceptCall { offer: offer.clone(), periods };
-            signing(&registry, offer, account, "Accept the offer", accept)?
-        } else {
-            let consent =
-                prepared("Consent to the offer", &IAgreements::consentCall { offer: offer.clone() }, U256::ZERO);
-            name_agent(engine, account)?.filter(|_| account == offer.arbiter).into_iter().chain([consent]).collect()
-        };
+
+    let is_asked =
+        awaited(engine, &agreement, offer)?.contains(&principal) || stands_in(engine, &agreement, offer, account)?;
+    if !(review.is_approved && is_asked) {
+        return Ok(review);
     }
+    review.transactions = match signer {
+        Some(signer) => accepting(&registry, offer, offer.is_amendment().then_some(&*agreement.offer), &signer)?,
+        None => {
+            check_stand_in(engine, &agreement, offer, account, registry.has_private_role)?;
+            consenting(engine, offer, account)?
+        }
+    };
     Ok(review)
 }
 
-/// Reviews a draft, or the offer of an agreement.
+/// Returns the pending amendment that waits for an account, or else the only pending one, or else the offer in force.
+fn default_offer(engine: &Agreements, agreement: &Agreement, account: Address) -> Result<B256> {
+    let mut open = Vec::new();
+    let mut asking = Vec::new();
+    for pending in &agreement.pending {
+        let accounts = awaited(engine, agreement, &pending.offer)?;
+        open.extend((!accounts.is_empty()).then_some(pending.hash));
+        if accounts.contains(&account) || stands_in(engine, agreement, &pending.offer, account)? {
+            asking.push(pending.hash);
+        }
+    }
+    match if asking.is_empty() { &open[..] } else { &asking[..] } {
+        [] => Ok(agreement.latest_version().hash),
+        [hash] => Ok(*hash),
+        [first, second, ..] => Err(invalid(format!("offerHash: two amendments are pending; name {first} or {second}"))),
+    }
+}
+
+/// Returns the accounts for which a first offer or an amendment waits, as long as it can still be signed.
+fn awaited(engine: &Agreements, agreement: &Agreement, offer: &Offer) -> Result<Vec<Address>> {
+    let is_open = if offer.is_amendment() {
+        let hash = offer.offer_hash();
+        agreement.pending.iter().any(|it| it.hash == hash && !it.has_expired(agreement.now()))
+    } else {
+        agreement.status() == AgreementStatus::Offered
+    };
+    if is_open { agreement.awaited_by(engine, offer) } else { Ok(Vec::new()) }
+}
+
+/// Returns the party that has not made an offer.
+pub(crate) fn acceptor(offer: &Offer) -> Address {
+    if offer.proposer == offer.supplier { offer.customer } else { offer.supplier }
+}
+
+/// Returns whether an account is the referee, and can sign an amendment in place of the party that has not.
+fn stands_in(engine: &Agreements, agreement: &Agreement, offer: &Offer, account: Address) -> Result<bool> {
+    let hash = offer.offer_hash();
+    let can_sign =
+        account == offer.referee && agreement.pending.iter().any(|it| it.hash == hash && it.referee_can_sign);
+    let corrected_end = offer.boundary(offer.amendment.period.saturating_add(1));
+    let is_late =
+        offer.amendment.isCorrection && agreement.now() > corrected_end + u64::from(offer.timing.correctionSeconds);
+    Ok(can_sign && !is_late && awaited(engine, agreement, offer)?.contains(&acceptor(offer)))
+}
+
+/// Reviews a draft, or an offer that an agreement has. An amendment always comes with its `agreement`.
+///
+/// The review protects the company of a colleague, and the party in whose place a referee would sign.
 pub(crate) fn examine(
     registry: &Registry<'_>,
     offer: &Offer,
@@ -94,42 +151,113 @@ pub(crate) fn examine(
     overrides: &[String],
 ) -> Result<AgreementReview> {
     let engine = registry.engine;
-    registry.learn_devices(offer, annex);
-    let offered = agreement.map(|it| header(engine.storage(), it.state.offeredBlock)).transpose()?;
-    let others = if account == offer.customer { concurrent(registry, offer, agreement) } else { Ok(Vec::new()) };
-    let others = match others {
-        Err(AgreementError::Timeout | AgreementError::NoHistory { .. }) => None,
-        found => Some(found?),
+    let principal = Signer::in_offer(engine, offer, account)?.map_or(account, |it| it.party);
+    let is_stand_in = agreement.map(|it| stands_in(engine, it, offer, account)).transpose()?.unwrap_or(false);
+    let protected = if is_stand_in { acceptor(offer) } else { principal };
+    let proposed_block = agreement.and_then(|it| proposed_block(it, offer.offer_hash()));
+    let proposed = proposed_block.map(|block| header(engine.storage(), block)).transpose()?;
+    let offered_at = proposed.map_or(registry.now(), |it| it.timestamp);
+
+    let amended = agreement.filter(|_| offer.is_amendment());
+    let replaces = offer.amendment.replaces;
+    let old_annex = amended.map(|it| it.annex_of(engine, replaces, registry.has_private_role)).transpose()?;
+    let replaced =
+        amended.zip(old_annex.as_deref()).and_then(|(agreement, annex)| replaced(agreement, replaces, annex));
+    let keeps_notice = |old: &&Replaced<'_>| {
+        old.offer.timing.boundaries.len() == offer.timing.boundaries.len()
+            && old.offer.timing.earlyEnd == offer.timing.earlyEnd
     };
+    let end = replaced.as_ref().filter(keeps_notice).map_or(offer.end(), |it| it.end);
+
+    registry.learn_devices(offer, annex);
+    let mut search = Search::new(registry, offer, agreement);
+    let is_search_complete = search.run(protected)?;
     let proposal = Proposal {
         offer,
         annex,
+        end,
+        replaced,
+        is_stand_in,
         terms,
         currency: &currency_of(engine, offer)?,
-        offered_at: offered.map_or(registry.now(), |it| it.timestamp),
+        offered_at,
         base_fee: base_fee(engine),
         validators: &validators(engine)?,
-        concurrent: others.as_deref(),
+        concurrent: &search.found,
+        is_search_complete,
     };
-    let warnings =
-        [retention::pruned_warning(engine, offer)?, retention::warning(engine, &offer.timing, proposal.offered_at)];
     let mut review = registry
         .deadline
-        .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, account, overrides))??;
-    review.findings.extend(Invoicing::of(offer, annex).finding());
-    for warning in warnings.into_iter().flatten() {
-        add_finding(&mut review, "short-retention", warning, overrides);
+        .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
+    add_own_findings(engine, proposal, &mut review, overrides)?;
+
+    let mut accounts = match agreement.filter(|_| proposed_block.is_some()) {
+        Some(agreement) => awaited(engine, agreement, offer)?,
+        None => awaited_by_draft(registry, offer, replaced.map(|it| it.offer))?,
+    };
+    accounts.retain(|it| *it != principal && *it != protected);
+    if is_stand_in {
+        // The referee cannot consent for the private streams that a party owns.
+        let needed = needed_consents(registry, offer, replaced.map(|it| it.offer))?;
+        accounts.extend(needed.into_iter().filter(|it| *it == protected));
     }
+    let mut listed = BTreeSet::new();
+    accounts.retain(|it| listed.insert(*it));
+    review.awaited = accounts.into_iter().map(|it| named(engine, it)).collect::<Result<_>>()?;
+    Ok(review)
+}
+
+/// Returns the block in which an offer was proposed, unless it is only a draft.
+fn proposed_block(agreement: &Agreement, hash: B256) -> Option<u64> {
+    let version = agreement.versions.iter().find(|it| it.hash == hash).map(|it| it.proposed_block);
+    version.or(agreement.pending.iter().find(|it| it.hash == hash).map(|it| it.proposed_block))
+}
+
+/// Returns a version that an amendment replaces. Of one that is already replaced, all periods are compared.
+fn replaced<'a>(agreement: &'a Agreement, hash: B256, annex: &'a Annex) -> Option<Replaced<'a>> {
+    let offer = &**agreement.offer_with(hash)?;
+    let state = &agreement.state;
+    Some(if hash == agreement.latest_version().hash {
+        let end = offer.boundary(state.maxPeriods);
+        Replaced { offer, annex, end, decided: state.decided, billed_until: state.billedUntil }
+    } else {
+        Replaced { offer, annex, end: offer.end(), decided: 0, billed_until: offer.boundary(0) }
+    })
+}
+
+/// Adds the findings that depend on this node, on invoices or on memberships. An amendment has those that it causes.
+fn add_own_findings(
+    engine: &Agreements,
+    proposal: Proposal<'_>,
+    review: &mut AgreementReview,
+    overrides: &[String],
+) -> Result<()> {
+    let Proposal { offer, annex, replaced, offered_at, .. } = proposal;
+    let invoicing = Invoicing::of(offer, annex);
+    review.findings.extend(invoicing.finding());
+    let in_force = replaced.map(|it| Invoicing::of(it.offer, it.annex).false_decimals(engine)).transpose()?.flatten();
+    if let Some(message) = invoicing.false_decimals(engine)?.filter(|it| Some(it) != in_force.as_ref()) {
+        add_finding(review, "invoice-decimals", message, overrides);
+    }
+
+    let pruned = if replaced.is_none() { retention::pruned_warning(engine, offer)? } else { None };
+    let is_longer = replaced.is_none_or(|it| offer.end() > it.offer.end());
+    for warning in pruned.into_iter().chain(retention::warning(engine, &offer.timing, offered_at).filter(|_| is_longer))
+    {
+        add_finding(review, "short-retention", warning, overrides);
+    }
+
     for party in [offer.supplier, offer.customer] {
-        if !can_read_streams(engine, offer, party)? {
+        let could_read = replaced.map(|it| can_read_streams(engine, it.offer, party)).transpose()?.unwrap_or(true);
+        if could_read && !can_read_streams(engine, offer, party)? {
             let message = format!(
                 "The agreement lets no node read the private readings for {party}, so every period would go to the \
                  arbiter. Use an account of a member that is not revoked. A contract must be its member's admin."
             );
-            add_finding(&mut review, "party-cannot-read", message, overrides);
+            add_finding(review, "party-cannot-read", message, overrides);
         }
     }
-    Ok(review)
+    Ok(())
 }
 
 /// Returns whether a party's member will be able to read all private streams of an offer.
@@ -154,78 +282,91 @@ fn can_read_streams(engine: &Agreements, offer: &Offer, party: Address) -> Resul
 fn add_finding(review: &mut AgreementReview, code: &str, message: String, overrides: &[String]) {
     let is_overridden = overrides.iter().any(|it| it == code);
     let index = review.findings.partition_point(|it| it.severity == FindingSeverity::Error);
-    let finding = ReviewFinding { code: code.into(), severity: FindingSeverity::Override, message, is_overridden };
+    let severity = FindingSeverity::Override;
+    let finding = ReviewFinding { code: code.into(), severity, message, is_overridden, trust: None };
     review.findings.insert(index, finding);
     review.is_approved &= is_overridden;
 }
 
-/// Returns the other agreements that the customer has signed for some of an offer's time.
-fn concurrent(registry: &Registry<'_>, offer: &Offer, own: Option<&Agreement>) -> Result<Vec<Concurrent>> {
-    let engine = registry.engine;
-    let times = &offer.timing.boundaries;
-    // The rehearsal needs the other half of the call's time.
-    let head = Head::new(engine)?;
-    let deadline = Deadline(Instant::now().checked_add(engine.stores.call_time_max / 2));
-    let mut found = Vec::new();
-    let mut bytes = 0;
-
-    for id in overlapping_ids(&head, offer, deadline)?.into_iter().filter(|id| own.is_none_or(|it| it.id != *id)) {
-        deadline.check()?;
-        let mut other = Agreement::without_history(&head, id)?;
-        let has_ended = other.state.phase == Phase::Ended;
-        let last = if has_ended { other.state.periods } else { other.state.maxPeriods }.saturating_sub(1);
-        let overlaps = other.period(0).start < times[times.len() - 1] && times[0] < other.period(last).end;
-        if !overlaps || other.state.customerPeriods == 0 || other.status() == AgreementStatus::Declined {
-            continue;
-        }
-
-        if has_ended || other.state.successors > 0 {
-            other = other.with_history(&head, deadline)?;
-        }
-        if has_ended {
-            // After an early arrival, the truck is free for its next load.
-            let decided =
-                other.record(last)?.decided.as_ref().map(|it| header(engine.storage(), it.block)).transpose()?;
-            if decided.is_some_and(|it| it.timestamp <= times[0]) {
-                continue;
-            }
-        }
-
-        let annex = other.annex_by(engine, registry.has_private_role, deadline).ok();
-        bytes += annex.as_ref().map_or(0, |it| it.items.abi_encoded_size());
-        if bytes > CONCURRENT_BYTES_MAX {
-            return Err(AgreementError::Timeout);
-        }
-        let successors = other.successors.into_iter().map(|it| it.event.next).collect();
-        found.push(Concurrent { id, offer: other.offer, annex, successors });
-    }
-    Ok(found)
+/// A search for the other agreements that can bill the same devices as an offer.
+struct Search<'a> {
+    registry: &'a Registry<'a>,
+    offer: &'a Offer,
+    /// The agreements that are already examined, and the offer's own.
+    seen: BTreeSet<u64>,
+    found: Vec<Concurrent>,
+    /// The size of the items of all that are found.
+    bytes: usize,
 }
 
-/// Returns the transactions with which a party proposes or accepts. `call` takes the number of periods to fund.
-pub(crate) fn signing<C: SolCall>(
-    registry: &Registry<'_>,
-    offer: &Offer,
-    party: Address,
-    verb: &str,
-    call: impl FnOnce(u16) -> C,
-) -> Result<Vec<PreparedTransaction>> {
-    // A period is the last unless the next one is funded by its end, so those that have started cannot wait.
-    let started = offer.timing.boundaries.partition_point(|start| *start <= registry.now());
-    let periods = (started as u16).min(offer.period_count()).max(1);
-    let engine = registry.engine;
-    let funding = offer.funding(party, 0, periods);
-    let rate = if party == offer.customer { offer.money.maxCharge } else { offer.money.maxCredit };
-    let description = if offer.is_on_account() || rate == 0 {
-        verb.to_owned()
-    } else {
-        let funds = currency_of(engine, offer)?.show(rate.cast_signed().saturating_mul(periods.into()));
-        format!("{verb}, and pay {funds} into the escrow")
-    };
-    let mut all = Vec::from_iter(name_agent(engine, party)?);
-    all.extend(approval(engine, offer, party, funding.tokens)?);
-    all.push(prepared(description, &call(periods), funding.value));
-    Ok(all)
+impl<'a> Search<'a> {
+    fn new(registry: &'a Registry<'a>, offer: &'a Offer, own: Option<&Agreement>) -> Self {
+        Self { registry, offer, seen: own.map(|it| it.id).into_iter().collect(), found: Vec::new(), bytes: 0 }
+    }
+
+    /// Finds all agreements of the customer if that is the `party`, and for both parties the supplier's latest ones on
+    /// the same devices. Returns false if some of the customer's may be missing.
+    fn run(&mut self, party: Address) -> Result<bool> {
+        let engine = self.registry.engine;
+        let offer = self.offer;
+        let head = Head::new(engine)?;
+        // The rehearsal needs the rest of the call's time.
+        let after = |part: u32| Deadline(Instant::now().checked_add(engine.stores.call_time_max / part));
+        let has_finished = |result: Result<()>| match result {
+            Err(AgreementError::Timeout | AgreementError::NoHistory { .. }) => Ok(false),
+            other => other.map(|()| true),
+        };
+
+        let mut is_complete = true;
+        if party == offer.customer {
+            let deadline = after(2);
+            let ids = overlapping_ids(&head, offer, deadline);
+            is_complete = has_finished(ids.and_then(|ids| self.add_all(&head, ids, deadline)))?;
+        }
+        let names = Vec::from_iter(offer.things.iter().copied().chain(offer.streams.iter().map(|it| it.stream)));
+        if [offer.supplier, offer.customer].contains(&party) && !names.is_empty() {
+            let deadline = after(8);
+            let ids = involving(engine, &names, SUPPLIER_BLOCKS_MAX, deadline);
+            has_finished(ids.and_then(|ids| self.add_all(&head, ids.into_iter().rev().collect(), deadline)))?;
+        }
+        Ok(is_complete)
+    }
+
+    /// Keeps those of some agreements that share a party and some time with the offer, and that their customer has signed.
+    fn add_all(&mut self, head: &Head<'_>, ids: Vec<u64>, deadline: Deadline) -> Result<()> {
+        let engine = self.registry.engine;
+        let offer = self.offer;
+        for id in ids {
+            deadline.check()?;
+            if !self.seen.insert(id) {
+                continue;
+            }
+            let mut other = Agreement::without_history(head, id)?;
+            let is_related = other.offer.customer == offer.customer || other.offer.supplier == offer.supplier;
+            let is_signed = other.state.customerPeriods > 0 && other.status() != AgreementStatus::Declined;
+            // An escrow also ends with the last period that is funded in time.
+            let is_open = other.state.phase == Phase::Offered || other.is_running();
+            let periods = if is_open { other.state.maxPeriods } else { other.state.periods };
+            let mut end = other.offer.boundary(periods);
+            if !is_related || !is_signed || end <= offer.boundary(0).max(other.offer.boundary(0)) {
+                continue;
+            }
+
+            if other.state.phase == Phase::Ended {
+                // After an early arrival, the truck is free for its next load.
+                other = other.with_history(head, deadline)?;
+                let decided = other.record(periods.saturating_sub(1))?.decided.as_ref().map(|it| it.block);
+                end = decided.map(|block| other.time_of(engine, block)).transpose()?.map_or(end, |time| time.min(end));
+            }
+            let annex = other.annex_by(engine, self.registry.has_private_role, deadline).ok();
+            self.bytes += annex.as_ref().map_or(0, |it| it.items.abi_encoded_size());
+            if self.bytes > CONCURRENT_BYTES_MAX {
+                return Err(AgreementError::Timeout);
+            }
+            self.found.push(Concurrent { id, offer: other.offer, annex, end });
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Times, durations and periods in a time zone.
 use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
+use pervade_contracts::agreements::UtcOffset;
 
 pub(crate) const MINUTE: u64 = 60;
 pub(crate) const HOUR: u64 = 3_600;
@@ -73,11 +74,18 @@ pub(crate) fn boundaries(start: u64, period: &str, count: u32, zone: &TimeZone) 
     all.ok_or_else(|| format!("{period:?} is not a length such as 24h, 1 day or 1 month"))
 }
 
-/// Returns the seconds by which local time is ahead of UTC: at `start`, dated zero, and from each change before `end`.
-pub(crate) fn utc_offsets(zone: &TimeZone, start: u64, end: u64) -> Vec<[i64; 2]> {
-    let changes = zone.following(timestamp(start)).take_while(|it| it.timestamp() < timestamp(end));
-    let changes = changes.map(|it| [it.timestamp().as_second(), it.offset().seconds().into()]);
-    [[0, zone.to_offset(timestamp(start)).seconds().into()]].into_iter().chain(changes).collect()
+/// Returns the seconds by which local time is ahead of UTC: at the first boundary, dated zero, and from each change
+/// before the last. The list is empty for UTC.
+pub(crate) fn utc_offsets(zone: &TimeZone, boundaries: &[u64]) -> Vec<UtcOffset> {
+    let start = timestamp(boundaries.first().copied().unwrap_or_default());
+    let end = timestamp(boundaries.last().copied().unwrap_or_default());
+    let changes = zone.following(start).take_while(|it| it.timestamp() < end);
+
+    let mut offsets = vec![UtcOffset { from: 0, offset: zone.to_offset(start).seconds() }];
+    offsets.extend(
+        changes.map(|it| UtcOffset { from: it.timestamp().as_second().unsigned_abs(), offset: it.offset().seconds() }),
+    );
+    if offsets.iter().all(|it| it.offset == 0) { Vec::new() } else { offsets }
 }
 
 /// Returns the starts of each local `day`, `month` or `year`, from before `start` until after `end`.
@@ -116,7 +124,9 @@ mod tests {
         assert_eq!(hours("2026-10-24", "1 day"), [24, 25, 24]);
         assert_eq!(hours("2026-10-24", "24h"), [24; 3]);
         assert_eq!(hours("2027-01-31", "1 month"), [28 * 24, 31 * 24 - 1, 30 * 24]);
-        assert_eq!(utc_offsets(&berlin, 1_792_000_000, 1_793_000_000), [[0, 7_200], [1_792_890_000, 3_600]]);
+        let offsets = utc_offsets(&berlin, &[1_792_000_000, 1_793_000_000]);
+        assert_eq!(Vec::from_iter(offsets.iter().map(|it| (it.from, it.offset))), [(0, 7_200), (1_792_890_000, 3_600)]);
+        assert!(utc_offsets(&TimeZone::UTC, &[0, DAY]).is_empty());
         assert_eq!([time("-1h"), time("2026-10-25T02:00:00+01:00")], [Ok(3_600), Ok(1_792_890_000)]);
         assert!(time("2026-10-25T02:30").unwrap_err().contains("skip or repeat"));
         assert!(boundaries(10, "0s", 1, &berlin).is_err() && parse_duration("1.5s").is_err());

@@ -23,6 +23,8 @@ pub trait Chain {
     fn account(&self, name: &str) -> Result<Option<Address>, OfferError>;
     /// Returns the unique name of an account's member.
     fn member(&self, account: Address) -> Result<Option<String>, OfferError>;
+    /// Returns whether an account has said that it trusts a token, the code of terms or a mapping.
+    fn trusts(&self, account: Address, subject: B256) -> Result<bool, OfferError>;
     /// Returns the device with an ID or a 32-byte identifier.
     fn find(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>, OfferError>;
     /// Returns the device of a source.

@@ -1,24 +1,47 @@
 //! The part of drafting that needs no node: periods, parameters, and the default limits of an item.
 use super::{
     At, OfferError,
-    calendar::{self, DAY, HOUR, parse_time},
-    duration, invalid,
+    calendar::{self, DAY, HOUR},
+    custom, duration, invalid,
     tolerance::{DEFAULT_POINTS, of_lost_readings},
 };
 use crate::{
-    LIMITS, Limits, Terms,
+    LIMITS, Terms,
     money::{Currency, parse_percent, ucum_of},
     parameters::{Scales, Schema, TemplateKind},
-    review::cases::{Cases, Timer, fraction},
+    review::{
+        cases::{Cases, Timer, fraction, within},
+        schedule::READINGS_MAX,
+    },
 };
 use alloy_primitives::Bytes;
 use jiff::tz::TimeZone;
-use pervade_contracts::agreements::PERIODS_MAX;
+use pervade_contracts::agreements::Item;
 use pervade_rpc_types::{OfferFile, OfferItem, OfferSource};
 use pervade_semantics::{Property, ValueKind};
+use serde_json::{Map, Value};
 
 /// A counter's neighbors survive an outage over a long weekend.
 const COUNTER_MARGIN: u64 = 4 * DAY;
+
+/// Returns an item whose fields are all zero or empty. `sol!` derives no default for a struct with an enum in it.
+pub fn empty_item() -> Item {
+    Item {
+        name: String::new(),
+        payee: 0,
+        lowest: 0,
+        highest: 0,
+        tolerance: 0,
+        gapCap: 0,
+        from: 0,
+        until: 0,
+        parameters: Bytes::new(),
+        sources: Vec::new(),
+        utcOffsets: Vec::new(),
+        parameterChanges: Vec::new(),
+        sourceChanges: Vec::new(),
+    }
+}
 
 /// What all items of an offer file share.
 pub(super) struct Plan<'a> {
@@ -26,17 +49,25 @@ pub(super) struct Plan<'a> {
     pub zone: TimeZone,
     /// At least two ascending times.
     pub boundaries: Vec<u64>,
-    terms: &'a Terms,
-    schema: &'a Schema,
+    pub schema: Schema,
+    pub terms: &'a Terms,
     currency: &'a Currency,
 }
 
-/// An item without its sources and its payee.
-#[derive(Clone)]
-pub(super) struct ItemTerms {
+/// An item without its sources and its payee. Amounts are per period, in the smallest unit of the currency.
+#[derive(Debug, Clone)]
+pub struct ItemTerms {
+    /// The encoded parameters.
     pub parameters: Bytes,
-    pub limits: Limits,
-    /// The readings to expect per period.
+    /// The lowest amount.
+    pub lowest: i128,
+    /// The highest amount.
+    pub highest: i128,
+    /// The greatest error of an estimate that is still paid.
+    pub tolerance: u128,
+    /// The most by which the bearer of gaps can be worse off than with the estimate, or zero for no limit.
+    pub gap_cap: u128,
+    /// The readings to expect.
     pub readings: u64,
     /// The seconds in which neighbors count.
     pub margin: u32,
@@ -46,18 +77,42 @@ impl<'a> Plan<'a> {
     pub(super) fn new(
         file: &'a OfferFile,
         terms: &'a Terms,
-        schema: &'a Schema,
         currency: &'a Currency,
-        now: u64,
+        boundaries: Vec<u64>,
     ) -> Result<Self, OfferError> {
-        let zone = calendar::time_zone(file.time_zone.as_deref()).at("timeZone")?;
-        let start = parse_time(file.start.as_deref().unwrap_or("now"), &zone, now).at("start")?;
-        let count = file.periods.unwrap_or(1);
-        if !(1..=PERIODS_MAX).contains(&(count as usize)) {
-            return Err(invalid("periods", format!("use 1 to {PERIODS_MAX}")));
+        if boundaries.len() < 2 {
+            return Err(invalid("periods", "an agreement has at least one period"));
         }
-        let boundaries = calendar::boundaries(start, &file.period, count, &zone).at("period")?;
-        Ok(Self { file, zone, boundaries, terms, schema, currency })
+        let schema = Schema::of_code(terms.code_hash(), custom(&file.terms))?;
+        let zone = calendar::time_zone(file.time_zone.as_deref()).at("timeZone")?;
+        Ok(Self { file, zone, boundaries, schema, terms, currency })
+    }
+
+    pub(super) fn scales<'b>(&'b self, sources: &'b [Property]) -> Scales<'b> {
+        Scales { currency: self.currency, zone: &self.zone, sources }
+    }
+
+    /// Returns the time of the whole agreement.
+    pub(super) fn span(&self) -> std::ops::RangeInclusive<u64> {
+        self.boundaries[0]..=self.boundaries[self.boundaries.len() - 1]
+    }
+
+    /// Returns the parameters of the file, with those that an item replaces.
+    pub(super) fn parameters_of(&self, item: &OfferItem) -> Map<String, Value> {
+        self.file.parameters.clone().into_iter().chain(item.parameters.clone()).collect()
+    }
+
+    /// Returns an item for the whole agreement and the first payee, which still lacks its name and its sources.
+    pub(super) fn item(&self, own: &ItemTerms) -> Item {
+        Item {
+            lowest: own.lowest,
+            highest: own.highest,
+            tolerance: own.tolerance,
+            gapCap: own.gap_cap,
+            parameters: own.parameters.clone(),
+            utcOffsets: calendar::utc_offsets(&self.zone, &self.boundaries),
+            ..empty_item()
+        }
     }
 
     pub(super) fn sources_of(&self, item: &OfferItem) -> Result<Vec<OfferSource>, OfferError> {
@@ -86,24 +141,19 @@ impl<'a> Plan<'a> {
         sources: &'b [Property],
         timer: Timer<'b>,
     ) -> Result<Cases<'b>, OfferError> {
-        let scales = Scales { currency: self.currency, zone: &self.zone, sources };
-        Cases::new(self.terms, self.schema, parameters, scales, &self.boundaries, timer)
+        Cases::new(self.terms, &self.schema, parameters, self.scales(sources), &self.boundaries, timer)
     }
 
-    pub(super) fn item(
+    /// Encodes parameters as people write them, and works out the limits that the file leaves open.
+    pub(super) fn item_terms(
         &self,
-        item: &OfferItem,
+        given: Map<String, Value>,
         sources: &[Property],
         timer: Timer<'_>,
     ) -> Result<ItemTerms, OfferError> {
-        let Self { file, schema, currency, .. } = *self;
-        if schema.kind.is_none() {
-            check_scales(&self.sources_of(item)?, sources)?;
-        }
-        let scales = Scales { currency, zone: &self.zone, sources };
-        let mut given = file.parameters.clone();
-        given.extend(item.parameters.clone());
-        let raw = schema.parse(given, scales, self.boundaries[0]..=self.boundaries[self.boundaries.len() - 1])?;
+        let Self { file, currency, .. } = *self;
+        let schema = &self.schema;
+        let raw = schema.parse(given, self.scales(sources), self.span())?;
         let parameters = schema.encode(&raw)?;
         let cases = self.cases(&parameters, sources, timer)?;
 
@@ -112,10 +162,16 @@ impl<'a> Plan<'a> {
         let lowest = amount("lowest", &file.lowest)?;
         let highest = amount("highest", &file.highest)?;
         let possible = cases.possible()?;
-        let invented = cases.invent(&[])?;
-        if highest.is_none() && schema.kind.is_none() && !invented.is_within(&possible) {
-            return Err(invalid("highest", "the bill of a silent period does not bound these terms; give an amount"));
-        }
+        let price = if schema.kind.is_some() {
+            cases.template_price(&[])?
+        } else {
+            let invented = cases.invent(&[], READINGS_MAX)?;
+            if highest.is_none() && !invented.is_bounded_by(&possible) {
+                let reason = "the bill of a silent period does not bound these terms; give an amount";
+                return Err(invalid("highest", reason));
+            }
+            invented.price
+        };
 
         // By default, the limits cover every amount that the terms can bill.
         let lowest = lowest.unwrap_or((*possible.start()).min(0));
@@ -124,7 +180,7 @@ impl<'a> Plan<'a> {
             return Err(invalid("lowest", format!("it is above the highest amount, {}", currency.show(highest))));
         }
 
-        let price = invented.price(lowest..=highest);
+        let price = within(price, lowest, highest);
         let tolerance = match file.tolerance.as_deref() {
             Some(share) if share.ends_with('%') => fraction(price, parse_percent(share).at("tolerance")?),
             Some(amount) => currency.parse(amount).at("tolerance")?,
@@ -136,11 +192,18 @@ impl<'a> Plan<'a> {
         if tolerance < 0 {
             return Err(invalid("tolerance", "it must not be negative"));
         }
+        let gap_cap = amount("gapCap", &file.gap_cap)?;
+        if gap_cap.is_some_and(|cap| cap <= 0) {
+            return Err(invalid("gapCap", "give a positive amount; to pay the estimate, set gapsBorneBy to neither"));
+        }
 
         let has_counter = schema.kind == Some(TemplateKind::Metered) || sources.iter().any(|it| it.is_counter);
         let margin = cases.longest_step().saturating_mul(4).max(if has_counter { COUNTER_MARGIN } else { HOUR });
         Ok(ItemTerms {
-            limits: Limits { lowest, highest, tolerance },
+            lowest,
+            highest,
+            tolerance: tolerance.unsigned_abs(),
+            gap_cap: gap_cap.unwrap_or_default().unsigned_abs(),
             readings: file.max_readings.unwrap_or(cases.expected_readings()),
             margin: duration("margin", file.margin.as_deref(), margin)?,
             parameters,
@@ -149,7 +212,7 @@ impl<'a> Plan<'a> {
 }
 
 /// Custom terms see bare integers, so they would bill a device with another scale than their CSV file wrongly.
-fn check_scales(given: &[OfferSource], actual: &[Property]) -> Result<(), OfferError> {
+pub(super) fn check_scales(given: &[OfferSource], actual: &[Property]) -> Result<(), OfferError> {
     for (index, (source, property)) in given.iter().zip(actual).enumerate() {
         let unit = &property.unit;
         let decimals = property.exponent.saturating_neg();

@@ -1,6 +1,9 @@
 //! Turns an offer file into an offer and its annex. `docs/reference/offer-files.md` describes the file.
 pub mod calendar;
 mod chain;
+mod consumption;
+mod drafter;
+pub(crate) mod gaps;
 mod items;
 mod offline;
 mod sources;
@@ -8,6 +11,9 @@ mod subjects;
 mod tolerance;
 
 pub use chain::{Chain, Device, MappingDocument, Report, bundled_models};
+pub use drafter::{DraftedItem, Drafter};
+pub use gaps::{bearer, gap_bearer};
+pub use items::{ItemTerms, empty_item};
 pub use offline::{OfflineItem, bill_csv};
 pub use sources::resolve_source;
 pub(crate) use sources::{last_segment, properties_of};
@@ -15,23 +21,20 @@ pub(crate) use sources::{last_segment, properties_of};
 use crate::{
     Terms,
     money::{Currency, parse_percent},
-    parameters::{Schema, TemplateKind, is_check},
+    parameters::{TemplateKind, is_check},
     templates,
     view::visible,
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
-use calendar::{DAY, HOUR, parse_duration, parse_time};
-use items::{ItemTerms, Plan};
+use calendar::{DAY, HOUR, MINUTE, parse_duration, parse_time};
+use items::Plan;
 use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{
-    Annex, FULL_SHARE, ITEMS_MAX, Item, Money, Offer, PAYEES_MAX, STREAMS_MAX, SharedStream, THINGS_MAX, Timing,
+    Annex, Bearer, ITEMS_MAX, Money, Offer, PAYEES_MAX, PERIODS_MAX, STREAMS_MAX, SharedStream, THINGS_MAX, Timing,
 };
-use pervade_rpc_types::{CustomTerms, InvoiceSettings, OfferFile, OfferItem, OfferSource, ProvedDevice, TermsChoice};
+use pervade_rpc_types::{CustomTerms, InvoiceSettings, OfferFile, OfferItem, ProvedDevice, TermsChoice};
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    error::Error,
-};
+use std::{collections::BTreeSet, error::Error};
 
 /// The longest title or order reference.
 pub const TITLE_CHARS_MAX: usize = 200;
@@ -39,6 +42,10 @@ pub const TITLE_CHARS_MAX: usize = 200;
 const DURATION_MAX: u64 = 366 * DAY;
 /// The longest time for which the contract lets an offer stay open, in seconds.
 const OFFER_DURATION_MAX: u64 = 60 * DAY;
+/// The time that people need to sign, for which an offer stays open by default even if it has started.
+pub const SIGNING_SECONDS: u64 = 15 * MINUTE;
+/// The most private streams or devices of a first offer. The contract allows as many again for replacements.
+pub(crate) const FIRST_STREAMS_MAX: usize = STREAMS_MAX / 2;
 
 /// The reason why an offer cannot be drafted or reviewed.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +79,7 @@ impl<T, E: ToString> At<T> for Result<T, E> {
 }
 
 impl OfferError {
-    fn inside(self, prefix: &str) -> Self {
+    pub(crate) fn inside(self, prefix: &str) -> Self {
         match self {
             Self::Invalid { field, reason } => Self::Invalid { field: format!("{prefix}{field}"), reason },
             other => other,
@@ -104,6 +111,9 @@ pub struct Description {
     /// A valid IANA time zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
+    /// The length of a period as the offer file states it, such as `1 month`, by which further ones can be appended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<String>,
     /// The ABI and the units of custom terms, as their author states them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terms: Option<CustomTerms>,
@@ -113,6 +123,12 @@ pub struct Description {
     /// What proves the IDs of the private devices that the offer mentions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<ProvedDevice>,
+    /// Why the amendment that has brought these details was made, as its author says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The lump sums of a confidential amendment per payee, as decimal numbers of the currency's smallest unit.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lump_sums: Vec<String>,
 }
 
 impl Description {
@@ -123,6 +139,7 @@ impl Description {
         Self {
             title: stated.title.map(short),
             order_reference: stated.order_reference.map(short),
+            reason: stated.reason.map(short),
             time_zone: stated.time_zone.filter(|name| calendar::time_zone(Some(name)).is_ok()),
             ..stated
         }
@@ -131,6 +148,16 @@ impl Description {
     /// Returns the time zone, or UTC.
     pub fn zone(&self) -> TimeZone {
         calendar::time_zone(self.time_zone.as_deref()).unwrap_or(TimeZone::UTC)
+    }
+
+    /// Returns what each payee gets once by an amendment with these details. Malformed amounts are none.
+    pub fn lump_sums_of(&self, offer: &Offer) -> Vec<i128> {
+        if !(offer.isConfidential && offer.is_amendment()) {
+            return offer.amendment.lumpSums.clone();
+        }
+        let parse = |text: &String| text.parse::<i128>().ok().filter(|amount| amount.unsigned_abs() >> 120 == 0);
+        let amounts = self.lump_sums.iter().map(parse).collect::<Option<Vec<_>>>();
+        amounts.filter(|all| all.len() == offer.payees.len()).unwrap_or_default()
     }
 
     fn of(file: &OfferFile) -> Result<Self, OfferError> {
@@ -150,7 +177,8 @@ impl Description {
         let order_reference = file.order_reference.clone();
         let time_zone = file.time_zone.clone();
         let invoice = file.invoice.clone();
-        Ok(Self { title, order_reference, time_zone, terms, invoice, devices: Vec::new() })
+        let period = Some(file.period.clone());
+        Ok(Self { title, order_reference, time_zone, period, terms, invoice, ..Self::default() })
     }
 }
 
@@ -191,45 +219,27 @@ impl Draft {
             return Err(invalid("items", format!("an offer has at most {ITEMS_MAX} items; split the agreement")));
         }
 
-        let schema = Schema::of_code(terms.code_hash(), custom(&file.terms))?;
-        let plan = Plan::new(file, terms, &schema, currency, chain.now())?;
+        let drafter = Drafter::new(chain, file, terms, currency, boundaries(file, chain.now())?)?;
+        let plan = &drafter.plan;
 
         let mut items = Vec::new();
         let mut things = BTreeSet::new();
         let mut streams = BTreeSet::new();
-        // The items of a fleet usually have the same terms, which are then worked out once.
-        let mut known = BTreeMap::<String, ItemTerms>::new();
         let mut readings = 0u64;
         let mut margin = 0;
         let mut add = |given: &OfferItem| {
-            let mut sources = Vec::new();
-            for (index, source) in plan.sources_of(given)?.iter().enumerate() {
-                let source = OfferSource { device: source.device.clone().or(given.device.clone()), ..source.clone() };
-                let found = sources::resolve(chain, &source, &|property| plan.suits(index, property));
-                let (source, device) = found.map_err(|error| error.inside(&format!("sources[{index}].")))?;
+            let drafted = drafter.item(given)?;
+            for device in &drafted.devices {
                 if device.is_private {
-                    streams.insert((source.thing, source.device));
+                    streams.insert((device.thing, device.tag));
                 } else {
-                    things.extend([(true, source.thing)].into_iter().chain(device.fleet.map(|fleet| (false, fleet))));
+                    things.insert((true, device.thing));
+                    things.extend(device.fleet.map(|fleet| (false, fleet)));
                 }
-                sources.push(source);
             }
-            let properties = properties_of(chain, &sources)?.ok_or("a property is unknown").at("sources")?;
-            let key = format!("{:?} {properties:?}", given.parameters);
-            let own =
-                known.get(&key).cloned().map_or_else(|| plan.item(given, &properties, &|| chain.check_time()), Ok)?;
-            readings = readings.saturating_add(own.readings);
-            margin = own.margin.max(margin);
-            items.push(Item {
-                name: given.name.clone().or(given.device.clone()).unwrap_or_default(),
-                payee: 0,
-                lowest: own.limits.lowest,
-                highest: own.limits.highest,
-                tolerance: own.limits.tolerance.unsigned_abs(),
-                parameters: own.parameters.clone(),
-                sources,
-            });
-            known.insert(key, own);
+            readings = readings.saturating_add(drafted.readings);
+            margin = drafted.margin.max(margin);
+            items.push(drafted.item);
             chain.check_time()
         };
 
@@ -244,29 +254,25 @@ impl Draft {
         let details = serde_json::to_string(&Description::of(file)?).at("title")?;
         let annex = Annex { salt: B256::ZERO, details, items };
         let offer = Offer {
-            proposer: Address::ZERO,
-            supplier: Address::ZERO,
-            customer: Address::ZERO,
             payees: vec![Address::ZERO],
-            arbiter: Address::ZERO,
-            referee: Address::ZERO,
-            terms: Address::ZERO,
             termsHash: terms.code_hash(),
-            annexRoot: B256::ZERO,
-            annexBytes: 0,
             itemCount: annex.items.len() as u32,
             maxReadings: readings,
             // Fleets come first, because they stand for the devices that do not fit.
             things: things.into_iter().map(|(_, thing)| thing).take(THINGS_MAX).collect(),
             streams: shared(streams)?,
             isConfidential: file.confidential,
-            timing: timing(&plan, chain.now(), margin)?,
-            money: money(file, &annex)?,
+            timing: timing(plan, chain.now(), margin)?,
+            money: money(plan, &annex)?,
+            ..Offer::default()
         };
 
         let mut draft = Self { offer, annex };
-        if file.tolerance.is_none() && schema.kind == Some(TemplateKind::Metered) {
-            tolerance::fit(chain, &plan, &mut draft)?;
+        if plan.schema.kind == Some(TemplateKind::Metered) {
+            consumption::assume(chain, plan, &mut draft)?;
+            if file.tolerance.is_none() {
+                tolerance::fit(chain, plan, &mut draft)?;
+            }
         }
         Ok(draft)
     }
@@ -283,7 +289,8 @@ impl Draft {
         Ok(())
     }
 
-    /// Adds the accounts, commits the offer to the annex, and returns the encoded annex. `salt` must be random.
+    /// Adds the accounts, commits the offer to the annex, and returns the encoded annex. `by` is the proposing party,
+    /// and `salt` must be random.
     ///
     /// # Errors
     /// Returns an error that names the wrong field.
@@ -294,16 +301,16 @@ impl Draft {
         by: Address,
         salt: B256,
     ) -> Result<Vec<u8>, OfferError> {
-        let account = |field: &str, name: &str| {
-            let found = chain.account(name)?.filter(|it| !it.is_zero());
-            found.ok_or_else(|| invalid(field, format!("{name:?} is neither an address nor the name of a member")))
-        };
-
+        let account = |field: &str, name: &str| account(chain, field, name);
         let Self { offer, annex } = self;
-        (offer.supplier, offer.customer) = (account("supplier", &file.supplier)?, account("customer", &file.customer)?);
+        offer.supplier = account("supplier", &file.supplier)?;
+        offer.customer = account("customer", &file.customer)?;
         let parties = [offer.supplier, offer.customer];
         if !parties.contains(&by) || offer.supplier == offer.customer {
-            return Err(invalid("supplier", format!("the two parties must differ, and the signer {by} must be one")));
+            return Err(invalid(
+                "supplier",
+                format!("the two parties must differ, and the signer {by} must be one, or have a mandate of one"),
+            ));
         }
         let neutral = |field: &str, name: Option<&str>| match name.map(|name| account(field, name)).transpose()? {
             Some(found) if parties.contains(&found) => Err(invalid(field, "name an account that is no party")),
@@ -311,7 +318,8 @@ impl Draft {
         };
 
         offer.arbiter = neutral("arbiter", file.arbiter.as_deref().filter(|name| *name != "validators"))?;
-        (offer.proposer, offer.referee) = (by, neutral("referee", file.referee.as_deref())?);
+        offer.referee = neutral("referee", file.referee.as_deref())?;
+        offer.proposer = by;
         if !offer.is_public() && offer.arbiter.is_zero() {
             return Err(invalid("arbiter", "a private or confidential agreement needs a member as its arbiter"));
         }
@@ -331,6 +339,13 @@ impl Draft {
             item.payee = position as u16;
         }
 
+        if gaps::stated(file, offer.termsHash).is_none() {
+            offer.money.gapBearer = bearer(gaps::by_custody(chain, offer, annex)?);
+        }
+        if file.gap_cap.is_some() && offer.money.gapBearer == Bearer::Neither {
+            return Err(invalid("gapCap", "it limits the loss of the party that bears gaps, so also set gapsBorneBy"));
+        }
+
         annex.salt = if offer.is_public() { B256::ZERO } else { salt };
         let encoded = annex.encode().at("items")?;
         (offer.annexRoot, offer.annexBytes) = (annex.root(), if offer.is_public() { encoded.len() as u32 } else { 0 });
@@ -338,40 +353,77 @@ impl Draft {
     }
 }
 
-/// Shares single devices, or their whole streams if they are too many.
-fn shared(mut devices: BTreeSet<(B256, B256)>) -> Result<Vec<SharedStream>, OfferError> {
-    if devices.len() > STREAMS_MAX {
-        devices = devices.into_iter().map(|(stream, _)| (stream, B256::ZERO)).collect();
-    }
-    if devices.len() > STREAMS_MAX {
-        return Err(invalid("sources", format!("an offer reads at most {STREAMS_MAX} private things or fleets")));
-    }
-    Ok(devices.into_iter().map(|(stream, device)| SharedStream { stream, device }).collect())
+/// Returns the account that a field names by its address or by its member.
+pub(crate) fn account(chain: &dyn Chain, field: &str, name: &str) -> Result<Address, OfferError> {
+    let found = chain.account(name)?.filter(|it| !it.is_zero());
+    found.ok_or_else(|| invalid(field, format!("{name:?} is neither an address nor the name of a member")))
 }
 
-fn duration(field: &str, text: Option<&str>, default: u64) -> Result<u32, OfferError> {
+/// Shares single devices, or their whole streams if they are too many.
+fn shared(mut devices: BTreeSet<(B256, B256)>) -> Result<Vec<SharedStream>, OfferError> {
+    if devices.len() > FIRST_STREAMS_MAX {
+        devices = devices.into_iter().map(|(stream, _)| (stream, B256::ZERO)).collect();
+    }
+    if devices.len() > FIRST_STREAMS_MAX {
+        return Err(invalid("sources", format!("an offer reads at most {FIRST_STREAMS_MAX} private things or fleets")));
+    }
+    Ok(devices.into_iter().map(|(stream, device)| SharedStream { stream, device, from: 0, until: 0 }).collect())
+}
+
+/// Parses a deadline or a margin into seconds.
+pub(crate) fn duration(field: &str, text: Option<&str>, default: u64) -> Result<u32, OfferError> {
+    Some(duration_or_zero(field, text, default)?).filter(|seconds| *seconds > 0).ok_or("use 1s to 366d").at(field)
+}
+
+fn duration_or_zero(field: &str, text: Option<&str>, default: u64) -> Result<u32, OfferError> {
     let seconds = text.map(parse_duration).transpose().at(field)?.map_or(default.min(DURATION_MAX), i64::cast_unsigned);
-    (1..=DURATION_MAX).contains(&seconds).then_some(seconds as u32).ok_or("use 1s to 366d").at(field)
+    (seconds <= DURATION_MAX).then_some(seconds as u32).ok_or("use a time of at most 366d").at(field)
+}
+
+/// Parses the last time to sign. Without a text, that is `default`, but 15 minutes to 30 days from `now`.
+pub(crate) fn expiry(text: Option<&str>, zone: &TimeZone, now: u64, default: u64) -> Result<u64, OfferError> {
+    let stated = text.map(|it| parse_time(it, zone, now)).transpose().at("expiry")?;
+    if stated.is_some_and(|time| time > now + OFFER_DURATION_MAX) {
+        return Err(invalid("expiry", "use a time within 60 days"));
+    }
+    Ok(stated.unwrap_or(default.clamp(now + SIGNING_SECONDS, now + OFFER_DURATION_MAX / 2)))
+}
+
+/// Returns the start of an offer file, and the end of each period.
+fn boundaries(file: &OfferFile, now: u64) -> Result<Vec<u64>, OfferError> {
+    let zone = calendar::time_zone(file.time_zone.as_deref()).at("timeZone")?;
+    let start = parse_time(file.start.as_deref().unwrap_or("now"), &zone, now).at("start")?;
+    let count = file.periods.unwrap_or(1);
+    if !(1..=PERIODS_MAX).contains(&(count as usize)) {
+        return Err(invalid("periods", format!("use 1 to {PERIODS_MAX}")));
+    }
+    calendar::boundaries(start, &file.period, count, &zone).at("period")
 }
 
 fn timing(plan: &Plan<'_>, now: u64, margin: u32) -> Result<Timing, OfferError> {
     let file = plan.file;
-    let boundaries = plan.boundaries.clone();
-    let expiry = file.expiry.as_deref().map(|it| parse_time(it, &plan.zone, now)).transpose().at("expiry")?;
-    if expiry.is_some_and(|expiry| expiry > now + OFFER_DURATION_MAX) {
-        return Err(invalid("expiry", "use a time within 60 days"));
+    let span = plan.span();
+    let term = file.minimum_term.as_deref().map(|it| calendar::boundaries(*span.start(), it, 1, &plan.zone));
+    let minimum_end = term.transpose().at("minimumTerm")?.map_or(0, |times| times[1]);
+    if minimum_end > *span.end() {
+        return Err(invalid("minimumTerm", "it is longer than the agreement; shorten it, or raise periods"));
     }
     Ok(Timing {
-        expiry: expiry.unwrap_or(boundaries[0].clamp(now + DAY, now + OFFER_DURATION_MAX / 2)),
-        boundaries,
+        expiry: expiry(file.expiry.as_deref(), &plan.zone, now, *span.start())?,
+        boundaries: plan.boundaries.clone(),
+        earlyEnd: 0,
+        minimumEnd: minimum_end,
+        noticeSeconds: duration_or_zero("notice", file.notice.as_deref(), 0)?,
         marginSeconds: margin,
         waitingSeconds: duration("waitingTime", file.waiting_time.as_deref(), 4 * DAY)?,
         responseSeconds: duration("responseTime", file.response_time.as_deref(), HOUR)?,
         rulingSeconds: duration("rulingTime", file.ruling_time.as_deref(), 30 * DAY)?,
+        correctionSeconds: duration_or_zero("correctionTime", file.correction_time.as_deref(), 365 * DAY)?,
     })
 }
 
-fn money(file: &OfferFile, annex: &Annex) -> Result<Money, OfferError> {
+fn money(plan: &Plan<'_>, annex: &Annex) -> Result<Money, OfferError> {
+    let file = plan.file;
     let iso = Currency::iso(&file.currency).map(|it| FixedBytes::from_slice(it.code.as_bytes()));
     if file.confidential && iso.is_none() {
         return Err(invalid("currency", "a confidential agreement is on account, so use a code such as EUR"));
@@ -382,7 +434,7 @@ fn money(file: &OfferFile, annex: &Annex) -> Result<Money, OfferError> {
         currency: iso.unwrap_or_default(),
         maxCharge: public(annex.max_charge()),
         maxCredit: public(annex.max_credit()),
-        defaultShare: file.default_share.as_deref().map_or(Ok(FULL_SHARE / 2), parse_percent).at("defaultShare")?,
+        gapBearer: bearer(gaps::stated(file, plan.terms.code_hash()).unwrap_or_default()),
         arbitrationDeposit: 0,
     })
 }

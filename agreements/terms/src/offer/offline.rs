@@ -1,9 +1,13 @@
 //! Bills a CSV file by an offer file, without a node.
-use super::{At, OfferError, creation_code, custom, invalid, items::Plan, named_currency};
+use super::{
+    At, OfferError, bearer, boundaries, creation_code, custom, gaps, invalid,
+    items::{Plan, check_scales},
+    named_currency,
+};
 use crate::{
     Carry, Evidence, Input, Limits, Period, Terms,
     csv::{Column, Table},
-    money::ucum_of,
+    money::{Currency, ucum_of},
     parameters::{Schema, TemplateKind, list, text},
     review::trips::most_hidden,
     view,
@@ -22,6 +26,8 @@ pub struct OfflineItem {
     pub parameters: Bytes,
     /// The limits per period.
     pub limits: Limits,
+    /// The seconds by which local time is ahead of UTC, from each Unix second.
+    pub utc_offsets: Vec<(u64, i32)>,
     /// The start, and the end of each period, in Unix seconds.
     pub boundaries: Vec<u64>,
     /// The seconds in which neighbors count.
@@ -31,25 +37,38 @@ pub struct OfflineItem {
 }
 
 impl OfflineItem {
-    /// Drafts the item at the Unix second `now`.
+    /// Drafts the item at the Unix second `now`. Neither party bears gaps if the default would depend on the devices.
     ///
     /// # Errors
     /// Returns an error that names the wrong field.
     pub fn new(file: &OfferFile, now: u64) -> Result<Self, OfferError> {
         let (terms, schema) = terms_of(file)?;
         let currency = named_currency(&file.currency)?;
-        let plan = Plan::new(file, &terms, &schema, &currency, now)?;
-        let item = file.items.first().cloned().unwrap_or_default();
-        let own = plan.item(&item, &properties(file, &schema), &|| Ok(()))?;
-        let boundaries = plan.boundaries;
+        let plan = Plan::new(file, &terms, &currency, boundaries(file, now)?)?;
+        let given = file.items.first().cloned().unwrap_or_default();
+        let properties = properties(file, &schema);
+        if schema.kind.is_none() {
+            check_scales(&plan.sources_of(&given)?, &properties)?;
+        }
+        let own = plan.item_terms(plan.parameters_of(&given), &properties, &|| Ok(()))?;
+
         let raw = schema.kind.and(schema.decode(&own.parameters)).unwrap_or_default();
+        let limits = Limits {
+            lowest: own.lowest,
+            highest: own.highest,
+            tolerance: own.tolerance.cast_signed(),
+            bearer: bearer(gaps::stated(file, terms.code_hash()).unwrap_or_default()),
+            gap_cap: own.gap_cap.cast_signed(),
+            is_on_account: Currency::iso(&file.currency).is_some(),
+        };
         Ok(Self {
             most_hidden: most_hidden(&raw),
             terms: terms.clone(),
-            parameters: own.parameters,
-            limits: own.limits,
-            boundaries,
+            limits,
+            utc_offsets: plan.item(&own).utcOffsets.iter().map(|it| (it.from, it.offset)).collect(),
+            boundaries: plan.boundaries,
             margin: own.margin.into(),
+            parameters: own.parameters,
         })
     }
 }
@@ -100,9 +119,11 @@ pub fn bill_csv(file: &OfferFile, csv: &str) -> Result<Vec<AgreementBill>, Offer
         let start = pair[0];
         let end = pair[1];
         let is_last = index as usize + 1 == periods.len();
-        let period = Period { index: index.into(), start, end, is_last };
+        let period = Period { index: index.into(), start, end, is_last, seconds: end - start };
         let series = table.series(period.window(&carry, own.margin)).into_iter().map(|it| it.readings).collect();
-        let input = Input { parameters: own.parameters.clone(), period, carry, series };
+        let parameters = own.parameters.clone();
+        let utc_offsets = own.utc_offsets.clone();
+        let input = Input { parameters, changes: Vec::new(), utc_offsets, period, carry, series };
         let evidence = Evidence::new(&terms, B256::ZERO, own.limits, input);
         let is_cut = *rows.end() < end && evidence.split().held > 0;
         bills.push(AgreementBill {

@@ -8,7 +8,7 @@ use pervade_contracts::{
 use pervade_rpc_types::OfferSource;
 use pervade_semantics::Property;
 
-/// Resolves a source on its own, as for a successor.
+/// Resolves a source on its own, as for a replacement.
 ///
 /// # Errors
 /// Returns an error that names the field that is wrong or ambiguous.

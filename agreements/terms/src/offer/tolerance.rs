@@ -5,7 +5,7 @@ use super::{Chain, Draft, OfferError, items::Plan, properties_of};
 use crate::{
     parameters::{int, list},
     review::{
-        cases::{fraction, varies},
+        cases::{fraction, varies, within},
         items::{TOLERANCE_POINTS_MAX, recent_series, variants},
     },
 };
@@ -38,19 +38,20 @@ fn varying(raw: &Value) -> impl Iterator<Item = &Value> {
 /// Fits the default tolerances of a `metered` draft to the recent consumption by which a review will judge them.
 pub(super) fn fit(chain: &dyn Chain, plan: &Plan<'_>, draft: &mut Draft) -> Result<(), OfferError> {
     let timer = || chain.check_time();
-    for group in variants(&draft.annex) {
+    for group in variants(&draft.annex.items, 0..draft.annex.items.len()) {
         let item = &draft.annex.items[group[0]];
         let properties = properties_of(chain, &item.sources)?.unwrap_or_default();
         let cases = plan.cases(&item.parameters, &properties, &timer)?;
         if varying(&cases.raw).next().is_none() {
             continue;
         }
-        let recent =
-            Vec::from_iter(recent_series(chain, &draft.offer, &cases, item)?.into_iter().map(|it| it.readings));
+        let recent = Vec::from_iter(
+            recent_series(chain, &draft.offer, &cases, &item.sources)?.into_iter().map(|it| it.readings),
+        );
         if recent.first().is_none_or(|readings| readings.len() < 2) {
             continue;
         }
-        let price = cases.invent(&recent)?.price(item.lowest..=item.highest);
+        let price = within(cases.template_price(&recent)?, item.lowest, item.highest);
         // One busy meter says nothing about a fleet. The consumption may halve before the other party's review.
         let [least, most] = [if group.len() == 1 { DEFAULT_POINTS } else { 0 }, TOLERANCE_POINTS_MAX / 2]
             .map(|points| fraction(price, points).unsigned_abs());

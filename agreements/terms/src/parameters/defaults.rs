@@ -4,7 +4,7 @@ use crate::{
     money::{format_decimal, parse_decimal, ucum_of},
     offer::{
         At, OfferError,
-        calendar::{DAY, starts_of, utc_offsets},
+        calendar::{DAY, starts_of},
         invalid,
     },
 };
@@ -35,6 +35,37 @@ pub(super) fn complete(
             }
             restarts(given, scales, &span).at("parameters.restarts")
         }
+    }
+}
+
+/// Reverses what [`complete`] expands, so that a longer agreement gets a longer schedule of restarts.
+pub(super) fn abbreviate(written: &mut Value, scales: Scales<'_>, span: &RangeInclusive<u64>) {
+    abbreviate_restarts(written, scales, span);
+    for register in written.get_mut("registers").and_then(Value::as_array_mut).into_iter().flatten() {
+        abbreviate_restarts(register, scales, span);
+        if let Some(Value::Array(prices)) = register.get_mut("prices")
+            && let [first, .., last] = &prices[..]
+            && first["value"] == last["value"]
+        {
+            prices.remove(0);
+        }
+    }
+}
+
+fn abbreviate_restarts(written: &mut Value, scales: Scales<'_>, span: &RangeInclusive<u64>) {
+    let Some(Value::Array(schedule)) = written.get("restarts") else { return };
+    let is_same = |stated: &Value, expanded: &Value| {
+        ["from", "value"].iter().all(|name| text(&stated[name]).parse().ok() == expanded[name].as_i64())
+    };
+    let fits = |word: &&str| {
+        let mut expanded = json!({"restarts": word});
+        let is_known = restarts(&mut expanded, scales, span).is_ok();
+        let expanded = list(&expanded["restarts"]);
+        let is_long_enough = expanded.len() >= schedule.len() && expanded.is_empty() == schedule.is_empty();
+        is_known && is_long_enough && schedule.iter().zip(expanded).all(|(stated, it)| is_same(stated, it))
+    };
+    if let Some(word) = ["never", "session", "day", "month", "year"].into_iter().find(fits) {
+        written["restarts"] = word.into();
     }
 }
 
@@ -138,6 +169,7 @@ fn metered(given: &mut Value, scales: Scales<'_>, span: RangeInclusive<u64>) -> 
     }
     for (index, register) in given["registers"].as_array_mut().into_iter().flatten().enumerate() {
         fill(register, "counter.resolution", step.as_str());
+        fill(register, "assumedPerDay", "0");
         if register["isSessions"].as_bool() == Some(true) {
             fill(register, "counter.maxStepSeconds", "1d");
         }
@@ -147,8 +179,6 @@ fn metered(given: &mut Value, scales: Scales<'_>, span: RangeInclusive<u64>) -> 
         }
     }
     fill(given, "cycleSeconds", days as u64 * DAY);
-    let offsets = utc_offsets(scales.zone, *span.start(), *span.end()).into_iter();
-    fill(given, "utcOffsets", offsets.map(|[from, value]| json!({"from": from, "value": value})).collect::<Value>());
     Ok(())
 }
 

@@ -43,6 +43,13 @@ pub(crate) enum TemplateKind {
     IndexInsurance,
 }
 
+impl TemplateKind {
+    /// Returns the template whose runtime code has a hash.
+    pub(crate) fn of_code(hash: B256) -> Option<Self> {
+        serde_json::from_value(templates::by_code_hash(hash)?.name.into()).ok()
+    }
+}
+
 /// What the ABI does not say about a parameter.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
@@ -206,6 +213,15 @@ impl Schema {
         Walk { schema: self, scales, root: &given }.parse(&self.shape, &given, "", "parameters")
     }
 
+    /// Converts raw parameters into those of an offer file, without the ones that [`Self::parse`] derives.
+    pub(crate) fn written(&self, raw: &Value, scales: Scales<'_>, span: &RangeInclusive<u64>) -> Map<String, Value> {
+        let mut written = Walk { schema: self, scales, root: raw }.write(&self.shape, raw, "");
+        if self.kind.is_some() {
+            defaults::abbreviate(&mut written, scales, span);
+        }
+        written.as_object().cloned().unwrap_or_default()
+    }
+
     pub(crate) fn encode(&self, raw: &Value) -> Result<Bytes, OfferError> {
         let bytes = self.shape.encode(raw)?;
         let limit = LIMITS.parameters_bytes_max;
@@ -301,6 +317,30 @@ impl Walk<'_> {
         }
     }
 
+    fn write(&self, shape: &Shape, raw: &Value, key: &str) -> Value {
+        match shape {
+            Shape::Group(members) => {
+                let member = |(name, shape): &(String, Shape)| {
+                    let key = join(key, ".", name);
+                    let is_asked = !self.schema.annotation(&key).is_derived;
+                    is_asked.then(|| (name.clone(), self.write(shape, &raw[name], &key)))
+                };
+                Value::Object(members.iter().filter_map(member).collect())
+            }
+            Shape::List { element, .. } => list(raw).iter().map(|it| self.write(element, it, key)).collect(),
+            Shape::Leaf(DynSolType::Int(_) | DynSolType::Uint(_)) => {
+                let notation = &self.schema.annotation(key).notation;
+                notation.write(text(raw), self.scales, text(&self.root["unit"]), self.is_weekly()).into()
+            }
+            Shape::Leaf(_) => raw.clone(),
+        }
+    }
+
+    /// Returns whether the prices of a meter repeat weekly.
+    fn is_weekly(&self) -> bool {
+        int(&self.root["cycleSeconds"]) > 86_400
+    }
+
     fn show(&self, shape: &Shape, raw: &Value, key: &str, label: &str, values: &mut Vec<ParameterValue>) {
         let Annotation { notation, is_assumption, .. } = self.schema.annotation(key);
         let (shown, number, content) = match shape {
@@ -318,15 +358,16 @@ impl Walk<'_> {
                 return;
             }
             Shape::List { element, .. } => {
+                // Without its number, the only list in a list would look like the outer one.
+                let is_numbered = list(raw).len() > 1 || matches!(**element, Shape::List { .. });
                 for (index, it) in list(raw).iter().enumerate() {
-                    let number = if list(raw).len() > 1 { format!(" {}", index + 1) } else { String::new() };
+                    let number = if is_numbered { format!(" {}", index + 1) } else { String::new() };
                     self.show(element, it, key, &format!("{label}{number}"), values);
                 }
                 return;
             }
             Shape::Leaf(DynSolType::Int(_) | DynSolType::Uint(_)) => {
-                let is_weekly = int(&self.root["cycleSeconds"]) > 86_400;
-                let mut shown = notation.show(text(raw), self.scales, text(&self.root["unit"]), is_weekly);
+                let mut shown = notation.show(text(raw), self.scales, text(&self.root["unit"]), self.is_weekly());
                 if self.schema.kind.is_none() && *notation != Notation::Plain {
                     shown = format!("{}, which the author reads as {shown}", text(raw));
                 }
@@ -356,13 +397,30 @@ fn annotate(shape: &Shape, key: &str, fields: &mut BTreeMap<String, Annotation>)
             let is_assumption = !key.is_empty() && members.first().is_some_and(|it| it.0 == "maxStepSeconds");
             for (name, shape) in members {
                 let key = join(key, ".", name);
-                let label = name.clone();
+                // Two members can differ only in what a label drops, and a change must show which one it is about.
+                let is_unique = members.iter().filter(|(other, _)| label_of(other) == label_of(name)).count() == 1;
+                let label = if is_unique { label_of(name) } else { format!("{name:?}") };
                 let notation = if name.ends_with("Seconds") { Notation::Duration } else { Notation::Plain };
                 annotate(shape, &key, fields);
                 fields.insert(key, Annotation { label, notation, is_assumption, ..Default::default() });
             }
         }
     }
+}
+
+/// Returns a member's name in words, such as `Per day` for `perDay`.
+pub(crate) fn label_of(name: &str) -> String {
+    if name == "maxStepSeconds" {
+        return "Longest regular time between readings".to_owned();
+    }
+    let mut label = String::new();
+    for (index, letter) in name.char_indices() {
+        if index > 0 && letter.is_ascii_uppercase() {
+            label.push(' ');
+        }
+        label.push(if index == 0 { letter.to_ascii_uppercase() } else { letter.to_ascii_lowercase() });
+    }
+    label
 }
 
 pub(crate) fn is_check(entry: &Value) -> bool {

@@ -135,6 +135,15 @@ impl Notation {
         }
     }
 
+    /// Converts the digits of an integer into what a person would write for it.
+    pub(super) fn write(&self, digits: &str, scales: Scales<'_>, unit: &str, is_weekly: bool) -> String {
+        match (self, I256::from_dec_str(digits), self.scale(scales, unit)) {
+            (Self::Clock, ..) => self.show(digits, scales, unit, is_weekly).trim_start_matches("daily ").to_owned(),
+            (_, Ok(number), Some((places, _))) => format_decimal(number, places),
+            _ => digits.to_owned(),
+        }
+    }
+
     /// Formats the digits of an integer exactly, with its unit.
     pub(super) fn show(&self, digits: &str, scales: Scales<'_>, unit: &str, is_weekly: bool) -> String {
         match (self, digits.parse::<u64>(), digits.parse::<i128>()) {

@@ -5,17 +5,18 @@ use super::{
     Review, Risk,
     cases::{Cases, hourly_rate, varies},
     meters::Meter,
+    schedule::{EVIDENCE_MIN, usual_step},
 };
 use crate::{
     LIMITS,
     offer::{
         OfferError,
-        calendar::{DAY, HOUR, MINUTE, format_duration, utc_offsets},
+        calendar::{DAY, HOUR, MINUTE, format_duration},
     },
     parameters::{TemplateKind, count_decimals, int, list, text},
     series::{self, Reading},
 };
-use pervade_contracts::agreements::Item;
+use pervade_contracts::agreements::Source;
 use serde_json::Value;
 use std::ops::RangeInclusive;
 
@@ -23,17 +24,19 @@ use std::ops::RangeInclusive;
 const MARGIN_MAX: u64 = 7 * DAY;
 /// One in this many steps between recent readings may contradict an assumption, as after a spike.
 const OUTLIER_RATIO: usize = 20;
-/// The fewest recent readings from which the review draws conclusions.
-const EVIDENCE_MIN: usize = 4;
 /// The most states that count as down. Each takes gas per reading, which a short rehearsal does not run out of.
 const DOWN_STATES_MAX: usize = 32;
-/// The highest rating from which the review derives a price without any consumption, in kW.
-const UNMEASURED_KILOWATTS_MAX: i128 = 100;
+/// The highest rating of an electricity meter that is plausible at any consumption, in kW.
+const PLAUSIBLE_KILOWATTS_MAX: i128 = 100;
+/// The highest plausible ratio of a larger rating to the recent consumption.
+const RATING_RATIO_MAX: i128 = 1_000;
+/// The same for other meters. A water meter is rated for a burst pipe, and a small flat uses little.
+const OTHER_RATING_RATIO_MAX: i128 = 10_000;
 
 pub(super) fn check(
     review: &mut Review<'_>,
     cases: &Cases<'_>,
-    item: &Item,
+    sources: &[Source],
     recent: &[Vec<Reading>],
     prefix: &str,
 ) -> Result<(), OfferError> {
@@ -58,7 +61,14 @@ pub(super) fn check(
         let seconds = (readings[readings.len() - 1].time - readings[0].time).max(HOUR);
         per_period += cases.longest_period() * readings.len() as u64 / seconds;
     }
-    if per_period > LIMITS.readings_max as u64 {
+    let fewest = (0..sources.len()).filter_map(|it| cases.max_step(it)).map(|it| cases.longest_period() / it).max();
+    if let Some(fewest) = fewest.filter(|it| *it > LIMITS.readings_max as u64) {
+        let message = format!(
+            "A period has at least {fewest} readings, but terms fail beyond {}. Shorten it.",
+            LIMITS.readings_max
+        );
+        add("failing-terms", Risk::Parties, message);
+    } else if per_period > LIMITS.readings_max as u64 {
         let message = format!("At the recent rate, a period has {per_period} readings, on which the terms fail.");
         add("failing-terms", Risk::Parties, message);
     }
@@ -69,8 +79,10 @@ pub(super) fn check(
     for (key, plausible, advice) in bounds(cases, kind) {
         for it in cases.values.iter().filter(|it| it.key == key && it.number.is_some_and(|it| !plausible.contains(&it)))
         {
-            let message =
-                format!("{key} is {}, so missing readings can hide more than the tolerance. Use {advice}.", it.shown);
+            let message = format!(
+                "\"{}\" is {}, so missing readings can hide more than the tolerance. Set {key} to {advice}.",
+                it.label, it.shown
+            );
             add("weak-assumption", Risk::Parties, message);
         }
     }
@@ -89,28 +101,27 @@ pub(super) fn check(
             let own = &raw["registers"][source];
             let rating = |it: &Value| int(&it["counter"]["maxPerHour"]);
             let paid = Risk::Account(if is_credit(own) { offer.customer } else { offer.supplier });
-            let mapping = chain.mapping(item.sources[source].mappingId)?;
-            let is_signed = !item.sources[source].key.is_empty();
+            let mapping = chain.mapping(sources[source].mappingId)?;
+            let is_signed = !sources[source].key.is_empty();
             let meter = Meter { number, register: own, mapping: mapping.as_deref(), readings, is_signed, paid };
             meter.check(&mut add);
 
-            let is_measured =
-                if cases.is_sessions(source) { !readings.is_empty() } else { hourly_rate(readings).is_some() };
-            let is_large = |places: u32| rating(own) > UNMEASURED_KILOWATTS_MAX * 10i128.pow(places);
-            if !is_measured
-                && item.tolerance > 0
-                && count_decimals(&cases.scales.sources[source], "kW.h").is_some_and(is_large)
-            {
-                let message =
-                    format!("Only the high maxPerHour of source {number} sets the price. Check the tolerance.");
-                add("high-tolerance", acceptor, message);
+            if let Some((comparison, is_measured)) = absurd_rating(cases, source, readings) {
+                // Without a consumption, the rating also sets the price, and with it the author's tolerance.
+                let payer = Risk::Account(if is_credit(own) { offer.supplier } else { offer.customer });
+                let message = format!(
+                    "Source {number} is rated {comparison}. The rating sets what a gap puts at stake, so check \
+                     maxPerHour in the offer, and its unit."
+                );
+                add("high-rating", if is_measured { payer } else { acceptor }, message);
             }
 
             let opposite = list(&raw["registers"]).iter().filter(|it| is_credit(it) != is_credit(own));
             let is_mutual = is_credit(own) && opposite.map(rating).max().is_some_and(|it| it <= rating(own));
             if readings.len() < EVIDENCE_MIN || (paid == acceptor && !is_mutual) {
-                let message =
-                    format!("Nothing above the maxPerHour of source {number} is billed. Compare it with the rating.");
+                let message = format!(
+                    "Nothing above the largest increase per hour of source {number} is billed. Compare it with the meter's rating."
+                );
                 add("unverified-assumption", if paid == acceptor { paid } else { Risk::Nobody }, message);
             }
         }
@@ -119,7 +130,7 @@ pub(super) fn check(
         let is_total = cases.counter(source).is_some() && !cases.is_sessions(source) && !cases.restarts(source);
         if is_total
             && !cases.scales.sources[source].is_counter
-            && chain.mapping(item.sources[source].mappingId)?.is_some_and(|it| it.name.is_some())
+            && chain.mapping(sources[source].mappingId)?.is_some_and(|it| it.name.is_some())
         {
             let message = format!("Source {number} is no counter, so equal values would bill nothing. Set isSessions.");
             add("false-assumption", Risk::Parties, message);
@@ -127,23 +138,13 @@ pub(super) fn check(
     }
 
     if list(&raw["downStates"]).len() > DOWN_STATES_MAX {
-        let message = format!("With more than {DOWN_STATES_MAX} downStates, a full period can run out of gas.");
+        let message =
+            format!("With more than {DOWN_STATES_MAX} states that count as down, a full period can run out of gas.");
         add("failing-terms", Risk::Parties, message);
     }
 
-    let times = &offer.timing.boundaries;
-    let stated = list(&raw["utcOffsets"]).iter().map(|it| [int(&it["from"]), int(&it["value"])]);
-    let actual = || utc_offsets(cases.scales.zone, times[0], times[times.len() - 1]).into_iter();
-    if kind == TemplateKind::Metered && !stated.eq(actual().map(|it| it.map(i128::from))) {
-        add(
-            "wrong-time-zone",
-            Risk::Parties,
-            "The offsets from UTC are not those of the time zone, which shifts the prices.".into(),
-        );
-    }
-
     // The rehearsal reports these very texts, so it cannot show that the device never does.
-    let (Some(source), Some(property)) = (item.sources.first(), cases.scales.sources.first()) else { return Ok(()) };
+    let (Some(source), Some(property)) = (sources.first(), cases.scales.sources.first()) else { return Ok(()) };
     let Some(mapping) = chain.mapping(source.mappingId)? else { return Ok(()) };
     for awaited in list(&raw["downStates"]).iter().chain([&raw["handover"]]).map(text).filter(|it| !it.is_empty()) {
         let is_plain = awaited.split(' ').all(|word| !word.is_empty() && word.bytes().all(|it| it.is_ascii_graphic()));
@@ -155,6 +156,30 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Returns how a register's rating compares with its recent readings if it is far too high, and whether they count.
+fn absurd_rating(cases: &Cases<'_>, source: usize, readings: &[Reading]) -> Option<(String, bool)> {
+    let rating = cases.rating(source);
+    let per_kilowatt = count_decimals(&cases.scales.sources[source], "kW.h").map(|places| 10i128.pow(places));
+    if per_kilowatt.is_some_and(|counts| rating <= PLAUSIBLE_KILOWATTS_MAX * counts) {
+        return None;
+    }
+    // A session of an hour is a rate, and a counter that restarts has several.
+    let rate = match cases.is_sessions(source) || cases.restarts(source) {
+        true => readings.iter().map(|it| it.value).max().filter(|it| *it > 0),
+        false => hourly_rate(readings),
+    };
+    let ratio_max = if per_kilowatt.is_some() { RATING_RATIO_MAX } else { OTHER_RATING_RATIO_MAX };
+    match (rate, per_kilowatt) {
+        (Some(rate), _) => {
+            (rating / rate > ratio_max).then(|| (format!("for over {ratio_max} times its recent consumption"), true))
+        }
+        (None, Some(counts)) => {
+            Some((format!("at {} kW, which no recent consumption confirms", rating / counts), false))
+        }
+        (None, None) => None,
+    }
 }
 
 /// Returns the plausible raw values of parameters, and the same for people.
@@ -210,17 +235,11 @@ fn bounds(cases: &Cases<'_>, kind: TemplateKind) -> Vec<(&'static str, RangeIncl
 
 /// Returns how a source's readings contradict the assumptions.
 fn contradiction(cases: &Cases<'_>, source: usize, readings: &[Reading]) -> Option<String> {
-    let mut steps: Vec<_> = readings.windows(2).map(|pair| pair[1].time - pair[0].time).collect();
-    steps.sort_unstable();
-    let usual = steps[steps.len() / 2];
-    // At one price, a counter's increase across a gap is exact.
-    let register = &cases.raw["registers"][source];
-    let is_flat = list(&register["prices"]).len() == 1 && int(&register["spotFactor"]) == 0;
-    if !is_flat && !cases.is_accuracy(source) && cases.max_step(source).is_some_and(|most| usual > most) {
-        let usual = format_duration(usual);
-        return Some(format!(
-            "are {usual} apart, so each step is a gap; raise maxStepSeconds, or spotSeconds for prices"
-        ));
+    // The invented prices come once per slot, whatever the real ones do.
+    if cases.is_published(source) && usual_step(readings) > cases.max_step(source) {
+        return Some(
+            "are further apart than a slot, so most slots lack a price; raise spotSeconds in the offer".into(),
+        );
     }
     let counter = cases.counter(source)?;
     let [rate, resolution, modulus] = ["maxPerHour", "resolution", "modulus"].map(|name| int(&counter[name]));
@@ -231,6 +250,6 @@ fn contradiction(cases: &Cases<'_>, source: usize, readings: &[Reading]) -> Opti
         let increase = if increase < 0 { increase + modulus } else { increase };
         !(0..=most).contains(&increase) || (modulus > 0 && pair[1].value >= modulus)
     };
-    (readings.windows(2).filter(is_implausible).count() * OUTLIER_RATIO > steps.len())
-        .then(|| "fall, or exceed maxPerHour or the modulus, so they would not be billed; declare any restarts".into())
+    (readings.windows(2).filter(is_implausible).count() * OUTLIER_RATIO >= readings.len())
+        .then(|| "fall, rise too fast or exceed the rollover value, so they would not be billed; check maxPerHour, modulus and restarts in the offer".into())
 }

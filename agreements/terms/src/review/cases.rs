@@ -1,8 +1,8 @@
 //! Runs the terms of one item on invented readings. Drafts take their default limits from the same cases.
-use super::{custom, invented};
+use super::{custom, invented, schedule::Schedule};
 use crate::{
     Bill, Carry, Input, LIMITS, Period, Terms,
-    offer::{At, OfferError, invalid},
+    offer::{At, OfferError, calendar::utc_offsets, invalid},
     parameters::{ParameterValue, Scales, Schema, TemplateKind, count_decimals, int, list, text},
     series::Reading,
 };
@@ -11,9 +11,6 @@ use pervade_semantics::ValueKind;
 use serde_json::Value;
 use std::ops::RangeInclusive;
 
-/// The number of equal steps of an invented period.
-pub(super) const STEPS: u64 = 48;
-
 /// Fails if the work has taken too long.
 pub(crate) type Timer<'a> = &'a dyn Fn() -> Result<(), OfferError>;
 
@@ -21,6 +18,11 @@ pub(crate) type Timer<'a> = &'a dyn Fn() -> Result<(), OfferError>;
 pub(crate) fn fraction(amount: i128, points: u16) -> i128 {
     let points = i128::from(points.min(10_000));
     amount / 10_000 * points + amount % 10_000 * points / 10_000
+}
+
+/// Returns the amount to which a tolerance is compared: a price, but no more than the limits of an item allow.
+pub(crate) fn within(price: i128, lowest: i128, highest: i128) -> i128 {
+    price.min(lowest.saturating_abs().max(highest.saturating_abs()))
 }
 
 /// Returns whether a register of the template `metered` has more than one price.
@@ -37,6 +39,7 @@ pub(crate) struct Cases<'a> {
     pub(super) values: Vec<ParameterValue>,
     pub(super) timer: Timer<'a>,
     parameters: Bytes,
+    utc_offsets: Vec<(u64, i32)>,
     boundaries: &'a [u64],
 }
 
@@ -53,22 +56,21 @@ pub(super) struct Case {
 pub(crate) struct Invented {
     pub(super) perfect: Case,
     pub(super) bad: Case,
+    pub(super) schedule: Schedule,
     /// What the item usually costs per period.
-    pub(super) price: i128,
+    pub(crate) price: i128,
     /// The failure of custom terms on other invented readings.
     pub(super) failure: Option<String>,
 }
 
 impl Invented {
-    /// Returns the amount to which the tolerance is compared.
-    pub(crate) fn price(&self, limits: RangeInclusive<i128>) -> i128 {
-        self.price.min(limits.start().saturating_abs().max(limits.end().saturating_abs()))
-    }
-
-    /// Returns whether both cases bill within the amounts or nearer to zero, as a period that is cut short can.
-    pub(crate) fn is_within(&self, amounts: &RangeInclusive<i128>) -> bool {
+    /// Returns whether the `amounts` of silent periods can be all that custom terms bill.
+    ///
+    /// Terms that count events bill nothing without readings, and the invented ones may have no event either.
+    pub(crate) fn is_bounded_by(&self, amounts: &RangeInclusive<i128>) -> bool {
+        // A period that is cut short can bill less.
         let amounts = (*amounts.start()).min(0)..=(*amounts.end()).max(0);
-        [&self.perfect, &self.bad].iter().all(|it| amounts.contains(&it.bill.amount.estimate))
+        amounts != (0..=0) && [&self.perfect, &self.bad].iter().all(|it| amounts.contains(&it.bill.amount.estimate))
     }
 }
 
@@ -86,7 +88,8 @@ impl<'a> Cases<'a> {
         schema.check(terms, parameters).at("parameters")?;
         let values = schema.values(&raw, scales);
         let parameters = parameters.clone();
-        let cases = Self { terms, schema, scales, raw, values, timer, parameters, boundaries };
+        let utc_offsets = utc_offsets(scales.zone, boundaries).iter().map(|it| (it.from, it.offset)).collect();
+        let cases = Self { terms, schema, scales, raw, values, timer, parameters, utc_offsets, boundaries };
         if let Some(kind) = schema.kind {
             cases.check_template(kind)?;
         }
@@ -145,18 +148,33 @@ impl<'a> Cases<'a> {
         }
     }
 
-    pub(super) fn is_sessions(&self, source: usize) -> bool {
+    /// Returns the largest increase per hour of a template's counter, or zero for another source.
+    pub(super) fn rating(&self, source: usize) -> i128 {
+        self.counter(source).map_or(0, |it| int(&it["maxPerHour"]))
+    }
+
+    /// Returns whether a source has the published prices of the template `metered`.
+    pub(super) fn is_published(&self, source: usize) -> bool {
+        self.schema.kind == Some(TemplateKind::Metered) && self.counter(source).is_none()
+    }
+
+    pub(crate) fn is_sessions(&self, source: usize) -> bool {
         self.raw["registers"][source]["isSessions"].as_bool() == Some(true)
     }
 
     /// Returns whether a template's counter is declared to return to zero.
-    pub(super) fn restarts(&self, source: usize) -> bool {
-        !list(&self.raw["restarts"]).is_empty() || !list(&self.raw["registers"][source]["restarts"]).is_empty()
+    pub(crate) fn restarts(&self, source: usize) -> bool {
+        !self.restart_schedule(source).is_empty()
+    }
+
+    pub(super) fn restart_schedule(&self, source: usize) -> &[Value] {
+        list(self.raw.get("restarts").unwrap_or(&self.raw["registers"][source]["restarts"]))
     }
 
     /// Returns whether a source is the accuracy of a shipment's positions.
     pub(super) fn is_accuracy(&self, source: usize) -> bool {
-        self.raw["hasAccuracy"] == true && source + 1 == self.scales.sources.len()
+        let is_shipment = self.schema.kind == Some(TemplateKind::ColdChain);
+        is_shipment && self.raw["hasAccuracy"] == true && source + 1 == self.scales.sources.len()
     }
 
     /// Returns the integer parameters that have a name, in any struct.
@@ -193,11 +211,14 @@ impl<'a> Cases<'a> {
     }
 
     pub(super) fn first_period(&self) -> Period {
-        Period { index: 0, start: self.boundaries[0], end: self.boundaries[1], is_last: true }
+        let start = self.boundaries[0];
+        let end = self.boundaries[1];
+        Period { index: 0, start, end, is_last: true, seconds: end - start }
     }
 
     pub(super) fn input(&self, period: Period, series: Vec<Vec<Reading>>) -> Input {
-        Input { parameters: self.parameters.clone(), period, carry: Carry::default(), series }
+        let parameters = self.parameters.clone();
+        Input { parameters, utc_offsets: self.utc_offsets.clone(), period, series, ..Input::default() }
     }
 
     pub(super) fn run(&self, description: String, input: Input) -> Result<Case, OfferError> {
@@ -208,8 +229,9 @@ impl<'a> Cases<'a> {
         }
     }
 
-    pub(super) fn silent(&self, period: Period) -> Result<Case, OfferError> {
-        self.run("No reading arrives.".into(), self.input(period, vec![Vec::new(); self.scales.sources.len()]))
+    /// Returns the input of a period without readings.
+    pub(super) fn silent(&self, period: Period) -> Input {
+        self.input(period, vec![Vec::new(); self.scales.sources.len()])
     }
 
     /// Returns the amounts that any period can have, because a silent one leaves all of them open.
@@ -219,8 +241,8 @@ impl<'a> Cases<'a> {
         let mut carry = Carry::default();
         for (pair, index) in self.boundaries.windows(2).zip(0..) {
             let mut run = |is_last| {
-                let period = Period { index, start: pair[0], end: pair[1], is_last };
-                let input = self.input(period, vec![Vec::new(); self.scales.sources.len()]);
+                let period = Period { index, start: pair[0], end: pair[1], is_last, seconds: pair[1] - pair[0] };
+                let input = self.silent(period);
                 let description = format!("No reading arrives until the end of period {}.", index + 1);
                 let bill = self.run(description, Input { carry: carry.clone(), ..input })?.bill;
                 least = least.min(bill.amount.least);
@@ -241,26 +263,23 @@ impl<'a> Cases<'a> {
         Ok(least..=most)
     }
 
-    /// Invents a perfect and a bad period. They resemble the `recent` series, where there are any.
-    pub(crate) fn invent(&self, recent: &[Vec<Reading>]) -> Result<Invented, OfferError> {
-        self.schema.kind.map_or_else(|| custom::invent(self, recent), |kind| invented::invent(self, kind, recent))
+    /// Invents a perfect and a bad period of up to `readings_max` readings, which resemble the `recent` series.
+    pub(crate) fn invent(&self, recent: &[Vec<Reading>], readings_max: u64) -> Result<Invented, OfferError> {
+        let schedule = Schedule::new(self, recent, readings_max);
+        match self.schema.kind {
+            Some(kind) => invented::invent(self, kind, recent, schedule),
+            None => custom::invent(self, recent, schedule),
+        }
+    }
+
+    /// Returns the same price as [`Self::invent`] with little work, or zero for custom terms.
+    pub(crate) fn template_price(&self, recent: &[Vec<Reading>]) -> Result<i128, OfferError> {
+        self.schema.kind.map_or(Ok(0), |kind| invented::price(self, kind, recent))
     }
 }
 
-/// Returns readings at both ends of a period, and at equal steps between them. `value` takes the step and its offset.
-pub(super) fn sampled(period: Period, steps: u64, value: impl Fn(u64, u64) -> i128) -> Vec<Reading> {
-    let length = period.end - period.start;
-    let reading = |step: u64| {
-        let offset = length * step / steps;
-        Reading { time: period.start + offset, value: value(step, offset), flags: 0 }
-    };
-    let mut readings: Vec<_> = (0..=steps).map(reading).collect();
-    readings.dedup_by_key(|it| it.time);
-    readings
-}
-
 /// Returns a counter's mean increase per hour, if it has increased.
-pub(super) fn hourly_rate(readings: &[Reading]) -> Option<i128> {
+pub(crate) fn hourly_rate(readings: &[Reading]) -> Option<i128> {
     let first = readings.first()?;
     let last = readings.last()?;
     let increase = last.value.checked_sub(first.value)?.checked_mul(3_600)?;

@@ -1,26 +1,21 @@
 //! Rehearses terms whose meaning the review does not know. It guesses values that matter from the parameters.
 use super::{
-    Review, Risk,
-    cases::{Case, Cases, Invented, STEPS, hourly_rate, sampled},
-    invented::without,
+    cases::{Case, Cases, Invented, hourly_rate},
+    schedule::Schedule,
 };
 use crate::{
-    Carry, Evidence, Input, LIMITS, Limits, Period, Split,
+    Carry, Input, Period,
     money::{format_decimal, unit_label},
-    offer::{OfferError, calendar::format_duration, invalid},
+    offer::{OfferError, invalid},
     series::{self, Reading},
 };
-use alloy_primitives::{B256, I256};
+use alloy_primitives::I256;
 use pervade_semantics::ValueKind;
 
-/// The most readings of one invented period. They bound the gas of a call, and a longer period is cut short.
-const READINGS_MAX: u64 = 320;
-/// The most readings of the one long period, which shows whether the gas grows faster than its limit.
-const LONG_READINGS_MAX: u64 = 8_192;
+/// The most readings with which the values of the cases are chosen, and the carry is tried.
+const TRIAL_READINGS_MAX: usize = 320;
 /// The most values that are tried for a source.
 const LEVELS_MAX: usize = 6;
-/// The most sources that the search withholds one at a time.
-const WITHHELD_SOURCES_MAX: usize = 3;
 
 /// A steady value, or a counter's increase per hour, with its text.
 type Level = (i128, String);
@@ -70,72 +65,85 @@ fn levels(cases: &Cases<'_>, source: usize, recent: &[Reading]) -> Vec<Level> {
     }
 }
 
-/// Tries steady readings at several values. The best for the supplier is the perfect case, and the worst the bad one.
-pub(super) fn invent(cases: &Cases<'_>, recent: &[Vec<Reading>]) -> Result<Invented, OfferError> {
-    let sources = cases.scales.sources;
-    let whole = cases.first_period();
-    let step = cases.max_step(0).unwrap_or(u64::MAX).min((whole.end - whole.start).div_ceil(STEPS));
-    let length = (whole.end - whole.start).min(step * (READINGS_MAX / sources.len().max(1) as u64).max(1));
-    let period = Period { end: whole.start + length, ..whole };
-    let all = (0..sources.len()).map(|it| levels(cases, it, recent.get(it).map(Vec::as_slice).unwrap_or_default()));
-    let all: Vec<_> = all.collect();
-    let mut tried = Vec::<Case>::new();
-    let mut failure = None;
-    for round in 0..all.iter().map(Vec::len).max().unwrap_or(1).min(LEVELS_MAX) {
-        let (values, texts): (Vec<_>, Vec<_>) = all.iter().map(|it| it[round % it.len()].clone()).unzip();
-        let series = values.into_iter().zip(sources).map(|(level, property)| {
-            let value = |_, at: u64| if property.is_counter { level.saturating_mul(at.into()) / 3_600 } else { level };
-            sampled(period, length.div_ceil(step), value)
-        });
-        let description = format!("The readings stay at {} for {}.", texts.join(" and "), format_duration(length));
-        match cases.run(description, cases.input(period, series.collect())) {
-            Ok(case) => tried.push(case),
-            Err(OfferError::Invalid { reason, .. }) => failure = Some(reason),
-            Err(error) => return Err(error),
-        }
-    }
-    tried.sort_by_key(|it| it.bill.amount.estimate);
-    let (Some(bad), Some(perfect)) = (tried.first().cloned(), tried.pop()) else {
-        return Err(invalid("terms", failure.unwrap_or_default()));
-    };
-    let price = perfect.bill.amount.estimate.saturating_abs().max(bad.bill.amount.estimate.saturating_abs());
-    Ok(Invented { perfect, bad, price, failure })
+/// Returns the start of a period, which has few enough readings for many trials.
+fn start_of(input: &Input) -> Input {
+    let each = (TRIAL_READINGS_MAX / input.series.len().max(1)).max(2);
+    let end = input.series.iter().filter_map(|it| it.get(each)).map(|it| it.time).min().unwrap_or(input.period.end);
+    let series = input.series.iter().map(|all| all.iter().copied().take_while(|it| it.time <= end).collect()).collect();
+    Input { period: Period { end, ..input.period }, series, ..input.clone() }
 }
 
-/// Runs the perfect case for as long as a real period, if the other cases were cut short.
-pub(super) fn check_length(review: &mut Review<'_>, cases: &Cases<'_>, invented: &Invented) -> Result<(), OfferError> {
-    let short = &invented.perfect.input;
-    let whole = cases.first_period();
+/// Returns periods with steady readings at several values, and one whose readings switch between two, as events do.
+fn candidates(cases: &Cases<'_>, recent: &[Vec<Reading>], schedule: &Schedule) -> Vec<(String, Input)> {
     let sources = cases.scales.sources;
-    let tried = short.period.end - short.period.start;
-    let wanted = whole.end - whole.start;
-    let Some(step) = cases.max_step(0).filter(|_| tried < wanted) else { return Ok(()) };
-    let fewest = cases.longest_period() / step;
-    let limit = LIMITS.readings_max as u64;
-    if fewest > limit {
-        let message = format!("A period has at least {fewest} readings, but terms fail beyond {limit}. Shorten it.");
-        review.findings.add("failing-terms", Risk::Parties, message);
-        return Ok(());
+    let all = (0..sources.len()).map(|it| levels(cases, it, recent.get(it).map(Vec::as_slice).unwrap_or_default()));
+    let all = Vec::from_iter(all);
+    let level = |source: usize, round: usize| &all[source][round % all[source].len()];
+    let texts = |round: usize| Vec::from_iter((0..sources.len()).map(|it| level(it, round).1.as_str())).join(" and ");
+    let period = |rounds: [usize; 2]| {
+        let series = sources.iter().enumerate().map(|(source, property)| {
+            schedule.readings(source, |time| {
+                let seconds = time - schedule.period.start;
+                match property.is_counter {
+                    true => level(source, rounds[0]).0.saturating_mul(seconds.into()) / 3_600,
+                    false => level(source, rounds[(seconds / schedule.steps[source] % 2) as usize]).0,
+                }
+            })
+        });
+        cases.input(schedule.period, series.collect())
+    };
+
+    let rounds = all.iter().map(Vec::len).max().unwrap_or(1).min(LEVELS_MAX);
+    let mut found =
+        Vec::from_iter((0..rounds).map(|it| (format!("The readings stay at {}.", texts(it)), period([it, it]))));
+    if rounds > 1 && sources.iter().any(|it| matches!(it.kind, ValueKind::Bool | ValueKind::Text | ValueKind::Bytes)) {
+        let last = rounds - 1;
+        found.push((
+            format!("The readings switch between {} and {}.", texts(last - 1), texts(last)),
+            period([last - 1, last]),
+        ));
     }
-    let length = wanted.min(step * (LONG_READINGS_MAX / sources.len().max(1) as u64));
-    let period = Period { end: whole.start + length, ..whole };
-    let series = short.series.iter().zip(sources).map(|(readings, property)| {
-        let last = readings.last().map_or(0, |it| it.value);
-        let rising = |at: u64| last.saturating_mul(at.into()) / i128::from(tried);
-        sampled(period, length.div_ceil(step), |_, at| if property.is_counter { rising(at) } else { last })
-    });
-    (cases.timer)()?;
-    let shown = format_duration(length);
-    if let Err(failure) = cases.terms.evaluate(&cases.input(period, series.collect())) {
-        review.findings.add("failing-terms", Risk::Parties, format!("On the readings of {shown}, {failure}."));
-    } else if length < wanted {
-        let message = format!(
-            "The terms were rehearsed for only {shown}, and could run out of gas in a whole period. Try one with \
-             `pervade agreement try`."
-        );
-        review.findings.add("unknown-terms", Risk::Parties, message);
+    found
+}
+
+/// Tries several kinds of readings. The best for the supplier is the perfect case, and the worst the bad one.
+pub(super) fn invent(cases: &Cases<'_>, recent: &[Vec<Reading>], schedule: Schedule) -> Result<Invented, OfferError> {
+    let candidates = candidates(cases, recent, &schedule);
+    let mut failure = None;
+    // Returns the bills of some candidates in ascending order, each with the index of its candidate.
+    let mut ranked = |indexes: &[usize], shape: fn(&Input) -> Input| {
+        let mut tried = Vec::<(usize, Case)>::new();
+        for index in indexes.iter().copied() {
+            let (description, input) = &candidates[index];
+            match cases.run(description.clone() + &schedule.describe(), shape(input)) {
+                Ok(case) => tried.push((index, case)),
+                Err(OfferError::Invalid { reason, .. }) => failure = Some(reason),
+                Err(error) => return Err(error),
+            }
+        }
+        tried.sort_by_key(|(_, case)| case.bill.amount.estimate);
+        Ok(tried)
+    };
+
+    let mut tried = ranked(&Vec::from_iter(0..candidates.len()), start_of)?;
+    if tried.first().is_some_and(|(_, case)| case.input.period != schedule.period) {
+        // If the start of a period shows no difference, an allowance may not be used up yet.
+        let mut chosen = Vec::from_iter(tried.iter().map(|(index, _)| *index));
+        if tried[0].1.bill.amount.estimate != tried[tried.len() - 1].1.bill.amount.estimate {
+            chosen = vec![chosen[0], chosen[chosen.len() - 1]];
+        }
+        let whole = ranked(&chosen, Input::clone)?;
+        if !whole.is_empty() {
+            tried = whole;
+        }
     }
-    Ok(())
+
+    let (Some((_, bad)), Some((_, perfect))) = (tried.first().cloned(), tried.pop()) else {
+        return Err(invalid("terms", failure.unwrap_or_default()));
+    };
+    let schedule = Schedule { period: perfect.input.period, ..schedule };
+    let most = perfect.bill.amount.estimate.saturating_abs().max(bad.bill.amount.estimate.saturating_abs());
+    Ok(Invented { price: schedule.per_period(most), perfect, bad, schedule, failure })
 }
 
 /// Runs each case after the other, with its carry and without. Returns what is wrong with the second bill.
@@ -146,8 +154,8 @@ pub(super) fn carry_fault(
     invented: &Invented,
     tolerance: i128,
 ) -> Result<Option<String>, OfferError> {
-    let perfect = &invented.perfect.input;
-    let bad = &invented.bad.input;
+    let perfect = &start_of(&invented.perfect.input);
+    let bad = &start_of(&invented.bad.input);
     for (first, second) in [(perfect, bad), (bad, perfect)] {
         (cases.timer)()?;
         let Period { start, end, .. } = first.period;
@@ -155,7 +163,7 @@ pub(super) fn carry_fault(
         // Move the second case behind the first, and let its counters continue from there.
         let mut next = second.clone();
         let length = end - start;
-        next.period = Period { index: 1, start: end, end: end + length, is_last: true };
+        next.period = Period { index: 1, start: end, end: end + length, ..first.period };
         for ((readings, earlier), property) in next.series.iter_mut().zip(&first.series).zip(cases.scales.sources) {
             let total = earlier.last().filter(|_| property.is_counter).map_or(0, |it| it.value);
             for reading in readings {
@@ -186,54 +194,4 @@ pub(super) fn carry_fault(
         }
     }
     Ok(None)
-}
-
-/// Withholds readings in several ways, and returns the most that a party is then certain to get beyond its due.
-///
-/// The complete period is perfect in its first and last quarter, and bad between them.
-pub(super) fn largest_gain(cases: &Cases<'_>, invented: &Invented, limits: Limits) -> Result<i128, OfferError> {
-    let mut complete = invented.perfect.input.clone();
-    let count = complete.series.first().map_or(0, Vec::len);
-    let spell = count / 4..count * 3 / 4;
-    for ((series, bad), property) in
-        complete.series.iter_mut().zip(&invented.bad.input.series).zip(cases.scales.sources)
-    {
-        if !property.is_counter {
-            series[spell.clone()].copy_from_slice(&bad[spell.clone()]);
-        }
-    }
-
-    let settle = |input: Input, limits: Limits| -> Result<[i128; 2], OfferError> {
-        (cases.timer)()?;
-        let Split { due, held } = Evidence::new(cases.terms, B256::ZERO, limits, input).split();
-        Ok([due, due.saturating_add_unsigned(held)])
-    };
-    // The bill of the complete period is the baseline for each party's gain.
-    let [least, most] = settle(complete.clone(), Limits { tolerance: 0, ..limits })?;
-
-    // Each pattern selects the readings to withhold, first from single sources and then from all at once.
-    let patterns: [&dyn Fn(usize) -> bool; 8] = [
-        &|_| true,
-        &|at| spell.contains(&at),
-        &|at| !spell.contains(&at),
-        &|at| at >= spell.start,
-        &|at| at < spell.end,
-        &|at| at == spell.start,
-        &|at| at == spell.end,
-        &|at| at.is_multiple_of(2),
-    ];
-
-    let singles = if complete.series.len() > 1 { complete.series.len().min(WITHHELD_SOURCES_MAX) } else { 0 };
-    let mut gain = 0i128;
-    for target in (0..singles).map(Some).chain([None]) {
-        for is_lost in patterns {
-            let withheld = |(source, series): (usize, &Vec<Reading>)| {
-                without(series, |at, _| target.is_none_or(|it| it == source) && is_lost(at))
-            };
-            let series = complete.series.iter().enumerate().map(withheld).collect();
-            let [due, at_most] = settle(cases.input(complete.period, series), limits)?;
-            gain = gain.max(due.saturating_sub(most)).max(least.saturating_sub(at_most));
-        }
-    }
-    Ok(gain)
 }

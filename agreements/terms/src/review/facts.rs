@@ -1,20 +1,27 @@
 //! Lists what an offer says, with exact numbers.
-use super::items::{VARIANTS_MAX, variants};
+use super::{
+    items::{VARIANTS_MAX, variants},
+    timeline::{all_sources, parameters_after, parameters_from},
+    trips::most_hidden,
+};
 use crate::{
     LIMITS,
-    money::{Currency, format_percent},
+    money::Currency,
     offer::{
         Chain, Description, Device, OfferError,
         calendar::{format_duration, format_time},
-        last_segment, properties_of,
+        gap_bearer, last_segment, properties_of,
     },
-    parameters::{Scales, Schema},
+    parameters::{Scales, Schema, TemplateKind},
     templates,
     view::visible,
 };
-use alloy_primitives::{Address, B256};
-use pervade_contracts::agreements::{Annex, Item, Offer, Source};
-use pervade_rpc_types::{ChartLimit, InvoiceFormat, InvoiceParty, InvoiceSettings, ReviewFact, ReviewSection};
+use alloy_primitives::{Address, B256, Bytes};
+use jiff::tz::TimeZone;
+use pervade_contracts::agreements::{Annex, Bearer, Item, Offer, Source};
+use pervade_rpc_types::{
+    ChartLimit, GapBearer, InvoiceFormat, InvoiceParty, InvoiceSettings, ReviewFact, ReviewSection,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most sources that are listed in full. A review names the devices of the others.
@@ -38,6 +45,48 @@ pub(super) fn tolerance(annex: &Annex) -> i128 {
     annex.items.iter().map(|it| it.tolerance).fold(0, i128::saturating_add_unsigned)
 }
 
+/// Returns the sums of the items' lowest and highest amounts.
+pub(super) fn lowest_and_highest(annex: &Annex) -> [i128; 2] {
+    let sum = |of: fn(&Item) -> i128| annex.items.iter().map(of).fold(0, i128::saturating_add);
+    [sum(|it| it.lowest), sum(|it| it.highest)]
+}
+
+pub(super) const fn bearer_name(bearer: Bearer) -> &'static str {
+    match gap_bearer(bearer) {
+        GapBearer::Supplier => "the supplier",
+        GapBearer::Customer => "the customer",
+        GapBearer::Neither => "neither party, so the estimate is paid",
+    }
+}
+
+/// Returns the most that missing readings can cost the supplier and the customer per period, if no one decides.
+///
+/// This holds even if the terms fail, so it follows from the limits alone. A party is safe only if the other bears
+/// the gaps, and a cap gives back to it all that lies beyond.
+pub(super) fn exposure(offer: &Offer, annex: &Annex) -> [i128; 2] {
+    let shipment = Schema::of_code(offer.termsHash, None).ok().filter(|it| it.kind == Some(TemplateKind::ColdChain));
+    let mut forgiven = BTreeMap::<&Bytes, i128>::new();
+    let mut sums = [0i128; 2];
+    for item in &annex.items {
+        let width = item.highest.saturating_sub(item.lowest);
+        let tolerance = 0i128.saturating_add_unsigned(item.tolerance);
+        let beyond_cap = if item.gapCap == 0 { 0 } else { width.saturating_sub_unsigned(item.gapCap) };
+        let protected = beyond_cap.max(tolerance);
+        let of_parameters =
+            |bytes: &Bytes| shipment.as_ref().and_then(|it| it.decode(bytes)).map_or(0, |it| most_hidden(&it));
+        let hidden = parameters_from(item, 0).map(|it| *forgiven.entry(it).or_insert_with(|| of_parameters(it))).max();
+        let losses = match gap_bearer(offer.money.gapBearer) {
+            GapBearer::Supplier => [width, protected.saturating_add(hidden.unwrap_or(0))],
+            GapBearer::Customer => [protected, width],
+            GapBearer::Neither => [width, width],
+        };
+        for (sum, loss) in sums.iter_mut().zip(losses) {
+            *sum = sum.saturating_add(loss.min(width));
+        }
+    }
+    sums
+}
+
 /// Returns the facts of an offer, and those of its annex if the client may read it.
 ///
 /// # Errors
@@ -53,13 +102,14 @@ pub fn sections(
         ("Parties".to_owned(), parties(chain, offer)?),
         ("Time".to_owned(), times(offer, &description)),
         ("Money".to_owned(), money(offer, annex, currency, &description)),
+        ("Missing readings".to_owned(), gaps(offer, annex, currency)),
     ];
 
     let code = templates::by_code_hash(offer.termsHash).map(|it| format!("the template {}", it.name));
     let code = fact("Code", code.unwrap_or_else(|| format!("custom, with the hash {}", offer.termsHash)));
     let schema = Schema::of_code(offer.termsHash, description.terms.as_ref()).ok();
     let zone = description.zone();
-    let groups = annex.map(variants).unwrap_or_default();
+    let groups = annex.map(|it| variants(&it.items, 0..it.items.len())).unwrap_or_default();
     let items = annex.map(|it| &it.items[..]).unwrap_or_default();
     if groups.is_empty() {
         all.push(("Terms".to_owned(), vec![code.clone()]));
@@ -72,13 +122,24 @@ pub fn sections(
         let properties =
             properties_of(chain, &item.sources[..item.sources.len().min(LIMITS.sources_max)])?.unwrap_or_default();
         let scales = Scales { currency, zone: &zone, sources: &properties };
-        let values = schema.as_ref().and_then(|it| Some(it.values(&it.decode(&item.parameters)?, scales)));
-        if values.is_none() {
-            terms.push(fact("Unreadable parameters", item.parameters.to_string()));
-        }
-        for value in values.unwrap_or_default() {
-            let section = if value.is_assumption { &mut assumptions } else { &mut terms };
-            section.push(fact(&value.label, &value.shown));
+        // After the first parameters come the values that each change alters.
+        let changes =
+            item.parameterChanges.iter().map(|it| (format!(", from {}", format_time(it.time, &zone)), &it.parameters));
+        let mut previous = BTreeSet::<(String, String)>::new();
+        for (when, parameters) in [(String::new(), &item.parameters)].into_iter().chain(changes) {
+            chain.check_time()?;
+            let Some(values) = schema.as_ref().and_then(|it| Some(it.values(&it.decode(parameters)?, scales))) else {
+                terms.push(fact(&format!("Unreadable parameters{when}"), parameters.to_string()));
+                continue;
+            };
+            let current = BTreeSet::from_iter(values.iter().map(|it| (it.label.clone(), it.shown.clone())));
+            for value in values.iter().filter(|it| !previous.contains(&(it.label.clone(), it.shown.clone()))) {
+                let section = if value.is_assumption { &mut assumptions } else { &mut terms };
+                section.push(fact(&format!("{}{when}", value.label), &value.shown));
+            }
+            let dropped = previous.iter().filter(|(label, _)| values.iter().all(|it| it.label != *label));
+            terms.extend(dropped.map(|(label, _)| fact(&format!("{label}{when}"), "none")));
+            previous = current;
         }
         if items.len() > 1 {
             terms.push(fact(
@@ -86,6 +147,8 @@ pub fn sections(
                 format!("{} to {}", currency.show(item.lowest), currency.show(item.highest)),
             ));
             terms.push(fact("Tolerance per item", currency.show(0i128.saturating_add_unsigned(item.tolerance))));
+            let cap = currency.show(0i128.saturating_add_unsigned(item.gapCap));
+            terms.extend((item.gapCap > 0).then(|| fact("Cap on the cost of missing readings per item", cap)));
         }
 
         let scope = match (groups.len(), group.len() - 1) {
@@ -96,7 +159,7 @@ pub fn sections(
         all.extend([(format!("Terms{scope}"), terms), (format!("Physical assumptions{scope}"), assumptions)]);
     }
 
-    all.push(("Sources".to_owned(), sources(chain, offer, items)?));
+    all.push(("Sources".to_owned(), sources(chain, offer, items, &zone)?));
     Ok(all.into_iter().filter(|it| !it.1.is_empty()).map(|(title, facts)| ReviewSection { title, facts }).collect())
 }
 
@@ -120,18 +183,31 @@ fn times(offer: &Offer, description: &Description) -> Vec<ReviewFact> {
     let timing = &offer.timing;
     let zone = description.zone();
     let time = |time: Option<&u64>| format_time(time.copied().unwrap_or(0), &zone);
-    let mut lengths: Vec<_> = timing.boundaries.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect();
+    let mut lengths = Vec::from_iter((0..offer.period_count()).map(|it| offer.boundary(it + 1) - offer.boundary(it)));
     lengths.sort_unstable();
     let periods = lengths.chunk_by(|a, b| a == b).map(|it| format!("{} of {}", it.len(), format_duration(it[0])));
     vec![
         fact("Start", time(timing.boundaries.first())),
-        fact("End", time(timing.boundaries.last())),
-        fact("Periods", periods.collect::<Vec<_>>().join(", ")),
+        fact("End", time(Some(&offer.end()))),
+        fact("Periods", if lengths.is_empty() { "none".to_owned() } else { periods.collect::<Vec<_>>().join(", ") }),
+        fact(
+            "Minimum term",
+            if timing.minimumEnd == 0 {
+                "none".to_owned()
+            } else {
+                format!("until {}", time(Some(&timing.minimumEnd)))
+            },
+        ),
+        fact(
+            "Notice",
+            if timing.noticeSeconds == 0 { "none".to_owned() } else { format_duration(timing.noticeSeconds.into()) },
+        ),
         fact("Time zone", description.time_zone.as_deref().unwrap_or("UTC")),
         fact("Offer open until", time(Some(&timing.expiry))),
         fact("Time for late readings", format_duration(timing.waitingSeconds.into())),
         fact("Time to state a closed period", format_duration(timing.responseSeconds.into())),
         fact("Time to rule on a held amount", format_duration(timing.rulingSeconds.into())),
+        fact("Time for the referee to correct a bill", format_duration(timing.correctionSeconds.into())),
         fact("Margin around a period", format_duration(timing.marginSeconds.into())),
     ]
 }
@@ -153,9 +229,7 @@ fn money(offer: &Offer, annex: Option<&Annex>, currency: &Currency, description:
     let mut facts = vec![fact("Payment", payment), fact("Other members see", visibility)];
 
     if let Some(annex) = annex {
-        let sum = |of: fn(&Item) -> i128| annex.items.iter().map(of).fold(0, i128::saturating_add);
-        let lowest = sum(|it| it.lowest);
-        let highest = sum(|it| it.highest);
+        let [lowest, highest] = lowest_and_highest(annex);
         facts.extend((annex.items.len() > 1).then(|| fact("Items", annex.items.len().to_string())));
         facts.push(fact("Amount per period", format!("{} to {}", currency.show(lowest), currency.show(highest))));
         facts.push(fact("Tolerance per period", currency.show(tolerance(annex))));
@@ -169,9 +243,21 @@ fn money(offer: &Offer, annex: Option<&Annex>, currency: &Currency, description:
         facts.extend(description.order_reference.as_ref().map(|it| fact("Order reference", it)));
     }
 
-    facts.push(fact("Supplier's share if no one rules", format_percent(offer.money.defaultShare)));
     let deposit = Currency::ether().show(0i128.saturating_add_unsigned(offer.money.arbitrationDeposit));
     facts.push(fact("Cost of a dispute per party", deposit));
+    facts
+}
+
+fn gaps(offer: &Offer, annex: Option<&Annex>, currency: &Currency) -> Vec<ReviewFact> {
+    let mut facts = vec![fact("Borne by", bearer_name(offer.money.gapBearer))];
+    let Some(annex) = annex else { return facts };
+    if annex.items.iter().all(|it| it.gapCap > 0) {
+        let cap = annex.items.iter().map(|it| it.gapCap).fold(0, i128::saturating_add_unsigned);
+        facts.push(fact("Cap per period, beyond the estimate", currency.show(cap)));
+    }
+    let [supplier, customer] = exposure(offer, annex).map(|it| currency.show(it));
+    facts.push(fact("Most that they cost the supplier per period, if no one decides", supplier));
+    facts.push(fact("Most that they cost the customer per period, if no one decides", customer));
     facts
 }
 
@@ -208,22 +294,34 @@ fn address_line(party: InvoiceParty) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn sources(chain: &dyn Chain, offer: &Offer, items: &[Item]) -> Result<Vec<ReviewFact>, OfferError> {
-    let mut all =
-        items.iter().zip(1..).flat_map(|(item, of)| item.sources.iter().zip(1..).map(move |it| (item, of, it)));
+fn sources(chain: &dyn Chain, offer: &Offer, items: &[Item], zone: &TimeZone) -> Result<Vec<ReviewFact>, OfferError> {
     let mut facts = Vec::new();
-    for (item, of, (source, number)) in all.by_ref().take(LISTED_SOURCES_MAX) {
-        let label = if items.len() > 1 { format!("Item {of}, source {number}") } else { format!("Source {number}") };
+    let mut unlisted = 0;
+    for (item, of) in items.iter().zip(1..) {
+        let name = if items.len() > 1 { format!("Item {of}, source") } else { "Source".to_owned() };
         let payee = if offer.payees.len() > 1 { format!(", for payee {}", item.payee + 1) } else { String::new() };
-        facts.push(fact(&label, describe(chain, source)? + &payee));
+        let times = item.sources.iter().map(|_| None).chain(item.sourceChanges.iter().map(|it| Some(it.time)));
+        for ((place, source), time) in all_sources(item).zip(times) {
+            if facts.len() >= LISTED_SOURCES_MAX {
+                unlisted += 1;
+                continue;
+            }
+            let when = time.map(|it| format!(", after {}", format_time(it, zone))).unwrap_or_default();
+            facts.push(fact(&format!("{name} {}{when}", place + 1), describe_source(chain, source)? + &payee));
+        }
+        for (bound, time) in [("from", item.from), ("until", item.until)] {
+            if time != 0 && facts.len() < LISTED_SOURCES_MAX {
+                facts.push(fact(&format!("Item {of} is billed {bound}"), format_time(time, zone)));
+            }
+        }
     }
-    facts.extend(Some(all.count()).filter(|more| *more > 0).map(|more| fact("Further sources", more.to_string())));
+    facts.extend((unlisted > 0).then(|| fact("Further sources", unlisted.to_string())));
     Ok(facts)
 }
 
 /// Names every device by its terms, its payee and its owner, unless [`sections`] already shows all of that.
 pub(super) fn roster(annex: &Annex, devices: &[Vec<(String, String)>]) -> Option<ReviewSection> {
-    let groups = variants(annex);
+    let groups = variants(&annex.items, 0..annex.items.len());
     let mut names = BTreeMap::<_, BTreeSet<&str>>::new();
     for (first, index) in groups.iter().flat_map(|group| group.iter().map(|index| (group[0], *index))) {
         for (owner, name) in &devices[index] {
@@ -240,7 +338,7 @@ pub(super) fn roster(annex: &Annex, devices: &[Vec<(String, String)>]) -> Option
     is_needed.then(|| ReviewSection { title: "All devices".into(), facts: facts.collect() })
 }
 
-fn describe(chain: &dyn Chain, source: &Source) -> Result<String, OfferError> {
+pub(super) fn describe_source(chain: &dyn Chain, source: &Source) -> Result<String, OfferError> {
     let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
         return Ok(format!("{}, which is not registered", source.thing));
     };
@@ -250,7 +348,7 @@ fn describe(chain: &dyn Chain, source: &Source) -> Result<String, OfferError> {
     let owner = chain.member(device.owner)?.unwrap_or_else(|| device.owner.to_string());
     let mapping = mapping.name.map_or_else(|| source.mappingId.to_string(), str::to_owned);
     let proof = if source.key.is_empty() {
-        format!("with no key, at the trust level {:?}", source.minTrustLevel)
+        format!("with no key, at the trust level {}", format!("{:?}", source.minTrustLevel).to_lowercase())
     } else {
         format!("signed with the key {}", source.key)
     };
@@ -264,7 +362,7 @@ pub fn known_texts(chain: &dyn Chain, offer: &Offer, annex: &Annex, item: &Item,
         let schema = Schema::of_code(offer.termsHash, description.terms.as_ref()).ok()?;
         let properties = properties_of(chain, &item.sources).ok()??;
         let scales = Scales { currency: &Currency::ether(), zone: &description.zone(), sources: &properties };
-        let values = schema.values(&schema.decode(&item.parameters)?, scales);
+        let values = schema.values(&schema.decode(parameters_after(item, chain.now()))?, scales);
         Some(Vec::from_iter(values.into_iter().filter_map(|it| it.text)))
     };
     let mut texts = of_parameters().unwrap_or_default();
@@ -287,5 +385,5 @@ pub fn chart_limits(
     let properties = properties_of(chain, &item.sources).ok()??;
     // No threshold is an amount, so the currency does not matter.
     let scales = Scales { currency: &Currency::ether(), zone: &description.zone(), sources: &properties };
-    Some(schema.limits(&item.parameters, scales, source))
+    Some(schema.limits(parameters_after(item, chain.now()), scales, source))
 }

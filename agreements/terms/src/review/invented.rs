@@ -1,13 +1,11 @@
 //! The perfect and the bad period of each template.
-//!
-//! A month has too many readings to run in a request, so an invented period has only [`STEPS`] steps, and the longest
-//! regular time between readings is stretched to fit. Complete readings give the same amounts at any interval.
 use super::{
-    cases::{Case, Cases, Invented, STEPS, hourly_rate, sampled},
+    cases::{Cases, Invented, hourly_rate},
+    schedule::Schedule,
     trips::{place, wrapped},
 };
 use crate::{
-    Input, Period,
+    Input,
     money::{format_decimal, unit_label},
     offer::{OfferError, calendar::format_duration},
     parameters::{TemplateKind, int, list, spot_decimals, text},
@@ -17,143 +15,216 @@ use alloy_primitives::I256;
 use serde_json::Value;
 use std::ops::Range;
 
-/// The eighth of a period in which things go wrong.
-const SPELL: Range<u64> = STEPS / 4..STEPS * 3 / 8;
+/// A bad spell lasts for one in this many parts of a period.
+pub(super) const SPELL_PARTS: u64 = 8;
+/// A meter counts this many times as much in its bad spell, as far as its rating allows.
+const BUSY_FACTOR: i128 = 10;
+/// The most readings from which the price of a meter is worked out.
+const PRICE_READINGS_MAX: u64 = 400;
 
-pub(super) fn invent(cases: &Cases<'_>, kind: TemplateKind, recent: &[Vec<Reading>]) -> Result<Invented, OfferError> {
+fn decimal(number: i128, decimals: i32) -> String {
+    format_decimal(I256::unchecked_from(number), decimals)
+}
+
+/// Formats an increase of a counter in the billed unit.
+fn counts(raw: &Value, number: i128) -> String {
+    let decimals = int(&raw["countsPerUnit"]).max(1).ilog10().cast_signed();
+    format!("{} {}", decimal(number, decimals), unit_label(text(&raw["unit"])))
+}
+
+pub(super) fn invent(
+    cases: &Cases<'_>,
+    kind: TemplateKind,
+    recent: &[Vec<Reading>],
+    schedule: Schedule,
+) -> Result<Invented, OfferError> {
     let raw = &cases.raw;
-    let period = cases.first_period();
-    let length = period.end - period.start;
-    let mut stretched = raw.clone();
-    stretch(&mut stretched, length);
-    let parameters = cases.schema.encode(&stretched)?;
+    let spell = schedule.spell(SPELL_PARTS);
+    let length = format_duration(spell.end - spell.start);
     let run = |description: String, series: &dyn Fn(usize) -> Vec<Reading>| {
-        let input = cases.input(period, (0..cases.scales.sources.len()).map(series).collect());
-        cases.run(description, Input { parameters: parameters.clone(), ..input })
+        cases.run(description + &schedule.describe(), input(cases, &schedule, series))
     };
-    let spell = format_duration(length * SPELL.end / STEPS - length * SPELL.start / STEPS);
-    let with_spell = |usual, bad| sampled(period, STEPS, |step, _| if SPELL.contains(&step) { bad } else { usual });
-    let rising = |total: i128| sampled(period, STEPS, |_, at| total.saturating_mul(at.into()) / i128::from(length));
-    let decimal = |number: i128, decimals: i32| format_decimal(I256::unchecked_from(number), decimals);
-    let unit = unit_label(text(&raw["unit"]));
-    let counts =
-        |number| format!("{} {unit}", decimal(number, int(&raw["countsPerUnit"]).max(1).ilog10().cast_signed()));
+    let with_spell = |source, usual: i128, bad: i128| {
+        schedule.readings(source, |time| if spell.contains(&time) { bad } else { usual })
+    };
 
-    let (perfect, bad, price) = match kind {
+    let [perfect, bad] = match kind {
         TemplateKind::ColdChain => {
             let usual = int(&raw["low"]).midpoint(int(&raw["high"]));
             let hot = int(&raw["high"]) + 1_700;
-            let delivery = match text(&raw["handover"]) {
-                "" => track(raw, period),
-                handover => sampled(period, STEPS, |_, at| series::text(if at == length { handover } else { "" })),
-            };
+            let delivery = delivery(raw, &schedule);
             let trip = |peak: i128, how: String| {
-                let description = format!("The load {how}, and is delivered at the end of the period.");
-                run(description, &|source| match source {
+                run(format!("The load {how}, and is delivered at the end."), &|source| match source {
                     0 => delivery.clone(),
                     _ if cases.is_accuracy(source) => Vec::new(),
-                    _ => with_spell(usual, peak),
+                    _ => with_spell(source, usual, peak),
                 })
             };
-            let perfect = trip(usual, format!("stays at {} °C", decimal(usual, 2)))?;
-            (perfect, trip(hot, format!("is at {} °C for {spell}", decimal(hot, 2)))?, int(&raw["price"]))
+            [
+                trip(usual, format!("stays at {} °C", decimal(usual, 2)))?,
+                trip(hot, format!("is at {} °C for {length}", decimal(hot, 2)))?,
+            ]
         }
         TemplateKind::Availability => {
             let down = text(&raw["downStates"][0]);
-            let perfect = run("The machine is never down.".into(), &|_| with_spell(0, 0))?;
-            let bad =
-                run(format!("The machine reports {down:?} for {spell}."), &|_| with_spell(0, series::text(down)))?;
-            (perfect, bad, int(&raw["fee"]))
+            [
+                run("The machine is never down.".into(), &|source| with_spell(source, 0, 0))?,
+                run(format!("The machine reports {down:?} for {length}."), &|it| {
+                    with_spell(it, 0, series::text(down))
+                })?,
+            ]
         }
         TemplateKind::IndexInsurance => {
-            let season = |index: i128| run(format!("Every gauge counts {}.", counts(index)), &|_| rising(index));
-            (season(int(&raw["strike"]))?, season(int(&raw["exit"]))?, int(&raw["sumInsured"]))
+            let season = |index: i128| {
+                let total = |time: u64| index.saturating_mul((time - schedule.period.start).into());
+                let seconds = i128::from(schedule.period.seconds);
+                run(format!("Every gauge counts {} per period.", counts(raw, index)), &|source| {
+                    counter(cases, &schedule, source, &|time| total(time) / seconds)
+                })
+            };
+            // A gauge that restarts loses a little, and so does rounding in a part of a period.
+            let strike = int(&raw["strike"]);
+            let exit = int(&raw["exit"]);
+            let is_inexact = cases.restarts(0) || schedule.is_cut();
+            let beyond = if is_inexact { (exit + (exit - strike).signum() * (exit / 4 + 1)).max(0) } else { exit };
+            [season(strike)?, season(beyond)?]
         }
         TemplateKind::Metered => {
-            let total = |source: usize| {
-                let most = int(&raw["registers"][source]["counter"]["maxPerHour"]);
-                let seen = recent.get(source).filter(|_| !cases.is_sessions(source)).and_then(|it| hourly_rate(it));
-                // A household uses about a hundredth of what its connection allows.
-                (seen.filter(|rate| *rate <= most).unwrap_or(most / 100).saturating_mul(length.into()) / 3_600).max(1)
-            };
-            // Published prices are usually a small part of their cap.
-            let spot = (int(&raw["spotCap"]) / 40).max(int(&raw["spotFloor"])).min(int(&raw["spotCap"]));
-            let series = |source: usize| {
-                if cases.counter(source).is_none() {
-                    return vec![Reading { time: period.start, value: spot, flags: 0 }];
-                }
-                let mut readings = rising(total(source));
-                let mut previous = 0;
-                for reading in readings.iter_mut().filter(|_| cases.is_sessions(source)) {
-                    (reading.value, previous) = (reading.value - previous, reading.value);
-                }
-                readings
-            };
-            let totals: Vec<_> = (0..list(&raw["registers"]).len()).map(|source| counts(total(source))).collect();
-            let mut description = format!("The meter counts {} at a steady rate.", totals.join(" and "));
-            if let Some(prices) = cases.scales.sources.get(totals.len()) {
-                let price = decimal(spot, spot_decimals(prices, text(&raw["unit"])));
-                let published = decimal(spot, -i32::from(prices.exponent));
-                description += &format!(" The published price is {published}, which counts as {price} per {unit}.");
+            let registers = 0..list(&raw["registers"]).len();
+            let total =
+                |source| counts(raw, rate(cases, recent, source).saturating_mul(schedule.length().into()) / 3_600);
+            let totals = Vec::from_iter(registers.clone().map(total));
+            let mut steady = format!("The meter counts {} at a steady rate.", totals.join(" and "));
+            if let Some(prices) = cases.scales.sources.get(registers.end) {
+                let unit = text(&raw["unit"]);
+                let price = decimal(spot(raw), spot_decimals(prices, unit));
+                let published = decimal(spot(raw), -i32::from(prices.exponent));
+                steady +=
+                    &format!(" The published price is {published}, which counts as {price} per {}.", unit_label(unit));
             }
-            let perfect: Case = run(description, &series)?;
-            let lost = period.start + length * SPELL.start / STEPS + 1..period.start + length * SPELL.end / STEPS;
-            let description = format!("The consumption is the same, but the readings of {spell} are lost.");
-            let bad = run(description, &|source| without(&series(source), |_, it| lost.contains(&it.time)))?;
-            let price = perfect.bill.lines.iter().map(|it| it.amount.saturating_abs()).fold(0, i128::saturating_add);
-            (perfect, bad, price)
+            let busy = format!("The meter counts up to {BUSY_FACTOR} times as much for {length}.");
+            [
+                run(steady, &|source| meter(cases, &schedule, recent, source, &(0..0)))?,
+                run(busy, &|source| meter(cases, &schedule, recent, source, &spell))?,
+            ]
         }
     };
-    Ok(Invented { perfect, bad, price, failure: None })
+    Ok(Invented { perfect, bad, price: price(cases, kind, recent)?, failure: None, schedule })
 }
 
-/// Returns the positions of a truck that drives evenly to the destination, arrives at the end, and stays.
-fn track(raw: &Value, period: Period) -> Vec<Reading> {
-    let length = i128::from(period.end - period.start);
+/// Returns what an item usually costs per period. For a meter, that is the sum of all charges and credits.
+pub(super) fn price(cases: &Cases<'_>, kind: TemplateKind, recent: &[Vec<Reading>]) -> Result<i128, OfferError> {
+    let name = match kind {
+        TemplateKind::ColdChain => "price",
+        TemplateKind::Availability => "fee",
+        TemplateKind::IndexInsurance => "sumInsured",
+        TemplateKind::Metered => {
+            let needs_every_step =
+                (0..cases.scales.sources.len()).any(|source| cases.restarts(source) || cases.is_published(source));
+            let schedule = if needs_every_step {
+                Schedule::new(cases, recent, PRICE_READINGS_MAX)
+            } else {
+                Schedule::sparse(cases)
+            };
+            let steady = input(cases, &schedule, &|source| meter(cases, &schedule, recent, source, &(0..0)));
+            let lines = cases.run("The meter counts at a steady rate.".into(), steady)?.bill.lines;
+            return Ok(
+                schedule.per_period(lines.iter().map(|it| it.amount.saturating_abs()).fold(0, i128::saturating_add))
+            );
+        }
+    };
+    Ok(int(&cases.raw[name]))
+}
+
+fn input(cases: &Cases<'_>, schedule: &Schedule, series: &dyn Fn(usize) -> Vec<Reading>) -> Input {
+    cases.input(schedule.period, (0..cases.scales.sources.len()).map(series).collect())
+}
+
+/// Returns the increase per hour that a register has recently had, if its rating allows that.
+pub(super) fn measured_rate(cases: &Cases<'_>, recent: &[Vec<Reading>], source: usize) -> Option<i128> {
+    let readings = recent.get(source).filter(|_| !cases.is_sessions(source))?;
+    hourly_rate(readings).filter(|rate| *rate <= cases.rating(source))
+}
+
+fn rate(cases: &Cases<'_>, recent: &[Vec<Reading>], source: usize) -> i128 {
+    // A household uses about a hundredth of what its connection allows.
+    measured_rate(cases, recent, source).unwrap_or((cases.rating(source) / 100).max(1))
+}
+
+/// Returns a published price, which is usually a small part of its cap.
+fn spot(raw: &Value) -> i128 {
+    (int(&raw["spotCap"]) / 40).max(int(&raw["spotFloor"])).min(int(&raw["spotCap"]))
+}
+
+/// Returns the readings of a source of the template `metered`, whose registers count more in the `busy` time.
+fn meter(
+    cases: &Cases<'_>,
+    schedule: &Schedule,
+    recent: &[Vec<Reading>],
+    source: usize,
+    busy: &Range<u64>,
+) -> Vec<Reading> {
+    if cases.is_published(source) {
+        return schedule.readings(source, |_| spot(&cases.raw));
+    }
+    let usual = rate(cases, recent, source);
+    let extra = (usual.saturating_mul(BUSY_FACTOR).min(cases.rating(source)) - usual).max(0);
+    let total = |time: u64| {
+        let steady = usual.saturating_mul((time - schedule.period.start).into());
+        let added = extra.saturating_mul((time.clamp(busy.start, busy.end) - busy.start).into());
+        steady.saturating_add(added) / 3_600
+    };
+    if !cases.is_sessions(source) {
+        return counter(cases, schedule, source, &total);
+    }
+
+    let mut sessions = schedule.readings(source, total);
+    let mut previous = 0;
+    for session in &mut sessions {
+        session.value -= std::mem::replace(&mut previous, session.value);
+    }
+    sessions
+}
+
+/// Returns what a counter shows for a running total, with its declared restarts and rollovers.
+fn counter(cases: &Cases<'_>, schedule: &Schedule, source: usize, total: &dyn Fn(u64) -> i128) -> Vec<Reading> {
+    let modulus = cases.counter(source).map_or(0, |it| int(&it["modulus"]));
+    let changes = Vec::from_iter(cases.restart_schedule(source).iter().map(|it| (int(&it["from"]), int(&it["value"]))));
+    let last_restart = |time: u64| {
+        let now = i128::from(time);
+        // A counter that restarts with each session has the interval 1, and here one long session.
+        let (from, seconds) = changes.iter().rfind(|(from, _)| *from <= now).filter(|(_, seconds)| *seconds > 1)?;
+        u64::try_from(now - (now - from) % seconds).ok()
+    };
+    schedule.readings(source, |time| {
+        let since = last_restart(time).unwrap_or(0).max(schedule.period.start);
+        let value = total(time) - total(since);
+        if modulus > 0 { value % modulus } else { value }
+    })
+}
+
+/// Returns a scan at the end, or the positions of a truck that drives evenly to the destination, and stays there.
+fn delivery(raw: &Value, schedule: &Schedule) -> Vec<Reading> {
+    let period = schedule.period;
+    let handover = text(&raw["handover"]);
+    if !handover.is_empty() {
+        let scan = |(time, content)| Reading { time, value: series::text(content), flags: 0 };
+        return [(period.start, ""), (period.end, handover)].map(scan).into();
+    }
+
+    let length = i128::from(schedule.length());
     let [north, east] = place(raw, "destination").unwrap_or_default();
     // Without an origin, it comes from the south. A meter is almost 90 units, so this stays below the highest speed.
     let way = int(&raw["maxMetersPerSecond"]).saturating_mul(80 * length).min(20_000_000);
     let [from_north, from_east] = place(raw, "origin").unwrap_or([north - way, east]);
-    let position = |left: i128| {
+    let position = |time: u64| {
+        let left = i128::from(period.end.saturating_sub(time));
         let latitude = north + (from_north - north) * left / length;
         let longitude = wrapped(east + wrapped(from_east - east) * left / length);
         series::position(latitude as i64, longitude as i64)
     };
-    let mut fixes = sampled(period, STEPS, |_, at| position(length - i128::from(at)));
-    let parked = |count: u64| Reading { time: period.end + count, value: position(0), flags: 0 };
+    let mut fixes = schedule.readings(0, position);
+    let parked = |count: u64| Reading { time: period.end + count, value: position(period.end), flags: 0 };
     fixes.extend((1..=series::NEIGHBORS_MAX as u64).map(parked));
     fixes
-}
-
-/// Adapts raw parameters to the steps of an invented period, and to one published price for all of it.
-fn stretch(raw: &mut Value, length: u64) {
-    match raw {
-        Value::Array(all) => all.iter_mut().for_each(|it| stretch(it, length)),
-        Value::Object(members) => {
-            for (name, value) in members {
-                match name.as_str() {
-                    "maxStepSeconds" => *value = int(value).max(length.div_ceil(STEPS).into()).to_string().into(),
-                    "spotSeconds" if int(value) > 0 => *value = length.to_string().into(),
-                    "modulus" => *value = "0".into(),
-                    "restarts" => *value = Value::Array(Vec::new()),
-                    _ => stretch(value, length),
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
-/// Drops readings, and marks the gaps as sequence numbers would show them.
-pub(super) fn without(readings: &[Reading], is_lost: impl Fn(usize, &Reading) -> bool) -> Vec<Reading> {
-    let mut kept = Vec::new();
-    let mut flag = 0;
-    for (index, reading) in readings.iter().enumerate() {
-        if is_lost(index, reading) {
-            flag = Reading::AFTER_GAP;
-        } else {
-            kept.push(Reading { flags: reading.flags | std::mem::take(&mut flag), ..*reading });
-        }
-    }
-    kept
 }

@@ -1,44 +1,61 @@
 //! Rehearses the items, and checks what they pay.
 use super::{
     Proposal, Review, Risk, assumptions,
-    cases::{Case, Cases, Invented, fraction},
-    custom::{carry_fault, check_length, largest_gain},
-    sources, trips,
+    cases::{Case, Cases, Invented, fraction, within},
+    custom::carry_fault,
+    invented::measured_rate,
+    losses::{HonestLoss, Outcome, Withholding, loser},
+    schedule::READINGS_MAX,
+    sources,
+    summary::Figures,
+    timeline::{all_sources, latest_sources, parameters_from},
+    trips,
 };
 use crate::{
-    Evidence, Input, LIMITS, Limits, Period,
+    Input, LIMITS, Limits, PARTS_MAX, Period,
     offer::{
         At, Chain, OfferError,
-        calendar::{DAY, format_duration, format_time},
+        calendar::{DAY, format_duration, format_time, utc_offsets},
+        gap_bearer,
+        gaps::bearing_party,
         invalid, properties_of,
     },
     parameters::{Scales, Schema, TemplateKind},
     series::{Reading, Series, Window},
-    view::{self, visible},
 };
-use alloy_primitives::B256;
-use pervade_contracts::agreements::{Annex, Item, Offer, Source};
-use pervade_rpc_types::Rehearsal;
+use alloy_primitives::Bytes;
+use pervade_contracts::agreements::{Item, Offer, Source};
+use pervade_rpc_types::{GapBearer, Rehearsal};
+use std::collections::BTreeSet;
 
-/// The most groups of items with different terms that a review rehearses and shows.
+/// The most different terms of an offer's items that a review rehearses and shows.
 pub(super) const VARIANTS_MAX: usize = 16;
 /// The highest tolerance that needs no override, in basis points of the price.
 pub(crate) const TOLERANCE_POINTS_MAX: u16 = 500;
+/// The most that a period without readings may cost without an override, as a multiple of the price.
+const SILENT_PRICES_MAX: i128 = 3;
 /// The most recent readings that are rehearsed per item.
 const RECENT_READINGS_MAX: usize = 1_000;
 /// The longest time from which recent readings come.
 const RECENT_SECONDS_MAX: u64 = 7 * DAY;
 
-/// Groups the indexes of the items that differ only in their devices and payees. It stops one group beyond the limit.
-pub(crate) fn variants(annex: &Annex) -> Vec<Vec<usize>> {
-    let meaning = |it: &Source| (it.mappingId, it.property);
-    let is_same = |a: &Item, b: &Item| {
-        (a.lowest, a.highest, a.tolerance, &a.parameters) == (b.lowest, b.highest, b.tolerance, &b.parameters)
-            && a.sources.iter().map(meaning).eq(b.sources.iter().map(meaning))
-    };
+/// Returns whether two items differ only in their names, times, devices and payees.
+pub(super) fn has_same_terms(a: &Item, b: &Item) -> bool {
+    let limits = |it: &Item| (it.lowest, it.highest, it.tolerance, it.gapCap);
+    let meanings =
+        |item: &Item| BTreeSet::from_iter(all_sources(item).map(|(place, it)| (place, it.mappingId, it.property)));
+    limits(a) == limits(b)
+        && a.parameters == b.parameters
+        && a.parameterChanges == b.parameterChanges
+        && a.utcOffsets == b.utcOffsets
+        && meanings(a) == meanings(b)
+}
+
+/// Groups the indexes of items that have the same terms. It stops one group beyond the limit.
+pub(crate) fn variants(items: &[Item], indexes: impl Iterator<Item = usize>) -> Vec<Vec<usize>> {
     let mut groups = Vec::<Vec<usize>>::new();
-    for (index, item) in annex.items.iter().enumerate() {
-        if let Some(group) = groups.iter_mut().find(|group| is_same(&annex.items[group[0]], item)) {
+    for index in indexes {
+        if let Some(group) = groups.iter_mut().find(|group| has_same_terms(&items[group[0]], &items[index])) {
             group.push(index);
         } else if groups.len() <= VARIANTS_MAX {
             groups.push(vec![index]);
@@ -47,72 +64,139 @@ pub(crate) fn variants(annex: &Annex) -> Vec<Vec<usize>> {
     groups
 }
 
-pub(super) fn check(review: &mut Review<'_>, schema: &Schema) -> Result<(), OfferError> {
+/// One set of parameters of some items that have the same terms.
+struct Variant<'a> {
+    /// The index of the first of those items.
+    index: usize,
+    /// The number of those items.
+    count: usize,
+    item: &'a Item,
+    /// The item that an amendment replaces with the first one.
+    replaced: Option<&'a Item>,
+    parameters: &'a Bytes,
+    limits: Limits,
+    /// The start of a finding's message.
+    prefix: String,
+}
+
+impl<'a> Variant<'a> {
+    /// Returns what must be run for some items: the parameters that are new, or else the latest ones.
+    fn all(review: &Review<'a>, scope: &[usize]) -> Vec<Self> {
+        let Proposal { offer, annex, replaced, .. } = review.proposal;
+        let start = replaced.map_or(0, |it| it.undecided_start());
+        // An item that an amendment treats unlike its peers needs a comparison with its own past.
+        let mut groups = Vec::new();
+        for group in variants(&annex.items, scope.iter().copied()) {
+            let (kept, added) = group.into_iter().partition::<Vec<_>, _>(|it| review.replaced_item(*it).is_some());
+            groups.extend(replaced.map(|it| variants(&it.annex.items, kept.into_iter())).unwrap_or_default());
+            groups.extend((!added.is_empty()).then_some(added));
+        }
+
+        let mut all = Vec::new();
+        for group in groups {
+            let index = group[0];
+            let item = &annex.items[index];
+            let replaced = review.replaced_item(index);
+            let is_known = |parameters: &Bytes| {
+                let is_no_narrower = |old: &&Item| item.lowest <= old.lowest && item.highest >= old.highest;
+                replaced
+                    .filter(is_no_narrower)
+                    .is_some_and(|old| parameters_from(old, start).any(|it| it == parameters))
+            };
+            let mut sets = Vec::from_iter(parameters_from(item, start).filter(|it| !is_known(it)));
+            if sets.is_empty() {
+                sets.extend(parameters_from(item, u64::MAX));
+            }
+            let prefix = if annex.items.len() > 1 { format!("Item {}: ", index + 1) } else { String::new() };
+            let limits = Limits::of(offer, item);
+            let count = group.len();
+            let variant =
+                |parameters| Self { index, count, item, replaced, parameters, limits, prefix: prefix.clone() };
+            all.extend(sets.into_iter().map(variant));
+        }
+        all
+    }
+
+    fn add(&self, review: &mut Review<'_>, code: &'static str, risk: Risk, message: &str) {
+        self.add_about(review, code, risk, message, message);
+    }
+
+    fn add_about(&self, review: &mut Review<'_>, code: &'static str, risk: Risk, subject: &str, message: &str) {
+        review.findings.add_about(
+            code,
+            risk,
+            &format!("{} {subject}", self.index),
+            &format!("{}{message}", self.prefix),
+        );
+    }
+}
+
+/// Runs the terms of the items with some indexes. The first gets all rehearsals.
+pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -> Result<(), OfferError> {
     let chain = review.chain;
+    let zone = review.zone;
     let Proposal { offer, annex, terms, currency, .. } = review.proposal;
     if schema.kind.is_none() {
-        let message = format!(
+        let doubt = &format!(
             "The terms are no template. Their names and units are the author's claims, and the code can tell a \
              rehearsal from a real period. Compile their source, and compare the runtime code's hash with {}.",
             offer.termsHash
         );
-        review.findings.add("unknown-terms", Risk::Parties, message);
+        review.require_trust("unknown-terms", Risk::Parties, offer.termsHash, &offer.termsHash.to_string(), doubt)?;
+    }
+    let offsets = utc_offsets(zone, &offer.timing.boundaries);
+    if annex.items.iter().any(|it| it.utcOffsets != offsets) {
+        let message = "The offsets from UTC are not those of the time zone, which shifts local times and prices.";
+        review.findings.add("wrong-time-zone", Risk::Parties, message);
     }
 
-    let variants = variants(annex);
-    if variants.len() > VARIANTS_MAX {
-        let message =
-            format!("The items have more than {VARIANTS_MAX} different terms, and the others are not reviewed.");
-        review.findings.add("mixed-items", review.acceptor(), message);
-    }
-
+    let variants = Variant::all(review, scope);
+    review.has_skipped_items = variants.len() > VARIANTS_MAX;
     let timer = || chain.check_time();
-    let mut gain = 0i128;
+    let mut gain = None;
     let mut readings = 0u64;
-    for group in variants.iter().take(VARIANTS_MAX) {
-        let item = &annex.items[group[0]];
-        if item.sources.len() > LIMITS.sources_max {
+    for (position, variant) in variants.iter().take(VARIANTS_MAX).enumerate() {
+        let sources = latest_sources(variant.item);
+        if sources.len() > LIMITS.sources_max {
             return Err(invalid("sources", format!("an item has at most {} sources", LIMITS.sources_max)));
         }
-        let properties = properties_of(chain, &item.sources)?.ok_or("a mapping lacks its property").at("sources")?;
-        let scales = Scales { currency, zone: review.zone, sources: &properties };
-        let cases = Cases::new(terms, schema, &item.parameters, scales, &offer.timing.boundaries, &timer)?;
-        let recent = recent(review, &cases, item)?;
-        let invented = cases.invent(&recent)?;
-        let limits = Limits::from(item);
+        let properties = properties_of(chain, &sources)?.ok_or("a mapping lacks its property").at("sources")?;
+        let scales = Scales { currency, zone, sources: &properties };
+        let cases = Cases::new(terms, schema, variant.parameters, scales, &offer.timing.boundaries, &timer)?;
+        let recent = recent(review, &cases, variant, &sources)?;
+        // All further variants together get as many readings as the first.
+        let share = if position == 0 { 1 } else { variants.len().min(VARIANTS_MAX) as u64 - 1 };
+        let invented = cases.invent(&recent, READINGS_MAX / share)?;
+        let price = within(invented.price, variant.limits.lowest, variant.limits.highest);
+        let silent =
+            Outcome::run(&cases, variant.limits, "No reading arrives.".into(), &cases.silent(cases.first_period()))?;
 
-        let prefix = if variants.len() > 1 { format!("Item {}: ", group[0] + 1) } else { String::new() };
-        amounts(review, &cases, &invented, limits, &prefix)?;
-        assumptions::check(review, &cases, item, &recent, &prefix)?;
+        check_limits(review, variant, &cases, &invented)?;
+        check_cases(review, variant, &cases, &invented, price)?;
+        check_silence(review, variant, &cases, &recent, price, &silent);
+        check_cuts(review, variant, &cases, &invented)?;
+        assumptions::check(review, &cases, &sources, &recent, &variant.prefix)?;
         if schema.kind == Some(TemplateKind::ColdChain) {
-            trips::check(review, &cases, item, &recent, &prefix)?;
-        }
-        if group[0] == 0 {
-            rehearse(review, &cases, &invented, item, recent)?;
+            trips::check(review, &cases, &sources, &recent, &variant.prefix)?;
         }
 
-        // Custom terms have no known assumptions, so the review probes their code instead.
-        if schema.kind.is_none() {
-            if group[0] == 0 {
-                check_length(review, &cases, &invented)?;
-            }
-            if offer.period_count() > 1
-                && let Some(fault) = carry_fault(&cases, &invented, limits.tolerance)?
-            {
-                review.findings.add("failing-terms", Risk::Parties, format!("{prefix}{fault}"));
-            }
-            let found = largest_gain(&cases, &invented, limits)?;
-            gain = gain.saturating_add(found.saturating_mul(group.len() as i128));
-            review.result.largest_gain = Some(currency.format(gain));
-            if found > limits.tolerance {
-                let message =
-                    format!("{prefix}Withholding readings gains {}, beyond the tolerance.", currency.show(found));
-                review.findings.add("withholding-gain", Risk::Parties, message);
-            }
+        // A template that is fair for the first item is so for the others, but for a meter that counts as idle.
+        let is_idle = cases.values.iter().any(|it| it.key == "registers.isIdleWhenSilent" && it.shown == "yes");
+        let mut withheld = None;
+        if position == 0 || schema.kind.is_none() || is_idle {
+            let (amount, outcome) = check_withholding(review, variant, &cases, &invented, &sources)?;
+            gain = Some(amount.saturating_mul(variant.count as i128).saturating_add(gain.unwrap_or(0)));
+            withheld = outcome;
         }
-
-        readings = readings.saturating_add(cases.expected_readings().saturating_mul(group.len() as u64));
+        if position == 0 {
+            rehearse_recent(review, variant, &cases, &recent)?;
+            let outage_loss = rehearse(review, variant, &cases, &invented, &recent, &silent)?;
+            review.result.rehearsals.extend(withheld.map(|it| it.show("withheld", &cases)));
+            review.figures = Some(Figures { silent: silent.paid(), outage_loss, ..Figures::of(&cases, price) });
+        }
+        readings = readings.saturating_add(cases.expected_readings().saturating_mul(variant.count as u64));
     }
+    review.result.largest_gain = gain.map(|it| currency.format(it));
 
     if offer.maxReadings < readings / 2 {
         let message =
@@ -122,163 +206,389 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema) -> Result<(), Offe
     Ok(())
 }
 
-/// Returns the latest readings of each source, up to the end of the first period.
+/// Returns the latest readings of each source, up to the end of the agreement.
 pub(crate) fn recent_series(
     chain: &dyn Chain,
     offer: &Offer,
     cases: &Cases<'_>,
-    item: &Item,
+    sources: &[Source],
 ) -> Result<Vec<Series>, OfferError> {
-    let first = cases.first_period();
-    let each = RECENT_READINGS_MAX / item.sources.len().max(1);
-    let end = chain.now().min(first.end);
+    let each = RECENT_READINGS_MAX / sources.len().max(1);
+    let end = chain.now().min(offer.timing.boundaries.last().copied().unwrap_or(u64::MAX));
     let length = if cases.longest_step() == 0 { DAY } else { cases.longest_step() * each as u64 };
     let window = Window { start: end.saturating_sub(length.min(RECENT_SECONDS_MAX)), end, margin: 0 };
-    let mut all = chain.history(offer, &item.sources, window)?;
+    let mut all = chain.history(offer, sources, window)?;
     for series in &mut all {
         series.readings.drain(..series.readings.len().saturating_sub(each));
     }
     Ok(all)
 }
 
-/// Checks and returns the latest readings of each source.
-fn recent(review: &mut Review<'_>, cases: &Cases<'_>, item: &Item) -> Result<Vec<Vec<Reading>>, OfferError> {
+/// Checks and returns the latest readings of each source. A new device has none yet, so its predecessor's count.
+fn recent(
+    review: &mut Review<'_>,
+    cases: &Cases<'_>,
+    variant: &Variant<'_>,
+    sources: &[Source],
+) -> Result<Vec<Vec<Reading>>, OfferError> {
+    let in_force = variant.replaced.map(latest_sources).filter(|it| it.len() == sources.len());
+    let sources = in_force.as_deref().unwrap_or(sources);
     let mut all = Vec::new();
-    for (source, series) in item.sources.iter().zip(recent_series(review.chain, review.proposal.offer, cases, item)?) {
+    for (source, series) in sources.iter().zip(recent_series(review.chain, review.proposal.offer, cases, sources)?) {
         sources::check_recent(review, source, &series)?;
         all.push(series.readings);
     }
-    all.resize(item.sources.len(), Vec::new());
+    all.resize(sources.len(), Vec::new());
     Ok(all)
 }
 
-fn amounts(
+/// Compares the lowest and the highest amount of an item with what its terms can bill.
+fn check_limits(
     review: &mut Review<'_>,
+    variant: &Variant<'_>,
     cases: &Cases<'_>,
     invented: &Invented,
-    limits: Limits,
-    prefix: &str,
 ) -> Result<(), OfferError> {
     let Proposal { offer, currency, .. } = review.proposal;
-    let kind = cases.schema.kind;
     let supplier = Risk::Account(offer.supplier);
     let customer = Risk::Account(offer.customer);
-    let mut add = |code, risk, message: String| review.findings.add(code, risk, format!("{prefix}{message}"));
+    let limits = variant.limits;
+    let possible = cases.possible()?;
+    let is_custom = cases.schema.kind.is_none();
+    // Only a silent period that leaves something open shows how much custom terms can bill.
+    let is_bound = !is_custom || (invented.is_bounded_by(&possible) && possible.start() < possible.end());
+    let (mut least, mut most) = possible.into_inner();
+    if is_custom && !invented.schedule.is_cut() {
+        least = least.min(invented.bad.bill.amount.estimate);
+        most = most.max(invented.perfect.bill.amount.estimate);
+    }
 
-    let (least, most) = cases.possible()?.into_inner();
     let [lowest, highest, from, to] = [limits.lowest, limits.highest, least, most].map(|it| currency.show(it));
     if limits.lowest > least {
-        add("narrow-range", customer, format!("The terms can bill {from}, but the offer raises a bill to {lowest}."));
+        let message = format!("The terms can bill {from}, but the offer raises a bill to {lowest}.");
+        variant.add_about(review, "narrow-range", customer, &format!("from {lowest}"), &message);
     }
     if limits.highest < most {
-        add("narrow-range", supplier, format!("The terms can bill {to}, but the offer cuts a bill to {highest}."));
-    }
-    // A party can make the terms fail, as with a flood of readings. The whole range is then held.
-    if limits.lowest < least.min(0) {
-        add(
-            "wide-range",
-            supplier,
-            format!("A failure of the terms puts {lowest} at stake, but they bill at least {from}."),
-        );
-    }
-    if limits.highest > most.max(0) {
-        add(
-            "wide-range",
-            customer,
-            format!("A failure of the terms puts {highest} at stake, but they bill at most {to}."),
-        );
+        let message = format!("The terms can bill {to}, but the offer cuts a bill to {highest}.");
+        variant.add_about(review, "narrow-range", supplier, &format!("to {highest}"), &message);
     }
 
-    let price = invented.price(limits.lowest..=limits.highest);
-    if limits.tolerance > fraction(price, TOLERANCE_POINTS_MAX) {
-        let [tolerance, price] = [limits.tolerance, price].map(|it| currency.show(it));
-        add(
-            "high-tolerance",
-            Risk::Parties,
-            format!("The tolerance of {tolerance} is more than 5% of the price, {price}."),
-        );
+    // A party can make the terms fail, as with a flood of readings. The whole range is then held. After a change of
+    // price, the limits still serve the old one too.
+    if is_bound && limits.lowest < least.min(variant.replaced.map_or(0, |it| it.lowest)).min(0) {
+        let message = format!("A failure of the terms puts {lowest} at stake, but they bill at least {from}.");
+        variant.add(review, "wide-range", supplier, &message);
     }
-
-    let [perfect, bad] = [&invented.perfect, &invented.bad].map(|it| it.bill.amount.split(limits.tolerance).due);
-    let has_fixed_price = !matches!(kind, None | Some(TemplateKind::Metered));
-    let is_free = if kind.is_some() { (least, most) == (0, 0) } else { (perfect, bad) == (0, 0) };
-    if is_free || (has_fixed_price && perfect.max(bad) < invented.price) {
-        add("cannot-pay", supplier, format!("Even the best case pays only {}.", currency.show(perfect.max(bad))));
+    if is_bound && limits.highest > most.max(variant.replaced.map_or(0, |it| it.highest)).max(0) {
+        let message = format!("A failure of the terms puts {highest} at stake, but they bill at most {to}.");
+        variant.add(review, "wide-range", customer, &message);
     }
-    if matches!(kind, Some(TemplateKind::ColdChain | TemplateKind::Availability)) && bad >= perfect {
-        add("no-penalty", customer, format!("This case costs the supplier nothing: {}", invented.bad.description));
-    }
-    if kind == Some(TemplateKind::ColdChain) && offer.period_count() > 1 {
-        add("repeated-freight", customer, "A late load earns its freight again in each period. Use one period.".into());
-    }
-    if let Some(failure) = &invented.failure {
-        add("failing-terms", Risk::Parties, format!("On some readings, {failure}"));
+    if limits.lowest == 0 && limits.highest == 0 {
+        variant.add(review, "cannot-pay", supplier, "The offer limits every bill to zero.");
     }
     Ok(())
 }
 
-fn rehearse(
+/// Checks what the perfect and the bad case pay.
+fn check_cases(
     review: &mut Review<'_>,
+    variant: &Variant<'_>,
     cases: &Cases<'_>,
     invented: &Invented,
-    item: &Item,
-    recent: Vec<Vec<Reading>>,
+    price: i128,
 ) -> Result<(), OfferError> {
-    let Proposal { offer, terms, currency, .. } = review.proposal;
+    let Proposal { offer, currency, .. } = review.proposal;
+    let kind = cases.schema.kind;
+    let customer = Risk::Account(offer.customer);
+    let limits = variant.limits;
+    let schedule = &invented.schedule;
+
+    // Custom terms whose cases bill nothing have no known price.
+    let price = if kind.is_none() && price == 0 { within(i128::MAX, limits.lowest, limits.highest) } else { price };
+    let is_raised = variant.replaced.is_none_or(|old| variant.item.tolerance > old.tolerance);
+    if is_raised && limits.tolerance > fraction(price, TOLERANCE_POINTS_MAX) {
+        let [tolerance, price] = [limits.tolerance, price].map(|it| currency.show(it));
+        let message = format!("The tolerance of {tolerance} is more than 5% of the price, {price}.");
+        variant.add(review, "high-tolerance", Risk::Parties, &message);
+    }
+
+    let [perfect, bad] = [&invented.perfect, &invented.bad].map(|it| it.bill.amount.split(&limits));
+    let slow = (0..schedule.steps.len()).find(|it| cases.max_step(*it).is_some_and(|most| schedule.steps[*it] > most));
+    let best = perfect.due.max(bad.due);
+    // A shipment needs its whole period, and anything else costs in proportion, with an error of rounding.
+    let is_conclusive = !(schedule.is_cut() && kind == Some(TemplateKind::ColdChain));
+    if let Some(source) = slow.filter(|_| perfect.held > 0 || bad.held > 0) {
+        let message = format!(
+            "The recent readings of source {} are {} apart, so each step is a gap, and even complete readings hold \
+             money. Raise maxStepSeconds in the offer.",
+            source + 1,
+            format_duration(schedule.steps[source])
+        );
+        variant.add(review, "false-assumption", Risk::Parties, &message);
+    } else if is_conclusive && !matches!(kind, None | Some(TemplateKind::Metered)) {
+        if schedule.per_period(best.saturating_add(schedule.is_cut().into())) < invented.price {
+            let message = format!("Even the best case pays only {}.", currency.show(best));
+            variant.add_about(review, "cannot-pay", Risk::Account(offer.supplier), "best case", &message);
+        }
+        if kind != Some(TemplateKind::IndexInsurance) && bad.due >= perfect.due {
+            let message = format!("This case costs the supplier nothing: {}", invented.bad.description);
+            variant.add(review, "no-penalty", customer, &message);
+        }
+    }
+    if kind == Some(TemplateKind::ColdChain) && offer.period_count() > 1 {
+        variant.add(
+            review,
+            "repeated-freight",
+            customer,
+            "A late load earns its freight again in each period. Use one period.",
+        );
+    }
+
+    if schedule.is_cut() {
+        let message = format!(
+            "A period has more readings than a review runs, so its cases cover only the first {} of {}. Bill a whole \
+             period with `pervade agreement try`.",
+            format_duration(schedule.length()),
+            format_duration(schedule.period.seconds)
+        );
+        variant.add(review, "partial-rehearsal", Risk::Nobody, &message);
+    }
+    if kind.is_none() && invented.price == 0 {
+        let message = "None of the invented readings makes the terms bill anything, so the cases say nothing about \
+                       their price. Bill real readings with `pervade agreement try`.";
+        variant.add(review, "partial-rehearsal", Risk::Nobody, message);
+    }
+    if let Some(failure) = &invented.failure {
+        variant.add(review, "failing-terms", Risk::Parties, &format!("On some readings, {failure}"));
+    }
+    if kind.is_none()
+        && offer.period_count() > 1
+        && let Some(fault) = carry_fault(cases, invented, limits.tolerance)?
+    {
+        variant.add_about(review, "failing-terms", Risk::Parties, "carry", &fault);
+    }
+    Ok(())
+}
+
+/// Checks that a period without readings does not cost a party far more than a usual one.
+fn check_silence(
+    review: &mut Review<'_>,
+    variant: &Variant<'_>,
+    cases: &Cases<'_>,
+    recent: &[Vec<Reading>],
+    price: i128,
+    silent: &Outcome,
+) {
+    let Proposal { offer, currency, .. } = review.proposal;
+    let limits = variant.limits;
+    let paid = silent.paid();
+    let (role, payer) = if paid > 0 { ("customer", offer.customer) } else { ("supplier", offer.supplier) };
+    let exceeds = |bound: i128| paid.saturating_abs() > bound.saturating_add(limits.tolerance);
+    let [shown, usual] = [paid.saturating_abs(), price].map(|it| currency.show(it));
+    let cost =
+        format!("Without readings, the {role} pays {shown} unless someone decides, but a usual period costs {usual}.");
+
+    if bearing_party(offer) == Some(payer) && silent.split.held > 0 {
+        if exceeds(if limits.gap_cap == 0 { price } else { price.saturating_mul(SILENT_PRICES_MAX) }) {
+            let message = format!("{cost} Set a lower gapCap, or set gapsBorneBy to neither.");
+            variant.add_about(review, "uncapped-gaps", Risk::Account(payer), &limits.gap_cap.to_string(), &message);
+        }
+    } else if cases.schema.kind == Some(TemplateKind::Metered) {
+        // Without recent readings, the price is only a guess, so the estimate is compared with the rating.
+        let is_measured = (0..recent.len()).any(|source| measured_rate(cases, recent, source).is_some());
+        let range = silent.bill.amount;
+        let half = range.least.midpoint(range.most).saturating_abs().saturating_add(1);
+        let bound = price.saturating_mul(SILENT_PRICES_MAX);
+        if exceeds(if is_measured { bound } else { bound.max(half) }) {
+            let message = format!("{cost} Lower assumedPerDay in the offer.");
+            variant.add_about(
+                review,
+                "high-estimate",
+                Risk::Account(payer),
+                &format!("{:?}", cases.numbers("assumedPerDay")),
+                &message,
+            );
+        }
+    }
+}
+
+/// Checks that the periods which changes of the parameters cut cost no more for that.
+fn check_cuts(
+    review: &mut Review<'_>,
+    variant: &Variant<'_>,
+    cases: &Cases<'_>,
+    invented: &Invented,
+) -> Result<(), OfferError> {
+    let Proposal { offer, currency, .. } = review.proposal;
+    let boundaries = &offer.timing.boundaries;
+    let times = variant.item.parameterChanges.iter().map(|it| it.time);
+    let cuts =
+        Vec::from_iter(times.filter(|it| (offer.boundary(0)..offer.end()).contains(it) && !boundaries.contains(it)));
+    let period_of = |time: &u64| boundaries.partition_point(|it| it < time);
+    if cuts.chunk_by(|a, b| period_of(a) == period_of(b)).any(|it| it.len() >= PARTS_MAX) {
+        let message =
+            format!("The parameters change more than {} times in a period, on which the terms fail.", PARTS_MAX - 1);
+        variant.add(review, "failing-terms", Risk::Parties, &message);
+    }
+    let is_new =
+        |time: &&u64| variant.replaced.is_none_or(|old| old.parameterChanges.iter().all(|it| it.time != **time));
+    let Some(time) = cuts.iter().find(is_new).map(|it| format_time(*it, review.zone)) else { return Ok(()) };
+
+    let size = |case: &&Case| case.bill.amount.estimate.unsigned_abs();
+    let Some(whole) = [&invented.bad, &invented.perfect].into_iter().max_by_key(size) else { return Ok(()) };
+    let period = whole.input.period;
+    let changes = vec![(period.start.midpoint(period.end).max(period.start + 1), variant.parameters.clone())];
+    (cases.timer)()?;
+    let message = match cases.terms.evaluate(&Input { changes, ..whole.input.clone() }) {
+        Ok(cut) => {
+            // Each part rounds its amount.
+            let difference = cut.amount.estimate.saturating_sub(whole.bill.amount.estimate);
+            if difference.saturating_abs() <= variant.limits.tolerance.max(2) {
+                return Ok(());
+            }
+            let [whole, cut] = [&whole.bill, &cut].map(|it| currency.show(it.amount.estimate));
+            format!("A period that costs {whole} costs {cut} if it is cut, as it is at {time}.")
+        }
+        Err(failure) => format!("If a period is cut, as it is at {time}, {failure}."),
+    };
+    let message = message + " Let the change start with a period, or use terms that prorate their fixed charges.";
+    variant.add(review, "double-charge", Risk::Parties, &message);
+    Ok(())
+}
+
+/// Returns the largest gain that a search finds for a party that can withhold readings, and the bill that gives it.
+fn check_withholding(
+    review: &mut Review<'_>,
+    variant: &Variant<'_>,
+    cases: &Cases<'_>,
+    invented: &Invented,
+    sources: &[Source],
+) -> Result<(i128, Option<Outcome>), OfferError> {
+    let Proposal { offer, currency, .. } = review.proposal;
+    let search = Withholding::search(cases, variant.limits, invented)?;
+    let mut holders = BTreeSet::from_iter(bearing_party(offer));
+    for source in sources {
+        if let Some(device) = review.chain.device(source)? {
+            holders.extend(review.custody.holders(&device)?);
+        }
+    }
+
+    let mut largest = (0, None);
+    for (side, gain) in review.sides().into_iter().zip([search.supplier, search.customer]) {
+        let role = side.role;
+        // The invented spells of the other templates can break their physical assumptions, which have their own checks.
+        let is_conclusive = matches!(cases.schema.kind, None | Some(TemplateKind::Metered));
+        let is_fault = is_conclusive && gain.certain > variant.limits.tolerance;
+        if is_fault {
+            let message = format!(
+                "By withholding readings, the {role} gains {}, which is beyond the tolerance and is not held.",
+                currency.show(gain.certain)
+            );
+            variant.add_about(review, "withholding-gain", side.other, role, &message);
+        }
+        if let Some((amount, outcome)) = gain.by_default.filter(|_| is_fault || holders.contains(&side.account))
+            && amount > largest.0
+        {
+            let description = format!(
+                "The {role} withholds {}. If no one decides, it gains {}. A larger gain may exist.",
+                outcome.description,
+                currency.show(amount)
+            );
+            largest = (amount, Some(Outcome { description, ..outcome }));
+        }
+    }
+    Ok(largest)
+}
+
+/// Shows the bill of the time for which every regular source has recent readings.
+fn rehearse_recent(
+    review: &mut Review<'_>,
+    variant: &Variant<'_>,
+    cases: &Cases<'_>,
+    recent: &[Vec<Reading>],
+) -> Result<(), OfferError> {
     let first = cases.first_period();
-    let limits = Limits::from(item);
+    let is_regular = |source: usize| cases.longest_step() == 0 || cases.max_step(source).is_some();
+    let regular = || recent.iter().enumerate().filter(|(source, it)| it.len() > 1 && is_regular(*source));
+    let end = regular().filter_map(|(_, it)| it.last()).map(|it| it.time).min().unwrap_or(0);
+    let start = regular().map(|(_, it)| it[0].time).fold(end.saturating_sub(first.seconds), u64::max);
+    if start >= end {
+        let failure = Some("there are no recent readings that you may read".into());
+        let description = "The real readings.".into();
+        review.result.rehearsals.push(Rehearsal {
+            name: "recent".into(),
+            description,
+            failure,
+            ..Rehearsal::default()
+        });
+        return Ok(());
+    }
+
+    let length = format_duration(end - start);
+    let until = format_time(end, review.zone);
+    let description = format!("The real readings of the {length} until {until}, as if that were a period.");
+    let input = cases.input(Period { start, end, seconds: end - start, ..first }, recent.to_vec());
+    let outcome = Outcome::run(cases, variant.limits, description, &input)?;
+    if let Some(failure) = &outcome.failure {
+        review.findings.add("failing-terms", Risk::Parties, format!("On the recent readings, {failure}."));
+    }
+    review.result.rehearsals.push(outcome.show("recent", cases));
+    Ok(())
+}
+
+/// Shows the invented cases, and returns what an outage takes from the supplier.
+fn rehearse(
+    review: &mut Review<'_>,
+    variant: &Variant<'_>,
+    cases: &Cases<'_>,
+    invented: &Invented,
+    recent: &[Vec<Reading>],
+    silent: &Outcome,
+) -> Result<i128, OfferError> {
+    let Proposal { offer, currency, .. } = review.proposal;
+    let limits = variant.limits;
     let mut absent = Vec::new();
-    for (index, (source, readings)) in item.sources.iter().zip(&recent).enumerate() {
+    for (index, (source, readings)) in latest_sources(variant.item).iter().zip(recent).enumerate() {
         absent.extend((readings.is_empty() && sources::is_absent(review.chain, source)?).then_some(index));
     }
 
-    let show = |name: &str, mut description: String, input: Input| {
-        let evidence = Evidence::new(terms, B256::ZERO, limits, input);
-        let held = 0i128.saturating_add_unsigned(evidence.split().held);
-        if held > 0 {
-            let share = currency.show(fraction(held, offer.money.defaultShare));
-            description += &format!(" If no one rules, the supplier gets {share} of the held amount.");
-        }
-        let amounts = evidence.failure.is_none().then(|| view::amounts(&evidence, currency));
-        let lines = view::lines(&evidence.bill, currency);
-        let failure = evidence.failure.as_deref().map(visible);
-        Rehearsal { name: name.into(), description: visible(&description), lines, amounts, failure }
-    };
-    // The rehearsal covers the time for which every regular source has readings.
-    let regular = || {
-        recent
-            .iter()
-            .enumerate()
-            .filter(|(source, it)| it.len() > 1 && (cases.longest_step() == 0 || cases.max_step(*source).is_some()))
-    };
-    let end = regular().filter_map(|(_, it)| it.last()).map(|it| it.time).min().unwrap_or(0);
-    let start = regular().map(|(_, it)| it[0].time).fold(end.saturating_sub(first.end - first.start), u64::max);
-    let real = if start < end {
-        let length = format_duration(end - start);
-        let until = format_time(end, review.zone);
-        let description = format!("The real readings of the {length} until {until}, as if that were a period.");
-        show("recent", description, cases.input(Period { start, end, ..first }, recent))
-    } else {
-        let failure = Some("there are no recent readings that you may read".into());
-        Rehearsal { name: "recent".into(), description: "The real readings.".into(), failure, ..Rehearsal::default() }
-    };
-    if let Some(failure) = real.failure.as_ref().filter(|_| start < end) {
-        review.findings.add("failing-terms", Risk::Parties, format!("On the recent readings, {failure}."));
-    }
-    review.result.rehearsals.push(real);
-
-    for (name, case) in
-        [("perfect", invented.perfect.clone()), ("bad", invented.bad.clone()), ("silent", cases.silent(first)?)]
-    {
-        let Case { mut description, mut input, .. } = case;
-        // No invented case may promise what the real devices cannot earn.
+    // No invented case may promise what the real devices cannot earn.
+    let real = |case: &Case| {
+        let Case { mut description, mut input, .. } = case.clone();
         for index in absent.iter().copied() {
             if !std::mem::take(&mut input.series[index]).is_empty() {
                 description +=
                     &format!(" Source {} has no readings, because its device sends none that count.", index + 1);
             }
         }
-        review.result.rehearsals.push(show(name, description, input));
+        let outcome = match absent.is_empty() {
+            true => Outcome::of(case, limits),
+            false => Outcome::run(cases, limits, description, &input)?,
+        };
+        Ok::<_, OfferError>((outcome, input))
+    };
+    let (perfect, input) = real(&invented.perfect)?;
+    let (bad, _) = real(&invented.bad)?;
+    let lossy = HonestLoss::of_messages(cases, limits, &perfect, &input)?;
+    let outage = HonestLoss::of_outage(cases, limits, &perfect, &input)?;
+
+    for (name, outcome) in [
+        ("perfect", &perfect),
+        ("bad", &bad),
+        ("silent", silent),
+        ("lossy", &lossy.outcome),
+        ("outage", &outage.outcome),
+    ] {
+        review.result.rehearsals.push(outcome.show(name, cases));
     }
-    Ok(())
+    if gap_bearer(offer.money.gapBearer) != GapBearer::Neither && outage.loss.saturating_abs() > limits.tolerance {
+        let message = format!(
+            "Unless the device stores and resends its readings, an outage of {} costs the {} {}. Check that it does.",
+            format_duration(HonestLoss::outage_seconds(&input)),
+            loser(outage.loss),
+            currency.show(outage.loss.saturating_abs())
+        );
+        variant.add(review, "outage", Risk::Nobody, &message);
+    }
+    Ok(outage.loss)
 }

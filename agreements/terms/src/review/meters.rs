@@ -9,8 +9,6 @@ use serde_json::Value;
 
 /// The bundled mappings of plugs, which may save their total only now and then.
 const PLUGS: [&str; 4] = ["tasmota-energy", "shelly-switch", "zigbee2mqtt-plug", "milesight-ws523"];
-/// The bundled mappings of meters that report only while they are in use.
-const CHARGERS: [&str; 3] = ["ocmf", "ocpp", "ocpp-j"];
 
 /// A register of the template `metered`, with its source.
 pub(super) struct Meter<'a> {
@@ -58,31 +56,12 @@ impl Meter<'_> {
             add("arrival-time", Risk::Parties, message);
         }
 
-        if varies(self.register) && self.register["isSessions"] == true {
-            let message = format!(
-                "A session of source {number} does not show when its energy flowed, so the difference between the \
-                 prices that it can span is held. Bill a lifetime register, or use one price."
-            );
-            add("session-prices", Risk::Nobody, message);
-        }
         let is_negative = list(&self.register["prices"]).iter().all(|it| int(&it["value"]) < 0);
         if self.register["isCredit"] == true && is_negative && int(&self.register["spotFactor"]) == 0 {
             let message = format!(
                 "Source {number} is a credit with a negative price, so the customer pays for it. Remove the minus sign."
             );
             add("cannot-pay", self.paid, message);
-        }
-
-        if self.register["isIdleWhenSilent"] == true {
-            let message =
-                format!("If the first or last readings of source {number} are lost, their use is not billed.");
-            add("idle-meter", self.paid, message);
-        } else if self.is_among(&CHARGERS) {
-            let message = format!(
-                "Unless source {number} is used just before and after the agreement, its idle time at those ends is \
-                 held at maxPerHour. Set isIdleWhenSilent to bill only from its first record to its last."
-            );
-            add("idle-meter", Risk::Nobody, message);
         }
     }
 

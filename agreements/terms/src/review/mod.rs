@@ -3,17 +3,28 @@
 //! The review assumes that the other party has written every byte of the offer, its mappings and its description. It
 //! reads the offer as nodes will execute it, and never the file from which it came. An offer that could pay the other
 //! party more than the shown tolerance and forgiven gaps beyond the shown terms has a finding that needs an override.
+//!
+//! An amendment is reviewed like an offer, as far as it changes anything. A finding that the version in force has too
+//! is only a note.
+mod amendment;
 mod assumptions;
 pub(crate) mod cases;
+mod changes;
 mod custom;
 mod facts;
+mod findings;
 mod invented;
 pub(crate) mod items;
+mod losses;
 mod meters;
+mod payments;
 mod procedure;
+pub(crate) mod schedule;
 mod sources;
+mod summary;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+mod timeline;
 pub(crate) mod trips;
 
 pub use facts::{chart_limits, known_texts, sections};
@@ -21,29 +32,30 @@ pub use facts::{chart_limits, known_texts, sections};
 use crate::{
     Terms,
     money::Currency,
-    offer::{Chain, Description, OfferError},
+    offer::{Chain, Description, OfferError, gaps::Custody},
     parameters::Schema,
-    view::visible,
 };
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
+use findings::{Findings, Risk};
 use jiff::tz::TimeZone;
-use pervade_contracts::agreements::{Annex, Offer, Source};
-use pervade_rpc_types::{AgreementReview, FindingSeverity, ReviewFinding};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
-
-/// The most findings with one code and severity that a review lists. A further one counts the rest.
-const FINDINGS_PER_CODE_MAX: usize = 8;
+use pervade_contracts::agreements::{Annex, Item, Offer};
+use pervade_rpc_types::{AgreementReview, FindingSeverity};
+use std::{collections::BTreeSet, sync::Arc};
+use summary::Figures;
 
 /// An offer that the contract accepts, with an annex that has passed `Annex::check`, and the circumstances.
 #[derive(Clone, Copy)]
 pub struct Proposal<'a> {
-    /// The offer.
+    /// The first offer or the amendment.
     pub offer: &'a Offer,
     /// The items.
     pub annex: &'a Annex,
+    /// The Unix second at which the agreement would end, which is before the offer's end if a notice stays valid.
+    pub end: u64,
+    /// The version that an amendment replaces.
+    pub replaced: Option<Replaced<'a>>,
+    /// Whether the referee would sign in place of the party for which the review is made.
+    pub is_stand_in: bool,
     /// The code with the offer's hash.
     pub terms: &'a Terms,
     /// The currency.
@@ -54,70 +66,45 @@ pub struct Proposal<'a> {
     pub base_fee: u128,
     /// The account and the voting power of each validator.
     pub validators: &'a [(Address, u64)],
-    /// The other agreements that the customer has accepted for some of the same time, or `None` if they are too many.
-    pub concurrent: Option<&'a [Concurrent]>,
+    /// The other agreements of the customer, and those of the supplier on the same devices.
+    pub concurrent: &'a [Concurrent],
+    /// Whether the node has found all of the customer's.
+    pub is_search_complete: bool,
 }
 
-/// Another agreement of the same customer.
+/// The version of an agreement that is in force.
+#[derive(Clone, Copy)]
+pub struct Replaced<'a> {
+    /// The offer.
+    pub offer: &'a Offer,
+    /// The items.
+    pub annex: &'a Annex,
+    /// The Unix second at which the agreement ends, by its offer or by a notice.
+    pub end: u64,
+    /// The number of decided periods.
+    pub decided: u16,
+    /// The Unix second up to which all items are billed.
+    pub billed_until: u64,
+}
+
+impl Replaced<'_> {
+    /// Returns the start of the first period that an amendment can still change.
+    fn undecided_start(&self) -> u64 {
+        self.offer.boundary(self.decided)
+    }
+}
+
+/// Another agreement that its customer has signed.
 #[derive(Debug, Clone)]
 pub struct Concurrent {
     /// The ID.
     pub id: u64,
-    /// The offer.
+    /// The offer in force.
     pub offer: Arc<Offer>,
     /// The items, if the client may read them.
     pub annex: Option<Arc<Annex>>,
-    /// The sources that have replaced some of the items' own.
-    pub successors: Vec<Source>,
-}
-
-/// Who can lose by a finding. For anyone else, the finding is a note.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Risk {
-    /// The offer cannot work.
-    Fatal,
-    Parties,
-    Account(Address),
-    Nobody,
-}
-
-/// The findings so far.
-struct Findings {
-    account: Address,
-    is_party: bool,
-    listed: Vec<ReviewFinding>,
-    counts: BTreeMap<(&'static str, u8), usize>,
-}
-
-impl Findings {
-    fn add(&mut self, code: &'static str, risk: Risk, message: impl AsRef<str>) {
-        let severity = match risk {
-            Risk::Fatal => FindingSeverity::Error,
-            Risk::Parties if self.is_party => FindingSeverity::Override,
-            Risk::Account(account) if account == self.account => FindingSeverity::Override,
-            _ => FindingSeverity::Note,
-        };
-        let finding =
-            ReviewFinding { code: code.into(), severity, message: visible(message.as_ref()), is_overridden: false };
-        if !self.listed.contains(&finding) {
-            let count = self.counts.entry((code, severity as u8)).or_default();
-            *count += 1;
-            self.listed.extend((*count <= FINDINGS_PER_CODE_MAX).then_some(finding));
-        }
-    }
-
-    fn finish(mut self, overrides: &[String]) -> Vec<ReviewFinding> {
-        for ((code, severity), count) in self.counts.into_iter().filter(|it| it.1 > FINDINGS_PER_CODE_MAX) {
-            let like = self.listed.iter().find(|it| it.code == code && it.severity as u8 == severity).cloned();
-            let message = format!("There are {} more findings of this kind.", count - FINDINGS_PER_CODE_MAX);
-            self.listed.extend(like.map(|like| ReviewFinding { message, ..like }));
-        }
-        for finding in &mut self.listed {
-            finding.is_overridden = finding.severity == FindingSeverity::Override && overrides.contains(&finding.code);
-        }
-        self.listed.sort_by_key(|it| (it.severity as u8, it.code.clone()));
-        self.listed
-    }
+    /// The Unix second at which it ends, by its offer, a notice or a delivery.
+    pub end: u64,
 }
 
 /// One review in progress.
@@ -125,10 +112,45 @@ struct Review<'a> {
     chain: &'a dyn Chain,
     proposal: Proposal<'a>,
     zone: &'a TimeZone,
+    custody: Custody<'a>,
     /// The members of the payees, who are on the supplier's side.
     paid_members: BTreeSet<Option<String>>,
     findings: Findings,
+    figures: Option<Figures>,
+    /// Whether some items have more different terms than a review runs.
+    has_skipped_items: bool,
     result: AgreementReview,
+}
+
+/// The indexes of the items that a review checks: all of a first offer, and those that an amendment affects.
+struct Scope {
+    /// The items whose terms are run.
+    terms: Vec<usize>,
+    /// The items whose sources are checked.
+    sources: Vec<usize>,
+}
+
+impl Scope {
+    fn of(proposal: Proposal<'_>) -> Self {
+        let Proposal { offer, annex, replaced, .. } = proposal;
+        let all = || Vec::from_iter(0..annex.items.len());
+        let Some(replaced) = replaced else { return Self { terms: all(), sources: all() } };
+        let old = replaced.offer;
+        let changed = |is_same: &dyn Fn(&Item, &Item) -> bool| {
+            let is_kept =
+                |index: usize| replaced.annex.items.get(index).is_some_and(|it| is_same(it, &annex.items[index]));
+            Vec::from_iter((0..annex.items.len()).filter(|index| !is_kept(*index)))
+        };
+
+        let has_same_bearer = old.money.gapBearer == offer.money.gapBearer;
+        let has_same_times =
+            old.timing.boundaries == offer.timing.boundaries && old.timing.marginSeconds == offer.timing.marginSeconds;
+        let has_same_people = old.referee == offer.referee && old.payees == offer.payees;
+        Self {
+            terms: if has_same_bearer && has_same_times { changed(&items::has_same_terms) } else { all() },
+            sources: if has_same_bearer && has_same_people { changed(&|a, b| a == b) } else { all() },
+        }
+    }
 }
 
 /// A party, with the account that would lose if it cheated.
@@ -146,10 +168,51 @@ impl<'a> Review<'a> {
         account: Address,
     ) -> Result<Self, OfferError> {
         let offer = proposal.offer;
-        let is_party = [offer.supplier, offer.customer].contains(&account);
-        let findings = Findings { account, is_party, listed: Vec::new(), counts: BTreeMap::new() };
-        let paid_members = offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?;
-        Ok(Self { chain, proposal, zone, paid_members, findings, result: AgreementReview::default() })
+        Ok(Self {
+            chain,
+            proposal,
+            zone,
+            custody: Custody::of(chain, offer)?,
+            paid_members: offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?,
+            findings: Findings::new(offer, account),
+            figures: None,
+            has_skipped_items: false,
+            result: AgreementReview::default(),
+        })
+    }
+
+    /// Makes the checks that first offers and amendments share.
+    fn check(&mut self, scope: &Scope, description: &Description) -> Result<(), OfferError> {
+        procedure::check(self)?;
+        let schema = Schema::of_code(self.proposal.offer.termsHash, description.terms.as_ref());
+        match schema.and_then(|schema| items::check(self, &schema, &scope.terms)) {
+            Err(error @ OfferError::Invalid { .. }) => {
+                self.findings.add("invalid-terms", Risk::Fatal, error.to_string())
+            }
+            other => other?,
+        }
+        sources::check(self, &scope.sources)?;
+        payments::check(self)
+    }
+
+    /// Objects to something that anyone could have made, unless the account has said that it trusts it.
+    fn require_trust(
+        &mut self,
+        code: &'static str,
+        risk: Risk,
+        subject: B256,
+        shown: &str,
+        doubt: &str,
+    ) -> Result<(), OfferError> {
+        if !self.chain.trusts(self.findings.account, subject)? {
+            self.findings.add_doubt(code, risk, shown, doubt);
+        }
+        Ok(())
+    }
+
+    /// Returns the item that an amendment replaces with the one at an index.
+    fn replaced_item(&self, index: usize) -> Option<&'a Item> {
+        self.proposal.replaced?.annex.items.get(index)
     }
 
     /// Objects to a trusted account that is not its member's admin. A stolen gateway key has the member's name too.
@@ -187,7 +250,7 @@ impl<'a> Review<'a> {
     }
 }
 
-/// Reviews an offer for an account, which accepts the findings whose codes are in `overrides`.
+/// Reviews an offer or an amendment for an account, which accepts the findings whose codes are in `overrides`.
 ///
 /// # Errors
 /// Returns an error if the chain cannot be read in time. Faults of the offer are findings.
@@ -199,46 +262,61 @@ pub fn review(
 ) -> Result<AgreementReview, OfferError> {
     let Proposal { offer, annex, currency, .. } = proposal;
     let description = Description::parse(annex.details.as_bytes());
-    let schema = Schema::of_code(offer.termsHash, description.terms.as_ref());
+    let schema = Schema::of_code(offer.termsHash, description.terms.as_ref()).ok();
     let result = AgreementReview {
-        title: description.title.clone().or(schema.as_ref().ok().map(|it| it.title().into())).unwrap_or_default(),
+        title: description.title.clone().or(schema.as_ref().map(|it| it.title().into())).unwrap_or_default(),
+        offer_hash: offer.offer_hash(),
         currency: currency.code.clone(),
         sections: sections(chain, offer, Some(annex), currency)?,
         tolerance: currency.format(facts::tolerance(annex)),
         ..AgreementReview::default()
     };
     let zone = description.zone();
+    let scope = Scope::of(proposal);
     let mut review = Review { result, ..Review::new(chain, proposal, &zone, account)? };
-    procedure::check(&mut review)?;
-    match schema.and_then(|schema| items::check(&mut review, &schema)) {
-        Err(error @ OfferError::Invalid { .. }) => review.findings.add("invalid-terms", Risk::Fatal, error.to_string()),
-        other => other?,
+    review.check(&scope, &description)?;
+
+    if let Some(replaced) = proposal.replaced {
+        if review.findings.objects() {
+            review.findings.excuse(&findings_in_force(chain, proposal, replaced, &scope, account)?);
+        }
+        amendment::check(&mut review, replaced, schema.as_ref())?;
+        review.result.changes = changes::list(&mut review, replaced, schema.as_ref())?;
+        review.result.summary = summary::of_amendment(&review, replaced)?;
+    } else {
+        review.result.summary = summary::of_offer(&review)?;
     }
-    sources::check(&mut review)?;
+    // The items that no one has reviewed are other ones than in the version in force, so that excuses nothing.
+    if review.has_skipped_items {
+        let message = format!(
+            "The items have more than {} different terms, and the others are not reviewed.",
+            items::VARIANTS_MAX
+        );
+        review.findings.add("mixed-items", review.acceptor(), message);
+    }
 
     let findings = review.findings.finish(overrides);
     let is_approved = findings.iter().all(|it| it.is_overridden || it.severity == FindingSeverity::Note);
     Ok(AgreementReview { findings, is_approved, ..review.result })
 }
 
-/// Returns how a source that is to replace another could be falsified, or fail to count.
-///
-/// # Errors
-/// Returns an error if the chain cannot be read in time.
-pub fn successor_warnings(chain: &dyn Chain, offer: &Offer, next: &Source) -> Result<Vec<String>, OfferError> {
-    let (Some(device), Some(mapping)) = (chain.device(next)?, chain.mapping(next.mappingId)?) else {
-        return Ok(vec!["The device or its mapping is not registered, so no one can check it.".into()]);
-    };
-    // These checks depend only on the accounts of the offer.
-    let annex = &Annex::default();
-    let terms = &Terms::new(Default::default());
-    let currency = &Currency::ether();
-    let proposal =
-        Proposal { offer, annex, terms, currency, offered_at: 0, base_fee: 0, validators: &[], concurrent: None };
-    let zone = TimeZone::UTC;
-    let mut review = Review::new(chain, proposal, &zone, Address::ZERO)?;
-    sources::show_mapping(&mut review, next.mappingId, &mapping);
-    sources::check_counting(&mut review, next, &device, &mapping);
-    sources::trust(&mut review, next, &device)?;
-    Ok(review.findings.listed.into_iter().map(|it| it.message).collect())
+/// Returns what the same review finds in the version in force, if the amendment's proposer had offered that.
+fn findings_in_force(
+    chain: &dyn Chain,
+    proposal: Proposal<'_>,
+    replaced: Replaced<'_>,
+    scope: &Scope,
+    account: Address,
+) -> Result<Findings, OfferError> {
+    let offer = Offer { proposer: proposal.offer.proposer, ..replaced.offer.clone() };
+    let annex = replaced.annex;
+    let kept = |all: &[usize]| Vec::from_iter(all.iter().copied().filter(|index| *index < annex.items.len()));
+    let scope = Scope { terms: kept(&scope.terms), sources: kept(&scope.sources) };
+    let description = Description::parse(annex.details.as_bytes());
+    let zone = description.zone();
+
+    let proposal = Proposal { offer: &offer, annex, end: replaced.end, replaced: None, ..proposal };
+    let mut review = Review::new(chain, proposal, &zone, account)?;
+    review.check(&scope, &description)?;
+    Ok(review.findings)
 }

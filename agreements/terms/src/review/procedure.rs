@@ -1,16 +1,14 @@
 //! Checks who decides, by when, and in what money.
 use super::{Proposal, Review, Risk, facts::account_name};
 use crate::{
-    money::{Currency, format_percent},
+    money::Currency,
     offer::{
-        OfferError,
-        calendar::{DAY, HOUR, MINUTE, format_duration, format_time},
+        OfferError, SIGNING_SECONDS,
+        calendar::{DAY, HOUR, format_duration, format_time},
+        gaps::bearing_party,
     },
 };
-use pervade_contracts::agreements::FULL_SHARE;
 
-/// How long before an offer its first period can start, for the time that a person takes to sign.
-const BACKDATING_MAX: u64 = 15 * MINUTE;
 /// How long after its start an offer can stay open.
 const LATE_ACCEPTANCE_MAX: u64 = 2 * DAY;
 /// How long after an offer the first period of an escrow can end. Neither party can leave before that.
@@ -22,8 +20,7 @@ const GWEI: u128 = 1_000_000_000;
 pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
     people(review)?;
     times(review);
-    money(review);
-    Ok(())
+    money(review)
 }
 
 fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
@@ -78,9 +75,16 @@ fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
         format!("Both sides trust {} to state a disputed bill honestly.", account_name(chain, offer.arbiter)?)
     });
     if offer.referee.is_zero() {
-        // The author needs no source for that. It can choose parameters that turn each step into a gap.
-        let message = "By staying silent, the other party keeps its default share of any held amount. Name a referee.";
-        review.findings.add("no-referee", review.acceptor(), message);
+        // The author needs no source to gain by that. It can choose parameters that turn each step into a gap.
+        let is_borne_by_acceptor = bearing_party(offer).is_some_and(|party| party != offer.proposer);
+        let message =
+            "No one can rule on a held amount, or correct a bill against the other party's will. Name a referee.";
+        review.findings.add("no-referee", if is_borne_by_acceptor { review.acceptor() } else { Risk::Nobody }, message);
+        if !offer.is_public() {
+            let message = "If the arbiter is absent, only both parties together can replace it, so either party can \
+                           keep a dispute from ending. Name a referee.";
+            review.findings.add("no-referee", Risk::Nobody, message);
+        }
     } else {
         let name = account_name(chain, offer.referee)?;
         let time = format_duration(offer.timing.rulingSeconds.into());
@@ -92,18 +96,19 @@ fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
 fn times(review: &mut Review<'_>) {
     let Proposal { offer, offered_at, .. } = review.proposal;
     let timing = &offer.timing;
-    for (name, seconds, least, most) in [
-        ("waitingTime", timing.waitingSeconds, 3 * DAY, 31 * DAY),
-        ("responseTime", timing.responseSeconds, HOUR, 7 * DAY),
-        ("rulingTime", timing.rulingSeconds, 14 * DAY, 92 * DAY),
+    for (purpose, name, seconds, least, most) in [
+        ("for late readings", "waitingTime", timing.waitingSeconds, 3 * DAY, 31 * DAY),
+        ("to state a closed period", "responseTime", timing.responseSeconds, HOUR, 7 * DAY),
+        ("to rule on a held amount", "rulingTime", timing.rulingSeconds, 14 * DAY, 92 * DAY),
     ] {
         let [value, shortest, longest] = [seconds.into(), least, most].map(format_duration);
         if u64::from(seconds) < least {
-            let message = format!("With a {name} of {value}, an outage can cost money. Use at least {shortest}.");
+            let message =
+                format!("With {value} {purpose}, an outage can cost money. Set {name} to at least {shortest}.");
             review.findings.add("short-deadlines", Risk::Parties, message);
         } else if u64::from(seconds) > most {
             let message =
-                format!("With a {name} of {value}, silence delays a payment for long. Use at most {longest}.");
+                format!("With {value} {purpose}, silence delays a payment for long. Set {name} to at most {longest}.");
             review.findings.add("long-deadlines", Risk::Parties, message);
         }
     }
@@ -115,12 +120,12 @@ fn times(review: &mut Review<'_>) {
     }
 
     let start = timing.boundaries[0];
-    if start + BACKDATING_MAX < offered_at {
+    if !offer.is_amendment() && start + SIGNING_SECONDS < offered_at {
         let ago = format_duration(offered_at - start);
         let message = format!("The first period starts {ago} before the offer, so a party may know the outcome.");
         review.findings.add("past-start", Risk::Parties, message);
     }
-    if timing.expiry > start {
+    if !offer.is_amendment() && timing.expiry > start.max(offered_at + SIGNING_SECONDS) {
         let is_far = timing.expiry > start.max(offered_at) + LATE_ACCEPTANCE_MAX;
         let until = format_time(timing.expiry, review.zone);
         let message = format!("The offer is open until {until}, so the last to sign may know some of the readings.");
@@ -138,7 +143,7 @@ fn times(review: &mut Review<'_>) {
     }
 }
 
-fn money(review: &mut Review<'_>) {
+fn money(review: &mut Review<'_>) -> Result<(), OfferError> {
     let Proposal { offer, base_fee, validators, .. } = review.proposal;
     let money = &offer.money;
     if offer.is_on_account() {
@@ -152,16 +157,8 @@ fn money(review: &mut Review<'_>) {
     } else if !money.token.is_zero() {
         let token = money.token;
         review.result.trust.push(format!("Both sides trust the issuer of the token {token}."));
-        let message =
-            format!("Anyone can create a token with any name. Check that {token} is the one that you expect.");
-        review.findings.add("unknown-token", review.acceptor(), message);
-    }
-    if money.defaultShare != FULL_SHARE / 2 {
-        let loser = if money.defaultShare > FULL_SHARE / 2 { offer.customer } else { offer.supplier };
-        let share = format_percent(money.defaultShare);
-        let message =
-            format!("The supplier gets {share} of a held amount if no one rules, which rewards silence. Use 50%.");
-        review.findings.add("uneven-share", Risk::Account(loser), message);
+        let doubt = &format!("Anyone can create a token with any name. Check that {token} is the one that you expect.");
+        review.require_trust("unknown-token", review.acceptor(), token.into_word(), &token.to_string(), doubt)?;
     }
     // The stated number of readings sets the least deposit, so it must not justify a large one.
     let mut plausible = offer.clone();
@@ -171,4 +168,5 @@ fn money(review: &mut Review<'_>) {
         let message = format!("A dispute costs each party {deposit}, which is far more than the arbiter needs.");
         review.findings.add("high-deposit", Risk::Parties, message);
     }
+    Ok(())
 }

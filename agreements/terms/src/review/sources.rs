@@ -1,94 +1,161 @@
-//! Checks that the sources will count, who can falsify them, and that none is paid for twice.
+//! Checks that the sources will count, and who can falsify or withhold them.
 use super::{
     Proposal, Review, Risk,
     facts::{account_name, device_name, roster},
+    payments::paid_for,
+    timeline::{all_sources, latest_sources, source_after},
 };
 use crate::{
     money::format_decimal,
     offer::{
         Chain, Device, MappingDocument, OfferError, Report,
         calendar::{DAY, format_duration},
+        gaps::bearing_party,
+        properties_of,
     },
-    parameters::{Schema, TemplateKind, list},
+    parameters::{Schema, TemplateKind},
     series::{Reason, Series},
     view::visible,
 };
-use alloy_primitives::{B256, I256};
+use alloy_primitives::{Address, B256, I256};
 use pervade_contracts::{
     IThings::TrustLevel,
-    agreements::{Item, Source},
+    agreements::{Item, Offer, Source},
 };
 use pervade_rpc_types::ReviewedMapping;
 use pervade_semantics::{Property, ValueKind};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{collections::BTreeSet, slice};
 
 /// The most mappings of an offer that a review shows. It refuses an offer with more.
 const MAPPINGS_MAX: usize = 64;
 /// The most sentences on trust. The findings cover all further sources.
 const TRUST_SENTENCES_MAX: usize = 32;
 
-pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
+/// What decides who can falsify or withhold a source: the owner, the gateways, and whether it is unsigned and readable.
+type Origin = (Address, Vec<Address>, bool, bool);
+
+fn origin(source: &Source, device: &Device) -> Origin {
+    (device.owner, device.gateways.clone(), source.key.is_empty(), device.id.is_some())
+}
+
+/// Checks the sources of the items with some indexes, at all times.
+pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), OfferError> {
     let chain = review.chain;
-    let Proposal { offer, annex, .. } = review.proposal;
+    let Proposal { offer, annex, replaced, .. } = review.proposal;
+    let template = Schema::of_code(offer.termsHash, None).ok();
+    let kind = template.as_ref().and_then(|it| it.kind);
     let mut origins = BTreeSet::new();
-    let mut private = BTreeMap::new();
     let mut devices = vec![Vec::new(); annex.items.len()];
-    for (index, source) in
-        annex.items.iter().enumerate().flat_map(|(index, it)| it.sources.iter().map(move |it| (index, it)))
-    {
-        chain.check_time()?;
-        let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
-            let message = format!("The thing {} or its mapping is not registered.", source.thing);
-            review.findings.add("invalid-source", Risk::Fatal, message);
-            continue;
-        };
-
-        if !review.result.mappings.iter().any(|it| it.id == source.mappingId) {
-            if review.result.mappings.len() == MAPPINGS_MAX {
-                let message = format!("The offer has more than {MAPPINGS_MAX} mappings. Split the agreement.");
+    for index in scope.iter().copied() {
+        let item = &annex.items[index];
+        for (place, source) in all_sources(item) {
+            chain.check_time()?;
+            let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
+                let message = format!("The thing {} or its mapping is not registered.", source.thing);
                 review.findings.add("invalid-source", Risk::Fatal, message);
-                break;
+                continue;
+            };
+            if !show_mapping(review, source.mappingId, &mapping)? {
+                return Ok(());
             }
-            show_mapping(review, source.mappingId, &mapping);
-        }
 
-        let mut shared = offer.streams.iter().filter(|it| it.stream == source.thing);
-        if device.is_private != shared.any(|it| it.device.is_zero() || it.device == source.device) {
-            let message = format!("The offer must share {} exactly if it is private.", device_name(&device));
+            let mut shared = offer.streams.iter().filter(|it| it.stream == source.thing);
+            if device.is_private != shared.any(|it| it.device.is_zero() || it.device == source.device) {
+                let message = format!("The offer must share {} exactly if it is private.", device_name(&device));
+                review.findings.add("invalid-source", Risk::Fatal, message);
+            }
+            check_counting(review, source, &device, &mapping);
+            if replaced.is_none() {
+                let owner = chain.member(device.owner)?.unwrap_or_else(|| device.owner.to_string());
+                devices[index].push((owner, device_name(&device)));
+            }
+
+            // The next reading of a meter closes its gap, whatever the model calls its values.
+            let is_metered = matches!(kind, Some(TemplateKind::Metered | TemplateKind::IndexInsurance));
+            let is_counter =
+                is_metered || mapping.properties.iter().any(|it| it.id == source.property && it.is_counter);
+            if !is_familiar(review, index, place, source, &device)?
+                && origins.insert((origin(source, &device), is_counter))
+            {
+                trust(review, source, &device)?;
+                custody(review, &device, is_counter)?;
+            }
+        }
+        check_replacements(review, index)?;
+        if let Some(schema) = template.as_ref().filter(|_| kind == Some(TemplateKind::ColdChain)) {
+            delivery(review, schema, &Item { sources: latest_sources(item), ..item.clone() })?;
+        }
+    }
+    review.result.sections.extend(roster(annex, &devices).filter(|_| replaced.is_none()));
+    check_sharing(review)
+}
+
+/// Returns whether an amendment's source is as trustworthy as the one that it replaces, under the same rules.
+fn is_familiar(
+    review: &Review<'_>,
+    index: usize,
+    place: usize,
+    source: &Source,
+    device: &Device,
+) -> Result<bool, OfferError> {
+    let Proposal { offer, replaced, .. } = review.proposal;
+    let rules = |it: &Offer| (it.money.gapBearer, it.referee, it.payees.len());
+    let Some(replaced) = replaced.filter(|it| rules(it.offer) == rules(offer)) else { return Ok(false) };
+    // A fleet's new item is like its last one.
+    let old = replaced.annex.items.get(index).or(replaced.annex.items.last());
+    let Some(old) = old.and_then(|it| source_after(it, place, u64::MAX)) else { return Ok(false) };
+    let Some(known) = review.chain.device(old)? else { return Ok(false) };
+    Ok(origin(old, &known) == origin(source, device))
+}
+
+/// Checks that the devices which replace an item's own have values that mean the same.
+fn check_replacements(review: &mut Review<'_>, index: usize) -> Result<(), OfferError> {
+    let chain = review.chain;
+    let item = &review.proposal.annex.items[index];
+    let scale = |source: &Source| -> Result<_, OfferError> {
+        let property = properties_of(chain, slice::from_ref(source))?.and_then(|mut it| it.pop());
+        Ok(property.map(|it| (it.kind, it.unit, it.exponent, it.is_counter)))
+    };
+    let in_force = review.replaced_item(index);
+    for change in item.sourceChanges.iter().filter(|it| in_force.is_none_or(|old| !old.sourceChanges.contains(it))) {
+        let Some(first) = item.sources.get(usize::from(change.source)) else { continue };
+        if scale(first)? != scale(&change.next)? {
+            let message = format!(
+                "In item {}, the replacement of source {} has another unit, scale or kind, which the terms would misread.",
+                index + 1,
+                u32::from(change.source) + 1
+            );
             review.findings.add("invalid-source", Risk::Fatal, message);
         }
-
-        devices[index]
-            .push((chain.member(device.owner)?.unwrap_or_else(|| device.owner.to_string()), device_name(&device)));
-        check_counting(review, source, &device, &mapping);
-        if origins.insert((device.owner, device.gateways.clone(), source.key.is_empty(), device.id.is_some())) {
-            trust(review, source, &device)?;
-        }
-        private.extend(device.is_private.then_some(((source.thing, source.device), device.owner)));
+        check_recent(review, &change.next, &Series::default())?;
     }
+    Ok(())
+}
 
-    review.result.sections.extend(roster(annex, &devices));
-    for shared in offer.streams.iter().filter(|it| !private.contains_key(&(it.stream, it.device))) {
-        let owner = private.iter().find(|(name, _)| name.0 == shared.stream).map(|(_, owner)| *owner);
+/// Checks that the offer shares no private readings that it does not bill.
+fn check_sharing(review: &mut Review<'_>) -> Result<(), OfferError> {
+    let Proposal { offer, annex, replaced, .. } = review.proposal;
+    let sources = || annex.items.iter().flat_map(all_sources).map(|(_, source)| source);
+    // An amendment cannot take a stream back, even if a replacement has made it useless.
+    for shared in offer.streams.iter().skip(replaced.map_or(0, |it| it.offer.streams.len())) {
+        if sources().any(|it| it.thing == shared.stream && it.device == shared.device) {
+            continue;
+        }
+        let device = sources().find(|it| it.thing == shared.stream).map(|it| review.chain.device(it)).transpose()?;
+        let owner = device.flatten().map_or(review.findings.account, |it| it.owner);
         let message =
             format!("The offer lets both parties read more of the private stream {} than it bills.", shared.stream);
-        review.findings.add("wide-access", Risk::Account(owner.unwrap_or(review.findings.account)), message);
+        review.findings.add("wide-access", Risk::Account(owner), message);
     }
-
-    if let Some(schema) =
-        Schema::of_code(offer.termsHash, None).ok().filter(|it| it.kind == Some(TemplateKind::ColdChain))
-    {
-        annex.items.iter().try_for_each(|item| delivery(review, &schema, item))?;
-    }
-    paid_twice(review)
+    Ok(())
 }
 
 /// Checks that no party decides when a load counts as delivered. That needs no forgery, so a key does not prevent it.
 fn delivery(review: &mut Review<'_>, schema: &Schema, item: &Item) -> Result<(), OfferError> {
     let chain = review.chain;
     let Some(source) = item.sources.first() else { return Ok(()) };
-    let probes = paid_for(Some(schema), item);
+    let probes = &item.sources[paid_for(Some(schema), item)];
     let is_same_device = |it: &Source| (it.thing, it.device) == (source.thing, source.device);
     chain.check_time()?;
     if item.sources.get(1 + probes.len()).is_some_and(|accuracy| !is_same_device(accuracy)) {
@@ -116,22 +183,28 @@ fn delivery(review: &mut Review<'_>, schema: &Schema, item: &Item) -> Result<(),
     Ok(())
 }
 
-pub(super) fn check_counting(review: &mut Review<'_>, source: &Source, device: &Device, mapping: &MappingDocument) {
+fn check_counting(review: &mut Review<'_>, source: &Source, device: &Device, mapping: &MappingDocument) {
     if let Some(problem) = why_silent(source, device, mapping) {
         let message = format!("No reading of {} would count, because {problem}.", device_name(device));
         review.findings.add("silent-source", Risk::Parties, message);
     }
 }
 
-pub(super) fn show_mapping(review: &mut Review<'_>, id: B256, mapping: &MappingDocument) {
-    if let Some(name) = mapping.name {
-        return review.result.mappings.push(ReviewedMapping {
-            id,
-            name: Some(name.into()),
-            document: None,
-            model: None,
-        });
+/// Adds a mapping to the review unless it is there. Returns false if the offer has too many.
+fn show_mapping(review: &mut Review<'_>, id: B256, mapping: &MappingDocument) -> Result<bool, OfferError> {
+    if review.result.mappings.iter().any(|it| it.id == id) {
+        return Ok(true);
     }
+    if review.result.mappings.len() == MAPPINGS_MAX {
+        let message = format!("The offer has more than {MAPPINGS_MAX} mappings. Split the agreement.");
+        review.findings.add("invalid-source", Risk::Fatal, message);
+        return Ok(false);
+    }
+    if let Some(name) = mapping.name {
+        review.result.mappings.push(ReviewedMapping { id, name: Some(name.into()), document: None, model: None });
+        return Ok(true);
+    }
+
     let property = |it: &Property| {
         let limit = |value: I256| {
             (value != I256::MIN && value != I256::MAX).then(|| format_decimal(value, -i32::from(it.exponent)))
@@ -148,9 +221,19 @@ pub(super) fn show_mapping(review: &mut Review<'_>, id: B256, mapping: &MappingD
     // Blank lines could push a rule out of sight.
     let document = mapping.text.lines().filter(|it| !it.trim().is_empty()).map(visible).collect::<Vec<_>>().join("\n");
     review.result.mappings.push(ReviewedMapping { id, name: None, document: Some(document), model: Some(model) });
-    let message =
-        format!("The mapping {id} or its model is not bundled. Read both: they can scale, cap or drop readings.");
-    review.findings.add("unknown-mapping", Risk::Parties, message);
+
+    let in_force = review.proposal.replaced.map(|it| &it.annex.items[..]).unwrap_or_default();
+    let is_agreed = in_force.iter().flat_map(all_sources).any(|(_, source)| source.mappingId == id);
+    let doubt =
+        &format!("The mapping {id} or its model is not bundled. Read both: they can scale, cap or drop readings.");
+    review.require_trust(
+        "unknown-mapping",
+        if is_agreed { Risk::Nobody } else { Risk::Parties },
+        id,
+        &id.to_string(),
+        doubt,
+    )?;
+    Ok(true)
 }
 
 /// Returns why a source cannot have readings, as far as the registry shows.
@@ -215,7 +298,7 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
     Ok(())
 }
 
-pub(super) fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<(), OfferError> {
+fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<(), OfferError> {
     let name = device_name(device);
     let owner = account_name(review.chain, device.owner)?;
     let is_signed = !source.key.is_empty();
@@ -245,13 +328,6 @@ pub(super) fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -
                 format!("The {role} can invent the readings of {name}. Pin a key, or use a third member's device.");
             review.findings.add("unsigned-source", side.other, message);
         }
-        if controls && !has_referee {
-            let message = format!(
-                "The {role} can withhold the readings of {name}, and keep its default share of what is then held. \
-                 Name a referee."
-            );
-            review.findings.add("no-referee", side.other, message);
-        }
     }
 
     if device.id.is_none() {
@@ -263,89 +339,34 @@ pub(super) fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -
     Ok(())
 }
 
-/// Returns the names of a device. One key can be registered for several things, and in several encodings.
-fn identities(source: &Source) -> impl Iterator<Item = B256> {
-    // An encoding of odd length has a prefix before the x coordinate.
-    let key = source.key.get(source.key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x));
-    [if source.device.is_zero() { source.thing } else { source.device }].into_iter().chain(key)
-}
-
-/// Returns the sources that an item pays for. A receiver's scanner and published prices can serve any number of items.
-fn paid_for<'a>(template: Option<&Schema>, item: &'a Item) -> &'a [Source] {
-    let paid = match template.map(|it| (it.kind, it)) {
-        Some((Some(TemplateKind::ColdChain), schema)) => {
-            let has_accuracy =
-                item.sources.len() > 2 && schema.decode(&item.parameters).is_some_and(|raw| raw["hasAccuracy"] == true);
-            item.sources.get(1..item.sources.len() - usize::from(has_accuracy))
-        }
-        Some((Some(TemplateKind::Metered), schema)) if item.sources.len() > 1 => {
-            schema.decode(&item.parameters).and_then(|raw| item.sources.get(..list(&raw["registers"]).len()))
-        }
-        _ => None,
-    };
-    paid.unwrap_or(&item.sources)
-}
-
-fn paid_twice(review: &mut Review<'_>) -> Result<(), OfferError> {
-    let Proposal { offer, annex, concurrent, .. } = review.proposal;
-    let customer = Risk::Account(offer.customer);
-    let template = Schema::of_code(offer.termsHash, None).ok();
-    // An insurer covers many farmers on the same gauges, but none twice.
-    let is_index = template.as_ref().is_some_and(|it| it.kind == Some(TemplateKind::IndexInsurance));
-
-    // Under another thing or mapping, the same signed record has another subject.
-    let overlap = |a: &Source, b: &Source| {
-        let is_comparable = (a.thing, a.device, a.mappingId) == (b.thing, b.device, b.mappingId);
-        !is_comparable || a.subject.is_zero() || b.subject.is_zero() || a.subject == b.subject
-    };
-
-    // First, look for a device that this offer counts twice.
-    let mut paid = BTreeMap::<B256, Vec<(usize, &Source)>>::new();
-    for (index, item) in annex.items.iter().enumerate() {
-        review.chain.check_time()?;
-        for source in paid_for(template.as_ref(), item) {
-            let repeats = |(other, known): &&(usize, &Source)| {
-                let is_same_claim = !is_index || annex.items[*other].payee == item.payee;
-                let is_other_register =
-                    known.property != source.property && known.thing == source.thing && *other == index;
-                overlap(known, source) && is_same_claim && !is_other_register
-            };
-            if let Some((other, _)) = identities(source).filter_map(|it| paid.get(&it)).flatten().find(repeats) {
-                let message = format!("Item {} counts a device that item {} already counts.", index + 1, other + 1);
-                review.findings.add("already-paid", if *other == index { Risk::Parties } else { customer }, message);
-            }
-            identities(source).for_each(|it| paid.entry(it).or_default().push((index, source)));
-        }
+/// Checks that a party which can withhold a device's readings does not gain by that.
+fn custody(review: &mut Review<'_>, device: &Device, is_counter: bool) -> Result<(), OfferError> {
+    let chain = review.chain;
+    let offer = review.proposal.offer;
+    let name = device_name(device);
+    let mut holders = review.custody.holders(device)?;
+    // Anyone can create an account without a member, so such an owner can be the author in disguise.
+    if holders.is_empty() && chain.member(device.owner)?.is_none() && chain.member(offer.proposer)?.is_some() {
+        holders.insert(offer.proposer);
     }
 
-    // Then compare its devices with those of the customer's other agreements for the same time.
-    let Some(concurrent) = concurrent else {
-        review.findings.add(
-            "already-paid",
-            customer,
-            "The node could not search all of the customer's agreements. Try again, or raise --rpc.evmtimeout.",
-        );
-        return Ok(());
-    };
-    for other in concurrent.iter().filter(|it| !is_index || it.offer.payees.iter().any(|it| offer.payees.contains(it)))
-    {
-        review.chain.check_time()?;
-        let is_paid = |source: &Source| {
-            identities(source).filter_map(|it| paid.get(&it)).flatten().any(|(_, known)| overlap(known, source))
-        };
-        let (found, verb) = match &other.annex {
-            Some(annex) => (annex.items.iter().flat_map(|it| &it.sources).any(is_paid), "already pays"),
-            None => {
-                let mut names =
-                    other.offer.streams.iter().map(|it| it.stream).chain(other.offer.things.iter().copied());
-                let is_named =
-                    names.any(|it| paid.contains_key(&it) || offer.streams.iter().any(|own| own.stream == it));
-                (is_named || other.offer.supplier == offer.supplier, "may already pay")
-            }
-        };
-        if found || other.successors.iter().any(is_paid) {
-            let message = format!("In agreement {}, the customer {verb} for the same device and time.", other.id);
-            review.findings.add("already-paid", customer, message);
+    for side in review.sides().into_iter().filter(|it| holders.contains(&it.account)) {
+        let role = side.role;
+        if bearing_party(offer) == Some(side.account) {
+            continue;
+        }
+        if !is_counter {
+            let message = format!(
+                "The {role} can withhold the readings of {name}, but does not bear their gaps. Set gapsBorneBy to \
+                 {role}, or use a third member's device and gateway."
+            );
+            review.findings.add("unborne-gaps", side.other, message);
+        } else if offer.referee.is_zero() {
+            let message = format!(
+                "The {role} can withhold the last readings of {name}, and no one could rule on what is then held. \
+                 Name a referee."
+            );
+            review.findings.add("no-referee", side.other, message);
         }
     }
     Ok(())

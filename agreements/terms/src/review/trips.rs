@@ -1,13 +1,13 @@
-//! Shows what the template `cold-chain` forgives, and where the recent readings contradict its assumptions.
+//! Works out what the template `cold-chain` forgives, and shows where the recent readings contradict its assumptions.
 use super::{Review, Risk, cases::Cases};
 use crate::{
     money::format_decimal,
-    offer::{OfferError, calendar::format_duration, last_segment},
+    offer::{OfferError, last_segment},
     parameters::{int, text},
     series::Reading,
 };
 use alloy_primitives::I256;
-use pervade_contracts::agreements::Item;
+use pervade_contracts::agreements::Source;
 use serde_json::Value;
 
 /// The smallest radius of a place in which a tracker reliably reports, in meters.
@@ -43,35 +43,27 @@ pub(super) fn wrapped(longitude: i128) -> i128 {
 pub(super) fn check(
     review: &mut Review<'_>,
     cases: &Cases<'_>,
-    item: &Item,
+    sources: &[Source],
     recent: &[Vec<Reading>],
     prefix: &str,
 ) -> Result<(), OfferError> {
     let raw = &cases.raw;
     let offer = review.proposal.offer;
-    let hidden = review.proposal.currency.show(most_hidden(raw));
-    let mapping = review.chain.mapping(item.sources[0].mappingId)?;
+    let mapping = review.chain.mapping(sources[0].mappingId)?;
     let mut add = |code, risk, message: String| review.findings.add(code, risk, format!("{prefix}{message}"));
-
-    let budget = format_duration(u64::try_from(int(&raw["forgivenSeconds"])).unwrap_or(u64::MAX));
-    let message = format!(
-        "Missing temperatures of up to {budget} per trip are paid as harmless. They can hide penalties of at most \
-         {hidden}, in addition to the tolerance."
-    );
-    add("forgiven-gaps", Risk::Nobody, message);
 
     let degrees = |hundredths: i128| format_decimal(I256::unchecked_from(hundredths), 2);
     let step = cases.max_step(1).unwrap_or(1);
     for (readings, number) in recent.iter().zip(1..).skip(1).filter(|(_, number)| !cases.is_accuracy(number - 1)) {
-        for (assumed, ceiling) in
-            [("maxWarmingPerHour", i128::MAX), ("probe.maxChangePerHour", int(&raw["low"]) - 1)].into_iter()
-        {
-            let limit = int(assumed.split('.').fold(raw, |it, name| &it[name]));
+        for (doors, limit, ceiling) in [
+            ("open", int(&raw["maxWarmingPerHour"]), i128::MAX),
+            ("closed", int(&raw["probe"]["maxChangePerHour"]), int(&raw["low"]) - 1),
+        ] {
             let rate = fastest_change(raw, readings, step, ceiling);
             if rate > limit {
                 let message = format!(
-                    "Source {number} has lately changed by {} °C per hour, but {assumed} is {} °C. If a trip shows \
-                     that, its gaps hold more of the freight.",
+                    "Source {number} has lately changed by {} °C per hour, but the offer assumes {} °C with {doors} \
+                     doors. If a trip shows that, its gaps hold more of the freight.",
                     degrees(rate),
                     degrees(limit)
                 );
@@ -86,7 +78,7 @@ pub(super) fn check(
     let jumps = jumps(&recent[0], int(&raw["maxMetersPerSecond"]));
     if jumps > 0 {
         let message = format!(
-            "{jumps} of the recent positions are further from the previous one than maxMetersPerSecond allows. Such \
+            "{jumps} of the recent positions are further from the previous one than the highest speed allows. Such \
              positions prove nothing, and can hold the freight."
         );
         add("contradicted-assumption", Risk::Nobody, message);
@@ -107,7 +99,7 @@ pub(super) fn check(
         } else {
             (supplier, "a real delivery can be too short to count")
         };
-        add("false-delivery", risk, format!("With this staySeconds, {effect}. Use 3m to 30m."));
+        add("false-delivery", risk, format!("With this shortest stop, {effect}. Set staySeconds to 3m to 30m."));
     }
 
     if place(raw, "origin").is_none() {

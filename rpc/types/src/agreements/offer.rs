@@ -42,7 +42,7 @@ pub struct OfferFile {
     /// The start: RFC 3339, a local date or time, `now`, or a delay such as `+10m`. The default is `now`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<String>,
-    /// The last time at which the offer can be accepted. The default is the start, or at least a day from now.
+    /// The last time at which the offer can be accepted. The default is the start, but at least 15 minutes from now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<String>,
     /// The length of a period, such as `24h`, `1 day` or `1 month`. Days and months follow the local calendar.
@@ -68,9 +68,21 @@ pub struct OfferFile {
     /// The largest error at which an estimate is paid: an amount, or a percentage of the price. The default is `0.5%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerance: Option<String>,
-    /// The payee's share of a held amount on which no one rules. The default is `50%`.
+    /// Who bears missing readings if no one decides. The default depends on the terms and on who has the devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub default_share: Option<String>,
+    pub gaps_borne_by: Option<GapBearer>,
+    /// The most per item and period by which that party can be worse off than with the estimate. The default is no cap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap_cap: Option<String>,
+    /// The time from the start in which no party can end the agreement alone, such as `12 months`. The default is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minimum_term: Option<String>,
+    /// How long before the end of a period a party must give notice, such as `30d`. The default is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
+    /// The time after a period in which the referee can sign a correction for a party. The default is `365d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub correction_time: Option<String>,
     /// The time after a period in which late readings count. The default is `4d`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_time: Option<String>,
@@ -89,6 +101,20 @@ pub struct OfferFile {
     /// The details that invoices need. They are as visible as the parameters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invoice: Option<InvoiceSettings>,
+}
+
+/// Who bears missing readings if no one decides.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub enum GapBearer {
+    /// The estimate is paid.
+    #[default]
+    Neither,
+    /// The least possible amount is paid.
+    Supplier,
+    /// The highest possible amount is paid.
+    Customer,
 }
 
 /// The terms of an offer.

@@ -1,5 +1,5 @@
 //! The review of an offer. See `docs/reference/review.md`.
-use crate::{BillAmounts, BillLine, OfferFile, PreparedTransaction};
+use crate::{BillAmounts, BillLine, NamedAccount, OfferFile, PreparedTransaction};
 use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct DraftRequest {
     /// The offer.
     pub offer: OfferFile,
-    /// The supplier or the customer, who will sign.
+    /// The account that will sign: the supplier, the customer, or a colleague with a mandate of either.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
     pub account: Address,
     /// The codes of the findings that the account accepts.
@@ -26,7 +26,11 @@ pub struct DraftRequest {
 pub struct ReviewRequest {
     /// The agreement.
     pub agreement: u64,
-    /// The account whose interests the review protects.
+    /// The hash of the offer or of a pending amendment. The default is the offer, or the amendment that awaits the account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+    pub offer_hash: Option<B256>,
+    /// The account that will sign. The review protects its interests, or for a colleague those of its company.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
     pub account: Address,
     /// The codes of the findings that the account accepts.
@@ -41,15 +45,22 @@ pub struct ReviewRequest {
 pub struct AgreementReview {
     /// The offer's title.
     pub title: String,
+    /// The hash of the reviewed offer or amendment, which is exactly what the transactions sign.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub offer_hash: B256,
     /// The currency of all amounts.
     pub currency: String,
+    /// A few sentences on who pays what, for which deductions, and who bears missing readings.
+    pub summary: Vec<String>,
+    /// Every difference between an amendment and the version that it replaces. The list is empty for a first offer.
+    pub changes: Vec<ReviewChange>,
     /// The parties, times, money, parameters, assumptions and sources, with exact numbers.
     pub sections: Vec<ReviewSection>,
     /// What the first item pays in several cases.
     pub rehearsals: Vec<Rehearsal>,
     /// The tolerance per period, summed over the items.
     pub tolerance: String,
-    /// The largest gain from withheld readings that a search has found, for custom terms. It is no bound.
+    /// The largest gain from withheld readings that a search has found, per period in all items. It is no bound.
     pub largest_gain: Option<String>,
     /// Whom each side must trust, as sentences.
     pub trust: Vec<String>,
@@ -61,6 +72,21 @@ pub struct AgreementReview {
     pub is_approved: bool,
     /// The transactions that offer or accept. The list is empty unless the review approves.
     pub transactions: Vec<PreparedTransaction>,
+    /// The accounts that must still sign after this one.
+    pub awaited: Vec<NamedAccount>,
+}
+
+/// One difference between an amendment and the version that it replaces.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct ReviewChange {
+    /// What changes, with the items and the time to which that applies.
+    pub label: String,
+    /// The value in force, or `none`.
+    pub before: String,
+    /// The proposed value, or `none`.
+    pub after: String,
 }
 
 /// A titled table of facts.
@@ -90,7 +116,7 @@ pub struct ReviewFact {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Rehearsal {
-    /// `recent`, `perfect`, `bad` or `silent`.
+    /// `recent`, `perfect`, `bad`, `silent`, `lossy`, `outage` or `withheld`.
     pub name: String,
     /// The readings, as a sentence.
     pub description: String,
@@ -131,6 +157,9 @@ pub struct ReviewFinding {
     pub message: String,
     /// Whether the request has overridden the finding.
     pub is_overridden: bool,
+    /// The token, code hash or mapping whose trust would remove the finding. The message's last sentence then says how.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trust: Option<String>,
 }
 
 /// The consequence of a finding.

@@ -3,7 +3,7 @@ mod meters;
 mod mistakes;
 mod subjects;
 mod trips;
-mod world;
+pub(crate) mod world;
 
 use super::{Concurrent, FINDINGS_PER_CODE_MAX, items::VARIANTS_MAX, successor_warnings};
 use crate::{

@@ -16,10 +16,10 @@ use pervade_semantics::SemanticModel;
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, rc::Rc};
 
-pub(super) const NOW: u64 = 1_790_000_000;
+pub(crate) const NOW: u64 = 1_790_000_000;
 
 /// Returns an account that spells its name. `seller.2` is another account of the member `seller`, and `.2` of none.
-pub(super) fn account(name: &str) -> Address {
+pub(crate) fn account(name: &str) -> Address {
     Address::right_padding_from(name.as_bytes())
 }
 
@@ -27,7 +27,7 @@ pub(super) fn bundled(path: &str) -> String {
     fs::read_to_string(format!("{}/../../contracts/models/{path}.json", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-pub(super) struct World {
+pub(crate) struct World {
     pub file: Value,
     /// What all devices share. Each has its own key, unless this has one.
     pub device: Device,

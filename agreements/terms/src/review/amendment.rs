@@ -1,0 +1,150 @@
+//! Checks what only an amendment can get wrong.
+use super::{
+    Proposal, Replaced, Review, Risk,
+    timeline::{parameters_after, source_after},
+};
+use crate::{
+    money::Currency,
+    offer::{Description, OfferError, SIGNING_SECONDS, calendar::format_time},
+    parameters::{Scales, Schema},
+};
+use jiff::tz::TimeZone;
+use pervade_contracts::agreements::Item;
+use std::collections::BTreeMap;
+
+pub(super) fn check(
+    review: &mut Review<'_>,
+    replaced: Replaced<'_>,
+    schema: Option<&Schema>,
+) -> Result<(), OfferError> {
+    lump_sums(review);
+    effective_time(review, replaced);
+
+    let Proposal { offer, annex, end, .. } = review.proposal;
+    let chain = review.chain;
+    let now = chain.now();
+    let zone = review.zone;
+    let mut undoes = |scope: &str, what: &str, time: u64| {
+        let time = format_time(time, zone);
+        let message =
+            format!("{scope}This alters or drops {what} that was agreed for {time}. Check that both intend it.");
+        review.findings.add("undone-change", Risk::Parties, message);
+    };
+    let was_shortened = replaced.offer.timing.boundaries.last().is_some_and(|planned| replaced.end < *planned);
+    if was_shortened && replaced.end > now && end > replaced.end {
+        undoes("", "the end", replaced.end);
+    }
+    for (index, (old, new)) in replaced.annex.items.iter().zip(&annex.items).enumerate().filter(|(_, (a, b))| a != b) {
+        chain.check_time()?;
+        let scope = if annex.items.len() > 1 { format!("Item {}: ", index + 1) } else { String::new() };
+        // A change that would come after the new end has no effect either way.
+        let end = if new.until == 0 { offer.end() } else { offer.end().min(new.until) };
+        let is_ahead = |time: u64| now < time && time < end;
+        for change in old.parameterChanges.iter().filter(|it| is_ahead(it.time)) {
+            if !keeps_parameters(schema, old, new, change.time) {
+                undoes(&scope, "a change of the terms", change.time);
+            }
+        }
+        for change in old.sourceChanges.iter().filter(|it| is_ahead(it.time) && !new.sourceChanges.contains(it)) {
+            undoes(&scope, "a replacement", change.time);
+        }
+        if is_ahead(old.until) {
+            undoes(&scope, "the end", old.until);
+        }
+        if is_ahead(old.from) && new.from != old.from {
+            undoes(&scope, "the start", old.from);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether every value that an old item changes at a time has the agreed value then in the new item too.
+fn keeps_parameters(schema: Option<&Schema>, old: &Item, new: &Item, time: u64) -> bool {
+    let agreed = parameters_after(old, time);
+    let proposed = parameters_after(new, time);
+    // Only the raw values are compared, so the scales do not matter.
+    let scales = Scales { currency: &Currency::ether(), zone: &TimeZone::UTC, sources: &[] };
+    let values = |bytes: &[u8]| {
+        let all = schema?.values(&schema?.decode(bytes)?, scales);
+        Some(BTreeMap::from_iter(all.into_iter().map(|it| (it.label, it.shown))))
+    };
+    let keeps_values = || {
+        let before = values(parameters_after(old, time.saturating_sub(1)))?;
+        let agreed = values(agreed)?;
+        let proposed = values(proposed)?;
+        let mut changed = before.keys().chain(agreed.keys()).filter(|it| before.get(*it) != agreed.get(*it));
+        Some(changed.all(|it| proposed.get(it) == agreed.get(it)))
+    };
+    agreed == proposed || keeps_values() == Some(true)
+}
+
+fn lump_sums(review: &mut Review<'_>) {
+    let Proposal { offer, annex, currency, is_stand_in, .. } = review.proposal;
+    let description = Description::parse(annex.details.as_bytes());
+    let amounts = description.lump_sums_of(offer);
+    if offer.isConfidential && amounts.len() != description.lump_sums.len() {
+        review.findings.add("invalid-terms", Risk::Fatal, "The lump sums are not one amount for each payee.");
+    }
+
+    // The escrow takes a lump sum with the signature of the party that owes it.
+    let is_owed_by_acceptor = |amount: &&i128| (**amount > 0) == (offer.proposer == offer.supplier);
+    let unfunded =
+        amounts.iter().filter(is_owed_by_acceptor).map(|it| it.saturating_abs()).fold(0, i128::saturating_add);
+    let may_ask_referee =
+        review.findings.account == offer.proposer && offer.amendment.isCorrection && !offer.referee.is_zero();
+    if !offer.is_on_account() && unfunded > 0 && (is_stand_in || may_ask_referee) {
+        let message = format!(
+            "The party that owes {} has not paid that into the escrow. If the referee signs in its place, the escrow \
+             only records a shortfall, which must be collected outside Pervade.",
+            currency.show(unfunded)
+        );
+        review.findings.add("unfunded-lump-sum", if is_stand_in { Risk::Parties } else { Risk::Nobody }, message);
+    }
+}
+
+/// Checks that the amendment becomes void before a period that it changes can be decided without it.
+fn effective_time(review: &mut Review<'_>, replaced: Replaced<'_>) {
+    let Proposal { offer, annex, offered_at, .. } = review.proposal;
+    let Some(earliest) = earliest_change(replaced, &annex.items) else { return };
+    let time = format_time(earliest, review.zone);
+    if earliest + SIGNING_SECONDS < offered_at {
+        let message = format!("The amendment changes bills back to {time}, so a party may know what it gains.");
+        review.findings.add("backdated", Risk::Nobody, message);
+    }
+
+    let period_of = |time: u64| offer.timing.boundaries.partition_point(|it| *it <= time);
+    let stated = offer.amendment.time;
+    if earliest < offer.end() && (stated == 0 || period_of(stated) > period_of(earliest)) {
+        let message = format!(
+            "The amendment changes bills from {time}, but does not say so. If it is signed after that period is \
+             decided, it applies only in part. Draft it again."
+        );
+        review.findings.add("wrong-time", Risk::Parties, message);
+    }
+}
+
+/// Returns the first undecided time after which any item has other parameters, other sources or another presence.
+pub(super) fn earliest_change(replaced: Replaced<'_>, items: &[Item]) -> Option<u64> {
+    let start = replaced.undecided_start();
+    let of_item = |(index, new): (usize, &Item)| {
+        let Some(old) = replaced.annex.items.get(index) else { return Some(new.from.max(start)) };
+        if old == new {
+            return None;
+        }
+        let is_billed = |item: &Item, time: u64| item.from <= time && (item.until == 0 || time < item.until);
+        let differs = |time: &u64| {
+            let mut places = 0..old.sources.len().max(new.sources.len());
+            let has_other_terms = parameters_after(old, *time) != parameters_after(new, *time)
+                || places.any(|it| source_after(old, it, *time) != source_after(new, it, *time));
+            is_billed(old, *time) != is_billed(new, *time) || (is_billed(new, *time) && has_other_terms)
+        };
+        let mut times = vec![start];
+        for item in [old, new] {
+            times.extend([item.from, item.until]);
+            times.extend(item.parameterChanges.iter().map(|it| it.time));
+            times.extend(item.sourceChanges.iter().map(|it| it.time));
+        }
+        times.into_iter().filter(|time| *time >= start).filter(differs).min()
+    };
+    items.iter().enumerate().filter_map(of_item).min()
+}

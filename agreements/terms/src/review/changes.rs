@@ -1,0 +1,554 @@
+//! Lists every difference between an amendment and the version that it replaces.
+//!
+//! The rows come from the two offers and annexes alone. The structs are taken apart without `..`, so that a new field
+//! cannot compile without a row.
+use super::{
+    Replaced, Review, Risk,
+    facts::{account_name, bearer_name, describe_source},
+    timeline::{parameters_after, source_after},
+};
+use crate::{
+    money::{Currency, format_decimal, unit_label},
+    offer::{
+        Chain, Description, OfferError,
+        calendar::{format_duration, format_time},
+        properties_of,
+    },
+    parameters::{Scales, Schema, label_of},
+    view::visible,
+};
+use alloy_primitives::{Address, B256, Bytes, I256};
+use jiff::tz::TimeZone;
+use pervade_contracts::agreements::{Amendment, Annex, Item, Money, Offer, SharedStream, Source, SourceChange, Timing};
+use pervade_rpc_types::ReviewChange;
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice,
+};
+
+/// The most rows, which is four for each item that an offer can have. A review refuses an amendment with more.
+pub(super) const CHANGES_MAX: usize = 65_536;
+const NONE: &str = "none";
+
+/// A label, the value in force, and the proposed value.
+type Row = [String; 3];
+
+/// Returns the differences: first those in money and time, then those of the items, and then all others.
+pub(super) fn list(
+    review: &mut Review<'_>,
+    replaced: Replaced<'_>,
+    schema: Option<&Schema>,
+) -> Result<Vec<ReviewChange>, OfferError> {
+    let proposal = review.proposal;
+    let mut changes = Changes {
+        chain: review.chain,
+        currency: proposal.currency,
+        zone: review.zone,
+        schema,
+        replaced,
+        rows: Vec::new(),
+        known: BTreeMap::new(),
+    };
+    changes.payments(proposal.offer, proposal.annex)?;
+    changes.end(proposal.offer, proposal.end);
+    if !changes.items(proposal.offer, proposal.annex)? {
+        let message = format!("The amendment makes more than {CHANGES_MAX} changes, which no one can read. Split it.");
+        review.findings.add("invalid-terms", Risk::Fatal, message);
+    }
+    changes.offer(proposal.offer)?;
+    changes.details(proposal.offer, proposal.annex);
+
+    let shown = |row: Row| {
+        let [label, before, after] = row.map(|text| visible(&text));
+        ReviewChange { label, before, after }
+    };
+    Ok(changes.rows.into_iter().map(shown).collect())
+}
+
+/// The rows so far.
+struct Changes<'a> {
+    chain: &'a dyn Chain,
+    currency: &'a Currency,
+    zone: &'a TimeZone,
+    schema: Option<&'a Schema>,
+    replaced: Replaced<'a>,
+    rows: Vec<Row>,
+    /// The differences between two sets of parameters for some mappings and properties, which a fleet repeats.
+    known: BTreeMap<(Option<Bytes>, Bytes, Vec<(B256, B256)>), Vec<Row>>,
+}
+
+impl Changes<'_> {
+    fn add(&mut self, label: impl Into<String>, [before, after]: [String; 2]) {
+        if before != after {
+            self.rows.push([label.into(), before, after]);
+        }
+    }
+
+    fn time(&self, time: u64) -> String {
+        if time == 0 { NONE.into() } else { format_time(time, self.zone) }
+    }
+
+    fn amount(&self, amount: u128) -> String {
+        self.currency.show(0i128.saturating_add_unsigned(amount))
+    }
+
+    fn account(&self, account: Address, none: &str) -> Result<String, OfferError> {
+        if account.is_zero() { Ok(none.into()) } else { account_name(self.chain, account) }
+    }
+
+    /// Adds the lump sums, which are due even if the replaced version had the same ones.
+    fn payments(&mut self, offer: &Offer, annex: &Annex) -> Result<(), OfferError> {
+        // The first three only say what is replaced, and until when that is possible.
+        let Amendment { agreement: _, replaces: _, time: _, isCorrection: is_correction, period, lumpSums: _ } =
+            offer.amendment;
+        let number = u32::from(period) + 1;
+        let label = if is_correction { format!("Correction of period {number}") } else { "One-time payment".into() };
+        let amounts = Description::parse(annex.details.as_bytes()).lump_sums_of(offer);
+        for (payee, amount) in offer.payees.iter().zip(&amounts).filter(|(_, amount)| **amount != 0) {
+            let shown = self.amount(amount.unsigned_abs());
+            let payee = if *payee == offer.supplier { "the supplier".into() } else { self.account(*payee, NONE)? };
+            let payment = match *amount > 0 {
+                true => format!("the customer pays {payee} {shown}"),
+                false => format!("the customer gets {shown} back from {payee}"),
+            };
+            self.add(&label, [NONE.into(), payment]);
+        }
+        if is_correction && amounts.iter().all(|it| *it == 0) {
+            self.add(label, [NONE.into(), "the same amount, with the invoice details of this version".into()]);
+        }
+        Ok(())
+    }
+
+    /// Adds the end. Any change of the schedule also undoes an earlier notice.
+    fn end(&mut self, offer: &Offer, end: u64) {
+        let old = self.replaced.offer;
+        let cause = if self.replaced.end < old.end() { ", by a notice" } else { "" };
+        let before = self.time(self.replaced.end) + cause;
+        if end == self.replaced.end {
+            self.add("Agreed early end", [old, offer].map(|it| self.time(it.timing.earlyEnd)));
+        } else if offer.period_count() == 0 {
+            self.add("End", [before, "canceled, so no period is billed".into()]);
+        } else {
+            self.add("End", [before, self.time(end)]);
+        }
+
+        let [before, after] = [old, offer].map(|it| &it.timing.boundaries);
+        if before != after {
+            let kept = before.iter().zip(after).take_while(|(a, b)| a == b).count();
+            let ends = Vec::from_iter(after[kept..].iter().map(|it| self.time(*it))).join(", ");
+            let [before, after] = [before, after].map(|it| it.len().saturating_sub(1));
+            self.add("Planned periods", [before.to_string(), format!("{after}, of which the new ones end at {ends}")]);
+        }
+    }
+
+    fn offer(&mut self, new: &Offer) -> Result<(), OfferError> {
+        let old = self.replaced.offer;
+        let before = self.facts(old)?;
+        let after = self.facts(new)?;
+        self.rows.extend(differences(&before, &after));
+
+        let [before, after] = [old, new].map(|it| BTreeSet::from_iter(&it.things));
+        let only = |own: &BTreeSet<&B256>, other: &BTreeSet<&B256>| {
+            let names = Vec::from_iter(own.difference(other).map(ToString::to_string));
+            if names.is_empty() { NONE.to_owned() } else { names.join(", ") }
+        };
+        let label = "Devices under which lists find the agreement";
+        if before != after {
+            self.add(label, [only(&before, &after), only(&after, &before)]);
+        } else if old.things != new.things {
+            self.add(label, ["as listed".into(), "the same in another order".into()]);
+        }
+        Ok(())
+    }
+
+    /// Returns every field of an offer that has no row of its own, as a label and a value.
+    fn facts(&self, offer: &Offer) -> Result<Vec<(String, String)>, OfferError> {
+        // The proposer and the expiry belong to the proposal. The annex is compared itself, and not by its commitment.
+        let Offer {
+            proposer: _,
+            annexRoot: _,
+            annexBytes: _,
+            itemCount: _,
+            things: _,
+            amendment: _,
+            supplier,
+            customer,
+            payees,
+            arbiter,
+            referee,
+            terms,
+            termsHash: terms_hash,
+            maxReadings: max_readings,
+            streams,
+            isConfidential: is_confidential,
+            timing,
+            money,
+        } = offer;
+        let Timing {
+            expiry: _,
+            boundaries: _,
+            earlyEnd: _,
+            minimumEnd: minimum_end,
+            noticeSeconds: notice,
+            marginSeconds: margin,
+            waitingSeconds: waiting,
+            responseSeconds: response,
+            rulingSeconds: ruling,
+            correctionSeconds: correction,
+        } = *timing;
+        let Money {
+            token,
+            currency,
+            maxCharge: max_charge,
+            maxCredit: max_credit,
+            gapBearer: bearer,
+            arbitrationDeposit: deposit,
+        } = *money;
+
+        let duration = |seconds: u32| format_duration(seconds.into());
+        let fixed = [
+            ("Missing readings are borne by", bearer_name(bearer).to_owned()),
+            ("Minimum term until", self.time(minimum_end)),
+            ("Notice", duration(notice)),
+            ("Arbiter", self.account(*arbiter, "the validators")?),
+            ("Referee", self.account(*referee, NONE)?),
+            ("Supplier", self.account(*supplier, NONE)?),
+            ("Customer", self.account(*customer, NONE)?),
+            ("Code of the terms", format!("{terms_hash} at {terms}")),
+            ("Currency", format!("{currency} or the token {token}")),
+            ("Confidential", is_confidential.to_string()),
+            ("Most that the customer pays per period", self.amount(max_charge)),
+            ("Most that the supplier pays per period", self.amount(max_credit)),
+            ("Time for late readings", duration(waiting)),
+            ("Time to state a closed period", duration(response)),
+            ("Time to rule on a held amount", duration(ruling)),
+            ("Time for the referee to correct a bill", duration(correction)),
+            ("Margin around a period", duration(margin)),
+            ("Readings per period for which the arbiter is paid", max_readings.to_string()),
+            ("Cost of a dispute per party", Currency::ether().show(0i128.saturating_add_unsigned(deposit))),
+        ];
+        let mut facts = Vec::from(fixed.map(|(label, value)| (label.to_owned(), value)));
+        for (payee, number) in payees.iter().zip(1..) {
+            facts.push((format!("Payee {number}"), self.account(*payee, NONE)?));
+        }
+        for (SharedStream { stream, device, from, until }, number) in streams.iter().zip(1..) {
+            let what = if device.is_zero() { "all".to_owned() } else { format!("the device {device}") };
+            let from = if *from == 0 { "the start".into() } else { self.time(*from) };
+            let until = if *until == 0 { "the end".into() } else { self.time(*until) };
+            let shared = format!("{what} of the stream {stream}, from {from} until {until}");
+            facts.push((format!("Shared private readings {number}"), shared));
+        }
+        Ok(facts)
+    }
+
+    fn details(&mut self, offer: &Offer, new: &Annex) {
+        let Annex { salt, details, items: _ } = new;
+        let old = self.replaced.annex;
+        if old.salt != *salt {
+            self.add("Secret that hides the items", ["as before".into(), "a new one".into()]);
+        }
+        if old.details == *details {
+            return;
+        }
+
+        // A reason and lump sums belong to one amendment, so those of the replaced one are no difference.
+        let before = Description::parse(old.details.as_bytes());
+        let mut after = Description::parse(details.as_bytes());
+        if offer.isConfidential && !after.lump_sums_of(offer).is_empty() {
+            after.lump_sums.clear();
+        }
+        let effective = [Description { reason: None, lump_sums: Vec::new(), ..before }, after];
+        let [before, after] = effective.map(|it| leaves(&serde_json::to_value(it).unwrap_or_default()));
+        let mut rows = differences(&before, &after);
+
+        // Whatever else the text has means nothing to this release, but could to a later one.
+        let labels = BTreeSet::from_iter(before.iter().chain(&after).map(|(label, _)| label));
+        let [before, after] = [&old.details, details].map(|it| leaves(&serde_json::from_str(it).unwrap_or_default()));
+        let mut stated = differences(&before, &after);
+        let is_only_formatted = stated.is_empty();
+        // The version's number only makes the annex differ from the previous one.
+        stated
+            .retain(|[label, ..]| !["Reason", "Version"].contains(&label.as_str()) && !label.starts_with("Lump sums"));
+        rows.extend(stated.iter().filter(|[label, ..]| !labels.contains(label)).cloned());
+        if rows.is_empty() && (is_only_formatted || !stated.is_empty()) {
+            rows.push(["Text of the details".into(), old.details.clone(), details.clone()]);
+        }
+        self.rows.extend(rows);
+    }
+
+    /// Adds one row for all items that have the same difference. Returns whether the rows are complete.
+    fn items(&mut self, offer: &Offer, annex: &Annex) -> Result<bool, OfferError> {
+        let old_items = &self.replaced.annex.items;
+        let mut order = Vec::new();
+        let mut numbers = BTreeMap::<Row, Vec<usize>>::new();
+        for (index, new) in annex.items.iter().enumerate().filter(|(index, it)| old_items.get(*index) != Some(it)) {
+            self.chain.check_time()?;
+            for row in self.item(offer, old_items.get(index), new)? {
+                let known = numbers.entry(row.clone()).or_default();
+                order.extend(known.is_empty().then_some(row));
+                known.push(index + 1);
+            }
+            if order.len() > CHANGES_MAX {
+                return Ok(false);
+            }
+        }
+        self.add("Items", [old_items.len(), annex.items.len()].map(|it| it.to_string()));
+
+        for row in order {
+            let scope = match &numbers[&row][..] {
+                _ if annex.items.len() == 1 => String::new(),
+                all if all.len() == annex.items.len() => "All items: ".into(),
+                [number] => format!("Item {number}: "),
+                several => format!("Items {}: ", ranges(several)),
+            };
+            let [label, before, after] = row;
+            self.rows.push([scope + &label, before, after]);
+        }
+        Ok(true)
+    }
+
+    fn item(&mut self, offer: &Offer, old: Option<&Item>, new: &Item) -> Result<Vec<Row>, OfferError> {
+        let mut rows = self.parameters(old, new)?;
+        rows.extend(self.sources(offer, old, new)?);
+        rows.extend(differences(&old.map(|it| self.item_facts(it)).unwrap_or_default(), &self.item_facts(new)));
+
+        // Changes that are over are merged into the item.
+        let Some(old) = old else { return Ok(rows) };
+        let start = self.replaced.undecided_start();
+        let first_reading = self.first_reading(offer);
+        let past = |item: &Item| {
+            let parameters = Vec::from_iter(item.parameterChanges.iter().filter(|it| it.time <= start).cloned());
+            let sources = Vec::from_iter(item.sourceChanges.iter().filter(|it| it.time <= first_reading).cloned());
+            (parameters, sources)
+        };
+        let before = past(old);
+        let after = past(new);
+        let is_extended = after.0.starts_with(&before.0) && after.1.starts_with(&before.1);
+        if !is_extended || rows.is_empty() {
+            let [before, after] = [before, after].map(|(parameters, sources)| parameters.len() + sources.len());
+            rows.push([
+                "Changes on record for decided periods".into(),
+                before.to_string(),
+                format!("{after}, rewritten"),
+            ]);
+        }
+        Ok(rows)
+    }
+
+    fn item_facts(&self, item: &Item) -> Vec<(String, String)> {
+        let Item {
+            parameters: _,
+            parameterChanges: _,
+            sources: _,
+            sourceChanges: _,
+            name,
+            payee,
+            lowest,
+            highest,
+            tolerance,
+            gapCap: gap_cap,
+            from,
+            until,
+            utcOffsets: offsets,
+        } = item;
+        let offsets = offsets.iter().map(|it| format!("{} s from {}", it.offset, format_time(it.from, self.zone)));
+        let offsets = Vec::from_iter(offsets);
+        let facts = [
+            ("Billed from", if *from == 0 { "the start".into() } else { self.time(*from) }),
+            ("Billed until", if *until == 0 { "the end".into() } else { self.time(*until) }),
+            ("Name", format!("{name:?}")),
+            ("Paid to payee", (u32::from(*payee) + 1).to_string()),
+            ("Lowest amount in each undecided period", self.currency.show(*lowest)),
+            ("Highest amount in each undecided period", self.currency.show(*highest)),
+            ("Tolerance in each undecided period", self.amount(*tolerance)),
+            ("Cap on the cost of missing readings", if *gap_cap == 0 { NONE.into() } else { self.amount(*gap_cap) }),
+            ("Offsets from UTC", if offsets.is_empty() { NONE.into() } else { offsets.join(", ") }),
+        ];
+        facts.map(|(label, value)| (label.to_owned(), value)).into()
+    }
+
+    /// Compares the parameters at every undecided time.
+    fn parameters(&mut self, old: Option<&Item>, new: &Item) -> Result<Vec<Row>, OfferError> {
+        let start = self.replaced.undecided_start();
+        let cuts =
+            |item: &Item| BTreeSet::from_iter(item.parameterChanges.iter().map(|it| it.time).filter(|it| *it > start));
+        let old_cuts = old.map(cuts).unwrap_or_default();
+        let new_cuts = cuts(new);
+        let both = |time: u64| (old.map(|it| parameters_after(it, time)), parameters_after(new, time));
+
+        let mut rows = Vec::new();
+        let mut times = vec![start];
+        for time in old_cuts.union(&new_cuts).copied() {
+            if both(time) != both(time - 1) {
+                times.push(time);
+            } else if old_cuts.contains(&time) != new_cuts.contains(&time) {
+                // The terms then run once more or less, which can change a fixed charge.
+                let [before, after] =
+                    [&old_cuts, &new_cuts].map(|it| if it.contains(&time) { "yes" } else { "no" }.into());
+                rows.push([format!("The bill is cut at {}", self.time(time)), before, after]);
+            }
+        }
+        for (index, time) in times.iter().enumerate() {
+            let (before, after) = both(*time);
+            let until = times.get(index + 1).map(|it| format!(" until {}", self.time(*it))).unwrap_or_default();
+            let when = format!(", from {}{until}", format_time(*time, self.zone));
+            let values = self.values(before, after, &new.sources)?;
+            rows.extend(values.into_iter().map(|[label, before, after]| [label + &when, before, after]));
+        }
+        Ok(rows)
+    }
+
+    /// Compares two sets of parameters value by value, or else as bytes.
+    fn values(&mut self, old: Option<&Bytes>, new: &Bytes, sources: &[Source]) -> Result<Vec<Row>, OfferError> {
+        if old == Some(new) {
+            return Ok(Vec::new());
+        }
+        let key = (old.cloned(), new.clone(), sources.iter().map(|it| (it.mappingId, it.property)).collect());
+        if let Some(known) = self.known.get(&key) {
+            return Ok(known.clone());
+        }
+
+        let properties = properties_of(self.chain, sources)?.unwrap_or_default();
+        let scales = Scales { currency: self.currency, zone: self.zone, sources: &properties };
+        let values = |bytes: &Bytes| {
+            let all = self.schema?.values(&self.schema?.decode(bytes)?, scales);
+            Some(Vec::from_iter(all.into_iter().map(|it| (it.label, it.shown))))
+        };
+        let readable = old.map_or(Some(Vec::new()), values).zip(values(new));
+        let mut rows = readable.map(|(before, after)| differences(&before, &after)).unwrap_or_default();
+        if rows.is_empty() {
+            rows.push(["Encoded parameters".into(), old.map_or(NONE.into(), Bytes::to_string), new.to_string()]);
+        }
+        self.known.insert(key, rows.clone());
+        Ok(rows)
+    }
+
+    /// Returns the time before which no reading counts for an undecided bill.
+    fn first_reading(&self, offer: &Offer) -> u64 {
+        let margin = offer.timing.marginSeconds.max(self.replaced.offer.timing.marginSeconds);
+        self.replaced.billed_until.saturating_sub(margin.into())
+    }
+
+    /// Compares the sources at every time whose readings an undecided bill can use.
+    fn sources(&self, offer: &Offer, old: Option<&Item>, new: &Item) -> Result<Vec<Row>, OfferError> {
+        let first = self.first_reading(offer);
+        let mut rows = Vec::new();
+        for place in 0..new.sources.len().max(old.map_or(0, |it| it.sources.len())) {
+            let number = place + 1;
+            let before = old.and_then(|it| source_after(it, place, first));
+            let after = source_after(new, place, first);
+            if before != after {
+                let [before, after] = self.pair_of_sources(before, after)?;
+                rows.push([format!("Source {number} in all undecided periods"), before, after]);
+            }
+
+            let changes = |item: &Item| {
+                let own = item.sourceChanges.iter().filter(|it| usize::from(it.source) == place && it.time > first);
+                Vec::from_iter(own.cloned())
+            };
+            let old_changes = old.map(changes).unwrap_or_default();
+            let new_changes = changes(new);
+            for time in BTreeSet::from_iter(old_changes.iter().chain(&new_changes).map(|it| it.time)) {
+                let [dropped, added] =
+                    [&old_changes, &new_changes].map(|all| Vec::from_iter(all.iter().filter(|it| it.time == time)));
+                if dropped != added {
+                    let in_force = old.and_then(|it| source_after(it, place, time));
+                    let [before, after] = self.pair_of_sources(in_force, source_after(new, place, time))?;
+                    let label = format!("Source {number} after {}", self.time(time));
+                    rows.push([label, before + &self.exchanges(&dropped)?, after + &self.exchanges(&added)?]);
+                }
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Describes two sources, and spells out their identifiers if they differ only in those.
+    fn pair_of_sources(&self, old: Option<&Source>, new: Option<&Source>) -> Result<[String; 2], OfferError> {
+        let describe =
+            |source: Option<&Source>| source.map_or(Ok(NONE.to_owned()), |it| describe_source(self.chain, it));
+        let mut texts = [describe(old)?, describe(new)?];
+        if old != new && texts[0] == texts[1] {
+            for (text, source) in texts.iter_mut().zip([old, new].into_iter().flatten()) {
+                let Source { thing, device, mappingId: mapping, property, minTrustLevel: trust, keyType: key, .. } =
+                    source;
+                *text += &format!(" ({thing}, {device}, {mapping}, {property}, {trust:?}, {key:?})");
+            }
+        }
+        Ok(texts)
+    }
+
+    /// Describes the values of the counters that replacements declare.
+    fn exchanges(&self, changes: &[&SourceChange]) -> Result<String, OfferError> {
+        let mut text = String::new();
+        for SourceChange { source: _, time: _, next, isCounter: is_counter, lastValue: last, firstValue: first } in
+            changes.iter().copied()
+        {
+            let property = properties_of(self.chain, slice::from_ref(next))?.and_then(|mut it| it.pop());
+            let decimals = property.as_ref().map_or(0, |it| -i32::from(it.exponent));
+            let unit = property.map(|it| unit_label(&it.unit)).unwrap_or_default();
+            let [last, first] =
+                [last, first].map(|it| format!("{} {unit}", format_decimal(I256::unchecked_from(*it), decimals)));
+            text += &match is_counter {
+                true => {
+                    format!("; the old counter ends at {}, and the new one starts at {}", last.trim(), first.trim())
+                }
+                false => "; it continues the previous series".to_owned(),
+            };
+        }
+        Ok(text)
+    }
+}
+
+/// Returns a row for each label whose value differs, or that only one side has.
+fn differences(before: &[(String, String)], after: &[(String, String)]) -> Vec<Row> {
+    // A label can repeat, so its first value in force belongs to its first proposed one.
+    let mut old = BTreeMap::<&String, Vec<&String>>::new();
+    for (label, value) in before.iter().rev() {
+        old.entry(label).or_default().push(value);
+    }
+    let mut rows = Vec::new();
+    for (label, value) in after {
+        let previous = old.get_mut(label).and_then(Vec::pop);
+        if previous != Some(value) {
+            rows.push([label.clone(), previous.map_or(NONE, String::as_str).to_owned(), value.clone()]);
+        }
+    }
+    for (label, values) in old {
+        rows.extend(values.into_iter().map(|value| [label.clone(), value.clone(), NONE.to_owned()]));
+    }
+    rows
+}
+
+/// Returns every value in a JSON document, with its path in words.
+fn leaves(document: &Value) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    let mut pending = vec![(String::new(), document)];
+    while let Some((label, value)) = pending.pop() {
+        let separator = if label.is_empty() { "" } else { " / " };
+        // An address is a key too, and has no words.
+        let word = |name: &str| if name.starts_with("0x") { name.to_owned() } else { label_of(name) };
+        match value {
+            Value::Object(members) => {
+                pending
+                    .extend(members.iter().rev().map(|(name, it)| (format!("{label}{separator}{}", word(name)), it)));
+            }
+            Value::Array(all) => {
+                pending.extend(all.iter().enumerate().rev().map(|(at, it)| (format!("{label} {}", at + 1), it)))
+            }
+            Value::Null => {}
+            Value::String(text) => found.push((label, text.clone())),
+            other => found.push((label, other.to_string())),
+        }
+    }
+    found
+}
+
+/// Formats ascending numbers, such as `1 to 3, 7`.
+fn ranges(numbers: &[usize]) -> String {
+    let range = |run: &[usize]| match run {
+        [first, .., last] => format!("{first} to {last}"),
+        _ => run[0].to_string(),
+    };
+    Vec::from_iter(numbers.chunk_by(|a, b| a + 1 == *b).map(range)).join(", ")
+}

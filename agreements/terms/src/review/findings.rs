@@ -1,0 +1,98 @@
+//! [`Findings`]: what speaks against an offer, as seen by one account.
+use crate::view::visible;
+use alloy_primitives::Address;
+use pervade_contracts::agreements::Offer;
+use pervade_rpc_types::{FindingSeverity, ReviewFinding};
+use std::collections::BTreeSet;
+
+/// The most findings with one code and severity that a review lists. A further one counts the rest.
+pub(super) const FINDINGS_PER_CODE_MAX: usize = 8;
+
+/// Who can lose by a finding. For anyone else, the finding is a note.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Risk {
+    /// The offer cannot work.
+    Fatal,
+    Parties,
+    Account(Address),
+    Nobody,
+}
+
+/// What makes two findings the same: the code, the severity and the subject.
+type Key = (&'static str, u8, String);
+
+/// The findings so far.
+pub(super) struct Findings {
+    pub account: Address,
+    is_party: bool,
+    listed: Vec<(Key, ReviewFinding)>,
+    keys: BTreeSet<Key>,
+}
+
+impl Findings {
+    pub(super) fn new(offer: &Offer, account: Address) -> Self {
+        let is_party = [offer.supplier, offer.customer].contains(&account);
+        Self { account, is_party, listed: Vec::new(), keys: BTreeSet::new() }
+    }
+
+    pub(super) fn add(&mut self, code: &'static str, risk: Risk, message: impl AsRef<str>) {
+        self.add_about(code, risk, message.as_ref(), message.as_ref());
+    }
+
+    /// Adds a finding that stays the same as long as its `subject` does, although a new price changes its message.
+    pub(super) fn add_about(&mut self, code: &'static str, risk: Risk, subject: &str, message: &str) {
+        let severity = match risk {
+            Risk::Fatal => FindingSeverity::Error,
+            Risk::Parties if self.is_party => FindingSeverity::Override,
+            Risk::Account(account) if account == self.account => FindingSeverity::Override,
+            _ => FindingSeverity::Note,
+        };
+        let key = (code, severity as u8, subject.to_owned());
+        if self.keys.insert(key.clone()) {
+            let message = visible(message);
+            self.listed.push((key, ReviewFinding { code: code.into(), severity, message, ..ReviewFinding::default() }));
+        }
+    }
+
+    /// Adds a finding that goes away once the account trusts a token, a code hash or a mapping.
+    pub(super) fn add_doubt(&mut self, code: &'static str, risk: Risk, subject: &str, doubt: &str) {
+        let known = self.listed.len();
+        self.add(code, risk, format!("{doubt} To accept it in all offers, run `pervade agreement trust {subject}`."));
+        if let Some((_, finding)) = self.listed.get_mut(known) {
+            finding.trust = Some(subject.to_owned());
+        }
+    }
+
+    /// Returns whether any finding is more than a note.
+    pub(super) fn objects(&self) -> bool {
+        self.listed.iter().any(|(_, it)| it.severity != FindingSeverity::Note)
+    }
+
+    /// Turns the findings that the version in force has too into notes, because an amendment does not cause them.
+    pub(super) fn excuse(&mut self, in_force: &Self) {
+        for (key, finding) in &mut self.listed {
+            if in_force.keys.contains(key) {
+                finding.severity = FindingSeverity::Note;
+            }
+        }
+    }
+
+    /// Returns the findings, most severe first.
+    pub(super) fn finish(self, overrides: &[String]) -> Vec<ReviewFinding> {
+        let mut all = Vec::from_iter(self.listed.into_iter().map(|(_, finding)| finding));
+        for finding in &mut all {
+            finding.is_overridden = finding.severity == FindingSeverity::Override && overrides.contains(&finding.code);
+        }
+        all.sort_by(|a, b| (a.severity as u8, &a.code).cmp(&(b.severity as u8, &b.code)));
+
+        let mut shown = Vec::new();
+        for alike in all.chunk_by(|a, b| a.severity == b.severity && a.code == b.code) {
+            shown.extend(alike.iter().take(FINDINGS_PER_CODE_MAX).cloned());
+            if let Some(next) = alike.get(FINDINGS_PER_CODE_MAX) {
+                let message = format!("There are {} more findings of this kind.", alike.len() - FINDINGS_PER_CODE_MAX);
+                shown.push(ReviewFinding { message, trust: None, ..next.clone() });
+            }
+        }
+        shown
+    }
+}

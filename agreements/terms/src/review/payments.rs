@@ -1,0 +1,177 @@
+//! Checks that no device is paid for twice for the same time, in one offer or in several agreements.
+use super::{Concurrent, Proposal, Review, Risk};
+use crate::{
+    offer::{Chain, OfferError, properties_of},
+    parameters::{Schema, TemplateKind, list},
+};
+use alloy_primitives::{Address, B256};
+use pervade_contracts::agreements::{Item, Offer, Source};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    slice,
+};
+
+/// A source, and the time for which an item bills it.
+#[derive(Clone)]
+struct Billing<'a> {
+    item: usize,
+    source: &'a Source,
+    time: Range<u64>,
+}
+
+impl<'a> Billing<'a> {
+    /// Returns each device that has one of some places among an item's sources, within the time of its agreement.
+    fn of(index: usize, item: &'a Item, places: Range<usize>, agreed: &Range<u64>) -> Vec<Self> {
+        let start = agreed.start.max(item.from);
+        let end = if item.until == 0 { agreed.end } else { agreed.end.min(item.until) };
+        let mut all = Vec::new();
+        for place in places {
+            let mut current = Self { item: index, source: &item.sources[place], time: start..end };
+            for change in item.sourceChanges.iter().filter(|it| usize::from(it.source) == place) {
+                all.push(Self { time: current.time.start..change.time.min(end), ..current });
+                current = Self { item: index, source: &change.next, time: change.time.max(start)..end };
+            }
+            all.push(current);
+        }
+        all.retain(|it| !it.time.is_empty());
+        all
+    }
+
+    /// Returns the names of the device. One key can be registered for several things, and in several encodings.
+    fn identities(&self) -> impl Iterator<Item = B256> + use<> {
+        let source = self.source;
+        // An encoding of odd length has a prefix before the x coordinate.
+        let key = source.key.get(source.key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x));
+        [if source.device.is_zero() { source.thing } else { source.device }].into_iter().chain(key)
+    }
+
+    /// Returns whether another billing of the same device can count the same readings.
+    fn overlaps(&self, other: &Billing<'_>) -> bool {
+        let origin = |it: &Source| (it.thing, it.device, it.mappingId);
+        let subjects = [self.source.subject, other.source.subject];
+        // Under another thing or mapping, the same signed record has another subject.
+        let is_other_sensor = origin(self.source) == origin(other.source)
+            && !subjects.contains(&B256::ZERO)
+            && subjects[0] != subjects[1];
+        !is_other_sensor && self.time.start < other.time.end && other.time.start < self.time.end
+    }
+}
+
+/// Returns the places of the sources that an item pays for. A scanner and published prices can serve any number of items.
+pub(super) fn paid_for(template: Option<&Schema>, item: &Item) -> Range<usize> {
+    let count = item.sources.len();
+    match template.map(|it| (it.kind, it)) {
+        Some((Some(TemplateKind::ColdChain), schema)) if count > 0 => {
+            let has_accuracy =
+                count > 2 && schema.decode(&item.parameters).is_some_and(|raw| raw["hasAccuracy"] == true);
+            1..count - usize::from(has_accuracy)
+        }
+        Some((Some(TemplateKind::Metered), schema)) if count > 1 => {
+            0..schema.decode(&item.parameters).map_or(count, |raw| list(&raw["registers"]).len().min(count))
+        }
+        _ => 0..count,
+    }
+}
+
+/// What an offer bills, by each name of each device.
+type Billed<'a> = BTreeMap<B256, Vec<Billing<'a>>>;
+
+pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
+    let Proposal { offer, annex, end, concurrent, is_search_complete, .. } = review.proposal;
+    let customer = Risk::Account(offer.customer);
+    let template = Schema::of_code(offer.termsHash, None).ok();
+    let agreed = offer.boundary(0)..end;
+
+    let mut billed = Billed::new();
+    for (index, item) in annex.items.iter().enumerate() {
+        review.chain.check_time()?;
+        for billing in Billing::of(index, item, paid_for(template.as_ref(), item), &agreed) {
+            let repeats = |known: &&Billing<'_>| {
+                let is_same_thing = known.item == index && known.source.thing == billing.source.thing;
+                known.overlaps(&billing) && !(is_same_thing && known.source.property != billing.source.property)
+            };
+            if let Some(known) = billing.identities().filter_map(|it| billed.get(&it)).flatten().find(repeats) {
+                let message =
+                    format!("Item {} counts a device that item {} already counts.", index + 1, known.item + 1);
+                review.findings.add(
+                    "already-paid",
+                    if known.item == index { Risk::Parties } else { customer },
+                    message,
+                );
+            }
+            billing.identities().for_each(|it| billed.entry(it).or_default().push(billing.clone()));
+        }
+    }
+
+    if !is_search_complete {
+        let message = "The node could not search all other agreements. Try again, or raise --rpc.evmtimeout.";
+        review.findings.add("already-paid", customer, message);
+    }
+    for other in concurrent {
+        review.chain.check_time()?;
+        if other.offer.boundary(0) < agreed.end && agreed.start < other.end {
+            compare(review, &billed, other)?;
+        }
+    }
+    Ok(())
+}
+
+/// Compares what an offer bills with another agreement of its customer or its supplier.
+fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> Result<(), OfferError> {
+    let chain = review.chain;
+    let offer = review.proposal.offer;
+    let kind = TemplateKind::of_code(offer.termsHash);
+    let has_same_customer = other.offer.customer == offer.customer;
+
+    let mut shared = Vec::new();
+    if let Some(annex) = &other.annex {
+        let agreed = other.offer.boundary(0)..other.end;
+        for billing in annex.items.iter().flat_map(|it| Billing::of(0, it, 0..it.sources.len(), &agreed)) {
+            let own = billing.identities().filter_map(|it| billed.get(&it)).flatten().find(|it| it.overlaps(&billing));
+            shared.extend(own.map(|it| it.source));
+        }
+    } else {
+        let devices = other.offer.streams.iter().map(|it| if it.device.is_zero() { it.stream } else { it.device });
+        let names = devices.chain(other.offer.things.iter().copied());
+        shared.extend(names.filter_map(|it| billed.get(&it)).flatten().map(|it| it.source));
+    }
+
+    let id = other.id;
+    let is_certain = other.annex.is_some();
+    if has_same_customer {
+        let shares_stream =
+            other.offer.streams.iter().any(|it| offer.streams.iter().any(|own| own.stream == it.stream));
+        if shared.is_empty() && (is_certain || !(shares_stream || other.offer.supplier == offer.supplier)) {
+            return Ok(());
+        }
+        // An insurer covers many farmers on the same gauges, but none twice, whoever gets the money.
+        let is_other_risk = kind == Some(TemplateKind::IndexInsurance)
+            && beneficiaries(chain, offer)?.is_disjoint(&beneficiaries(chain, &other.offer)?);
+        let risk = if is_other_risk { Risk::Nobody } else { Risk::Account(offer.customer) };
+        let verb = if is_certain { "already pays" } else { "may already pay" };
+        let message = format!("In agreement {id}, the customer {verb} for the same device and time.");
+        review.findings.add("already-paid", risk, message);
+    } else if other.offer.supplier == offer.supplier {
+        // One truck can carry the loads of several shippers, but a counted unit is used only once.
+        for source in shared {
+            let properties = properties_of(chain, slice::from_ref(source))?.unwrap_or_default();
+            if kind == Some(TemplateKind::Metered) || properties.iter().any(|it| it.is_counter) {
+                let verb = if is_certain { "bills" } else { "may bill" };
+                let message = format!(
+                    "In agreement {id}, the supplier {verb} the same meter and time to another customer. End that \
+                     agreement first, or start later."
+                );
+                review.findings.add("already-paid", Risk::Parties, message);
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the members of the supplier and the payees, or their addresses if they have none.
+fn beneficiaries(chain: &dyn Chain, offer: &Offer) -> Result<BTreeSet<String>, OfferError> {
+    let name = |account: &Address| Ok(chain.member(*account)?.unwrap_or_else(|| account.to_string()));
+    offer.payees.iter().chain([&offer.supplier]).map(name).collect()
+}

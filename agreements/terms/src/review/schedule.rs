@@ -1,0 +1,117 @@
+//! [`Schedule`]: when the devices of an invented period report.
+use super::cases::Cases;
+use crate::{
+    Period,
+    offer::calendar::{DAY, HOUR, format_duration},
+    series::Reading,
+};
+use pervade_semantics::ValueKind;
+use std::ops::Range;
+
+/// The most readings of one invented period, which bounds the work of a review. A month has 2,976 quarter hours.
+pub(crate) const READINGS_MAX: u64 = 3_000;
+/// The number of readings that a position counts as, because it takes that much more gas.
+const POSITION_WEIGHT: u64 = 6;
+/// The number of steps of a source whose interval is unknown.
+const STEPS: u64 = 48;
+/// The fewest steps with which a period can have a bad spell. A shorter period gets [`STEPS`].
+const STEPS_MIN: u64 = 16;
+/// The fewest recent readings from which the review draws conclusions.
+pub(super) const EVIDENCE_MIN: usize = 4;
+
+/// Returns the median of the seconds between readings, if there are enough of them.
+pub(super) fn usual_step(readings: &[Reading]) -> Option<u64> {
+    let mut steps = Vec::from_iter(readings.windows(2).map(|pair| pair[1].time - pair[0].time));
+    steps.sort_unstable();
+    (readings.len() >= EVIDENCE_MIN).then(|| steps[steps.len() / 2].max(1))
+}
+
+/// The first period of an offer, or as much of it as a review can run, with the interval of each source.
+#[derive(Debug, Clone)]
+pub(crate) struct Schedule {
+    pub(super) period: Period,
+    /// The seconds between the readings of each source.
+    pub(super) steps: Vec<u64>,
+}
+
+impl Schedule {
+    /// Takes each interval from the `recent` readings, or else from the parameters.
+    ///
+    /// If that makes more than `readings_max`, the devices report as rarely as the parameters allow. If that is still
+    /// too often, the period ends early. The parameters never change.
+    pub(super) fn new(cases: &Cases<'_>, recent: &[Vec<Reading>], readings_max: u64) -> Self {
+        let whole = cases.first_period();
+        let sources = 0..cases.scales.sources.len();
+        let longest = |source| cases.max_step(source).unwrap_or(u64::MAX);
+        let real = |source: usize| {
+            let seen = recent.get(source).and_then(|it| usual_step(it));
+            match seen.or(cases.max_step(source).map(|most| (most * 2).div_ceil(3))) {
+                _ if cases.is_published(source) => longest(source),
+                Some(step) if step > longest(source) || whole.seconds / step >= STEPS_MIN => step,
+                _ => whole.seconds.div_ceil(STEPS),
+            }
+        };
+        let weight = |source: usize| match cases.scales.sources[source].kind {
+            _ if cases.is_accuracy(source) => 0,
+            ValueKind::Position => POSITION_WEIGHT,
+            _ => 1,
+        };
+        let count = |steps: &[u64]| sources.clone().map(|it| weight(it) * (whole.seconds / steps[it])).sum::<u64>();
+
+        let mut steps = Vec::from_iter(sources.clone().map(real));
+        if count(&steps) > readings_max {
+            let fitting = (whole.seconds * sources.clone().map(weight).sum::<u64>()).div_ceil(readings_max);
+            for (source, step) in steps.iter_mut().enumerate() {
+                *step = fitting.min(longest(source)).max(*step);
+            }
+        }
+
+        let mut length = whole.seconds;
+        if count(&steps) > readings_max {
+            length = (length * readings_max / count(&steps)).max(1);
+            // Whole days have each price of a tariff equally often.
+            length -= [DAY, HOUR].into_iter().find(|unit| length >= *unit).map_or(0, |unit| length % unit);
+        }
+        Self { period: Period { end: whole.start + length, ..whole }, steps }
+    }
+
+    /// Returns the whole first period with few readings, which is enough for the estimate of a steady counter.
+    pub(super) fn sparse(cases: &Cases<'_>) -> Self {
+        let period = cases.first_period();
+        Self { period, steps: vec![period.seconds.div_ceil(STEPS); cases.scales.sources.len()] }
+    }
+
+    pub(super) const fn length(&self) -> u64 {
+        self.period.end - self.period.start
+    }
+
+    /// Returns whether the schedule covers only the start of a period.
+    pub(super) const fn is_cut(&self) -> bool {
+        self.length() < self.period.seconds
+    }
+
+    /// Extends an amount of the scheduled time to the whole period.
+    pub(super) fn per_period(&self, amount: i128) -> i128 {
+        amount.saturating_mul(self.period.seconds.into()) / i128::from(self.length())
+    }
+
+    /// Returns the times of a spell that starts after a quarter of the period, and lasts for one in `parts` of it.
+    pub(super) const fn spell(&self, parts: u64) -> Range<u64> {
+        let start = self.period.start + self.length() / 4;
+        start..start + self.length().div_ceil(parts)
+    }
+
+    /// Returns the readings of a source, with one at each end of the period. `value` takes the Unix second.
+    pub(super) fn readings(&self, source: usize, value: impl Fn(u64) -> i128) -> Vec<Reading> {
+        let times = (self.period.start..self.period.end).step_by(self.steps[source] as usize).chain([self.period.end]);
+        times.map(|time| Reading { time, value: value(time), flags: 0 }).collect()
+    }
+
+    /// Says how often the devices report, and whether the period is cut short.
+    pub(super) fn describe(&self) -> String {
+        let step = self.steps.iter().min().map(|it| format!(" Readings come every {}.", format_duration(*it)));
+        let cut =
+            self.is_cut().then(|| format!(" This is only the first {} of a period.", format_duration(self.length())));
+        step.into_iter().chain(cut).collect()
+    }
+}
