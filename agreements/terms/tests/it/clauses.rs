@@ -171,7 +171,10 @@ fn a_charging_session_across_the_end_of_a_period_is_billed_once() {
             file["parameters"]["registers"][0]["isSessions"] = json!(is_sessions);
         });
         // The session of 10 kWh ends on the first day and that of 20 kWh on the second, at 50 cents per kWh.
-        assert_eq!(Vec::from_iter(agreement.bills(&sources).chunks(1).map(total)), [(500, 0), (1_000, 0)]);
+        // A register shows that the second one has started, so its first hour of three is estimated on the first day.
+        let estimate = if is_sessions { 0 } else { 333 };
+        let bills = Vec::from_iter(agreement.bills(&sources).chunks(1).map(total));
+        assert_eq!(bills, [(500 + estimate, 0), (1_000 - estimate, 0)]);
         let (due, held) = agreement.pay(&without(&sources, HOUR..11 * HOUR));
         assert_eq!((due, held >= 500), if is_sessions { (1_000, true) } else { (1_500, false) }, "a lost record");
     }
