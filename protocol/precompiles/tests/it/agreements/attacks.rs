@@ -30,6 +30,11 @@ fn an_owner_cannot_block_a_dispute_by_retiring_its_stream_or_being_expelled() {
     deal.run_to(0, Stage::Disputed);
     deal.rule(ARBITER, ARBITER, 0, &deal.bill(0, OWED)).unwrap();
     assert_eq!(deal.credits(PARTIES), [80, 20]);
+
+    // The expelled member can send no transaction, but anyone can have its credit paid to it.
+    let before = deal.balance(SUPPLIER, Address::ZERO);
+    deal.send(GATEWAY, &abi::withdrawCall { account: SUPPLIER, token: Address::ZERO, to: SUPPLIER }).unwrap();
+    assert_eq!(deal.balance(SUPPLIER, Address::ZERO), before + 80);
 }
 
 #[test]
