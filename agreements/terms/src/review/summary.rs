@@ -13,6 +13,7 @@ use crate::{
         OfferError,
         calendar::{format_duration, format_time},
         gap_bearer,
+        gaps::bearing_party,
     },
     parameters::{TemplateKind, int, list, text},
     view::visible,
@@ -175,14 +176,17 @@ pub(super) fn of_offer(review: &Review<'_>) -> Result<Vec<String>, OfferError> {
 fn gaps(review: &Review<'_>, hidden: i128) -> String {
     let Proposal { offer, annex, currency, .. } = review.proposal;
     let rule = match gap_bearer(offer.money.gapBearer) {
-        GapBearer::Supplier => "The supplier bears missing readings.",
-        GapBearer::Customer => "The customer bears missing readings.",
-        GapBearer::Neither => "Missing readings are estimated.",
+        GapBearer::Supplier => "The supplier bears missing readings",
+        GapBearer::Customer => "The customer bears missing readings",
+        GapBearer::Neither => "Missing readings are estimated",
     };
     let [supplier, customer] = exposure(offer, annex).map(|it| currency.show(it));
+    let cap = annex.items.iter().map(|it| it.gapCap).fold(0, i128::saturating_add_unsigned);
+    let is_capped = bearing_party(offer).is_some() && annex.items.iter().all(|it| it.gapCap > 0);
+    let cap = if is_capped { format!(", up to {} beyond the estimate", currency.show(cap)) } else { String::new() };
     let forgiven = if hidden > 0 { ", because short gaps are forgiven" } else { "" };
     format!(
-        "{rule} If no one decides, they can cost the supplier up to {supplier} per period, and the customer up to \
+        "{rule}{cap}. If no one decides, they can cost the supplier up to {supplier} per period, and the customer up to \
          {customer}{forgiven}."
     )
 }

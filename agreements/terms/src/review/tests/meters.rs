@@ -9,7 +9,12 @@ fn meter(watts: u64, flags: u8) -> World {
     let prices = json!([{"from": "06:00", "value": "0.36"}, {"from": "18:00", "value": "0.24"}]);
     let changes = json!({"period": "30d", "parameters.standingCharge": "0", "parameters.registers.0.prices": prices});
     let reading = |n: u64| Reading { time: NOW - 9_000 + 900 * n, value: (watts * n / 4).into(), flags };
-    World { readings: (0..10).map(reading).collect(), ..World::new("metered").with(changes) }
+    World { readings: (0..10).map(reading).collect(), ..World::brief("metered").with(changes) }
+}
+
+/// Returns the same meter with a period that is quick to review.
+fn brief(flags: u8) -> World {
+    meter(500, flags).with(json!({"period": "24h"}))
 }
 
 fn notes(world: &World, code: &str) -> bool {
@@ -17,7 +22,7 @@ fn notes(world: &World, code: &str) -> bool {
 }
 
 #[test]
-fn the_default_tolerance_fits_the_load_and_needs_no_override() {
+fn long_the_default_tolerance_fits_the_load_and_needs_no_override() {
     // Two lost readings can misplace 10.75 kWh, or 1.29. The other amounts are 2.5% of 8.64, and 0.5% of 2,160.00.
     let new = World { readings: Vec::new(), ..meter(0, 0) };
     for (world, cents) in [(new, 129), (meter(40, 0), 21), (meter(500, 0), 129), (meter(10_000, 0), 1_080)] {
@@ -28,8 +33,8 @@ fn the_default_tolerance_fits_the_load_and_needs_no_override() {
 
 #[test]
 fn a_clock_that_cannot_date_a_bill_is_pointed_out() {
-    assert_eq!([0, Reading::GATEWAY_TIME].map(|flags| notes(&meter(500, flags), "arrival-time")), [false, true]);
-    let mut world = World::new("metered");
+    assert_eq!([0, Reading::GATEWAY_TIME].map(|flags| notes(&brief(flags), "arrival-time")), [false, true]);
+    let mut world = World::brief("metered");
     let property = world.mapping.properties[0].id;
     for (delay_seconds, expected) in [(86_400, ""), (86_401, "silent-source")] {
         world.reports = vec![Report { mapping: B256::ZERO, subject: B256::ZERO, property, delay_seconds }];
@@ -40,7 +45,7 @@ fn a_clock_that_cannot_date_a_bill_is_pointed_out() {
 #[test]
 fn a_plug_bills_its_first_channel_and_can_lose_its_total() {
     let mapping = document(&bundled("energy-meter/shelly-switch.mapping"), &bundled("energy-meter/model"));
-    for (world, is_plug) in [(World { mapping, ..World::new("metered") }, true), (World::new("metered"), false)] {
+    for (world, is_plug) in [(World { mapping, ..World::brief("metered") }, true), (World::brief("metered"), false)] {
         let source = world.draft("seller").unwrap().annex.items[0].sources[0].clone();
         assert_eq!((source.subject == source.thing, notes(&world, "volatile-counter")), (is_plug, is_plug));
     }
@@ -48,10 +53,10 @@ fn a_plug_bills_its_first_channel_and_can_lose_its_total() {
 
 #[test]
 fn a_varying_price_needs_the_meters_own_time() {
-    assert_eq!(objections(&meter(500, Reading::GATEWAY_TIME).offered_by("seller")), "arrival-time");
+    assert_eq!(objections(&brief(Reading::GATEWAY_TIME).offered_by("seller")), "arrival-time");
     for (name, is_refused) in [("mbus", true), ("dsmr", false)] {
         let mapping = document(&bundled(&format!("smart-meter/{name}.mapping")), &bundled("smart-meter/model"));
-        let unread = World { mapping, ..World::new("metered") }.with(json!({"sources.0.trust": "gateway"}));
+        let unread = World { mapping, ..World::brief("metered") }.with(json!({"sources.0.trust": "gateway"}));
         assert_eq!(objections(&unread.offered_by("seller")).contains("arrival-time"), is_refused);
         assert!(!notes(&unread.with(json!({"parameters.registers.0.prices": [{"value": "0.30"}]})), "arrival-time"));
     }
@@ -62,7 +67,7 @@ fn a_meter_without_a_clock_has_its_warnings_at_a_fixed_price_too() {
     for (name, is_warned) in [("mbus", true), ("dsmr", false)] {
         let mapping = document(&bundled(&format!("smart-meter/{name}.mapping")), &bundled("smart-meter/model"));
         let changes = json!({"sources.0.trust": "gateway", "parameters.registers.0.prices": [{"value": "0.30"}]});
-        let world = World { mapping, ..World::new("metered") }.with(changes);
+        let world = World { mapping, ..World::brief("metered") }.with(changes);
         assert_eq!(["repeated-messages", "volatile-counter"].map(|code| notes(&world, code)), [is_warned; 2]);
     }
 }
@@ -70,7 +75,7 @@ fn a_meter_without_a_clock_has_its_warnings_at_a_fixed_price_too() {
 #[test]
 fn the_supplier_must_accept_a_counter_that_has_fallen() {
     for (lowered, is_refused) in [(6..10, true), (6..7, false)] {
-        let mut world = meter(500, 0);
+        let mut world = brief(0);
         world.readings[lowered].iter_mut().for_each(|it| it.value -= 600);
         assert_eq!(objections(&world.offered_by("buyer")).contains("volatile-counter"), is_refused);
     }
@@ -81,8 +86,8 @@ fn the_supplier_must_accept_that_a_silent_charger_is_idle() {
     for is_idle in [false, true] {
         let mapping = document(&bundled("smart-meter/ocmf.mapping"), &bundled("smart-meter/model"));
         let changes = json!({"parameters.registers.0.isIdleWhenSilent": is_idle});
-        let world = World { mapping, ..World::new("metered") }.with(changes);
-        assert!(notes(&world, "idle-meter"));
-        assert_eq!(objections(&world.offered_by("buyer")).contains("idle-meter"), is_idle);
+        let world = World { mapping, ..World::brief("metered") }.with(changes);
+        // The customer gains by cutting the link before the end, which only the search shows.
+        assert_eq!(objections(&world.offered_by("buyer")).contains("withholding-gain"), is_idle);
     }
 }

@@ -1,6 +1,6 @@
 //! Mistakes of honest authors, which one short period does not show.
 use super::{
-    objections,
+    messages, objections,
     world::{NOW, World},
 };
 use crate::{offer::bill_csv, series::Reading};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// The enum of `RentTerms.sol`.
 #[derive(Clone, Copy)]
-enum Quirk {
+pub(super) enum Quirk {
     None,
     Deposit,
     ForgetsBalance,
@@ -18,7 +18,7 @@ enum Quirk {
 }
 
 /// Returns a rent of 10.00 a day for February and March.
-fn rent(quirk: Quirk) -> World {
+pub(super) fn rent(quirk: Quirk) -> World {
     let terms: Value = serde_json::from_str(include_str!("../../../../../tests/contracts/RentTerms.json")).unwrap();
     World::new("cold-chain").with(json!({
         "terms": terms, "timeZone": "UTC", "start": "2027-02-01", "period": "1 month", "periods": 2,
@@ -28,7 +28,7 @@ fn rent(quirk: Quirk) -> World {
 }
 
 #[test]
-fn the_limits_cover_every_period() {
+fn long_the_limits_cover_every_period() {
     for (quirk, expected) in [(Quirk::None, (0, 31_000)), (Quirk::Deposit, (31_000 - 100_000, 28_000 + 100_000))] {
         let item = rent(quirk).draft("seller").unwrap().annex.items.remove(0);
         assert_eq!((item.lowest, item.highest), expected);
@@ -40,15 +40,16 @@ fn the_limits_cover_every_period() {
 }
 
 #[test]
-fn the_review_finds_what_fails_only_later() {
+fn long_the_review_finds_what_fails_only_later() {
     let every = |step: &str| rent(Quirk::None).with(json!({"parameters.maxStepSeconds": step}));
-    let readings = (0..400).map(|it| Reading { time: NOW - 4_000 + 10 * it, value: 0, flags: 0 }).collect();
+    let readings = (0..800).map(|it| Reading { time: NOW - 4_000 + 5 * it, value: 0, flags: 0 }).collect();
     for (world, expected) in [
         (rent(Quirk::ForgetsBalance), "changes the next bill by 50.00 EUR"),
         (rent(Quirk::NeedsCarry), "Without a carry"),
-        (rent(Quirk::Quadratic), "On the readings of 28d, the terms need more"),
-        (every("20s"), "at least 133920 readings"),
-        (every("21s"), "rehearsed for only 1d 23h 47m 12s"),
+        (rent(Quirk::Quadratic), "On some readings, the terms need more"),
+        // March has 334,800 steps of 8 seconds. A review runs 3,000 steps of 9 seconds, in whole hours.
+        (every("8s"), "at least 334800 readings"),
+        (every("9s"), "cover only the first 7h of 28d"),
         (World { readings, ..rent(Quirk::None) }, "At the recent rate"),
     ] {
         let findings = world.offered_by("seller").findings;
@@ -56,6 +57,18 @@ fn the_review_finds_what_fails_only_later() {
     }
     let error = rent(Quirk::FailsInThirdPeriod).with(json!({"periods": 3})).draft("seller").unwrap_err();
     assert!(error.to_string().contains("period 3"), "{error}");
+}
+
+#[test]
+fn terms_that_bill_nothing_in_any_rehearsal_need_a_highest_amount() {
+    let free = || rent(Quirk::None).with(json!({"period": "24h", "parameters.perDay": "0"}));
+    assert!(free().draft("seller").unwrap_err().to_string().starts_with("highest"));
+    for proposer in ["seller", "buyer"] {
+        let review = free().with(json!({"highest": "2200"})).offered_by(proposer);
+        assert_eq!(objections(&review), "unknown-terms");
+        assert!(messages(&review, "partial-rehearsal").contains("say nothing about their price"));
+        assert!(review.findings.iter().all(|it| !it.message.contains(" 0.00")), "{review:#?}");
+    }
 }
 
 #[test]

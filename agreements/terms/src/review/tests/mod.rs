@@ -1,19 +1,23 @@
 //! The adversary writes the offer. Each trick changes an example that passes without an override.
+mod amendments;
+mod drafts;
+mod gaps;
 mod meters;
 mod mistakes;
+mod payments;
 mod subjects;
 mod trips;
 pub(crate) mod world;
 
-use super::{Concurrent, FINDINGS_PER_CODE_MAX, items::VARIANTS_MAX, successor_warnings};
+use super::{findings::FINDINGS_PER_CODE_MAX, items::VARIANTS_MAX};
 use crate::{
-    offer::{Draft, TITLE_CHARS_MAX},
+    offer::{Draft, FIRST_STREAMS_MAX, TITLE_CHARS_MAX},
     series::Reading,
     templates,
 };
 use alloy_primitives::{B256, hex, keccak256};
-use pervade_contracts::agreements::{PAYEES_MAX, PERIODS_MAX, STREAMS_MAX, SharedStream};
-use pervade_rpc_types::{AgreementReview, FindingSeverity};
+use pervade_contracts::agreements::{PAYEES_MAX, PERIODS_MAX, SharedStream};
+use pervade_rpc_types::{AgreementReview, FindingSeverity, Rehearsal};
 use serde_json::{Value, json};
 use world::{NOW, World, account, bundled, document};
 
@@ -32,19 +36,25 @@ impl World {
     }
 }
 
+fn case<'a>(review: &'a AgreementReview, name: &str) -> &'a Rehearsal {
+    review.rehearsals.iter().find(|it| it.name == name).unwrap()
+}
+
+/// Returns the amounts due and held with recent readings, and in the perfect, the bad and the silent case.
 fn amounts(review: &AgreementReview) -> Vec<String> {
-    review
-        .rehearsals
-        .iter()
-        .filter_map(|it| it.amounts.as_ref())
-        .map(|it| format!("{} + {}", it.due, it.held))
-        .collect()
+    let amounts = review.rehearsals.iter().take(4).filter_map(|it| it.amounts.as_ref());
+    amounts.map(|it| format!("{} + {}", it.due, it.held)).collect()
+}
+
+/// Returns the messages of the findings with a code.
+fn messages(review: &AgreementReview, code: &str) -> String {
+    review.findings.iter().filter(|it| it.code == code).map(|it| it.message.as_str()).collect()
 }
 
 /// Expects the objections to each offer, which is given as its author and its changes to the example.
 fn expect(template: &str, tricks: &[(&str, Value, &str)]) {
     let wrong = tricks.iter().filter_map(|(proposer, changes, expected)| {
-        let found = objections(&World::new(template).with(changes.clone()).offered_by(proposer));
+        let found = objections(&World::brief(template).with(changes.clone()).offered_by(proposer));
         (found != *expected).then(|| format!("{changes} has {found:?} instead of {expected:?}"))
     });
     assert_eq!(wrong.collect::<Vec<_>>(), [""; 0]);
@@ -53,26 +63,27 @@ fn expect(template: &str, tricks: &[(&str, Value, &str)]) {
 /// Returns a meter that has used 1 kWh per hour for a day.
 fn meter() -> World {
     let reading = |it: u64| Reading { time: NOW - 86_400 + it * 900, value: (it * 250).into(), flags: 0 };
-    World { readings: (0..=96).map(reading).collect(), ..World::new("metered").with(json!({"period": "24h"})) }
+    World { readings: (0..=96).map(reading).collect(), ..World::brief("metered") }
 }
 
 #[test]
-fn the_examples_pass_and_rehearse_exact_amounts() {
-    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. The meter has 16 kWh at 0.34 and 8 at 0.21.
-    // It starts at 16:13, so the lost 3 hours are all at night. Its silent day can have 1,032.013 kWh.
-    // Its price varies, so its tolerance is 2.5% of so small a bill.
+fn long_the_examples_pass_and_rehearse_exact_amounts() {
+    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. Its probe is outside the band for another 3.5
+    // minutes as it warms and cools. The machine's month is cut to 3 of its 30 days, but not in the silent case.
+    // The meter has 16 kWh at 0.34 and 8 at 0.21. It starts at 16:13, so 27 more kWh in its bad 3 hours are all at
+    // night. Its silent day can have 1,032.013 kWh. Its price varies, so its tolerance is 2.5% of so small a bill.
     for (world, tolerance, expected) in [
-        (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1250.00 + 0.00", "0.00 + 2000.00"][..]),
-        (World::new("availability"), "25.00", &["5000.00 + 0.00", "3750.00 + 0.00", "3750.00 + 1250.00"]),
+        (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1244.17 + 0.00", "0.00 + 2000.00"][..]),
+        (World::new("availability"), "25.00", &["500.00 + 0.00", "375.00 + 0.00", "3750.00 + 1250.00"]),
         (World::new("index-insurance"), "50.00", &["0.00 + 0.00", "10000.00 + 0.00", "0.00 + 10000.00"]),
-        (meter(), "0.41", &["16.62 + 0.00", "16.62 + 0.00", "16.62 + 0.00", "9.50 + 350.88"]),
+        (meter(), "0.41", &["16.62 + 0.00", "16.62 + 0.00", "22.29 + 0.00", "9.50 + 350.88"]),
     ] {
         // A supplier must confirm a meter's rating that its customer has written.
         let authors = if world.file["terms"] == "metered" { 1 } else { 2 };
         for review in ["seller", "buyer"].iter().take(authors).map(|it| world.offered_by(it)) {
             assert_eq!((objections(&review).as_str(), review.tolerance.as_str()), ("", tolerance), "{review:#?}");
-            assert_eq!(amounts(&review), expected);
-            assert!(review.mappings[0].name.is_some() && review.largest_gain.is_none());
+            assert_eq!(amounts(&review), expected, "{review:#?}");
+            assert!(review.mappings[0].name.is_some() && review.largest_gain.is_some());
         }
     }
 }
@@ -84,19 +95,20 @@ fn long_an_unfair_procedure_needs_an_override() {
         ("seller", json!({"arbiter": "seller.2"}), "related-arbiter"),
         ("seller", json!({"arbiter": "bank", "items": [{"payee": "bank.2"}]}), "related-arbiter"),
         ("seller", json!({"referee": ".2"}), "related-referee"),
-        ("seller", json!({"referee": null}), "no-referee"),
+        // The supplier has the machine, and so bears its gaps.
+        ("seller", json!({"referee": null}), ""),
         ("buyer", json!({"referee": null}), "no-referee"),
         ("buyer", json!({"arbiter": "auditor.gateway"}), "related-arbiter"),
         ("seller", json!({"referee": "auditor.gateway"}), "related-referee"),
-        ("seller", json!({"currency": "ether", "start": "+9576h", "period": "24h"}), ""),
-        ("seller", json!({"currency": "ether", "start": "+9577h", "period": "24h"}), "long-deadlines"),
+        ("seller", json!({"currency": "ether", "start": "+9599h"}), ""),
+        ("seller", json!({"currency": "ether", "start": "+9600h"}), "long-deadlines"),
         ("buyer", json!({"parameters.downStates": vec!["off"; 32]}), ""),
         ("buyer", json!({"parameters.downStates": vec!["off"; 33]}), "failing-terms"),
         (".2", json!({"supplier": ".2", "arbiter": "seller"}), "unknown-party"),
         ("buyer", json!({"items": [{"payee": "buyer.2"}]}), "other-payee"),
         ("seller", json!({"sources.0.trust": "gateway"}), "unsigned-source"),
-        ("seller", json!({"defaultShare": "50.01%"}), "uneven-share"),
-        ("buyer", json!({"defaultShare": "0%"}), "uneven-share"),
+        ("seller", json!({"gapsBorneBy": "neither"}), "unborne-gaps"),
+        ("seller", json!({"gapsBorneBy": "customer"}), "unborne-gaps"),
         ("buyer", json!({"waitingTime": "71h"}), "short-deadlines"),
         ("seller", json!({"rulingTime": "1s"}), "short-deadlines"),
         ("buyer", json!({"responseTime": "300d"}), "long-deadlines"),
@@ -113,11 +125,11 @@ fn long_an_unfair_procedure_needs_an_override() {
     ];
     expect("availability", &tricks);
 
-    let mut world = World::new("availability");
+    let mut world = World::brief("availability");
     world.validators.push((account("seller.2"), 1));
     assert_eq!(["seller", "buyer"].map(|it| objections(&world.offered_by(it))), ["related-arbiter", ""]);
 
-    let mut world = World::new("availability").with(json!({"sources.0.trust": "gateway"}));
+    let mut world = World::brief("availability").with(json!({"sources.0.trust": "gateway"}));
     world.device.owner = account("vendor.gateway");
     assert_eq!(objections(&world.offered_by("seller")), "unsigned-source");
     world.device.owner = account("vendor");
@@ -155,24 +167,27 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
     ];
     expect("index-insurance", &tricks);
     for (state, expected) in [("aborted", ""), ("Aborted", "unknown-text")] {
-        let mut world = World::new("availability").with(json!({"parameters.downStates": [state]}));
+        let mut world = World::brief("availability").with(json!({"parameters.downStates": [state]}));
         world.mapping = document(&bundled("machine-state/opcua-pubsub.mapping"), &bundled("machine-state/model"));
         assert_eq!(objections(&world.offered_by("seller")), expected);
     }
     let tricks = [
         ("buyer", json!({}), "unverified-assumption"),
         ("seller", json!({"parameters.registers.0.counter.maxPerHour": "100"}), ""),
-        ("seller", json!({"parameters.registers.0.counter.maxPerHour": "100.001"}), "high-tolerance"),
+        ("seller", json!({"parameters.registers.0.counter.maxPerHour": "100.001"}), "high-rating"),
         weak(json!({"parameters.registers.0.counter.maxStepSeconds": "1d"})),
-        ("seller", json!({"parameters.utcOffsets": [{"from": 0, "value": 43_200}]}), "wrong-time-zone"),
     ];
     expect("metered", &tricks);
+    let world = World::brief("metered");
+    let mut shifted = world.draft("seller").unwrap();
+    shifted.annex.items[0].utcOffsets[0].offset = 43_200;
+    assert_eq!(objections(&world.review(&shifted, &[])), "wrong-time-zone");
     for (name, value, expected) in [
         ("maxPerHour", "0.9", "false-assumption"),
         ("maxStepSeconds", "14m", "false-assumption"),
         ("modulus", "20", "false-assumption"),
         // A tolerance in percent grows with the rating, but the price follows the real consumption.
-        ("maxPerHour", "43000", "high-tolerance"),
+        ("maxPerHour", "43000", "high-rating high-tolerance"),
     ] {
         let world = meter().with(json!({format!("parameters.registers.0.counter.{name}"): value, "tolerance": "0.5%"}));
         assert_eq!(objections(&world.offered_by("seller")), expected, "{name}");
@@ -180,7 +195,7 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
 }
 
 #[test]
-fn an_offer_that_no_file_can_express_is_refused() {
+fn long_an_offer_that_no_file_can_express_is_refused() {
     const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
     let tricks: [(fn(&mut Draft), &str); 9] = [
         (|it| it.annex.details = r#"{"title": "a\nb\u202e", "terms": {"units": {"price": "money 3"}}}"#.into(), ""),
@@ -191,12 +206,15 @@ fn an_offer_that_no_file_can_express_is_refused() {
             "invalid-terms",
         ),
         (|it| it.annex.items[0].sources[1].key = B256::ZERO.into(), "silent-source"),
-        (|it| it.offer.timing.boundaries.push(NOW + 86_460), "repeated-freight uneven-periods"),
+        (|it| it.offer.timing.boundaries.push(NOW + 14_460), "repeated-freight uneven-periods"),
         (|it| it.offer.money.currency = b"EUX".into(), "unknown-currency"),
         (|it| (it.offer.maxReadings, it.offer.money.arbitrationDeposit) = (u64::MAX, 1 << 64), "high-deposit"),
-        (|it| it.offer.streams.push(SharedStream { stream: B256::ZERO, device: B256::ZERO }), "wide-access"),
+        (
+            |it| it.offer.streams.push(SharedStream { stream: B256::ZERO, device: B256::ZERO, from: 0, until: 0 }),
+            "wide-access",
+        ),
     ];
-    let world = World::new("cold-chain");
+    let world = World::brief("cold-chain");
     let honest = world.draft("seller").unwrap();
     for (trick, expected) in tricks {
         let mut draft = honest.clone();
@@ -205,7 +223,7 @@ fn an_offer_that_no_file_can_express_is_refused() {
         assert_eq!(objections(&review), expected);
         if expected.is_empty() {
             assert_eq!(review.title, r"a\nb\u{202e}");
-            assert!(review.sections[3].facts.iter().any(|it| it.label == "Freight" && it.value == "2000.00 EUR"));
+            assert!(review.sections[4].facts.iter().any(|it| it.label == "Freight" && it.value == "2000.00 EUR"));
         }
     }
     let error = meter().with(json!({"parameters.countsPerUnit": 100})).draft("seller").unwrap_err();
@@ -215,7 +233,7 @@ fn an_offer_that_no_file_can_express_is_refused() {
 #[test]
 fn a_bundled_mapping_on_another_model_is_shown_in_full() {
     let program = bundled("cold-chain/json-tracker.mapping");
-    let mut world = World::new("cold-chain");
+    let mut world = World::brief("cold-chain");
     let mut model: Value = serde_json::from_str(&bundled("cold-chain/model")).unwrap();
     world.mapping = document(&program.replace('\n', ""), &model.to_string());
     assert_eq!(world.offered_by("seller").mappings[0].name.as_deref(), Some("cold-chain/json-tracker"));
@@ -236,7 +254,7 @@ fn custom(code: &[u8], shortest_state: &str) -> World {
     let bytecode = format!("0x61{:04x}80600a5f395ff3{}", code.len(), hex::encode(code));
     let abi: Value = serde_json::from_str(templates::by_name("availability").unwrap().abi).unwrap();
     let units = json!({"fee": "money", "tiers.credit": "money", "tiers.target": "4 %"});
-    World::new("availability").with(json!({
+    World::brief("availability").with(json!({
         "terms": {"abi": abi, "bytecode": bytecode, "units": units}, "period": "48m",
         "parameters.maxStepSeconds": "90s", "parameters.shortestStateSeconds": shortest_state,
     }))
@@ -251,7 +269,7 @@ fn confidential_custom_terms_say_that_their_code_is_public() {
 
 #[test]
 fn a_private_shipment_says_that_its_freight_is_public() {
-    let mut world = World::new("cold-chain").with(json!({"arbiter": "auditor"}));
+    let mut world = World::brief("cold-chain").with(json!({"arbiter": "auditor"}));
     world.device.is_private = true;
     assert_eq!(world.draft("seller").unwrap().offer.money.maxCharge.to_string(), "200000");
     let review = world.offered_by("seller");
@@ -289,7 +307,7 @@ fn no_item_of_a_fleet_escapes_the_review() {
     let fleet = |count: usize, parameters: &dyn Fn(usize) -> Value| {
         let items: Value =
             (0..count).map(|it| json!({"device": it.to_string(), "parameters": parameters(it)})).collect();
-        World::new("availability")
+        World::brief("availability")
             .with(json!({"sources": [{"subject": "Press"}], "period": "8s", "items": items}))
             .offered_by("seller")
     };
@@ -313,11 +331,11 @@ fn a_draft_names_the_limit_that_it_exceeds() {
         ("periods", PERIODS_MAX, &|it| json!({"periods": it})),
         ("title", TITLE_CHARS_MAX, &|it| json!({"title": "ä".repeat(it)})),
         ("items[256].payee", PAYEES_MAX, &|it| json!({"items": items("payee", it)})),
-        ("sources", STREAMS_MAX, &|it| json!({"sources": [{"subject": "Press"}], "items": items("device", it)})),
+        ("sources", FIRST_STREAMS_MAX, &|it| json!({"sources": [{"subject": "Press"}], "items": items("device", it)})),
     ];
     for (field, limit, changes) in limits {
         let [within, beyond] = [limit, limit + 1].map(|count| {
-            let mut world = World::new("availability").with(json!({"arbiter": "auditor"})).with(changes(count));
+            let mut world = World::brief("availability").with(json!({"arbiter": "auditor"})).with(changes(count));
             world.device.is_private = true;
             world.draft("seller")
         });
@@ -350,7 +368,7 @@ fn a_credit_with_a_negative_price_needs_the_customers_override() {
 }
 
 #[test]
-fn no_party_chooses_the_time_of_a_delivery() {
+fn long_no_party_chooses_the_time_of_a_delivery() {
     let tricks = [
         ("seller", json!({"sources.0.device": "urn:example:parked"}), "false-delivery"),
         ("buyer", json!({"parameters.destination.radiusMeters": 24}), "false-delivery"),
@@ -364,32 +382,46 @@ fn no_party_chooses_the_time_of_a_delivery() {
 }
 
 #[test]
-fn neither_a_subject_nor_a_successor_hides_a_second_payment() {
-    let on = |device: &str, subject: &str, key: u8| {
-        let mut world =
-            World::new("availability").with(json!({"sources.0.device": device, "sources.0.subject": subject}));
-        world.device.key = B256::repeat_byte(key).into();
-        world
-    };
-    let Draft { offer, annex } = on("press", "left", 1).draft("seller").unwrap();
-    let successors = on("new", "left", 2).draft("seller").unwrap().annex.items.remove(0).sources;
-    let paid = Concurrent { id: 1, offer: offer.into(), annex: Some(annex.into()), successors };
-    for (world, expected) in [
-        (on("press", "right", 1), ""),
-        (on("twin", "twin", 1), "already-paid"),
-        (on("new", "left", 2), "already-paid"),
-        (on("other", "left", 3), ""),
-    ] {
-        assert_eq!(objections(&World { concurrent: vec![paid.clone()], ..world }.offered_by("seller")), expected);
+fn a_party_trusts_a_token_a_code_or_a_mapping_once() {
+    let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
+    let mut world = custom(&code, "3m").with(json!({"currency": account("token")}));
+    let program = bundled("machine-state/sparkplug-machine.mapping").replacen('{', r#"{"note": 1,"#, 1);
+    world.mapping = document(&program, &bundled("machine-state/model"));
+    let review = world.offered_by("seller");
+    assert_eq!(objections(&review), "unknown-mapping unknown-terms unknown-token");
+    assert!(messages(&review, "unknown-token").contains(&format!("pervade agreement trust {}", account("token"))));
+    assert_eq!(review.findings[1].trust, Some(keccak256(&code).to_string()));
+
+    let subjects = [B256::ZERO, keccak256(&code), account("token").into_word()];
+    for (party, expected) in [("seller", "unknown-mapping unknown-terms unknown-token"), ("buyer", "")] {
+        world.trusted = subjects.map(|it| (account(party), it)).into();
+        assert_eq!(objections(&world.offered_by("seller")), expected);
     }
 }
 
 #[test]
-fn a_successor_that_a_party_can_falsify_has_a_warning() {
-    let mut world = World::new("availability").with(json!({"sources.0.trust": "gateway"}));
-    let Draft { offer, annex } = world.draft("seller").unwrap();
-    let warnings = |world: &World| successor_warnings(world, &offer, &annex.items[0].sources[0]).unwrap().concat();
-    assert!(warnings(&world).contains("The supplier can invent"));
-    world.device.owner = account("vendor");
-    assert_eq!(warnings(&world), "");
+fn the_summary_fits_a_phone_and_nothing_shown_has_an_internal_name() {
+    let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
+    let bound = json!({"periods": 3, "minimumTerm": "2 days", "notice": "12h"});
+    let worlds = ["cold-chain", "availability", "index-insurance"].map(World::brief);
+    for world in worlds.into_iter().chain([meter().with(bound), custom(&code, "3m")]) {
+        let review = world.offered_by("seller");
+        // A phone shows about 20 lines of 45 characters.
+        let summary = review.summary.join(" ");
+        assert!(
+            summary.starts_with("The customer (buyer) pays the supplier (seller)") && summary.len() < 900,
+            "{summary}"
+        );
+        assert!(summary.contains("issing readings") && summary.contains("the supplier up to"), "{summary}");
+
+        let facts = review.sections.iter().flat_map(|it| &it.facts).map(|it| &it.label);
+        for text in facts.chain(&review.summary).chain(review.rehearsals.iter().map(|it| &it.description)) {
+            let is_camel_case = |word: &str| {
+                word.as_bytes()
+                    .windows(4)
+                    .any(|it| it[..3].iter().all(u8::is_ascii_lowercase) && it[3].is_ascii_uppercase())
+            };
+            assert!(!text.split(' ').any(is_camel_case), "{text}");
+        }
+    }
 }

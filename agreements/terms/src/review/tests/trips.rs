@@ -16,20 +16,20 @@ fn notes(world: &World, code: &str) -> String {
 }
 
 fn shipment(changes: Value) -> World {
-    World::new("cold-chain").with(changes)
+    World::brief("cold-chain").with(changes)
 }
 
 #[test]
 fn the_review_shows_the_most_that_forgiven_gaps_can_hide() {
     // The budget and two steps of 7m 30s cost 100.00 per hour, and the mean temperature costs 500.00.
-    assert!(notes(&shipment(json!({})), "forgiven-gaps").contains("45m per trip are paid as harmless"));
+    // The tolerance adds 10.00.
     for (changes, expected) in [
-        (json!({}), "at most 600.00 EUR"),
-        (json!({"parameters.forgivenSeconds": "0s", "parameters.meanPenalty": "0"}), "at most 25.00 EUR"),
-        (json!({"parameters.penaltyPerHour": "6000"}), "at most 2000.00 EUR"),
+        (json!({}), "610.00"),
+        (json!({"parameters.forgivenSeconds": "0s", "parameters.meanPenalty": "0"}), "35.00"),
+        (json!({"parameters.penaltyPerHour": "6000"}), "2000.00"),
     ] {
-        let found = notes(&shipment(changes), "forgiven-gaps");
-        assert!(found.contains(expected), "{found}");
+        let summary = shipment(changes).offered_by("seller").summary.join(" ");
+        assert!(summary.contains(&format!("the customer up to {expected} EUR, because short gaps are")), "{summary}");
     }
 }
 
@@ -42,9 +42,9 @@ fn recent_readings_that_contradict_an_assumption_are_shown() {
     };
     // Five minutes allow 20 °C with open doors, 1 °C below the band, and 10.6 km.
     assert_eq!(found([500, 2_500]), "");
-    assert!(found([500, 2_501]).contains("by 240.12 °C per hour, but maxWarmingPerHour is 240 °C"));
+    assert!(found([500, 2_501]).contains("by 240.12 °C per hour, but the offer assumes 240 °C with open"));
     assert_eq!(found([250, 150]), "");
-    assert!(found([250, 149]).contains("by 12.12 °C per hour, but probe.maxChangePerHour is 12 °C"));
+    assert!(found([250, 149]).contains("by 12.12 °C per hour, but the offer assumes 12 °C with closed"));
     assert_eq!(found([position(520_000_000, 0), position(520_950_000, 0)]), "");
     assert!(found([position(520_000_000, 0), position(520_960_000, 0)]).contains("1 of the recent positions"));
 }
@@ -72,7 +72,7 @@ fn a_trip_from_an_origin_is_rehearsed_from_there() {
     let hamburg = from("53.55");
     assert_eq!(amounts(&hamburg.offered_by("seller"))[0], "2000.00 + 0.00");
     assert_eq!([&hamburg, &shipment(json!({}))].map(|it| notes(it, "no-origin").is_empty()), [true, false]);
-    // From the equator, a day is too short at the highest speed.
+    // From the equator, four hours are too short at the highest speed.
     assert_eq!([hamburg, from("0")].map(|it| objections(&it.offered_by("buyer"))), ["", "cannot-pay"]);
 }
 

@@ -3,7 +3,7 @@ use crate::{
     Terms,
     money::Currency,
     offer::{self, Chain, Device, Draft, MappingDocument, OfferError, Report, creation_code},
-    review::{Concurrent, Proposal, review},
+    review::{Concurrent, Proposal, Replaced, review},
     series::{Reading, Series, Window},
 };
 use alloy_primitives::{Address, B256, keccak256};
@@ -36,6 +36,8 @@ pub(crate) struct World {
     pub reports: Vec<Report>,
     pub validators: Vec<(Address, u64)>,
     pub concurrent: Vec<Concurrent>,
+    /// The accounts, each with a token, a code hash or a mapping that it trusts.
+    pub trusted: Vec<(Address, B256)>,
 }
 
 impl World {
@@ -78,7 +80,19 @@ impl World {
             reports: Vec::new(),
             validators,
             concurrent: Vec::new(),
+            trusted: Vec::new(),
         }
+    }
+
+    /// Like [`Self::new`], with a period of about 50 readings per source, which is quick to review.
+    pub fn brief(template: &str) -> Self {
+        let period = match template {
+            "cold-chain" => "4h",
+            "availability" => "1h",
+            "metered" => "24h",
+            _ => "2d",
+        };
+        Self::new(template).with(serde_json::json!({"period": period}))
     }
 
     /// Sets members of the offer file by paths such as `parameters.registers.0.label`.
@@ -92,7 +106,7 @@ impl World {
         self
     }
 
-    fn parsed(&self) -> (OfferFile, Terms, Currency) {
+    pub fn parsed(&self) -> (OfferFile, Terms, Currency) {
         let file: OfferFile = serde_json::from_value(self.file.clone()).unwrap();
         let terms = Terms::from_creation_code(creation_code(&file.terms).unwrap()).unwrap();
         (file, terms, Currency::iso("EUR").unwrap())
@@ -105,11 +119,33 @@ impl World {
     }
 
     /// Reviews a draft for the party that has not written it.
-    pub fn review(&self, Draft { offer, annex }: &Draft, overrides: &[String]) -> AgreementReview {
+    pub fn review(&self, draft: &Draft, overrides: &[String]) -> AgreementReview {
+        self.review_as(draft, None, false, overrides)
+    }
+
+    /// Like [`Self::review`], also for an amendment, and for a referee that would sign in that party's place.
+    pub fn review_as(
+        &self,
+        Draft { offer, annex }: &Draft,
+        replaced: Option<Replaced<'_>>,
+        is_stand_in: bool,
+        overrides: &[String],
+    ) -> AgreementReview {
         let (_, terms, currency) = &self.parsed();
-        let validators = &self.validators;
-        let concurrent = Some(&self.concurrent[..]);
-        let proposal = Proposal { offer, annex, terms, currency, offered_at: NOW, base_fee: 7, validators, concurrent };
+        let proposal = Proposal {
+            offer,
+            annex,
+            end: offer.end(),
+            replaced,
+            is_stand_in,
+            terms,
+            currency,
+            offered_at: NOW,
+            base_fee: 7,
+            validators: &self.validators,
+            concurrent: &self.concurrent,
+            is_search_complete: true,
+        };
         let reviewer = if offer.proposer == offer.supplier { offer.customer } else { offer.supplier };
         review(self, proposal, reviewer, overrides).unwrap()
     }
@@ -141,6 +177,10 @@ impl Chain for World {
     fn member(&self, account: Address) -> Result<Option<String>, OfferError> {
         let name = str::from_utf8(account.as_slice()).unwrap().split(['.', '\0']).next();
         Ok(name.filter(|it| !it.is_empty()).map(str::to_owned))
+    }
+
+    fn trusts(&self, account: Address, subject: B256) -> Result<bool, OfferError> {
+        Ok(self.trusted.contains(&(account, subject)))
     }
 
     fn find(&self, id: &str, _: Option<&str>) -> Result<Option<Device>, OfferError> {

@@ -1,0 +1,316 @@
+//! The adversary writes the amendment. Nothing changes unseen, and an honest change needs no override.
+use super::{
+    NOW, World, account, messages, meter,
+    mistakes::{Quirk, rent},
+    objections,
+};
+use crate::{
+    amendment::{AmendmentDraft, InForce},
+    offer::{
+        Draft,
+        calendar::{DAY, HOUR},
+    },
+    review::{Replaced, changes::CHANGES_MAX},
+};
+use alloy_primitives::B256;
+use pervade_contracts::agreements::{
+    AgreementState, Bearer, ITEMS_MAX, Item, ParameterChange, Phase, SharedStream, SourceChange,
+};
+use pervade_rpc_types::AgreementReview;
+use serde_json::{Value, json};
+
+/// An agreement of three periods that is in force.
+struct Deal {
+    world: World,
+    current: Draft,
+    decided: u16,
+}
+
+impl Deal {
+    fn new(world: World) -> Self {
+        let world = world.with(json!({"periods": 3, "timeZone": "UTC"}));
+        Self { current: world.draft("seller").unwrap(), world, decided: 0 }
+    }
+
+    /// Drafts an amendment of the supplier.
+    fn amend(&self, file: Value) -> Draft {
+        let Draft { offer, annex } = &self.current;
+        let periods = offer.period_count();
+        let state = &AgreementState {
+            offerHash: offer.offer_hash(),
+            phase: Phase::Active,
+            hasNamedArbiter: false,
+            offeredBlock: 1,
+            billedUntil: offer.boundary(self.decided),
+            version: 0,
+            publishedBytes: 0,
+            periods,
+            decided: self.decided,
+            supplierPeriods: periods,
+            customerPeriods: periods,
+            maxPeriods: periods,
+            supplierBalance: 0,
+            customerBalance: 0,
+        };
+        let (_, terms, currency) = &self.world.parsed();
+        let file = serde_json::from_value(file).unwrap();
+        let current = InForce { id: 7, offer, annex, state, terms, currency };
+        let mut draft = AmendmentDraft::new(&self.world, current, &file, account("seller")).unwrap();
+        draft.seal().unwrap();
+        Draft { offer: draft.offer, annex: draft.annex }
+    }
+
+    /// Returns an amendment that changes nothing yet, and says that it can change all undecided bills.
+    fn copy(&self) -> Draft {
+        let mut draft = self.current.clone();
+        draft.offer.amendment.agreement = 7;
+        draft.offer.amendment.time = draft.offer.boundary(self.decided);
+        draft
+    }
+
+    fn review(&self, draft: &Draft) -> AgreementReview {
+        self.world.review_as(draft, Some(self.replaced()), false, &[])
+    }
+
+    fn replaced(&self) -> Replaced<'_> {
+        let Draft { offer, annex } = &self.current;
+        Replaced { offer, annex, end: offer.end(), decided: self.decided, billed_until: offer.boundary(self.decided) }
+    }
+}
+
+fn rows(review: &AgreementReview) -> String {
+    review.changes.iter().map(|it| format!("{}: {} => {}\n", it.label, it.before, it.after)).collect()
+}
+
+fn price(value: &str) -> Value {
+    json!({"registers": [{"prices": [{"value": value}]}]})
+}
+
+/// Returns a meter at a fixed price of 0.30.
+fn household() -> World {
+    meter().with(json!({"parameters.registers.0.prices": [{"value": "0.30"}]}))
+}
+
+#[test]
+fn an_honest_change_needs_no_override_even_if_the_offer_did() {
+    let risks = json!({"start": "-36h", "waitingTime": "1m", "sources.0.trust": "gateway", "referee": ".2"});
+    let mut deal = Deal::new(household().with(risks));
+    deal.decided = 1;
+    assert_eq!(
+        objections(&deal.world.review(&deal.current, &[])),
+        "past-start related-referee short-deadlines unsigned-source"
+    );
+
+    let to = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy", "trust": "gateway"});
+    // The second period has started at 02:13:20, and it is now 14:13:20.
+    for (file, expected) in [
+        (
+            json!({"parameters": price("0.35")}),
+            "Price per unit, from 2026-09-21 14:13:20+00:00: 0.3 EUR per kWh => 0.35",
+        ),
+        (json!({"parameters": price("0.05"), "from": "+12h"}), "=> 0.05 EUR per kWh"),
+        (
+            json!({"from": "-2h", "replace": [{"to": to, "lastValue": "24000", "firstValue": "5"}]}),
+            "the old counter ends at",
+        ),
+        (json!({"end": "+1h"}), "End: 2026-09-23 02:13:20+00:00 => 2026-09-21 15:13:20+00:00"),
+        (json!({"corrects": 0, "amount": "-4.20"}), "Correction of period 1: none => the customer gets 4.20 EUR back"),
+        (json!({"periods": 4}), "Planned periods: 3 => 4"),
+        (json!({"arbiter": "auditor"}), "Arbiter: the validators => auditor"),
+    ] {
+        let review = deal.review(&deal.amend(file.clone()));
+        assert_eq!(objections(&review), "", "{file}: {:#?}", review.findings);
+        assert!(rows(&review).contains(expected), "{file}: {}", rows(&review));
+        assert!(review.summary[0].starts_with("The supplier (seller) proposes") && review.summary.concat().len() < 900);
+    }
+
+    let world = World::brief("cold-chain").with(json!({"start": "-1h"}));
+    let shipment = Deal { current: world.draft("seller").unwrap(), world, decided: 0 };
+    let review = shipment.review(&shipment.amend(json!({"cancel": true, "amount": "150"})));
+    assert_eq!(objections(&review), "");
+    assert!(rows(&review).contains("the customer pays the supplier 150.00 EUR") && rows(&review).contains("canceled"));
+}
+
+#[test]
+fn what_an_amendment_makes_worse_needs_an_override() {
+    let deal = Deal::new(household());
+    let unsigned = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy", "trust": "gateway"});
+    for (file, expected) in [
+        (json!({"replace": [{"to": unsigned, "lastValue": "0", "firstValue": "0"}]}), "unsigned-source"),
+        (json!({"referee": "seller.2"}), "related-referee"),
+        (json!({"tolerance": "5.00"}), "high-tolerance"),
+        (json!({"gapsBorneBy": "customer"}), "uncapped-gaps"),
+        (json!({"parameters": {"registers": [{"counter": {"maxPerHour": "43000"}}]}}), "high-rating"),
+        (json!({"add": [{"device": "urn:example:meter-1"}]}), "already-paid"),
+    ] {
+        assert_eq!(objections(&deal.review(&deal.amend(file.clone()))), expected, "{file}");
+    }
+
+    // A meter in Wh must not become one that counts something else.
+    let mut draft = deal.copy();
+    let item = &mut draft.annex.items[0];
+    let mut next = item.sources[0].clone();
+    next.property = deal.world.mapping.properties.iter().find(|it| it.unit == "m3").unwrap().id;
+    let change = |time, next| SourceChange { source: 0, time, next, isCounter: false, lastValue: 0, firstValue: 0 };
+    item.sourceChanges = vec![change(NOW + HOUR, next), change(NOW + 2 * HOUR, item.sources[0].clone())];
+    assert!(messages(&deal.review(&draft), "invalid-source").contains("another unit"));
+}
+
+#[test]
+fn every_field_that_changes_has_a_row() {
+    let deal = Deal::new(household());
+    assert_eq!(rows(&deal.review(&deal.copy())), "");
+    fn item(draft: &mut Draft) -> &mut Item {
+        &mut draft.annex.items[0]
+    }
+    fn details(draft: &mut Draft, member: &str) {
+        draft.annex.details = draft.annex.details.replacen('{', &format!("{{{member},"), 1);
+    }
+    let tricks: [(fn(&mut Draft), &str); 31] = [
+        (|it| it.offer.payees[0] = account("thief"), "Payee 1"),
+        (|it| it.offer.arbiter = account("bank"), "Arbiter"),
+        (|it| it.offer.referee = account("bank"), "Referee"),
+        (|it| it.offer.maxReadings += 1, "arbiter is paid"),
+        (|it| it.offer.things.clear(), "Devices under which"),
+        (
+            |it| it.offer.streams.push(SharedStream { stream: B256::ZERO, device: B256::ZERO, from: 0, until: 0 }),
+            "Shared private",
+        ),
+        (|it| it.offer.timing.earlyEnd = NOW + 3 * DAY, "Agreed early end"),
+        (|it| it.offer.timing.minimumEnd = NOW + DAY, "Minimum term"),
+        (|it| it.offer.timing.noticeSeconds = 1, "Notice"),
+        (|it| it.offer.timing.marginSeconds += 1, "Margin"),
+        (|it| it.offer.timing.waitingSeconds += 1, "late readings"),
+        (|it| it.offer.timing.responseSeconds += 1, "to state"),
+        (|it| it.offer.timing.rulingSeconds += 1, "to rule"),
+        (|it| it.offer.timing.correctionSeconds = 0, "to correct"),
+        (|it| it.offer.money.gapBearer = Bearer::Supplier, "borne by"),
+        (|it| it.offer.money.arbitrationDeposit += 1, "Cost of a dispute"),
+        (|it| it.offer.amendment.lumpSums = vec![1], "pays the supplier 0.01 EUR"),
+        (|it| it.annex.salt = B256::repeat_byte(9), "Secret"),
+        (|it| details(it, r#""invoice": {"paymentDays": 1}"#), "Invoice / Payment days: none => 1"),
+        (|it| details(it, r#""penalty": "5%""#), "Penalty: none => 5%"),
+        // A member of the wrong type voids all details.
+        (|it| details(it, r#""orderReference": 1"#), "Title: Electricity by day and night => none"),
+        (|it| it.annex.details.push(' '), "Text of the details"),
+        (|it| item(it).name = "Flat".into(), "Name"),
+        (|it| item(it).lowest -= 1, "Lowest amount"),
+        (|it| item(it).highest += 1, "Highest amount"),
+        (|it| item(it).tolerance += 1, "Tolerance"),
+        (|it| item(it).gapCap = 1, "Cap on"),
+        (|it| item(it).from = NOW + 1, "Billed from"),
+        (|it| item(it).until = NOW + 1, "Billed until"),
+        (|it| item(it).sources[0].key = B256::ZERO.into(), "Source 1 in all undecided periods"),
+        (|it| item(it).sources[0].mappingId = B256::repeat_byte(7), "0x0707"),
+    ];
+    for (trick, expected) in tricks {
+        let mut draft = deal.copy();
+        trick(&mut draft);
+        let found = rows(&deal.review(&draft));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn a_change_back_in_time_shows_its_real_date() {
+    let mut deal = Deal::new(household().with(json!({"start": "-36h"})));
+    deal.decided = 1;
+    let mut draft = deal.amend(json!({"parameters": price("0.35"), "from": "+12h", "reason": "From tomorrow on"}));
+    assert_eq!(messages(&deal.review(&draft), "backdated"), "");
+
+    // The change claims to be history, so it applies to the whole running period.
+    draft.annex.items[0].parameterChanges[0].time = NOW - 30 * HOUR;
+    let review = deal.review(&draft);
+    assert!(rows(&review).contains("from 2026-09-21 02:13:20+00:00: 0.3 EUR per kWh => 0.35"), "{}", rows(&review));
+    assert!(messages(&review, "backdated").contains("2026-09-21 02:13:20"));
+    assert_eq!(objections(&review), "wrong-time");
+    assert!(review.summary.concat().contains("Bills change from 2026-09-21 02:13:20"));
+}
+
+#[test]
+fn long_a_change_in_one_item_of_a_fleet_is_listed() {
+    let mut deal = Deal::new(household());
+    let first = deal.current.annex.items.remove(0);
+    let meter = |index: usize| {
+        let mut item = first.clone();
+        item.sources[0].thing = B256::left_padding_from(&index.to_be_bytes());
+        item.sources[0].key = alloy_primitives::keccak256(item.sources[0].thing).into();
+        item
+    };
+    deal.current.annex.items = (1..=ITEMS_MAX).map(meter).collect();
+    let dearer =
+        Deal::new(household()).amend(json!({"parameters": price("0.35"), "from": "+24h"})).annex.items.remove(0);
+
+    let mut draft = deal.copy();
+    for index in [2, 3, 4, 9_999] {
+        draft.annex.items[index] = Item { sources: draft.annex.items[index].sources.clone(), ..dearer.clone() };
+    }
+    let review = deal.review(&draft);
+    assert_eq!(objections(&review), "");
+    assert!(rows(&review).contains("Items 3 to 5, 10000: Registers / Prices / Price per unit"), "{}", rows(&review));
+
+    // Four different changes in each item are the most that a review lists.
+    let mut draft = deal.copy();
+    for (item, number) in draft.annex.items.iter_mut().zip(1u64..) {
+        item.name = number.to_string();
+        item.from = number;
+        item.until = NOW + 3 * DAY + number;
+        item.sources[0].subject = B256::repeat_byte(1);
+    }
+    assert_eq!(deal.review(&draft).changes.len(), CHANGES_MAX);
+    draft.annex.items[0].tolerance -= 1;
+    assert!(messages(&deal.review(&draft), "invalid-terms").contains("Split it"));
+}
+
+#[test]
+fn a_cut_must_not_double_a_fixed_charge() {
+    // These terms deduct a fixed balance in each run after the first.
+    for (quirk, time, expected) in [
+        (Quirk::None, NOW + HOUR, ""),
+        (Quirk::ForgetsBalance, NOW + HOUR, "double-charge"),
+        (Quirk::ForgetsBalance, NOW + DAY, ""),
+    ] {
+        let deal = Deal::new(rent(quirk).with(json!({"start": "now", "period": "24h"})));
+        let mut draft = deal.copy();
+        let parameters = draft.annex.items[0].parameters.clone();
+        draft.annex.items[0].parameterChanges.push(ParameterChange { time, parameters });
+        let review = deal.review(&draft);
+        assert_eq!(objections(&review), expected, "{:#?}", review.findings);
+        assert!(rows(&review).starts_with("The bill is cut at"));
+    }
+}
+
+#[test]
+fn an_agreed_future_change_is_not_undone_unawares() {
+    let mut deal = Deal::new(household());
+    deal.current = deal.amend(json!({"parameters": price("0.25"), "from": "+48h"}));
+    assert_eq!(objections(&deal.review(&deal.amend(json!({"parameters": {"standingCharge": "10"}})))), "");
+    let mut draft = deal.copy();
+    draft.annex.items[0].parameterChanges.clear();
+    let review = deal.review(&draft);
+    assert_eq!(objections(&review), "undone-change");
+    assert!(rows(&review).contains("0.25 EUR per kWh => 0.3 EUR per kWh"));
+
+    // A notice has ended the agreement after two periods, which any new schedule undoes.
+    let noticed = Replaced { end: NOW + 2 * DAY, ..deal.replaced() };
+    let review = deal.world.review_as(&deal.amend(json!({"periods": 4})), Some(noticed), false, &[]);
+    assert_eq!(objections(&review), "undone-change");
+    assert!(rows(&review).contains(", by a notice =>"));
+}
+
+#[test]
+fn a_referee_is_told_that_an_escrow_lacks_the_debtors_money() {
+    for (currency, amount, is_stand_in, expected) in [
+        ("ether", 500, true, "unfunded-lump-sum"),
+        ("ether", 500, false, ""),
+        // The proposer has paid what it owes itself.
+        ("ether", -500, true, ""),
+        ("EUR", 500, true, ""),
+    ] {
+        let deal = Deal::new(household().with(json!({"currency": currency})));
+        let mut draft = deal.copy();
+        draft.offer.amendment.isCorrection = true;
+        draft.offer.amendment.lumpSums = vec![amount];
+        assert_eq!(objections(&deal.world.review_as(&draft, Some(deal.replaced()), is_stand_in, &[])), expected);
+    }
+}

@@ -1,0 +1,90 @@
+//! The defaults of an offer file, and the way back from encoded parameters to those of a file.
+use super::{NOW, World, account, meter};
+use crate::offer::{
+    Draft, Drafter,
+    calendar::{DAY, MINUTE},
+    gap_bearer,
+};
+use pervade_rpc_types::GapBearer;
+use serde_json::{Value, json};
+
+#[test]
+fn the_party_that_has_a_device_bears_its_gaps_by_default() {
+    let bearer = |template: &str, owner: &str, gateway: &str| {
+        let mut world = World::brief(template);
+        world.device.owner = account(owner);
+        world.device.gateways = vec![account(gateway)];
+        world.draft("seller").map(|it| gap_bearer(it.offer.money.gapBearer)).map_err(|it| it.to_string())
+    };
+    for (template, owner, gateway, expected) in [
+        ("availability", "seller", "seller.2", GapBearer::Supplier),
+        ("availability", "buyer.2", "vendor", GapBearer::Customer),
+        ("availability", "vendor", "buyer.2", GapBearer::Customer),
+        ("availability", "vendor", "vendor.2", GapBearer::Neither),
+        ("cold-chain", "buyer", "buyer", GapBearer::Supplier),
+        ("metered", "seller", "buyer", GapBearer::Neither),
+        ("index-insurance", "seller", "seller", GapBearer::Neither),
+    ] {
+        assert_eq!(bearer(template, owner, gateway), Ok(expected), "{template} {owner} {gateway}");
+    }
+    assert!(bearer("availability", "seller", "buyer.2").unwrap_err().starts_with("gapsBorneBy: each party has"));
+}
+
+#[test]
+fn an_offer_expires_at_its_start_and_can_bind_for_a_term() {
+    let draft = |changes: Value| World::brief("metered").with(json!({"periods": 3})).with(changes).draft("seller");
+    for (start, expected) in [("-1h", 15 * MINUTE), ("+14m", 15 * MINUTE), ("+2d", 2 * DAY), ("+31d", 30 * DAY)] {
+        assert_eq!(draft(json!({"start": start})).unwrap().offer.timing.expiry, NOW + expected, "{start}");
+    }
+
+    let timing = |changes| {
+        draft(changes).map(|it| it.offer.timing).map(|it| (it.minimumEnd, it.noticeSeconds, it.correctionSeconds))
+    };
+    assert_eq!(timing(json!({})).unwrap(), (0, 0, 365 * 86_400));
+    let bound = json!({"minimumTerm": "72h", "notice": "12h", "correctionTime": "0s"});
+    assert_eq!(timing(bound).unwrap(), (NOW + 3 * DAY, 43_200, 0));
+    for (field, value) in [("minimumTerm", "72h 1s"), ("notice", "367d"), ("gapCap", "0"), ("gapCap", "100")] {
+        assert!(draft(json!({field: value})).unwrap_err().to_string().starts_with(field), "{field}");
+    }
+    assert_eq!(draft(json!({"gapCap": "100", "gapsBorneBy": "customer"})).unwrap().annex.items[0].gapCap, 10_000);
+}
+
+/// Returns the parameters of a draft as a file would have them, after checking that they encode to the same bytes.
+fn written(world: &World) -> Value {
+    let Draft { offer, annex } = world.draft("seller").unwrap();
+    let (file, terms, currency) = world.parsed();
+    let drafter = Drafter::new(world, &file, &terms, &currency, offer.timing.boundaries).unwrap();
+    let item = &annex.items[0];
+    let written = drafter.written(&item.parameters, &item.sources).unwrap();
+    assert_eq!(drafter.terms(&written, &item.sources).unwrap().parameters, item.parameters, "{written:?}");
+    written.into()
+}
+
+#[test]
+fn a_single_meter_is_assumed_to_go_on_as_it_has() {
+    let assumed = |world: World| written(&world)["registers"][0]["assumedPerDay"].clone();
+    assert_eq!(assumed(meter()), "24");
+    assert_eq!(assumed(meter().with(json!({"parameters.registers.0.assumedPerDay": "0"}))), "0");
+    assert_eq!(assumed(World::brief("metered")), "0");
+    // Half of the rating is the most that a party without the readings accepts.
+    assert_eq!(assumed(meter().with(json!({"parameters.registers.0.counter.maxPerHour": "1.5"}))), "18");
+    let fleet = json!({"sources.0.device": null, "items": [{"device": "a"}, {"device": "b"}]});
+    assert_eq!(assumed(meter().with(fleet)), "0");
+}
+
+#[test]
+fn encoded_parameters_return_to_the_notation_of_a_file() {
+    assert_eq!(written(&World::brief("cold-chain"))["destination"]["longitude"], "13.405");
+    assert_eq!(written(&World::brief("availability"))["tiers"][1], json!({"target": "95", "credit": "1250"}));
+    let by_day = written(&World::brief("metered"));
+    assert_eq!(by_day["registers"][0]["prices"][0], json!({"from": "06:00:00", "value": "0.34"}));
+    let office = json!([{"from": "Mon-Fri 08:00", "value": "1"}, {"from": "18:00", "value": "0.10"}]);
+    let weekly = written(&World::brief("metered").with(json!({"parameters.registers.0.prices": office})));
+    assert_eq!(weekly["registers"][0]["prices"][0]["from"], "Mon 08:00:00");
+    for word in ["never", "session", "day", "month", "year"] {
+        assert_eq!(
+            written(&World::brief("index-insurance").with(json!({"parameters.restarts": word})))["restarts"],
+            word
+        );
+    }
+}

@@ -1,0 +1,123 @@
+//! What missing readings cost, as the unmodified terms compute it.
+use super::{NOW, World, account, case, messages, meter, objections};
+use crate::{review::schedule::READINGS_MAX, series::Reading};
+use pervade_rpc_types::AgreementReview;
+use serde_json::json;
+
+/// Returns the amount that a case pays if no one decides.
+fn paid<'a>(review: &'a AgreementReview, name: &str) -> &'a str {
+    &case(review, name).amounts.as_ref().unwrap().by_default
+}
+
+#[test]
+fn a_carrier_sees_what_lost_messages_and_an_outage_cost() {
+    let review = World::new("cold-chain").offered_by("buyer");
+    // Each of the two sources has 289 readings, and the tracker four more after the end. Three gaps are forgiven.
+    assert!(case(&review, "lossy").description.contains("6 of the 582 readings are lost"));
+    assert_eq!(["lossy", "outage", "silent"].map(|it| paid(&review, it)), ["2000.00", "0.00", "0.00"]);
+    // A load at 5 °C can freeze in two hours.
+    assert!(
+        messages(&review, "outage").contains("resends its readings, an outage of 2h costs the supplier 2000.00 EUR")
+    );
+    // A spell of 45 minutes is forgiven, although 18.5 of its minutes are beyond the allowance.
+    assert_eq!(review.largest_gain.as_deref(), Some("30.83"), "{review:#?}");
+    assert_eq!(paid(&review, "withheld"), "2000.00");
+}
+
+#[test]
+fn a_cap_moves_the_cost_of_gaps_to_the_other_party() {
+    let summary = |changes| World::brief("cold-chain").with(changes).offered_by("seller").summary.join(" ");
+    assert!(
+        summary(json!({})).contains("the supplier up to 2000.00 EUR per period, and the customer up to 610.00 EUR")
+    );
+    // The customer can pay all but the cap for a frozen load, and the forgiven gaps come on top.
+    let capped = summary(json!({"gapCap": "1500"}));
+    assert!(
+        capped.contains("up to 1500.00 EUR beyond the estimate") && capped.contains("customer up to 1100.00"),
+        "{capped}"
+    );
+}
+
+#[test]
+fn a_counter_needs_no_warning_of_an_outage() {
+    let review = meter().offered_by("seller");
+    assert_eq!(["perfect", "lossy", "outage", "silent"].map(|it| paid(&review, it)), ["16.62"; 4]);
+    assert_eq!(messages(&review, "outage"), "");
+    assert!(review.summary.join(" ").contains("Without any reading, 16.62 EUR is paid"));
+}
+
+#[test]
+fn a_party_that_can_withhold_must_bear_the_gaps() {
+    for (template, gateway, expected) in
+        [("cold-chain", "vendor", ""), ("cold-chain", "buyer.2", "unborne-gaps"), ("index-insurance", "buyer.2", "")]
+    {
+        let mut world = World::brief(template);
+        world.device.gateways.push(account(gateway));
+        assert_eq!(objections(&world.offered_by("buyer")), expected, "{template} {gateway}");
+    }
+
+    let mut world = World::brief("availability");
+    world.device.owner = account(".2");
+    assert_eq!(objections(&world.offered_by("seller")), "unborne-gaps");
+    // Only a referee can rule against the estimate for a meter that never returns.
+    assert_eq!(objections(&meter().with(json!({"referee": null})).offered_by("seller")), "no-referee");
+}
+
+#[test]
+fn a_customer_does_not_pay_for_a_fuse_unawares() {
+    // A usual day costs 16.62, and one at the rating 360.38.
+    for (changes, expected) in [
+        (json!({"gapsBorneBy": "customer"}), "uncapped-gaps"),
+        (json!({"gapsBorneBy": "customer", "gapCap": "33.65"}), ""),
+        (json!({"gapsBorneBy": "customer", "gapCap": "33.66"}), "uncapped-gaps"),
+        (json!({"parameters.registers.0.assumedPerDay": "130"}), ""),
+        (json!({"parameters.registers.0.assumedPerDay": "140"}), "high-estimate"),
+        (json!({"parameters.registers.0.counter.maxPerHour": "1000", "tolerance": "0"}), ""),
+        (json!({"parameters.registers.0.counter.maxPerHour": "1001", "tolerance": "0"}), "high-rating"),
+    ] {
+        assert_eq!(objections(&meter().with(changes.clone()).offered_by("seller")), expected, "{changes}");
+    }
+
+    // Without recent readings, the rating is the only measure.
+    for (changes, expected) in [
+        (json!({"parameters.registers.0.assumedPerDay": "516"}), ""),
+        (json!({"parameters.registers.0.assumedPerDay": "700"}), "high-estimate"),
+        (json!({"parameters.registers.0.counter.maxPerHour": "43000", "tolerance": "0"}), "high-rating"),
+    ] {
+        assert_eq!(
+            objections(&World::brief("metered").with(changes.clone()).offered_by("seller")),
+            expected,
+            "{changes}"
+        );
+    }
+}
+
+#[test]
+fn a_private_agreement_without_a_referee_has_a_warning() {
+    for (changes, expected) in [(json!({}), false), (json!({"referee": null}), true)] {
+        let world =
+            World::brief("availability").with(json!({"arbiter": "auditor", "confidential": true})).with(changes);
+        assert_eq!(messages(&world.offered_by("seller"), "no-referee").contains("arbiter is absent"), expected);
+    }
+}
+
+#[test]
+fn the_cases_have_the_real_interval_of_the_device() {
+    let reading = |it: u64| Reading { time: NOW - 6_000 + it * 600, value: (it * 100).into(), flags: 0 };
+    let world = World { readings: (0..10).map(reading).collect(), ..World::brief("metered") };
+    for (world, expected) in [(world, "every 10m."), (World::brief("metered"), "every 15m.")] {
+        assert!(case(&world.offered_by("seller"), "perfect").description.ends_with(expected));
+    }
+}
+
+#[test]
+fn long_a_period_with_too_many_readings_is_cut_and_says_so() {
+    // The machine may report every 90 seconds, which makes 3,000 steps in 75 hours.
+    for (steps, expected) in [(READINGS_MAX, false), (READINGS_MAX + 1, true)] {
+        let review =
+            World::new("availability").with(json!({"period": format!("{}s", steps * 90)})).offered_by("seller");
+        assert_eq!(objections(&review), "");
+        assert_eq!(messages(&review, "partial-rehearsal").contains("only the first 3d of"), expected);
+        assert_eq!(case(&review, "perfect").description.contains("only the first 3d"), expected);
+    }
+}
