@@ -269,10 +269,10 @@ impl KeptLogs {
     /// Returns the logs in chain order, without the annexes.
     pub(crate) fn dated(self) -> Vec<DatedLog> {
         let mut all = Vec::new();
-        for (block, KeptBlock { time, logs, transactions, .. }) in self.0 {
+        for KeptBlock { time, logs, transactions, .. } in self.0.into_values() {
             for placed in logs.into_iter().filter(|it| !it.is_among(&[AnnexPublished::SIGNATURE_HASH])) {
                 let transaction = transactions.get(&placed.transaction).copied().unwrap_or_default();
-                all.push(DatedLog { block, time, transaction, log: placed.log });
+                all.push(DatedLog { time, transaction, log: placed.log });
             }
         }
         all

@@ -22,7 +22,6 @@ use std::{
 /// A log of an agreement, for its history.
 #[derive(Debug, Clone)]
 pub(crate) struct DatedLog {
-    pub(crate) block: u64,
     /// The block's time in Unix seconds.
     pub(crate) time: u64,
     /// The hash of the transaction.
