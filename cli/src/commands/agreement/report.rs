@@ -66,10 +66,11 @@ impl Report {
     }
 
     pub(in crate::commands) fn bill_lines(&mut self, lines: &[BillLine], currency: &str) -> &mut Self {
-        let rows = lines.iter().map(|BillLine { label, quantity, unit, amount }| {
+        let rows = lines.iter().map(|BillLine { label, quantity, unit, amount, from, until }| {
             let is_lump_sum = unit.is_empty() && quantity == "1";
             let quantity = if is_lump_sum { String::new() } else { format!("{} {unit}", shortened(quantity)) };
-            [label.clone(), quantity, format!("{amount} {currency}")]
+            let part = from.zip(*until).map(|(from, until)| format!(", {}", span(from, until))).unwrap_or_default();
+            [format!("{label}{part}"), quantity, format!("{amount} {currency}")]
         });
         self.table([Align::Left, Align::Right, Align::Right], rows)
     }
