@@ -182,20 +182,23 @@ library Counters {
 
     /// @dev Chooses the spans that cover the most seconds, and of those the most spans.
     function _choose(Counter memory counter, Reading[] memory series) private pure returns (Reading[] memory) {
-        // The best choice that ends at each reading. A score has the seconds above 32 bits for the number of spans. A link is
-        // 1 + the index of the previous reading, negated for a jump, or zero at the start.
-        (int256[] memory scores, int256[] memory links) = (new int256[](series.length), new int256[](series.length));
+        // The best choice that ends at each reading. A score has the seconds above 32 bits for the number of spans, and only the
+        // latest scores are kept. A link is 1 + the index of the previous reading, negated for a jump, or zero at the start.
+        int256[8] memory scores;
+        int256[] memory links = new int256[](series.length);
         (int256 best, int256 last) = (0, 0);
         unchecked {
             for (uint256 i = 0; i < series.length; i++) {
-                (scores[i], links[i]) = (best, -last);
+                int256 own = best;
+                links[i] = -last;
                 // The earliest predecessor wins a tie, so that a dip does not become the baseline.
                 for (uint256 from = i; from > 0 && i - from <= OUTLIERS_MAX;) {
                     from--;
-                    int256 score = scores[from] + ((series[i].time() - series[from].time()) << 32) + 1;
-                    if (score >= scores[i] && _isSpan(counter, series, from, i)) (scores[i], links[i]) = (score, int256(from + 1));
+                    int256 score = scores[from % 8] + ((series[i].time() - series[from].time()) << 32) + 1;
+                    if (score >= own && _isSpan(counter, series, from, i)) (own, links[i]) = (score, int256(from + 1));
                 }
-                if (scores[i] > best) (best, last) = (scores[i], int256(i + 1));
+                scores[i % 8] = own;
+                if (own > best) (best, last) = (own, int256(i + 1));
             }
         }
         return _trace(counter, series, links, uint256(last));
@@ -270,19 +273,22 @@ library Counters {
         streak.outlier = value;
     }
 
+    /// @dev Follows the links backward. The path overwrites those that it has passed, because the price of memory is quadratic.
     function _trace(Counter memory counter, Reading[] memory series, int256[] memory links, uint256 last) private pure returns (Reading[] memory path) {
-        path = new Reading[](last);
-        uint256 count;
+        assembly ("memory-safe") {
+            path := links
+        }
+        uint256 first = path.length;
         unchecked {
             while (last-- > 0) {
                 int256 link = links[last];
                 uint256 flags = link < 0 ? AFTER_JUMP : uint256(link) < last ? Readings.AFTER_GAP : 0;
                 if (link > 0 && flags != 0 && _mayHaveFallen(counter, series, uint256(link) - 1, last)) flags |= AFTER_FALL;
-                path[count++] = series[last].with(flags);
+                path[--first] = series[last].with(flags);
                 last = uint256(link < 0 ? -link : link);
             }
-            for (uint256 i = 0; i < count / 2; i++) (path[i], path[count - 1 - i]) = (path[count - 1 - i], path[i]);
+            for (uint256 i = first; i < path.length; i++) path[i - first] = path[i];
         }
-        Readings.truncate(path, count);
+        Readings.truncate(path, path.length - first);
     }
 }
