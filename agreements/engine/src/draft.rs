@@ -4,7 +4,7 @@ use crate::{
     error::{Result, invalid},
     evaluator::Evaluator,
     invoicing::{self, Invoicing},
-    mandates::mandate_of,
+    mandates::{Signer, mandate_of},
     names::token_currency,
     record::{Head, contract},
     registry::Registry,
@@ -94,6 +94,9 @@ pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) 
     Invoicing::of(&offer, &annex).check_draft()?;
     if !offer.is_public() && !registry.has_private_role {
         return Err(HistoryError::PrivateRoleRequired.into());
+    }
+    if let Some(signer) = Signer::in_offer(engine, &offer, account)? {
+        signer.check(engine, &offer)?;
     }
     let (address, deployment) = deployment(engine, &file.terms, &terms, account)?;
     offer.terms = address;

@@ -80,7 +80,8 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
 
     let is_asked =
         awaited(engine, &agreement, offer)?.contains(&principal) || stands_in(engine, &agreement, offer, account)?;
-    if !(review.is_approved && is_asked) {
+    // An accountant can read what awaits its company.
+    if !(review.is_approved && is_asked && signer.as_ref().is_none_or(Signer::can_sign)) {
         return Ok(review);
     }
     review.transactions = match signer {
@@ -342,7 +343,9 @@ impl<'a> Search<'a> {
                 continue;
             }
             let mut other = Agreement::without_history(head, id)?;
-            let is_related = other.offer.customer == offer.customer || other.offer.supplier == offer.supplier;
+            // Any stranger can make the supplier an offer for the same meter, which means nothing until it is accepted.
+            let is_suppliers = other.offer.supplier == offer.supplier && other.state.supplierPeriods > 0;
+            let is_related = other.offer.customer == offer.customer || is_suppliers;
             let is_signed = other.state.customerPeriods > 0 && other.status() != AgreementStatus::Declined;
             // An escrow also ends with the last period that is funded in time.
             let is_open = other.state.phase == Phase::Offered || other.is_running();

@@ -26,7 +26,7 @@ use crate::{
 use alloy_primitives::Bytes;
 use pervade_contracts::agreements::{Item, Offer, Source};
 use pervade_rpc_types::{GapBearer, Rehearsal};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// The most different terms of an offer's items that a review rehearses and shows.
 pub(super) const VARIANTS_MAX: usize = 16;
@@ -153,6 +153,7 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
     let variants = Variant::all(review, scope);
     review.has_skipped_items = variants.len() > VARIANTS_MAX;
     let timer = || chain.check_time();
+    let mut billable = Vec::new();
     let mut gain = None;
     let mut readings = 0u64;
     for (position, variant) in variants.iter().take(VARIANTS_MAX).enumerate() {
@@ -171,7 +172,7 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         let silent =
             Outcome::run(&cases, variant.limits, "No reading arrives.".into(), &cases.silent(cases.first_period()))?;
 
-        check_limits(review, variant, &cases, &invented)?;
+        billable.push((variant, check_cut_off(review, variant, &cases, &invented)?));
         check_cases(review, variant, &cases, &invented, price)?;
         check_silence(review, variant, &cases, &recent, price, &silent);
         check_cuts(review, variant, &cases, &invented)?;
@@ -183,18 +184,23 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         // A template that is fair for the first item is so for the others, but for a meter that counts as idle.
         let is_idle = cases.values.iter().any(|it| it.key == "registers.isIdleWhenSilent" && it.shown == "yes");
         let mut withheld = None;
-        if position == 0 || schema.kind.is_none() || is_idle {
+        if (position == 0 && review.is_shown) || schema.kind.is_none() || is_idle {
             let (amount, outcome) = check_withholding(review, variant, &cases, &invented, &sources)?;
             gain = Some(amount.saturating_mul(variant.count as i128).saturating_add(gain.unwrap_or(0)));
             withheld = outcome;
         }
         if position == 0 {
             rehearse_recent(review, variant, &cases, &recent)?;
+        }
+        if position == 0 && review.is_shown {
             let outage_loss = rehearse(review, variant, &cases, &invented, &recent, &silent)?;
             review.result.rehearsals.extend(withheld.map(|it| it.show("withheld", &cases)));
             review.figures = Some(Figures { silent: silent.paid(), outage_loss, ..Figures::of(&cases, price) });
         }
         readings = readings.saturating_add(cases.expected_readings().saturating_mul(variant.count as u64));
+    }
+    for of_item in billable.chunk_by(|(a, _), (b, _)| a.index == b.index) {
+        check_stake(review, of_item);
     }
     review.result.largest_gain = gain.map(|it| currency.format(it));
 
@@ -242,13 +248,13 @@ fn recent(
     Ok(all)
 }
 
-/// Compares the lowest and the highest amount of an item with what its terms can bill.
-fn check_limits(
+/// Checks that the limits of an item cut off no bill. Returns all that its terms can bill, if that is known.
+fn check_cut_off(
     review: &mut Review<'_>,
     variant: &Variant<'_>,
     cases: &Cases<'_>,
     invented: &Invented,
-) -> Result<(), OfferError> {
+) -> Result<Option<RangeInclusive<i128>>, OfferError> {
     let Proposal { offer, currency, .. } = review.proposal;
     let supplier = Risk::Account(offer.supplier);
     let customer = Risk::Account(offer.customer);
@@ -272,21 +278,37 @@ fn check_limits(
         let message = format!("The terms can bill {to}, but the offer cuts a bill to {highest}.");
         variant.add_about(review, "narrow-range", supplier, &format!("to {highest}"), &message);
     }
-
-    // A party can make the terms fail, as with a flood of readings. The whole range is then held. After a change of
-    // price, the limits still serve the old one too.
-    if is_bound && limits.lowest < least.min(variant.replaced.map_or(0, |it| it.lowest)).min(0) {
-        let message = format!("A failure of the terms puts {lowest} at stake, but they bill at least {from}.");
-        variant.add(review, "wide-range", supplier, &message);
-    }
-    if is_bound && limits.highest > most.max(variant.replaced.map_or(0, |it| it.highest)).max(0) {
-        let message = format!("A failure of the terms puts {highest} at stake, but they bill at most {to}.");
-        variant.add(review, "wide-range", customer, &message);
-    }
     if limits.lowest == 0 && limits.highest == 0 {
         variant.add(review, "cannot-pay", supplier, "The offer limits every bill to zero.");
     }
-    Ok(())
+    Ok(is_bound.then_some(least..=most))
+}
+
+/// Checks that an item's limits are no wider than what it can bill with any of its parameters.
+///
+/// A party can make the terms fail, as with a flood of readings, and the whole range is then held.
+fn check_stake(review: &mut Review<'_>, billable: &[(&Variant<'_>, Option<RangeInclusive<i128>>)]) {
+    let Proposal { offer, currency, .. } = review.proposal;
+    let Some((variant, _)) = billable.first() else { return };
+    // After a change of price, the limits still serve the old one too.
+    let mut least = variant.replaced.map_or(0, |it| it.lowest.min(0));
+    let mut most = variant.replaced.map_or(0, |it| it.highest.max(0));
+    for (_, amounts) in billable {
+        let Some(amounts) = amounts else { return };
+        least = least.min(*amounts.start());
+        most = most.max(*amounts.end());
+    }
+
+    let limits = variant.limits;
+    let [lowest, highest, from, to] = [limits.lowest, limits.highest, least, most].map(|it| currency.show(it));
+    if limits.lowest < least {
+        let message = format!("A failure of the terms puts {lowest} at stake, but they bill at least {from}.");
+        variant.add(review, "wide-range", Risk::Account(offer.supplier), &message);
+    }
+    if limits.highest > most {
+        let message = format!("A failure of the terms puts {highest} at stake, but they bill at most {to}.");
+        variant.add(review, "wide-range", Risk::Account(offer.customer), &message);
+    }
 }
 
 /// Checks what the perfect and the bad case pay.
@@ -314,13 +336,14 @@ fn check_cases(
 
     let [perfect, bad] = [&invented.perfect, &invented.bad].map(|it| it.bill.amount.split(&limits));
     let slow = (0..schedule.steps.len()).find(|it| cases.max_step(*it).is_some_and(|most| schedule.steps[*it] > most));
+    let is_open = |case: &Case| case.bill.amount.least < case.bill.amount.most;
     let best = perfect.due.max(bad.due);
     // A shipment needs its whole period, and anything else costs in proportion, with an error of rounding.
     let is_conclusive = !(schedule.is_cut() && kind == Some(TemplateKind::ColdChain));
-    if let Some(source) = slow.filter(|_| perfect.held > 0 || bad.held > 0) {
+    if let Some(source) = slow.filter(|_| is_open(&invented.perfect) || is_open(&invented.bad)) {
         let message = format!(
-            "The recent readings of source {} are {} apart, so each step is a gap, and even complete readings hold \
-             money. Raise maxStepSeconds in the offer.",
+            "The recent readings of source {} are {} apart, so each step is a gap, and even complete readings leave \
+             the bill open. Raise maxStepSeconds in the offer.",
             source + 1,
             format_duration(schedule.steps[source])
         );

@@ -116,6 +116,8 @@ struct Review<'a> {
     /// The members of the payees, who are on the supplier's side.
     paid_members: BTreeSet<Option<String>>,
     findings: Findings,
+    /// Whether anyone sees more of the review than its findings.
+    is_shown: bool,
     figures: Option<Figures>,
     /// Whether some items have more different terms than a review runs.
     has_skipped_items: bool,
@@ -175,6 +177,7 @@ impl<'a> Review<'a> {
             custody: Custody::of(chain, offer)?,
             paid_members: offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?,
             findings: Findings::new(offer, account),
+            is_shown: true,
             figures: None,
             has_skipped_items: false,
             result: AgreementReview::default(),
@@ -316,7 +319,7 @@ fn findings_in_force(
     let zone = description.zone();
 
     let proposal = Proposal { offer: &offer, annex, end: replaced.end, replaced: None, ..proposal };
-    let mut review = Review::new(chain, proposal, &zone, account)?;
+    let mut review = Review { is_shown: false, ..Review::new(chain, proposal, &zone, account)? };
     review.check(&scope, &description)?;
     Ok(review.findings)
 }

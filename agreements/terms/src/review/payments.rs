@@ -132,9 +132,15 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
             shared.extend(own.map(|it| it.source));
         }
     } else {
-        let devices = other.offer.streams.iter().map(|it| if it.device.is_zero() { it.stream } else { it.device });
-        let names = devices.chain(other.offer.things.iter().copied());
-        shared.extend(names.filter_map(|it| billed.get(&it)).flatten().map(|it| it.source));
+        // Without the items, the offer still says which devices it reads, and for a private one also when.
+        let private = other.offer.streams.iter().map(|it| {
+            let name = if it.device.is_zero() { it.stream } else { it.device };
+            (name, it.from..if it.until == 0 { other.end } else { it.until })
+        });
+        for (name, time) in private.chain(other.offer.things.iter().map(|it| (*it, 0..other.end))) {
+            let own = billed.get(&name).into_iter().flatten();
+            shared.extend(own.filter(|it| it.time.start < time.end && time.start < it.time.end).map(|it| it.source));
+        }
     }
 
     let id = other.id;

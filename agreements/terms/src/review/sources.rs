@@ -32,11 +32,11 @@ const MAPPINGS_MAX: usize = 64;
 /// The most sentences on trust. The findings cover all further sources.
 const TRUST_SENTENCES_MAX: usize = 32;
 
-/// What decides who can falsify or withhold a source: the owner, the gateways, and whether it is unsigned and readable.
-type Origin = (Address, Vec<Address>, bool, bool);
+/// What decides who can falsify or withhold a source: the owner, the gateways, and whether it is unsigned.
+type Origin = (Address, Vec<Address>, bool);
 
 fn origin(source: &Source, device: &Device) -> Origin {
-    (device.owner, device.gateways.clone(), source.key.is_empty(), device.id.is_some())
+    (device.owner, device.gateways.clone(), source.key.is_empty())
 }
 
 /// Checks the sources of the items with some indexes, at all times.
@@ -46,6 +46,7 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
     let template = Schema::of_code(offer.termsHash, None).ok();
     let kind = template.as_ref().and_then(|it| it.kind);
     let mut origins = BTreeSet::new();
+    let mut unreadable = BTreeSet::new();
     let mut devices = vec![Vec::new(); annex.items.len()];
     for index in scope.iter().copied() {
         let item = &annex.items[index];
@@ -80,6 +81,9 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
             {
                 trust(review, source, &device)?;
                 custody(review, &device, is_counter)?;
+            }
+            if device.id.is_none() && unreadable.insert(device.owner) {
+                doubt_unreadable(review, &device)?;
             }
         }
         check_replacements(review, index)?;
@@ -118,7 +122,7 @@ fn check_replacements(review: &mut Review<'_>, index: usize) -> Result<(), Offer
         Ok(property.map(|it| (it.kind, it.unit, it.exponent, it.is_counter)))
     };
     let in_force = review.replaced_item(index);
-    for change in item.sourceChanges.iter().filter(|it| in_force.is_none_or(|old| !old.sourceChanges.contains(it))) {
+    for change in &item.sourceChanges {
         let Some(first) = item.sources.get(usize::from(change.source)) else { continue };
         if scale(first)? != scale(&change.next)? {
             let message = format!(
@@ -128,7 +132,9 @@ fn check_replacements(review: &mut Review<'_>, index: usize) -> Result<(), Offer
             );
             review.findings.add("invalid-source", Risk::Fatal, message);
         }
-        check_recent(review, &change.next, &Series::default())?;
+        if in_force.is_none_or(|old| !old.sourceChanges.contains(change)) {
+            check_recent(review, &change.next, &Series::default())?;
+        }
     }
     Ok(())
 }
@@ -302,7 +308,6 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<()
     let name = device_name(device);
     let owner = account_name(review.chain, device.owner)?;
     let is_signed = !source.key.is_empty();
-    let has_referee = !review.proposal.offer.referee.is_zero();
     if review.result.trust.len() < TRUST_SENTENCES_MAX {
         review.result.trust.push(if is_signed {
             format!("Both sides trust that {name} measures truly, and that its owner {owner} cannot use its key.")
@@ -329,13 +334,18 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<()
             review.findings.add("unsigned-source", side.other, message);
         }
     }
+    Ok(())
+}
 
-    if device.id.is_none() {
-        let doubt = if device.proved_id.is_some() { "its readings will count" } else { "it is the right device" };
-        let fix = if device.proved_id.is_some() { "" } else { " for an offer with its ID in the title" };
-        let message = format!("You may not read {name} yet, so nothing confirms that {doubt}. Ask {owner}{fix}.");
-        review.findings.add("unverified-source", if has_referee { Risk::Nobody } else { review.acceptor() }, message);
-    }
+/// Points out that the account cannot check a private device before it signs.
+fn doubt_unreadable(review: &mut Review<'_>, device: &Device) -> Result<(), OfferError> {
+    let name = device_name(device);
+    let owner = account_name(review.chain, device.owner)?;
+    let doubt = if device.proved_id.is_some() { "its readings will count" } else { "it is the right device" };
+    let fix = if device.proved_id.is_some() { "" } else { " for an offer with its ID in the title" };
+    let message = format!("You may not read {name} yet, so nothing confirms that {doubt}. Ask {owner}{fix}.");
+    let risk = if review.proposal.offer.referee.is_zero() { review.acceptor() } else { Risk::Nobody };
+    review.findings.add("unverified-source", risk, message);
     Ok(())
 }
 

@@ -148,11 +148,11 @@ pub(super) fn of_offer(review: &Review<'_>) -> Result<Vec<String>, OfferError> {
     let [lowest, highest] = lowest_and_highest(annex).map(|it| currency.show(it));
     let payment = if offer.is_on_account() { "by invoice" } else { "from an escrow" };
     let [start, end] = [offer.boundary(0), offer.end()].map(|it| format_time(it, review.zone));
-    let periods = match offer.period_count() {
-        1 => "The one bill".to_owned(),
-        count => format!("Each of the {count} bills"),
+    let bills = match offer.period_count() {
+        1 => format!("one bill of {lowest} to {highest}"),
+        count => format!("{count} bills of {lowest} to {highest} each"),
     };
-    sentences.push(format!("{periods} from {start} to {end} is {lowest} to {highest}, paid {payment}."));
+    sentences.push(format!("The agreement runs from {start} to {end}, and has {bills}, paid {payment}."));
 
     let timing = &offer.timing;
     let term = (timing.minimumEnd > 0).then(|| format!("not before {}", format_time(timing.minimumEnd, review.zone)));

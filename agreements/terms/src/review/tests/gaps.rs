@@ -19,8 +19,8 @@ fn a_carrier_sees_what_lost_messages_and_an_outage_cost() {
     assert!(
         messages(&review, "outage").contains("resends its readings, an outage of 2h costs the supplier 2000.00 EUR")
     );
-    // A spell of 45 minutes is forgiven, although 18.5 of its minutes are beyond the allowance.
-    assert_eq!(review.largest_gain.as_deref(), Some("30.83"), "{review:#?}");
+    // A spell of 45 minutes is forgiven, although 15 of its minutes are beyond the allowance.
+    assert_eq!(review.largest_gain.as_deref(), Some("25.00"), "{review:#?}");
     assert_eq!(paid(&review, "withheld"), "2000.00");
 }
 

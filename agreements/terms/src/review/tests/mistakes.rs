@@ -28,7 +28,7 @@ pub(super) fn rent(quirk: Quirk) -> World {
 }
 
 #[test]
-fn long_the_limits_cover_every_period() {
+fn the_limits_cover_every_period() {
     for (quirk, expected) in [(Quirk::None, (0, 31_000)), (Quirk::Deposit, (31_000 - 100_000, 28_000 + 100_000))] {
         let item = rent(quirk).draft("seller").unwrap().annex.items.remove(0);
         assert_eq!((item.lowest, item.highest), expected);
@@ -40,7 +40,7 @@ fn long_the_limits_cover_every_period() {
 }
 
 #[test]
-fn long_the_review_finds_what_fails_only_later() {
+fn the_review_finds_what_fails_only_later() {
     let every = |step: &str| rent(Quirk::None).with(json!({"parameters.maxStepSeconds": step}));
     let readings = (0..800).map(|it| Reading { time: NOW - 4_000 + 5 * it, value: 0, flags: 0 }).collect();
     for (world, expected) in [

@@ -68,12 +68,12 @@ fn meter() -> World {
 
 #[test]
 fn long_the_examples_pass_and_rehearse_exact_amounts() {
-    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean. Its probe is outside the band for another 3.5
-    // minutes as it warms and cools. The machine's month is cut to 3 of its 30 days, but not in the silent case.
+    // The bad trip loses 2.5 hours at 100.00, and 500.00 for its mean.
+    // The machine's month is cut to 3 of its 30 days, but not in the silent case.
     // The meter has 16 kWh at 0.34 and 8 at 0.21. It starts at 16:13, so 27 more kWh in its bad 3 hours are all at
     // night. Its silent day can have 1,032.013 kWh. Its price varies, so its tolerance is 2.5% of so small a bill.
     for (world, tolerance, expected) in [
-        (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1244.17 + 0.00", "0.00 + 2000.00"][..]),
+        (World::new("cold-chain"), "10.00", &["2000.00 + 0.00", "1250.00 + 0.00", "0.00 + 2000.00"][..]),
         (World::new("availability"), "25.00", &["500.00 + 0.00", "375.00 + 0.00", "3750.00 + 1250.00"]),
         (World::new("index-insurance"), "50.00", &["0.00 + 0.00", "10000.00 + 0.00", "0.00 + 10000.00"]),
         (meter(), "0.41", &["16.62 + 0.00", "16.62 + 0.00", "22.29 + 0.00", "9.50 + 350.88"]),
@@ -195,7 +195,7 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
 }
 
 #[test]
-fn long_an_offer_that_no_file_can_express_is_refused() {
+fn an_offer_that_no_file_can_express_is_refused() {
     const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
     let tricks: [(fn(&mut Draft), &str); 9] = [
         (|it| it.annex.details = r#"{"title": "a\nb\u202e", "terms": {"units": {"price": "money 3"}}}"#.into(), ""),
@@ -278,9 +278,10 @@ fn a_private_shipment_says_that_its_freight_is_public() {
 
 #[test]
 fn custom_terms_show_the_gain_from_withholding() {
+    // A fault of 90 seconds costs the first credit. The terms assume that none is so short, which is no fault of theirs.
     let code = [&templates::by_name("availability").unwrap().terms.code()[..], &[0]].concat();
     for (shortest, gain, expected) in
-        [("3m", "0.00", "unknown-terms"), ("1h", "1250.00", "unknown-terms withholding-gain")]
+        [("3m", "500.00", "unknown-terms"), ("1h", "1250.00", "unknown-terms withholding-gain")]
     {
         let review = custom(&code, shortest).offered_by("seller");
         assert_eq!((review.largest_gain.as_deref(), objections(&review).as_str()), (Some(gain), expected));
@@ -368,7 +369,7 @@ fn a_credit_with_a_negative_price_needs_the_customers_override() {
 }
 
 #[test]
-fn long_no_party_chooses_the_time_of_a_delivery() {
+fn no_party_chooses_the_time_of_a_delivery() {
     let tricks = [
         ("seller", json!({"sources.0.device": "urn:example:parked"}), "false-delivery"),
         ("buyer", json!({"parameters.destination.radiusMeters": 24}), "false-delivery"),

@@ -65,6 +65,21 @@ fn the_next_tenant_does_not_pay_for_the_days_of_the_last() {
 }
 
 #[test]
+fn a_private_meter_is_free_once_the_last_tenant_no_longer_reads_it() {
+    let tenancy = |customer: &str| {
+        let mut world = World::brief("metered").with(json!({"customer": customer, "arbiter": "auditor"}));
+        world.device.is_private = true;
+        world
+    };
+    for (until, expected) in [(NOW + 1, "already-paid"), (NOW, "")] {
+        let mut draft = tenancy("tenant").draft("seller").unwrap();
+        draft.offer.streams[0].until = until;
+        let unreadable = Concurrent { annex: None, ..in_force(draft) };
+        assert_eq!(objections(&beside(unreadable, tenancy("buyer")).offered_by("seller")), expected);
+    }
+}
+
+#[test]
 fn other_payees_do_not_insure_one_risk_twice() {
     let cover = |farmer: &str, payee: &str| {
         let mut world = World::brief("index-insurance").with(json!({"supplier": farmer, "items": [{"payee": payee}]}));
