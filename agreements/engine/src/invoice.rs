@@ -147,6 +147,7 @@ impl Writer<'_> {
                 unit: line.unit.clone(),
                 amount: line.amount.into(),
                 days: part.map(within),
+                since: line.from,
             }
         };
 
@@ -185,7 +186,14 @@ impl Writer<'_> {
         Ok(Content {
             proof: format!("version:{version}:offer:{}", self.documents.offer(version)?.offer_hash()),
             days,
-            charges: vec![Charge { label, quantity: one, unit: "1".into(), amount: amount.into(), days: None }],
+            charges: vec![Charge {
+                label,
+                quantity: one,
+                unit: "1".into(),
+                amount: amount.into(),
+                days: None,
+                since: None,
+            }],
             settled: amount,
             adjustment: ADJUSTMENT,
             shortfall: 0,

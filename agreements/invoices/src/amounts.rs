@@ -111,15 +111,15 @@ impl Amounts {
     }
 }
 
-/// Returns one charge per label, unit and days, in their first order, and one for the difference to the settled amount.
+/// Returns one charge per label, unit and part, in their first order, and one for the difference to the settled amount.
 fn grouped(invoice: &Invoice) -> Vec<Charge> {
     let mut groups = Vec::<Charge>::new();
-    let mut positions = BTreeMap::<(&str, &str, Option<Days>), usize>::new();
+    let mut positions = BTreeMap::<(&str, &str, Option<Days>, Option<u64>), usize>::new();
     let mut further = BigInt::zero();
     let mut rest = invoice.settled.clone();
     for charge in &invoice.charges {
         rest -= &charge.amount;
-        let key = (charge.label.as_str(), charge.unit.as_str(), charge.days);
+        let key = (charge.label.as_str(), charge.unit.as_str(), charge.days, charge.since);
         if let Some(position) = positions.get(&key) {
             groups[*position].quantity += &charge.quantity;
             groups[*position].amount += &charge.amount;
@@ -132,7 +132,7 @@ fn grouped(invoice: &Invoice) -> Vec<Charge> {
     }
     for (label, amount) in [("Further charges", further), (invoice.adjustment, rest)] {
         let quantity = ten(BILL_DECIMALS);
-        groups.push(Charge { label: label.into(), quantity, unit: PIECE.ucum.into(), amount, days: None });
+        groups.push(Charge { label: label.into(), quantity, unit: PIECE.ucum.into(), amount, days: None, since: None });
     }
     groups
 }

@@ -38,7 +38,7 @@ use std::fmt;
 
 pub use details::{InvoiceDetails, Issuer, PAYMENT_DAYS_DEFAULT};
 
-/// The maximum number of different combinations of a label, a unit and days. Further charges share one line.
+/// The maximum number of different combinations of a label, a unit and a part of the period. Further charges share one line.
 pub const GROUPS_MAX: usize = 1_000;
 
 /// A detail with which an invoice would be invalid.
@@ -109,6 +109,8 @@ pub struct Charge {
     pub amount: BigInt,
     /// The part of [`Invoice::days`] that it covers, if that is not the whole.
     pub days: Option<Days>,
+    /// The Unix second at which that part starts. It keeps two parts of one day apart.
+    pub since: Option<u64>,
 }
 
 /// Everything that an invoice says.
@@ -134,7 +136,7 @@ pub struct Invoice {
     pub details: InvoiceDetails,
     /// The decimal places of `settled` and of the charges' amounts, which are those of the token for an escrow.
     pub decimals: u8,
-    /// The lines of all bills. Those with the same label, unit and days become one.
+    /// The lines of all bills. Those with the same label, unit and part become one.
     pub charges: Vec<Charge>,
     /// The final amount. A difference to the charges, as after a ruling, becomes a line.
     pub settled: BigInt,

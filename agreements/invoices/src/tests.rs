@@ -7,7 +7,7 @@ use std::{env, fs, path::Path};
 
 fn charge(label: &str, thousandths: i128, unit: &str, amount: i128) -> Charge {
     let quantity = (thousandths * 10i128.pow(15)).into();
-    Charge { label: label.into(), quantity, unit: unit.into(), amount: amount.into(), days: None }
+    Charge { label: label.into(), quantity, unit: unit.into(), amount: amount.into(), days: None, since: None }
 }
 
 fn october(first: i8, last: i8) -> Days {
@@ -310,6 +310,10 @@ fn the_parts_of_a_cut_period_keep_their_prices_and_days() {
     let document = roxmltree::Document::parse(&ubl).unwrap();
     let ends = document.descendants().filter(|node| node.has_tag_name("EndDate")).filter_map(|node| node.text());
     assert_eq!(Vec::from_iter(ends), ["2026-10-31", "2026-10-10", "2026-10-31"]);
+
+    let hours = cut_month().into_iter().zip([0, 3_600, 0]);
+    let charges = hours.map(|(charge, since)| Charge { days: Some(october(1, 1)), since: Some(since), ..charge });
+    assert_eq!(lines(&Invoice { charges: charges.collect(), ..invoice.clone() }), lines(&invoice));
 }
 
 #[test]
