@@ -24,7 +24,7 @@ use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{
     AMENDMENTS_MAX, AgreementState, Amendment, Annex, Offer, PAYEES_MAX, Phase, Source,
 };
-use pervade_rpc_types::{AmendmentFile, ProvedDevice};
+use pervade_rpc_types::{AmendmentFile, InvoiceSettings, ProvedDevice};
 use serde_json::{Map, Value, json};
 
 /// The default time for which an amendment can be signed. A referee or a household may take that long.
@@ -332,12 +332,21 @@ pub fn parameters_in_force(
 /// details of the invoice that it corrects. The contract cannot see this.
 pub fn changes_only_sources(before: &Annex, after: &Annex, is_correction: bool) -> bool {
     let bargain = |annex: &Annex| {
-        let mut details: Map<String, Value> = serde_json::from_str(&annex.details).unwrap_or_default();
-        details.retain(|name, _| match name.as_str() {
-            "reason" | "version" | "devices" | "lumpSums" => false,
-            "invoice" | "title" | "orderReference" => !is_correction,
-            _ => true,
-        });
+        // Compare what nodes read, because one malformed member makes them ignore all details.
+        let details = Description::parse(annex.details.as_bytes());
+        let mut details = Description { reason: None, lump_sums: Vec::new(), devices: Vec::new(), ..details };
+        if is_correction {
+            details.title = None;
+            details.order_reference = None;
+            // These settings change what the customer pays, and when, in all later periods too.
+            details.invoice = details.invoice.map(|it| InvoiceSettings {
+                includes_vat: it.includes_vat,
+                payment_days: it.payment_days,
+                currency: it.currency,
+                token_decimals: it.token_decimals,
+                ..InvoiceSettings::default()
+            });
+        }
         let mut items = annex.items.clone();
         items.iter_mut().for_each(|item| item.sourceChanges.clear());
         (details, items)

@@ -269,6 +269,21 @@ fn the_referee_can_sign_a_replacement_a_correction_and_a_new_arbiter() {
 }
 
 #[test]
+fn the_referee_can_correct_an_invoice_but_not_what_later_ones_ask() {
+    let annex = |details: Value| Annex { details: details.to_string(), ..Annex::default() };
+    let before = annex(json!({"timeZone": "Europe/Berlin", "invoice": {"vatPercent": "19", "includesVat": true}}));
+    for (invoice, reason, is_allowed) in [
+        (json!({"vatPercent": "7", "includesVat": true}), json!("Wrong rate"), true),
+        (json!({"vatPercent": "19"}), json!("Wrong rate"), false),
+        (json!({"vatPercent": "19", "includesVat": true, "paymentDays": 1}), json!("Wrong rate"), false),
+        (json!({"vatPercent": "19", "includesVat": true}), json!(["malformed"]), false),
+    ] {
+        let after = annex(json!({"timeZone": "Europe/Berlin", "invoice": invoice, "reason": reason}));
+        assert_eq!(changes_only_sources(&before, &after, true), is_allowed, "{}", after.details);
+    }
+}
+
+#[test]
 fn an_appeal_to_the_validators_keeps_the_annex() {
     let mut deal = Deal::new("metered", json!({"arbiter": "bank"}));
     deal.amend(json!({"title": "Power", "reason": "A typo"}));
