@@ -131,9 +131,10 @@ impl Report {
             self.line(&format!("  - {sentence}"));
         }
         if !review.changes.is_empty() {
-            let rows = review.changes.iter().map(|it| [it.label.clone(), it.before.clone(), it.after.clone()]);
-            let header = ["", "before", "after"].map(String::from);
-            self.heading("Changes").table([Align::Left; 3], [header].into_iter().chain(rows));
+            self.heading("Changes");
+        }
+        for change in &review.changes {
+            self.line(&format!("  {}: {} -> {}", change.label, change.before, change.after));
         }
 
         self.line("");
