@@ -167,7 +167,7 @@ fn latch(
     }
 
     let mut latch = before;
-    latch.step(config, reading, side);
+    latch.step(frame, config, reading, side);
     if !(may_omit && reading.is_remembered && latch.is_raised == before.is_raised) {
         latch.newest_ms = reading.present_ms(frame).unwrap_or(newest_ms);
         latch.is_complete |= may_omit && reading.latest_ms.is_none();

@@ -51,8 +51,11 @@ struct Subject {
     /// The time of the newest reading that the trigger has evaluated.
     watermark: u64,
     is_raised: bool,
-    /// The times of the consecutive readings beyond the limit that end with the newest one.
-    run: Vec<u64>,
+    /// The times of the consecutive readings beyond the limit that end with the newest one, each with the
+    /// milliseconds by which it counts as earlier because it is in the future.
+    run: Vec<(u64, u64)>,
+    /// The number of those readings whose payload repeats the previous time.
+    repeats: usize,
     fence: Fence,
     /// The block time from which silence is measured.
     last_heard: Option<u64>,
@@ -256,16 +259,24 @@ impl Model {
         subject.watermark = if is_ahead { subject.watermark } else { time };
 
         let run = &mut subject.run;
-        if !is_beyond || run.last().is_some_and(|last| t.interval != 0 && last.abs_diff(time) > t.interval * 1_000) {
+        let kept_lead = run.last().filter(|(last, lead)| *lead > 0 && *last <= time).map(|it| it.1);
+        let lead = if is_ahead { kept_lead.unwrap_or((time / 1_000 - self.s.now) * 1_000) } else { 0 };
+        let pause = run.last().map(|(last, earlier)| last.abs_diff(time).min((last - earlier).abs_diff(time - lead)));
+        if !is_beyond || pause.is_some_and(|pause| t.interval != 0 && pause > t.interval * 1_000) {
             run.clear();
         }
-        if is_beyond && !(has_timestamp && run.last() == Some(&time)) {
-            run.push(time);
+        if is_beyond {
+            run.push((time, lead));
+            subject.repeats = if run.len() == 1 {
+                0
+            } else {
+                subject.repeats + usize::from(has_timestamp && run[run.len() - 2].0 == time)
+            };
         }
         let holds = is_beyond
             && (t.kind == Kind::Threshold
-                || (1..=run.len()).contains(&(t.minReadings as usize))
-                || (t.duration != 0 && time - run[0] >= t.duration * 1_000));
+                || (1..=run.len() - subject.repeats).contains(&(t.minReadings as usize))
+                || (t.duration != 0 && run.iter().any(|it| it.0 - it.1 + t.duration * 1_000 <= time - lead)));
         let was_raised = subject.is_raised;
         subject.is_raised = holds || (was_raised && !is_back);
         (holds && !was_raised).then_some(reading)

@@ -1,6 +1,7 @@
 //! The state of `Threshold` and `Sustained` triggers.
 use super::{Reading, Side, is_within_gap};
 use crate::{
+    Frame,
     slots::Field,
     things::{
         IThings::{Trigger, TriggerKind},
@@ -15,6 +16,7 @@ const IS_COMPLETE: Field = Field::new(51, 1);
 const RUN_READINGS: Field = Field::new(52, 16);
 const RUN_FIRST_MS: Field = Field::new(68, 50);
 const RUN_LAST_MS: Field = Field::new(118, 50);
+const RUN_LEAD_SECONDS: Field = Field::new(168, 38);
 
 /// The state of one subject.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +31,8 @@ pub(crate) struct Latch {
     run_readings: u16,
     run_first_ms: u64,
     run_last_ms: u64,
+    /// What is subtracted from the last time because that was in the future, or else zero.
+    run_lead_seconds: u64,
 }
 
 impl Latch {
@@ -40,6 +44,7 @@ impl Latch {
             run_readings: RUN_READINGS.get(word).saturating_to(),
             run_first_ms: RUN_FIRST_MS.get_u64(word),
             run_last_ms: RUN_LAST_MS.get_u64(word),
+            run_lead_seconds: RUN_LEAD_SECONDS.get_u64(word),
         }
     }
 
@@ -51,13 +56,14 @@ impl Latch {
             (RUN_READINGS, self.run_readings.into()),
             (RUN_FIRST_MS, self.run_first_ms),
             (RUN_LAST_MS, self.run_last_ms),
+            (RUN_LEAD_SECONDS, self.run_lead_seconds),
         ])
     }
 
     /// Evaluates a reading that has arrived in order and lies on `side` of the limit.
-    pub(crate) fn step(&mut self, config: &Trigger, reading: &Reading, side: Side) {
+    pub(crate) fn step(&mut self, frame: &Frame<'_>, config: &Trigger, reading: &Reading, side: Side) {
         if side == Side::Beyond {
-            self.is_raised |= config.kind == TriggerKind::Threshold || self.extend_run(config, reading);
+            self.is_raised |= config.kind == TriggerKind::Threshold || self.extend_run(frame, config, reading);
         } else {
             self.run_readings = 0;
             self.is_raised &= side == Side::Margin;
@@ -65,16 +71,32 @@ impl Latch {
     }
 
     /// Adds a reading to the run unless it is a duplicate, and returns whether the run is sustained.
-    fn extend_run(&mut self, config: &Trigger, reading: &Reading) -> bool {
+    fn extend_run(&mut self, frame: &Frame<'_>, config: &Trigger, reading: &Reading) -> bool {
         let time_ms = reading.time_ms;
-        if self.run_readings == 0 || !is_within_gap(self.run_last_ms, time_ms, config.interval) {
+        let is_ahead = reading.present_ms(frame).is_none();
+        // A time in the future counts as the block's. Further ones keep their spacing, as those of a fast clock must.
+        let lead_seconds = if !is_ahead {
+            0
+        } else if self.run_readings > 0 && self.run_lead_seconds > 0 && time_ms >= self.run_last_ms {
+            self.run_lead_seconds
+        } else {
+            (time_ms / 1_000).saturating_sub(frame.call().block_timestamp)
+        };
+        let dated_ms = time_ms.saturating_sub(to_ms(lead_seconds));
+        let last_dated_ms = self.run_last_ms.saturating_sub(to_ms(self.run_lead_seconds));
+        let is_close = is_within_gap(self.run_last_ms, time_ms, config.interval)
+            || is_within_gap(last_dated_ms, dated_ms, config.interval);
+
+        if self.run_readings == 0 || !is_close {
             self.run_readings = 1;
-            self.run_first_ms = time_ms;
+            self.run_first_ms = dated_ms;
         } else if time_ms != self.run_last_ms || !reading.has_own_time {
             self.run_readings = self.run_readings.saturating_add(1);
         }
+        self.run_first_ms = self.run_first_ms.min(dated_ms);
         self.run_last_ms = time_ms;
+        self.run_lead_seconds = lead_seconds;
         (config.minReadings != 0 && u32::from(self.run_readings) >= config.minReadings)
-            || (config.duration != 0 && time_ms.saturating_sub(self.run_first_ms) >= to_ms(config.duration))
+            || (config.duration != 0 && dated_ms.saturating_sub(self.run_first_ms) >= to_ms(config.duration))
     }
 }

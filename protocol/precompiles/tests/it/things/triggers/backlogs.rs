@@ -49,12 +49,18 @@ fn sustained_run_that_has_a_late_reading_fires_late() {
     assert_eq!(Vec::from_iter(world.deliver().iter().map(|it| (it.timeMs, it.late))), [(ms(3), true)]);
 }
 
+/// Returns a world whose mapping accepts times up to ten minutes in the future.
+fn with_tolerant_clock() -> World {
+    let mut world = World::new();
+    let tolerant = r#""unix-ms", "tolerance": {"past": 200000, "future": 600}"#;
+    world.mapping = world.define_mapping(&PROGRAM.replace(r#""unix-ms""#, tolerant));
+    world
+}
+
 #[test]
 fn reading_from_the_future_makes_no_other_one_late_or_punctual() {
     for kind in [TriggerKind::Threshold, TriggerKind::Sustained] {
-        let mut world = World::new();
-        let tolerant = r#""unix-ms", "tolerance": {"past": 200000, "future": 600}"#;
-        world.mapping = world.define_mapping(&PROGRAM.replace(r#""unix-ms""#, tolerant));
+        let mut world = with_tolerant_clock();
         world.create(Trigger { minReadings: 1, ..world.on_temperature(kind) });
         // The second of these is five minutes ahead of the block.
         for reading in [(20, 4), (START - EPOCH + 300, 4), (10, 12), (21, 13)] {
@@ -173,4 +179,35 @@ fn trigger_that_ends_without_funds_counts_the_notices_that_it_discards() {
     world.leave_funds(0);
     let calls = Vec::from_iter(world.deliver().iter().map(|it| (it.kind, it.dropped, it.value)));
     assert_eq!(calls, [(FiringKind::Ended, 1, int(2))]);
+}
+
+/// Sends one warm reading per minute to a `Sustained` trigger of three minutes, each dated this many seconds after its
+/// block. Returns the index of the reading that fires.
+fn minute_of_the_alarm(interval: u64, leads: [u64; 5]) -> Option<usize> {
+    let mut world = with_tolerant_clock();
+    world.create(Trigger { duration: 180, interval, ..world.on_temperature(TriggerKind::Sustained) });
+    leads.into_iter().position(|lead| {
+        world.harness.start_block(60);
+        world.report(&[(world.harness.block().1 - EPOCH + lead, 12)]);
+        !world.deliver().is_empty()
+    })
+}
+
+#[test]
+fn reading_from_the_future_neither_delays_nor_hastens_a_sustained_trigger() {
+    for interval in [0, 90] {
+        for leads in [[0; 5], [500, 0, 0, 0, 0], [0, 500, 0, 0, 0], [0, 0, 0, 500, 0], [500, 100, 0, 0, 0], [500; 5]] {
+            assert_eq!(minute_of_the_alarm(interval, leads), Some(3), "{interval}, {leads:?}");
+        }
+    }
+}
+
+#[test]
+fn batch_of_a_fast_clock_keeps_its_spacing() {
+    for (last, firings) in [(479, 0), (480, 1)] {
+        let mut world = with_tolerant_clock();
+        world.create(Trigger { duration: 180, ..world.on_temperature(TriggerKind::Sustained) });
+        world.report(&[300, 400, last].map(|lead| (START - EPOCH + lead, 12)));
+        assert_eq!(world.deliver().len(), firings);
+    }
 }
