@@ -43,7 +43,7 @@ interface IThings is IPrecompile {
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
     /// transferred the thing, or the queue could not be paid for. `value` notices were discarded with it.
-    /// Backlog: the readings of `thing` from `timeMs` to `value` came too late to be compared, so a meeting may lie in that interval.
+    /// Backlog: the readings of `thing` from `timeMs` to `value` were too late or too inaccurate to evaluate, so they may hide a firing.
     enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Backlog }
 
     /// @notice The reason why a trigger is suspended. Underfunded: its owner cannot pay, or has used up its quota for evaluation.

@@ -13,7 +13,7 @@ contract Alarm is TriggerClient {
     address public immutable owner = msg.sender;
     uint256 public trigger;
     uint256 public alarms;
-    /// @notice The number of times that the trigger has missed readings or dropped alarms.
+    /// @notice The number of times that the trigger has missed readings or dropped alarms, or may have missed an excursion in a backlog.
     uint256 public interruptions;
     /// @notice The value that raised the last alarm, `number * 10**exponent`, and its time in Unix milliseconds.
     int256 public number;
@@ -66,7 +66,8 @@ contract Alarm is TriggerClient {
 
     function _onNotice(uint256, IThings.Firing calldata notice) internal override {
         IThings.FiringKind kind = notice.kind;
-        if (kind == IThings.FiringKind.Dropped || kind == IThings.FiringKind.Skipped || kind == IThings.FiringKind.Suspended) {
+        bool isLoss = kind == IThings.FiringKind.Dropped || kind == IThings.FiringKind.Skipped;
+        if (isLoss || kind == IThings.FiringKind.Suspended || kind == IThings.FiringKind.Backlog) {
             interruptions++;
             emit Interrupted(kind);
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Batch {
     /// The kind, thing and subject of each late firing.
     fired: BTreeSet<(u8, B256, B256)>,
-    /// For each thing of a pair, the first and last Unix millisecond of the readings that came too late to compare.
+    /// For each thing, the first and last Unix millisecond of the readings that may hide a firing.
     backlogs: BTreeMap<B256, [u64; 2]>,
 }
 

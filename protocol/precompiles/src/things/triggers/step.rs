@@ -161,15 +161,18 @@ fn latch(
             latest_time_ms(frame, key, config.property)?.filter(|it| *it <= latest_ms(frame)).unwrap_or_default()
         }
     };
-    let newest_ms = before.newest_ms.max(omitted_ms);
-    if reading.time_ms < newest_ms {
+    let mut latch = before;
+    latch.advance(omitted_ms, before.is_raised);
+    if reading.time_ms < latch.newest_ms {
+        if side == Side::Back && reading.time_ms < latch.held_ms {
+            batch.add_backlog(thing, reading.time_ms);
+        }
         return Ok(if side == Side::Beyond { batch.late(firing) } else { None });
     }
 
-    let mut latch = before;
     latch.step(frame, config, reading, side);
     if !(may_omit && reading.is_remembered && latch.is_raised == before.is_raised) {
-        latch.newest_ms = reading.present_ms(frame).unwrap_or(newest_ms);
+        latch.advance(reading.present_ms(frame).unwrap_or_default(), before.is_raised && latch.is_raised);
         latch.is_complete |= may_omit && reading.latest_ms.is_none();
         frame.store(THINGS_ADDRESS, slot, latch.word())?;
     }

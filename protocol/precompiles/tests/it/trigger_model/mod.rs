@@ -129,7 +129,9 @@ impl Coverage {
         let takes_backlogs = is_pair || matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence);
         count("fires late", takes_backlogs, &|firing| firing.late && firing.kind == Triggered);
         count("clears late", kind == Kind::Geofence, &|firing| firing.late && firing.kind == Cleared);
-        count("reports a backlog", is_pair, &|firing| firing.kind == FiringKind::Backlog);
+        count("reports a backlog", is_pair || matches!(kind, Kind::Threshold | Kind::Sustained), &|firing| {
+            firing.kind == FiringKind::Backlog
+        });
         count("passes an instance", kind == Kind::Colocated, &|firing| {
             trigger.thing == ids.fleet && firing.number != 0 && firing.thing == trigger.otherThing
         });

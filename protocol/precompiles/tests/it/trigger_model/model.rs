@@ -51,6 +51,8 @@ struct Subject {
     /// The time of the newest reading that the trigger has evaluated.
     watermark: u64,
     is_raised: bool,
+    /// The times of the readings that have continued an excursion after its firing.
+    held: Vec<u64>,
     /// The times of the consecutive readings beyond the limit that end with the newest one, each with the
     /// milliseconds by which it counts as earlier because it is in the future.
     run: Vec<(u64, u64)>,
@@ -251,12 +253,19 @@ impl Model {
         let subject = self.s.subjects.entry((reading.thing, reading.subject)).or_default();
         let is_filtered = !t.mappingId.is_zero() || t.minTrustLevel as u8 > TrustLevel::Gateway as u8 || t.endTime != 0;
         if t.kind == Kind::Threshold && !is_filtered && !self.is_private {
+            subject.held.extend((subject.is_raised && self.s.previous > subject.watermark).then_some(self.s.previous));
             subject.watermark = subject.watermark.max(self.s.previous);
         }
         if time < subject.watermark {
+            if is_back && subject.held.iter().any(|held| time < *held) {
+                self.s.backlogs.entry(reading.thing).or_default().insert(time);
+            }
             return is_beyond.then_some(Firing { late: true, ..reading });
         }
-        subject.watermark = if is_ahead { subject.watermark } else { time };
+        if !is_ahead && time > subject.watermark {
+            subject.watermark = time;
+            subject.held.extend((subject.is_raised && !is_back).then_some(time));
+        }
 
         let run = &mut subject.run;
         let kept_lead = run.last().filter(|(last, lead)| *lead > 0 && *last <= time).map(|it| it.1);

@@ -17,6 +17,7 @@ const RUN_READINGS: Field = Field::new(52, 16);
 const RUN_FIRST_MS: Field = Field::new(68, 50);
 const RUN_LAST_MS: Field = Field::new(118, 50);
 const RUN_LEAD_SECONDS: Field = Field::new(168, 38);
+const HELD_MS: Field = Field::new(206, 50);
 
 /// The state of one subject.
 #[derive(Debug, Clone, Copy)]
@@ -27,6 +28,9 @@ pub(crate) struct Latch {
     pub(crate) is_raised: bool,
     /// Whether a `Threshold` records every reading because its thing has no latest values.
     pub(crate) is_complete: bool,
+    /// The time of the newest reading that has continued an excursion after its firing. An earlier one that is back
+    /// may split an excursion in two.
+    pub(crate) held_ms: u64,
     /// The number of consecutive readings beyond the limit that end with the newest one, and their first and last time.
     run_readings: u16,
     run_first_ms: u64,
@@ -41,6 +45,7 @@ impl Latch {
             newest_ms: NEWEST_MS.get_u64(word),
             is_raised: IS_RAISED.is_set(word),
             is_complete: IS_COMPLETE.is_set(word),
+            held_ms: HELD_MS.get_u64(word),
             run_readings: RUN_READINGS.get(word).saturating_to(),
             run_first_ms: RUN_FIRST_MS.get_u64(word),
             run_last_ms: RUN_LAST_MS.get_u64(word),
@@ -53,11 +58,20 @@ impl Latch {
             (NEWEST_MS, self.newest_ms),
             (IS_RAISED, self.is_raised.into()),
             (IS_COMPLETE, self.is_complete.into()),
+            (HELD_MS, self.held_ms),
             (RUN_READINGS, self.run_readings.into()),
             (RUN_FIRST_MS, self.run_first_ms),
             (RUN_LAST_MS, self.run_last_ms),
             (RUN_LEAD_SECONDS, self.run_lead_seconds),
         ])
+    }
+
+    /// Moves the newest time forward. `is_held` says whether the trigger was raised before that time and still is.
+    pub(crate) fn advance(&mut self, time_ms: u64, is_held: bool) {
+        if time_ms > self.newest_ms {
+            self.newest_ms = time_ms;
+            self.held_ms = if is_held { time_ms } else { self.held_ms };
+        }
     }
 
     /// Evaluates a reading that has arrived in order and lies on `side` of the limit.

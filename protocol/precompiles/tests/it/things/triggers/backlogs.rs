@@ -15,7 +15,7 @@ fn late_reading_beyond_the_limit_fires_once_per_batch_and_changes_no_state() {
         let mut batch = |readings: &[(u64, i64)]| {
             world.report(readings);
             let raised = world.harness.as_protocol(THINGS_ADDRESS, |frame| is_trigger_raised(frame, id, thing, thing));
-            let firings = world.deliver();
+            let firings = Vec::from_iter(world.deliver().into_iter().filter(|it| it.kind != Backlog));
             (Vec::from_iter(degrees(&firings).into_iter().zip(firings.iter().map(|it| it.late))), raised.unwrap())
         };
         assert_eq!(batch(&[(10, 4), (30, 4)]), (vec![], false));
@@ -209,5 +209,30 @@ fn batch_of_a_fast_clock_keeps_its_spacing() {
         world.create(Trigger { duration: 180, ..world.on_temperature(TriggerKind::Sustained) });
         world.report(&[300, 400, last].map(|lead| (START - EPOCH + lead, 12)));
         assert_eq!(world.deliver().len(), firings);
+    }
+}
+
+#[test]
+fn normal_backlog_within_an_excursion_gives_a_notice() {
+    for (kind, records_every_reading) in
+        [(TriggerKind::Threshold, false), (TriggerKind::Threshold, true), (TriggerKind::Sustained, true)]
+    {
+        for (live, backlog, has_notice) in [
+            (&[(10, 12), (30, 13)][..], 4, true),
+            (&[(10, 12), (30, 13), (31, 4), (32, 12)], 4, true),
+            // The backlog is within the hysteresis, or before or after the only excursion.
+            (&[(10, 12), (30, 13)], 8, false),
+            (&[(10, 4), (30, 13)], 4, false),
+            (&[(9, 12), (10, 13), (30, 4)], 4, false),
+        ] {
+            let mut world = World::new();
+            let mapping = if records_every_reading { world.mapping } else { B256::ZERO };
+            world.create(Trigger { mappingId: mapping, minReadings: 1, ..world.on_temperature(kind) });
+            live.iter().for_each(|reading| world.report(&[*reading]));
+            world.deliver();
+            world.report(&[(15, backlog), (20, backlog)]);
+            let calls = Vec::from_iter(world.deliver().iter().map(|it| (it.kind, it.timeMs, it.value.as_u64())));
+            assert_eq!(calls, Vec::from_iter(has_notice.then_some((Backlog, ms(15), ms(20)))), "{kind:?}, {live:?}");
+        }
     }
 }
