@@ -187,7 +187,10 @@ fn fence(
     reading: &Reading,
 ) -> Result<Effects> {
     let side = side_of_position(frame, trigger, reading)?;
-    let Some((side, position)) = side.zip(Position::unpack(reading.value)) else { return Ok(Effects::default()) };
+    let Some((side, position)) = side.zip(Position::unpack(reading.value)) else {
+        batch.add_backlog(thing, reading.time_ms);
+        return Ok(Effects::default());
+    };
     let fix = Fix { position, time_ms: reading.time_ms };
     let slot = state_slot(frame, trigger, thing, reading.subject)?;
     let mut fence = Fence::load(frame, slot)?;

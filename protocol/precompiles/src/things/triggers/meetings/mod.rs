@@ -44,7 +44,10 @@ pub(super) fn colocate(
 ) -> Result<Effects> {
     let config = &trigger.config;
     let is_usable = reading.doubt_mm(frame) <= radius_mm(config);
-    let Some(position) = Position::unpack(reading.value).filter(|_| is_usable) else { return Ok(Effects::default()) };
+    let Some(position) = Position::unpack(reading.value).filter(|_| is_usable) else {
+        batch.add_backlog(thing, reading.time_ms);
+        return Ok(Effects::default());
+    };
     let time_ms = reading.present_ms(frame).unwrap_or_else(|| to_ms(frame.call().block_timestamp));
     let fix = Fix { position, time_ms };
     let is_other = thing == config.otherThing;

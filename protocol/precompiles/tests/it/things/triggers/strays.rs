@@ -1,6 +1,6 @@
 //! Tests of inaccurate and stray fixes.
 use super::*;
-use FiringKind::{Cleared, Triggered};
+use FiringKind::{Backlog, Cleared, Triggered};
 use pervade_contracts::Rules;
 
 const RULES: &Rules = Rules::LATEST;
@@ -45,9 +45,9 @@ fn locate(world: &mut World, thing: B256, second: u64, north: f64, accuracy: u32
 
 /// From owntracks/ios#76: a parked tracker falls back to a cell tower, 2.2 km away.
 #[test]
-fn fix_that_may_be_on_either_side_of_the_fence_is_ignored() {
+fn fix_that_may_be_on_either_side_of_the_fence_gives_only_a_notice() {
     for is_polygon in [false, true] {
-        for (accuracy, expected) in [(3_000, &[Triggered][..]), (8, &[Triggered, Cleared, Triggered])] {
+        for (accuracy, expected) in [(3_000, &[Triggered, Backlog][..]), (8, &[Triggered, Cleared, Triggered])] {
             let mut world = fenced(is_polygon);
             let thing = world.thing;
             let fixes = [(0, 0.0, 8), (600, 2_225.0, accuracy), (1_200, 0.0, 8)];
@@ -62,24 +62,35 @@ fn accuracy_counts_only_beyond_the_noise_of_a_satellite_fix() {
     let noise = RULES.limits.position_noise_meters;
     for is_polygon in [false, true] {
         // The fix is half a meter or 100.5 meters inside.
-        for (north, accuracy, firings) in [(199.5, 0, 1), (199.5, 1, 0), (99.5, 100, 1), (99.5, 101, 0)] {
+        for (north, accuracy, kind) in
+            [(199.5, 0, Triggered), (199.5, 1, Backlog), (99.5, 100, Triggered), (99.5, 101, Backlog)]
+        {
             let mut world = fenced(is_polygon);
             let thing = world.thing;
-            assert_eq!(locate(&mut world, thing, 0, north, noise + accuracy).len(), firings, "{north}, {accuracy}");
+            assert_eq!(locate(&mut world, thing, 0, north, noise + accuracy), [kind], "{north}, {accuracy}");
         }
     }
 }
 
 #[test]
-fn fix_that_is_less_accurate_than_the_radius_causes_no_meeting() {
-    for (excess, firings) in [(30, 1), (31, 0)] {
+fn fix_that_is_less_accurate_than_the_radius_gives_a_notice_instead_of_a_meeting() {
+    for (excess, kind) in [(30, Triggered), (31, Backlog)] {
         let mut world = with_accuracies();
         let container = world.thing;
         let retailer = world.second_thing();
         let base = world.on_thing(TriggerKind::Colocated);
         world.create(Trigger { otherThing: retailer, radiusMeters: 30, interval: 60, ..base });
         locate(&mut world, retailer, 0, 0.0, 8);
-        assert_eq!(locate(&mut world, container, 1, 0.0, RULES.limits.position_noise_meters + excess).len(), firings);
+        assert_eq!(locate(&mut world, container, 1, 0.0, RULES.limits.position_noise_meters + excess), [kind]);
+    }
+}
+
+#[test]
+fn inaccurate_fix_that_is_clearly_outside_gives_no_notice() {
+    for (north, expected) in [(3_100.0, &[Backlog][..]), (3_200.0, &[])] {
+        let mut world = fenced(false);
+        let thing = world.thing;
+        assert_eq!(locate(&mut world, thing, 0, north, 3_000), expected);
     }
 }
 
