@@ -26,6 +26,8 @@ pub struct Meetings {
     all: Vec<Firing>,
     /// The things that are together with `otherThing`.
     together: BTreeSet<B256>,
+    /// The instances that have been outdated for two positions of `otherThing`.
+    unfollowed: BTreeSet<B256>,
 }
 
 impl Meetings {
@@ -37,8 +39,10 @@ impl Meetings {
             self.all.iter().filter(|it| it.thing == reading.thing).map(|it| it.timeMs).fold(time, u64::max);
         let late = time < own_newest;
         let mut partners = Vec::from_iter(self.all.iter().filter(|it| (it.thing == t.otherThing) != is_other));
-        let needs_notice = partners.first().is_some_and(|center| {
-            let range = partners.iter().map(|it| meters(center, it)).fold(0.0, f64::max);
+        let previous = self.all.iter().filter(|it| it.thing == reading.thing).max_by_key(|it| it.timeMs);
+        let ball =
+            partners.first().map(|center| (*center, partners.iter().map(|it| meters(center, it)).fold(0.0, f64::max)));
+        let needs_notice = ball.is_some_and(|(center, range)| {
             let newest = partners.iter().map(|it| it.timeMs).max().unwrap();
             (is_backlog(t, time, late, newest) || time + 30_000 < newest)
                 && !exceeds(meters(center, &reading), range + radius, is_undecidable)
@@ -48,10 +52,26 @@ impl Meetings {
         let mut firings = Vec::new();
         for (name, partner) in BTreeMap::from_iter(partners.into_iter().map(|it| (it.thing, it))) {
             let is_forgotten = is_other && name != t.thing && partner.timeMs + t.interval * 1_000 < own_newest;
+            let first = if is_other { name } else { reading.thing };
+            if let Some(previous) = previous.filter(|_| !late) {
+                let precedes = |a: &Firing, b: &Firing| a.timeMs + t.interval * 1_000 < b.timeMs;
+                let is_unmatched =
+                    precedes(partner, previous) || (precedes(previous, partner) && precedes(partner, &reading));
+                let apart = match ball {
+                    Some((center, range)) if !is_other && self.unfollowed.remove(&first) => {
+                        Some(meters(center, previous) + range)
+                    }
+                    _ => is_unmatched.then(|| meters(previous, partner)),
+                };
+                let limit = radius + f64::from(t.hysteresis.to::<u32>());
+                if self.together.contains(&first) && apart.is_some_and(|it| exceeds(it, limit, is_undecidable)) {
+                    self.together.remove(&first);
+                }
+                self.unfollowed.extend((is_other && name != t.thing && precedes(partner, previous)).then_some(name));
+            }
             if is_forgotten || !are_close(t, partner.timeMs, time) {
                 continue;
             }
-            let first = if is_other { name } else { reading.thing };
             let were_together = self.together.contains(&first);
             let limit = radius + if were_together { f64::from(t.hysteresis.to::<u32>()) } else { 0.0 };
             let are_together = !exceeds(meters(partner, &reading), limit, is_undecidable);

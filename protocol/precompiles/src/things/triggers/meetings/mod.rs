@@ -56,7 +56,8 @@ pub(super) fn colocate(
 
     let mut own = Device::load(frame, trigger, thing)?;
     let mut partner = Device::load(frame, trigger, partner_side)?;
-    let is_late = own.fix.is_some_and(|newest| time_ms < newest.time_ms);
+    let previous = own.fix;
+    let is_late = previous.is_some_and(|newest| time_ms < newest.time_ms);
     Range::extend(frame, trigger, own_side, fix)?;
     let partner_range = Range::load(frame, trigger, partner_side)?;
     if let Some(range) = partner_range
@@ -67,12 +68,24 @@ pub(super) fn colocate(
 
     // The state of a pair is that of `thing` or of its instance.
     let side = compare(frame, config, fix, partner.fix)?;
+    let is_instance = !is_other && thing != config.thing;
+    let partner_fix = partner.fix;
     let first = if is_other { &mut partner } else { &mut own };
+    if first.is_together && !is_late {
+        let has_parted = match previous.zip(partner_range) {
+            // No search has followed this instance, so only the range tells where `otherThing` has been.
+            Some((previous, range)) if is_instance && !first.is_listed => {
+                range.may_be_apart(frame, config, previous)?
+            }
+            _ => has_parted_unseen(frame, config, previous, fix, partner_fix)?,
+        };
+        first.is_together = !has_parted;
+    }
     let meets = side == Side::Beyond && !first.is_together;
     if !is_late {
         first.follow(side);
         own.fix = Some(fix);
-        own.is_listed = !is_other && thing != config.thing;
+        own.is_listed = is_instance;
         own.save(frame, trigger)?;
         partner.save(frame, trigger)?;
     }
@@ -82,11 +95,7 @@ pub(super) fn colocate(
     let meets_fleet = partner_range.is_some() && partner.fix.is_none();
     Ok(Effects {
         firings: Vec::from_iter(if is_late { firing.and_then(|firing| batch.late(firing)) } else { firing }),
-        search: if meets_fleet {
-            Search::start(frame, trigger, fix, own.fix.map_or(time_ms, |it| it.time_ms))?
-        } else {
-            None
-        },
+        search: if meets_fleet { Search::start(frame, trigger, fix, previous)? } else { None },
         timer: None,
     })
 }
@@ -109,6 +118,24 @@ fn compare(frame: &mut Frame<'_>, config: &IThings::Trigger, fix: Fix, partner: 
     }
 }
 
+/// Returns whether one thing has been away while the other was silent. `fix` replaces `previous`.
+///
+/// The newer of the two stored positions counts once it can no longer be compared. Until then, the other thing may
+/// report that it has moved along.
+fn has_parted_unseen(
+    frame: &mut Frame<'_>,
+    config: &IThings::Trigger,
+    previous: Option<Fix>,
+    fix: Fix,
+    partner: Option<Fix>,
+) -> Result<bool> {
+    let Some((previous, partner)) = previous.zip(partner) else { return Ok(false) };
+    let precedes = |first: Fix, second: Fix| is_outdated(first.time_ms, second.time_ms, config.interval);
+    let is_unmatched = precedes(partner, previous) || (precedes(previous, partner) && precedes(partner, fix));
+    Ok(is_unmatched
+        && Side::of_distance(config, distance_mm(frame, previous.position, partner.position)?) == Side::Back)
+}
+
 /// Returns whether a trigger would evaluate a message of this instance of a public fleet.
 pub(super) fn is_watched(frame: &mut Frame<'_>, trigger: &Trigger, name: B256) -> Result<bool> {
     let instance = Thing::at(frame, name)?;
@@ -119,25 +146,25 @@ pub(super) fn is_watched(frame: &mut Frame<'_>, trigger: &Trigger, name: B256) -
 #[derive(Debug)]
 pub(super) struct Search {
     fix: Fix,
-    /// The time of the newest position of `otherThing`, which is later than the fix if that is late.
-    newest_ms: u64,
+    /// The newest position of `otherThing` before the fix arrived, which is later than the fix if that is late.
+    previous: Option<Fix>,
     /// The slots of lists, each with the number of its instances that are left. No number is zero.
     lists: Vec<(U256, u64)>,
 }
 
 impl Search {
     /// Returns the search for a position, unless it would find no instance.
-    fn start(frame: &mut Frame<'_>, trigger: &Trigger, fix: Fix, newest_ms: u64) -> Result<Option<Self>> {
+    fn start(frame: &mut Frame<'_>, trigger: &Trigger, fix: Fix, previous: Option<Fix>) -> Result<Option<Self>> {
         let mut slots = grid::cells_around(frame, trigger, fix.position)?;
         // A late position cannot end a meeting.
-        if fix.time_ms == newest_ms {
+        if previous.is_none_or(|it| it.time_ms <= fix.time_ms) {
             slots.push(grid::together(frame, trigger)?);
         }
         let mut lists = Vec::new();
         for slot in slots {
             lists.extend(Some((slot, grid::len(frame, slot)?)).filter(|(_, length)| *length > 0));
         }
-        Ok((!lists.is_empty()).then_some(Self { fix, newest_ms, lists }))
+        Ok((!lists.is_empty()).then_some(Self { fix, previous, lists }))
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -159,17 +186,24 @@ impl Search {
 
         let config = &trigger.config;
         let mut instance = Device::load(frame, trigger, name)?;
-        let current = instance.fix.filter(|it| !is_outdated(it.time_ms, self.newest_ms, config.interval));
+        let previous_ms = self.previous.map_or(0, |it| it.time_ms);
+        let newest_ms = previous_ms.max(self.fix.time_ms);
+        let current = instance.fix.filter(|it| !is_outdated(it.time_ms, newest_ms, config.interval));
         let side = compare(frame, config, self.fix, current)?;
         let meets = side == Side::Beyond && !instance.is_together;
         let firing = meets.then(|| firing_of(FiringKind::Triggered, config.otherThing, &self.fix.reading(name)));
-        if self.fix.time_ms < self.newest_ms {
+        if self.fix.time_ms < newest_ms {
             return Ok(firing.and_then(|firing| batch.late(firing)));
         }
 
+        if instance.is_together && has_parted_unseen(frame, config, self.previous, self.fix, instance.fix)? {
+            instance.is_together = false;
+        }
         instance.follow(side);
-        // An outdated position can never match again, so later searches need not pay for it.
-        instance.is_listed = current.is_some();
+        // An outdated position can never match again, so later searches need not pay for it. One in a meeting stays
+        // for one more search, which tells whether `otherThing` has left alone.
+        let was_current = instance.fix.is_some_and(|it| !is_outdated(it.time_ms, previous_ms, config.interval));
+        instance.is_listed = current.is_some() || (instance.is_together && was_current);
         instance.save(frame, trigger)?;
         Ok(firing)
     }

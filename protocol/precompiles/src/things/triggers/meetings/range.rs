@@ -7,7 +7,7 @@ use crate::{
         IThings, Result,
         geodesy::Position,
         triggers::{
-            kinds::{Fix, is_outdated},
+            kinds::{Fix, Side, is_outdated},
             record::Trigger,
             step::state_slot,
         },
@@ -53,6 +53,12 @@ impl Range {
         let reach_mm = distance_mm(frame, range.center, fix.position)?.saturating_add(ROUNDING_MM);
         let word = Fix { position: range.center, time_ms: range.newest_ms.max(fix.time_ms) }.word();
         frame.store(THINGS_ADDRESS, slot, RADIUS_MM.set_u64(word, range.radius_mm.max(reach_mm)))
+    }
+
+    /// Returns whether some position in this range is far enough from a fix of the partner to end a meeting.
+    pub(super) fn may_be_apart(self, frame: &mut Frame<'_>, config: &IThings::Trigger, fix: Fix) -> Result<bool> {
+        let farthest_mm = distance_mm(frame, self.center, fix.position)?.saturating_add(self.radius_mm);
+        Ok(Side::of_distance(config, farthest_mm) == Side::Back)
     }
 
     /// Returns whether a fix of the partner could have met a position in this range that it is not compared with.

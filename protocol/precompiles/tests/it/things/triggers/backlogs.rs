@@ -236,3 +236,36 @@ fn normal_backlog_within_an_excursion_gives_a_notice() {
         }
     }
 }
+
+/// Sends positions to each sort of `Colocated` trigger, with the two things in either role, and checks the calls. A
+/// position is the index of its thing, its second and its latitude.
+#[track_caller]
+fn assert_calls(interval: u64, route: &[(usize, u64, f64)], expected: &[FiringKind]) {
+    for (is_on_fleet, is_swapped) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (mut world, mut things) = colocation(is_on_fleet, interval);
+        things.rotate_left(is_swapped.into());
+        let calls =
+            route.iter().flat_map(|(index, second, north)| world.move_to(things[*index], *second, *north, 10.0));
+        assert_eq!(kinds(&Vec::from_iter(calls)), expected, "fleet: {is_on_fleet}, swapped: {is_swapped}");
+    }
+}
+
+#[test]
+fn thing_that_was_away_while_the_other_was_silent_meets_it_again() {
+    for (north, expected) in [(11.0, &[Triggered; 2][..]), (10.0, &[Triggered])] {
+        let meeting = [(0, 0, 10.0), (1, 0, 10.0)];
+        for trip in [
+            &[(0, 100, north), (0, 200, 10.0), (1, 200, 10.0)][..],
+            &[(0, 100, north), (1, 200, 10.0), (0, 200, 10.0)],
+            &[(0, 50, 10.0), (0, 60, 10.0), (0, 100, north), (0, 150, 10.0), (0, 200, 10.0), (1, 200, 10.0)],
+        ] {
+            assert_calls(10, &[&meeting[..], trip].concat(), expected);
+        }
+    }
+}
+
+#[test]
+fn things_that_travel_together_meet_once() {
+    let route = [(0, 0, 10.0), (1, 1, 10.0), (0, 60, 10.1), (1, 61, 10.1), (1, 120, 10.2), (0, 121, 10.2)];
+    assert_calls(10, &route, &[Triggered]);
+}

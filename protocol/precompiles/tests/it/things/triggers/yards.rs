@@ -65,15 +65,15 @@ fn container_that_never_reports_again_fires_in_the_forklifts_block_once_per_visi
 }
 
 #[test]
-fn position_older_than_the_interval_never_matches_and_is_visited_once() {
+fn position_older_than_the_interval_never_matches_and_leaves_the_grid() {
     let mut yard = Yard::new(&[(10.0, 10.0), (11.0, 10.0)]);
     yard.drive(AGE, 10.0, 10.0);
     assert_eq!(yard.met(), [0].into());
-    let [first, second] = [1, 2].map(|seconds| yard.drive(AGE + seconds, 11.0, 10.0));
+    let [first, _, third] = [1, 2, 3].map(|seconds| yard.drive(AGE + seconds, 11.0, 10.0));
     assert_eq!(yard.met(), [].into());
-    assert!(second < first, "{first}, {second}");
-    yard.drive(AGE + 3, 10.0, 10.0);
-    assert_eq!(yard.world.move_to(yard.containers[0], AGE + 4, 10.0, 10.0), [], "nothing has shown them apart");
+    assert!(third < first, "{first}, {third}");
+    yard.drive(AGE + 4, 10.0, 10.0);
+    assert_eq!(kinds(&yard.world.move_to(yard.containers[0], AGE + 5, 10.0, 10.0)), [Triggered], "a second visit");
 }
 
 /// The expected distances come from GeographicLib.
