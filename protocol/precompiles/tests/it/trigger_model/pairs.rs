@@ -28,6 +28,19 @@ pub struct Meetings {
     together: BTreeSet<B256>,
     /// The instances that have been outdated for two positions of `otherThing`.
     unfollowed: BTreeSet<B256>,
+    dropped: Vec<Dropped>,
+    /// The meters that `otherThing` has traveled.
+    traveled: f64,
+}
+
+/// A position that was replaced or late.
+struct Dropped {
+    is_other: bool,
+    /// The period of 30 seconds with the newest time of its side.
+    period: u64,
+    /// Its meters from the newest position of `otherThing`, and what that had traveled by then.
+    apart: f64,
+    traveled: f64,
 }
 
 impl Meetings {
@@ -42,11 +55,25 @@ impl Meetings {
         let previous = self.all.iter().filter(|it| it.thing == reading.thing).max_by_key(|it| it.timeMs);
         let ball =
             partners.first().map(|center| (*center, partners.iter().map(|it| meters(center, it)).fold(0.0, f64::max)));
-        let needs_notice = ball.is_some_and(|(center, range)| {
-            let newest = partners.iter().map(|it| it.timeMs).max().unwrap();
-            (is_backlog(t, time, late, newest) || time + 30_000 < newest)
-                && !exceeds(meters(center, &reading), range + radius, is_undecidable)
-        });
+        let newest = partners.iter().map(|it| it.timeMs).max().unwrap_or(0);
+        let other = self.all.iter().filter(|it| it.thing == t.otherThing).max_by_key(|it| it.timeMs);
+        if let Some(previous) = previous {
+            let side = self.all.iter().filter(|it| (it.thing == t.otherThing) == is_other);
+            let period = side.map(|it| it.timeMs).fold(time, u64::max) / 30_000;
+            let lost = if late { &reading } else { previous };
+            let apart = if is_other { meters(previous, &reading) } else { other.map_or(0.0, |it| meters(it, lost)) };
+            self.traveled += if is_other && !late { apart } else { 0.0 };
+            let is_awaited = !self.together.contains(&reading.thing) && other.is_none_or(|it| it.timeMs < time);
+            let counts = if is_other { apart > 0.0 } else { is_awaited };
+            self.dropped.extend(counts.then_some(Dropped { is_other, period, apart, traveled: self.traveled }));
+        }
+        let mut recent = self.dropped.iter().filter(|it| it.is_other != is_other && it.period + 1 >= newest / 30_000);
+        let may_meet_dropped = time < newest
+            && recent.any(|it| {
+                let apart = if is_other { it.apart } else { meters(other.unwrap(), &reading) - it.apart };
+                !exceeds(apart, radius + self.traveled - it.traveled, is_undecidable)
+            });
+        let mut is_apart = true;
 
         partners.sort_by_key(|it| it.timeMs);
         let mut firings = Vec::new();
@@ -69,6 +96,8 @@ impl Meetings {
                 }
                 self.unfollowed.extend((is_other && name != t.thing && precedes(partner, previous)).then_some(name));
             }
+            let is_only_partner = !is_other || name == t.thing;
+            is_apart &= !(is_only_partner && self.together.contains(&first));
             if is_forgotten || !are_close(t, partner.timeMs, time) {
                 continue;
             }
@@ -76,11 +105,16 @@ impl Meetings {
             let limit = radius + if were_together { f64::from(t.hysteresis.to::<u32>()) } else { 0.0 };
             let are_together = !exceeds(meters(partner, &reading), limit, is_undecidable);
             firings.extend((are_together && !were_together).then(|| Firing { subject: name, late, ..reading.clone() }));
+            is_apart &= !(is_only_partner && are_together);
             if !late {
                 self.together.remove(&first);
                 self.together.extend(are_together.then_some(first));
             }
         }
+        let needs_notice = ball.is_some_and(|(center, range)| {
+            (is_backlog(t, time, late, newest) || time + 30_000 < newest || (is_apart && may_meet_dropped))
+                && !exceeds(meters(center, &reading), range + radius, is_undecidable)
+        });
         self.all.push(reading);
         (firings, needs_notice)
     }

@@ -58,13 +58,7 @@ pub(super) fn colocate(
     let mut partner = Device::load(frame, trigger, partner_side)?;
     let previous = own.fix;
     let is_late = previous.is_some_and(|newest| time_ms < newest.time_ms);
-    Range::extend(frame, trigger, own_side, fix)?;
-    let partner_range = Range::load(frame, trigger, partner_side)?;
-    if let Some(range) = partner_range
-        && range.may_hide_meeting(frame, config, fix, is_late)?
-    {
-        batch.add_backlog(thing, time_ms);
-    }
+    let partner_range = update_ranges(frame, trigger, [own_side, partner_side], [own, partner], fix)?;
 
     // The state of a pair is that of `thing` or of its instance.
     let side = compare(frame, config, fix, partner.fix)?;
@@ -82,6 +76,13 @@ pub(super) fn colocate(
         first.is_together = !has_parted;
     }
     let meets = side == Side::Beyond && !first.is_together;
+    if let Some(range) = partner_range {
+        let is_apart = side != Side::Beyond && !first.is_together;
+        let may_meet_trail = is_apart && range.trail_may_meet(frame, config, fix, partner_fix.filter(|_| !is_other))?;
+        if range.may_hide_meeting(frame, config, fix, is_late, may_meet_trail)? {
+            batch.add_backlog(thing, time_ms);
+        }
+    }
     if !is_late {
         first.follow(side);
         own.fix = Some(fix);
@@ -98,6 +99,42 @@ pub(super) fn colocate(
         search: if meets_fleet { Search::start(frame, trigger, fix, previous)? } else { None },
         timer: None,
     })
+}
+
+/// Adds a fix to the range of its side, and returns the partner's range. The devices are as they were before the fix.
+fn update_ranges(
+    frame: &mut Frame<'_>,
+    trigger: &Trigger,
+    [own_side, partner_side]: [B256; 2],
+    [own, partner]: [Device; 2],
+    fix: Fix,
+) -> Result<Option<Range>> {
+    let mut own_range = Range::extended(frame, trigger, own_side, fix)?;
+    let mut partner_range = Range::load(frame, trigger, partner_side)?;
+    let is_late = own.fix.is_some_and(|newest| fix.time_ms < newest.time_ms);
+    match own.fix {
+        Some(previous) if own_side == trigger.config.otherThing => {
+            let apart_mm = distance_mm(frame, previous.position, fix.position)?;
+            if !is_late {
+                own_range.widen_trail(apart_mm);
+                if let Some(range) = &mut partner_range
+                    && range.widen_trail(apart_mm)
+                {
+                    range.save(frame, trigger, partner_side)?;
+                }
+            }
+            own_range.drop_position(true, apart_mm);
+        }
+        // Positions of `otherThing` that belong with the dropped one may still be on their way.
+        Some(previous) if !own.is_together && partner.fix.is_none_or(|other| other.time_ms < fix.time_ms) => {
+            let dropped = if is_late { fix } else { previous };
+            let apart_mm = partner.fix.map_or(Ok(0), |other| distance_mm(frame, dropped.position, other.position))?;
+            own_range.drop_position(false, apart_mm);
+        }
+        _ => {}
+    }
+    own_range.save(frame, trigger, own_side)?;
+    Ok(partner_range)
 }
 
 fn radius_mm(config: &IThings::Trigger) -> u64 {

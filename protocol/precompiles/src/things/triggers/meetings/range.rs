@@ -8,6 +8,7 @@ use crate::{
         geodesy::Position,
         triggers::{
             kinds::{Fix, Side, is_outdated},
+            pack,
             record::Trigger,
             step::state_slot,
         },
@@ -17,16 +18,26 @@ use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 
 /// The word starts with the center and the newest time, in the form of a fix.
-const RADIUS_MM: Field = Field::new(128, 64);
+const RADIUS_MM: Field = Field::new(128, 40);
+const TRAILS_MM: [Field; 2] = [Field::new(168, 44), Field::new(212, 44)];
 /// What the radius adds to each distance, because chords are rounded down.
 const ROUNDING_MM: u64 = 2;
+/// More than any distance on Earth.
+const FAR_MM: u64 = 1 << 34;
 
 /// A ball around the first position that contains all others, and the newest of their times.
+///
+/// One device normally lags a few seconds behind the other, so the ball would cause a notice for nearly every
+/// position. The *trail* is a tighter bound on only the positions that were dropped recently. For `otherThing`, it is
+/// how far they can be from its newest position. For `thing`, it is [`FAR_MM`] minus how near they can be to that
+/// same position. Both grow with each move of `otherThing`, and zero means that there is none.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Range {
     center: Position,
     radius_mm: u64,
     newest_ms: u64,
+    /// The trails of the period with the newest time, and of the one before. A period is the tolerance for clocks.
+    trails_mm: [u64; 2],
 }
 
 impl Range {
@@ -34,25 +45,69 @@ impl Range {
         state_slot(frame, trigger, side, side).map(|slot| offset(slot, 1))
     }
 
-    fn from_word(word: U256) -> Option<Self> {
-        let fix = Fix::from_word(word)?;
-        Some(Self { center: fix.position, radius_mm: RADIUS_MM.get_u64(word), newest_ms: fix.time_ms })
-    }
-
     /// Returns the range of the trigger's `thing` or `otherThing`, unless that has reported no position.
     pub(super) fn load(frame: &mut Frame<'_>, trigger: &Trigger, side: B256) -> Result<Option<Self>> {
         let slot = Self::slot(frame, trigger, side)?;
-        frame.load(THINGS_ADDRESS, slot).map(Self::from_word)
+        let word = frame.load(THINGS_ADDRESS, slot)?;
+        Ok(Fix::from_word(word).map(|fix| Self {
+            center: fix.position,
+            radius_mm: RADIUS_MM.get_u64(word),
+            newest_ms: fix.time_ms,
+            trails_mm: TRAILS_MM.map(|field| field.get_u64(word)),
+        }))
     }
 
-    /// Adds a fix to the range of the trigger's `thing` or `otherThing`.
-    pub(super) fn extend(frame: &mut Frame<'_>, trigger: &Trigger, side: B256, fix: Fix) -> Result<()> {
+    pub(super) fn save(self, frame: &mut Frame<'_>, trigger: &Trigger, side: B256) -> Result<()> {
         let slot = Self::slot(frame, trigger, side)?;
-        let first = Self { center: fix.position, radius_mm: 0, newest_ms: 0 };
-        let range = Self::from_word(frame.load(THINGS_ADDRESS, slot)?).unwrap_or(first);
+        let [current_mm, earlier_mm] = self.trails_mm;
+        let bounds = pack([(RADIUS_MM, self.radius_mm), (TRAILS_MM[0], current_mm), (TRAILS_MM[1], earlier_mm)]);
+        frame.store(THINGS_ADDRESS, slot, Fix { position: self.center, time_ms: self.newest_ms }.word() | bounds)
+    }
+
+    /// Returns the range of the trigger's `thing` or `otherThing` with one more fix.
+    pub(super) fn extended(frame: &mut Frame<'_>, trigger: &Trigger, side: B256, fix: Fix) -> Result<Self> {
+        let first = Self { center: fix.position, radius_mm: 0, newest_ms: 0, trails_mm: [0; 2] };
+        let range = Self::load(frame, trigger, side)?.unwrap_or(first);
         let reach_mm = distance_mm(frame, range.center, fix.position)?.saturating_add(ROUNDING_MM);
-        let word = Fix { position: range.center, time_ms: range.newest_ms.max(fix.time_ms) }.word();
-        frame.store(THINGS_ADDRESS, slot, RADIUS_MM.set_u64(word, range.radius_mm.max(reach_mm)))
+        let period_ms = frame.rules().limits.observed_ahead_ms_max;
+        let period = |time_ms: u64| time_ms.checked_div(period_ms).unwrap_or_default();
+        let trails_mm = match period(fix.time_ms).saturating_sub(period(range.newest_ms)) {
+            0 => range.trails_mm,
+            1 => [0, range.trails_mm[0]],
+            _ => [0; 2],
+        };
+        let newest_ms = range.newest_ms.max(fix.time_ms);
+        Ok(Self { radius_mm: range.radius_mm.max(reach_mm), newest_ms, trails_mm, ..range })
+    }
+
+    /// Adds a dropped position to the trail, given its distance from the newest position of `otherThing`.
+    pub(super) fn drop_position(&mut self, is_other: bool, apart_mm: u64) {
+        let trail_mm = if is_other { apart_mm } else { FAR_MM.saturating_sub(apart_mm) };
+        self.trails_mm[0] = self.trails_mm[0].max(trail_mm);
+    }
+
+    /// Widens the trail after `otherThing` has moved, and returns whether there is one.
+    pub(super) fn widen_trail(&mut self, step_mm: u64) -> bool {
+        let widened = |mm: u64| if mm == 0 { 0 } else { mm.saturating_add(step_mm).min(FAR_MM) };
+        self.trails_mm = self.trails_mm.map(widened);
+        self.trails_mm != [0; 2]
+    }
+
+    /// Returns whether a fix of the partner that lags behind this side could have met a position in the trail.
+    /// `other` is the newest position of `otherThing` if this is its range.
+    pub(super) fn trail_may_meet(
+        self,
+        frame: &mut Frame<'_>,
+        config: &IThings::Trigger,
+        fix: Fix,
+        other: Option<Fix>,
+    ) -> Result<bool> {
+        let trail_mm = self.trails_mm[0].max(self.trails_mm[1]);
+        if fix.time_ms >= self.newest_ms || trail_mm == 0 {
+            return Ok(false);
+        }
+        let apart_mm = other.map_or(Ok(FAR_MM), |other| distance_mm(frame, fix.position, other.position))?;
+        Ok(apart_mm <= trail_mm.saturating_add(radius_mm(config)))
     }
 
     /// Returns whether some position in this range is far enough from a fix of the partner to end a meeting.
@@ -62,18 +117,21 @@ impl Range {
     }
 
     /// Returns whether a fix of the partner could have met a position in this range that it is not compared with.
-    /// `is_late` says whether the fix is older than its thing's newest one.
+    /// `is_late` says whether the fix is older than its thing's newest one, and `may_meet_trail` is the result of
+    /// [`Self::trail_may_meet`].
     pub(super) fn may_hide_meeting(
         self,
         frame: &mut Frame<'_>,
         config: &IThings::Trigger,
         fix: Fix,
         is_late: bool,
+        may_meet_trail: bool,
     ) -> Result<bool> {
-        // With a long interval, the newest position can be far from the one at the time of the fix. A lag within the
-        // tolerance for clocks is normal between two devices.
+        // With a long interval, the newest position can be far from the one at the time of the fix. The trail covers a
+        // lag within the tolerance for clocks.
         let is_behind = fix.time_ms.saturating_add(frame.rules().limits.observed_ahead_ms_max) < self.newest_ms;
         let is_backlog = is_behind
+            || may_meet_trail
             || is_outdated(fix.time_ms, self.newest_ms, config.interval)
             || (is_late && !is_outdated(self.newest_ms, fix.time_ms, config.interval));
         let reach_mm = self.radius_mm.saturating_add(radius_mm(config));

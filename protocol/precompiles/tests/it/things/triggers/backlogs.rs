@@ -146,8 +146,9 @@ fn backlog_near_the_partner_gives_one_notice_with_its_interval() {
 fn position_that_lags_by_more_than_the_tolerance_for_clocks_gives_a_notice_despite_a_long_interval() {
     for (lag, expected) in [(30, &[][..]), (31, &[Backlog])] {
         let (mut world, [container, forklift]) = colocation(true, 3_600);
-        world.move_to(forklift, 90, 10.0, 10.0);
-        world.move_to(forklift, 100, 11.0, 10.0);
+        for (second, north) in [(0, 10.0), (10, 11.0), (100, 11.0)] {
+            world.move_to(forklift, second, north, 10.0);
+        }
         assert_eq!(kinds(&world.move_to(container, 100 - lag, 10.0, 10.0)), expected);
     }
 }
@@ -268,4 +269,14 @@ fn thing_that_was_away_while_the_other_was_silent_meets_it_again() {
 fn things_that_travel_together_meet_once() {
     let route = [(0, 0, 10.0), (1, 1, 10.0), (0, 60, 10.1), (1, 61, 10.1), (1, 120, 10.2), (0, 121, 10.2)];
     assert_calls(10, &route, &[Triggered]);
+}
+
+#[test]
+fn slightly_lagging_position_gives_a_notice_only_near_the_recent_ones_of_the_partner() {
+    // Both have been all over the area. One then passes 10 degrees in steps of 111 m, just before the other reports.
+    let earlier = [(0, 0, 9.0), (1, 0, 12.0), (0, 100, 13.0), (1, 100, 8.0), (0, 200, 9.999), (1, 200, 10.02)];
+    let pass = [(0, 295, 10.0), (0, 300, 10.001), (0, 305, 10.002)];
+    for (north, expected) in [(10.0, &[Backlog][..]), (10.021, &[])] {
+        assert_calls(3_600, &[&earlier[..], &pass, &[(1, 296, north)]].concat(), expected);
+    }
 }
