@@ -88,7 +88,7 @@ impl Meetings {
                     Some((center, range)) if !is_other && self.unfollowed.remove(&first) => {
                         Some(meters(center, previous) + range)
                     }
-                    _ => is_unmatched.then(|| meters(previous, partner)),
+                    _ => (is_unmatched && !self.unfollowed.contains(&first)).then(|| meters(previous, partner)),
                 };
                 let limit = radius + f64::from(t.hysteresis.to::<u32>());
                 if self.together.contains(&first) && apart.is_some_and(|it| exceeds(it, limit, is_undecidable)) {
