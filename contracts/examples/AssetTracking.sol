@@ -16,7 +16,7 @@ contract AssetTracking is TriggerClient {
     mapping(bytes32 container => uint256) public arrivals;
 
     event Arrived(bytes32 indexed container, uint64 timeMs);
-    /// @notice The positions of a container or of the retailer in this interval came too late to tell whether they add an arrival.
+    /// @notice The positions of a container or of the retailer in this interval were too late or too inaccurate to tell whether they add an arrival.
     event MaybeArrived(bytes32 indexed thing, uint64 fromMs, uint64 toMs);
 
     error NotOwner(address caller);
@@ -47,6 +47,11 @@ contract AssetTracking is TriggerClient {
 
     function _onFiring(uint256, IThings.Firing calldata firing) internal override {
         bytes32 container = firing.thing == retailer ? firing.subject : firing.thing;
+        // A late firing can repeat an arrival, because it leaves the trigger armed.
+        if (firing.late) {
+            emit MaybeArrived(container, firing.timeMs, firing.timeMs);
+            return;
+        }
         arrivals[container]++;
         emit Arrived(container, firing.timeMs);
     }

@@ -141,6 +141,14 @@ await step('asset tracking: announces each arrival without a user transaction, a
   await world.publish(await at(container, 100));
   await world.publish(await at(container, 5));
   await until('the second firing', async () => (await fired()) === 2n);
+
+  // Each of these late positions fires, and neither may count as an arrival.
+  await world.publish(await at(container, 500, { ageMs: -20_000 }));
+  for (const meters of [5, 6]) await world.publish(await at(container, meters));
+  await until('the late firings', async () => (await fired()) === 4n);
+  assert.equal(await tracking.arrivals(container.thing), 2n);
+  const doubts = await tracking.queryFilter(tracking.filters.MaybeArrived(container.thing), 0);
+  assert.ok(doubts.length >= 2, 'a late firing must be announced as a possible arrival');
 });
 
 await step('asset tracking: ignores gateway-attested positions and refunds the owner', async () => {
