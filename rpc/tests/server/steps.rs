@@ -4,11 +4,12 @@ use abi::ISteps;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_chainspec::{
-    Activation, ChainSpec, NetworkParams, PrecompileActivations, ValidatorConfig,
-    params::{CONTRACT_DATABASE_ADDRESS as DATABASE, THINGS_ADDRESS},
+    Activation, ChainSpec, NetworkParams, PermissionRule, PrecompileActivations, ValidatorConfig,
+    params::{CONTRACT_DATABASE_ADDRESS as DATABASE, GOVERNANCE_ADDRESS, PERMISSIONS_ALL, THINGS_ADDRESS},
 };
 use pervade_contracts::{
     IContractDatabase::{openCall, ownerOfCall},
+    IGovernance::permissionsOfCall,
     IThings::withdrawCall,
 };
 use pervade_storage::StorageOptions;
@@ -21,14 +22,19 @@ mod abi {
 const CALLER: Address = Address::repeat_byte(0xca);
 
 async fn start() -> TestNode {
+    start_with(PermissionRule::Off).await
+}
+
+async fn start_with(permissions: PermissionRule) -> TestNode {
     let public_key = signer().credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
     let validator = ValidatorConfig { account: signer().address(), public_key, power: 1 };
     let precompiles = PrecompileActivations {
         things: Activation::Block(0),
         contract_database: Activation::Block(0),
+        governance: Activation::Block(0),
         ..Default::default()
     };
-    let network = NetworkParams { precompiles, ..NetworkParams::new(CHAIN_ID, vec![validator]) };
+    let network = NetworkParams { precompiles, permissions, ..NetworkParams::new(CHAIN_ID, vec![validator]) };
     let spec = ChainSpec::from_genesis(ChainSpec::new_network(network), None).unwrap();
     TestNode::start_on(spec, StorageOptions::default(), config(), |_| ()).await
 }
@@ -102,5 +108,18 @@ async fn refuses_steps_that_the_bridge_never_sends() {
     ] {
         let (_, message) = node.error("pervade_simulateStep", json!([Bytes::from(step)])).await;
         assert!(message.contains(reason), "{message}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_contract_of_the_client_gets_the_permissions_that_callbacks_need() {
+    let node = start_with(PermissionRule::On).await;
+    for (has_code, expected) in [(true, PERMISSIONS_ALL), (false, 0)] {
+        let mut open = step(&node, &Bytes::new(), openCall { salt: B256::ZERO }).await;
+        open.call.callerHasCode = has_code;
+        let state = simulate(&node, &open).await.effects.state;
+        let mut query = step(&node, &state, permissionsOfCall { account: CALLER }).await;
+        query.call.precompile = GOVERNANCE_ADDRESS;
+        assert_eq!(simulate(&node, &query).await.outcome.output.to_vec(), U256::from(expected).abi_encode());
     }
 }

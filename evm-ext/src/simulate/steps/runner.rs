@@ -10,7 +10,10 @@ use crate::{
 };
 use alloy_consensus::{Header, Transaction as _};
 use alloy_primitives::{Address, Bytes, KECCAK256_EMPTY, TxKind, U256, keccak256};
-use pervade_chainspec::params::{GOVERNANCE_ADDRESS, PRECOMPILE_ADDRESSES, SYSTEM_ACCOUNT, THINGS_ADDRESS};
+use pervade_chainspec::{
+    PermissionRule,
+    params::{GOVERNANCE_ADDRESS, PRECOMPILE_ADDRESSES, SYSTEM_ACCOUNT, THINGS_ADDRESS},
+};
 use pervade_precompiles::{
     Frame, PrecompileError, governance,
     things::{self, ScheduledCall},
@@ -92,6 +95,9 @@ impl<'a> StepRunner<'a> {
 
     /// Calls a precompile. The caller must discard the effects of a call that fails.
     pub(super) fn call(&mut self, call: ISteps::Call) -> Result<ISteps::Outcome, ExecutionError> {
+        if call.callerHasCode && !PRECOMPILE_ADDRESSES.contains(&call.caller) {
+            self.adopt(call.caller)?;
+        }
         let evm = self.executor.evm_mut();
         let inactive = || invalid(format!("{} is not an active precompile in this block", call.precompile));
         if !evm.precompiles.is_active(call.precompile) {
@@ -141,6 +147,27 @@ impl<'a> StepRunner<'a> {
             diagnostic: evm.ctx.chain.diagnostic(&result.output).unwrap_or_default(),
             output: result.output,
         })
+    }
+
+    /// Records the first validator as the creator of a contract that only the client has, if the chain has permissions.
+    /// The node has not seen the creation, and a contract without a creator would get no callbacks.
+    fn adopt(&mut self, contract: Address) -> Result<(), ExecutionError> {
+        let StepEnvironment { spec, view, .. } = self.environment;
+        if spec.pervade().is_none_or(|chain| chain.permissions == PermissionRule::Off)
+            || view.account(&contract)?.is_some_and(|account| account.code_hash != KECCAK256_EMPTY)
+        {
+            return Ok(());
+        }
+        let number = self.number;
+        self.bookkeeping(GOVERNANCE_ADDRESS, |frame| {
+            if !governance::is_attributed(frame, contract)?
+                && let Some(validator) = governance::set_at(frame, number)?.first()
+            {
+                governance::record_creation(frame, validator.account, contract)?;
+            }
+            Ok(())
+        })?;
+        Ok(())
     }
 
     /// Selects the block's system transactions.
