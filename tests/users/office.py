@@ -84,7 +84,8 @@ def office(start, agreements=20_000):
                 raise
     before = cpu_seconds(network.nodes[0])
     page = network.until("the table", first_page, 0)
-    yield "reading the table after a start: CPU seconds", cpu_seconds(network.nodes[0]) - before
+    # The node's agent uses some of this time to look for bills that match the statements.
+    yield "first reading of the table: CPU seconds of the whole node", cpu_seconds(network.nodes[0]) - before
     [totals] = page["totals"]
     cents = [int(totals[name].replace(".", "")) for name in ("due", "unpaid")]
     assert cents == [sum(map(cents_of, it)) for it in (settled, unpaid)] and page["omitted"] == 0, page
