@@ -1,6 +1,8 @@
 //! Drafts amendments, and checks those that a referee is to sign in place of a party.
 use crate::{
     Agreement, AgreementError, Agreements, Viewer,
+    details::if_known,
+    documents::Documents,
     draft::deposit,
     error::{Result, invalid},
     invoicing::{self, Invoicing},
@@ -14,7 +16,10 @@ use crate::{
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{Offer, Phase};
 use pervade_rpc_types::{AgreementReview, AmendmentRequest, PeriodStage};
-use pervade_terms::amendment::{AmendmentDraft, InForce, changes_only_sources};
+use pervade_terms::{
+    amendment::{AmendmentDraft, InForce, changes_only_sources},
+    review::Proposal,
+};
 
 /// Turns an amendment file into the next version of an agreement, reviews it, and prepares its transactions if the
 /// review approves it.
@@ -77,6 +82,29 @@ fn check_settled(agreement: &Agreement, period: u32) -> Result<()> {
             "corrects: period {number} is not settled yet; change its parameters or its sources instead"
         ))),
     }
+}
+
+/// Returns whether a correction would reissue an invoice with the VAT that an earlier amendment has agreed on for later
+/// periods. The list of changes cannot show that, because the version in force has the same VAT.
+pub(crate) fn backdates_vat(engine: &Agreements, proposal: Proposal<'_>, has_private_role: bool) -> Result<bool> {
+    let Proposal { offer, annex, replaced, .. } = proposal;
+    let amendment = &offer.amendment;
+    let reissues = amendment.isCorrection && proposal.lump_sums().iter().all(|sum| *sum == 0);
+    let Some(replaced) = replaced.filter(|it| reissues && it.offer.is_amendment()) else { return Ok(false) };
+
+    let agreement = Agreement::load(engine, amendment.agreement)?;
+    let documents = Documents::new(engine, &agreement, has_private_role);
+    let in_force = Invoicing::of(replaced.offer, replaced.annex);
+    let proposed = Invoicing::of(offer, annex);
+    for (account, payee) in offer.payees.iter().zip(0..) {
+        let (Ok(before), Ok(after)) = (in_force.details(*account), proposed.details(*account)) else { continue };
+        // A referee's node need not have the details of an earlier correction.
+        let valid = if_known(documents.valid_issue(amendment.period, payee, agreement.state.version))?.flatten();
+        if before.has_same_vat(&after) && valid.is_some_and(|it| !it.heading.details.has_same_vat(&after)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Fails if an account is the referee, and would sign for a party what only that party can agree to.

@@ -1,7 +1,7 @@
 //! Gathers the circumstances of an offer or an amendment for the review.
 use crate::{
     Agreement, Agreements, Membership, Viewer,
-    amendments::check_stand_in,
+    amendments::{backdates_vat, check_stand_in},
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
     involved::involving,
@@ -191,6 +191,11 @@ pub(crate) fn examine(
         .deadline
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
+    if backdates_vat(engine, proposal, registry.has_private_role)? {
+        let message = "The period's invoice would be replaced by one with today's VAT, which changes its total. To keep \
+                       its VAT, state that in the correction's `invoice`, and restore today's in a further amendment.";
+        add_finding(&mut review, "backdated-vat", message.into(), overrides);
+    }
 
     let mut accounts = match agreement.filter(|_| proposed_block.is_some()) {
         Some(agreement) => awaited(engine, agreement, offer)?,

@@ -86,6 +86,11 @@ impl InvoiceDetails {
         Self { vat: original.vat, includes_vat: original.includes_vat, currency, ..self.clone() }
     }
 
+    /// Returns whether both details give a settled amount the same VAT and the same total.
+    pub fn has_same_vat(&self, other: &Self) -> bool {
+        self.vat == other.vat && self.includes_vat == other.includes_vat
+    }
+
     /// Returns whether the format allows a credit note that refers to no invoice.
     pub(crate) fn allows_first_credit_note(&self) -> bool {
         self.format != InvoiceFormat::Peppol || !self.is_seller_in("NL")

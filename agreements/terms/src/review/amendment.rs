@@ -19,6 +19,7 @@ pub(super) fn check(
 ) -> Result<(), OfferError> {
     lump_sums(review);
     effective_time(review, replaced);
+    late_end(review, replaced);
 
     let Proposal { offer, annex, end, .. } = review.proposal;
     let chain = review.chain;
@@ -80,9 +81,9 @@ fn keeps_parameters(schema: Option<&Schema>, old: &Item, new: &Item, time: u64) 
 
 fn lump_sums(review: &mut Review<'_>) {
     let Proposal { offer, annex, currency, is_stand_in, .. } = review.proposal;
-    let description = Description::parse(annex.details.as_bytes());
-    let amounts = description.lump_sums_of(offer);
-    if offer.isConfidential && amounts.len() != description.lump_sums.len() {
+    let amounts = review.proposal.lump_sums();
+    let stated = Description::parse(annex.details.as_bytes()).lump_sums;
+    if offer.isConfidential && !review.proposal.keeps_annex() && amounts.len() != stated.len() {
         review.findings.add("invalid-terms", Risk::Fatal, "The lump sums are not one amount for each payee.");
     }
 
@@ -99,6 +100,20 @@ fn lump_sums(review: &mut Review<'_>) {
             currency.show(unfunded)
         );
         review.findings.add("unfunded-lump-sum", if is_stand_in { Risk::Parties } else { Risk::Nobody }, message);
+    }
+}
+
+/// Warns the author of an earlier end that the other party can first take the service, and then accept.
+fn late_end(review: &mut Review<'_>, replaced: Replaced<'_>) {
+    let Proposal { offer, end, offered_at, .. } = review.proposal;
+    let is_late = end < replaced.end && offer.timing.expiry > end.max(offered_at + SIGNING_SECONDS);
+    if is_late && review.findings.account == offer.proposer {
+        let [end, expiry] = [end, offer.timing.expiry].map(|it| format_time(it, review.zone));
+        let message = format!(
+            "The other party can accept until {expiry}, and nothing after {end} is then billed. Withdraw this proposal \
+             if the delivery or the supply goes on, or set an earlier expiry."
+        );
+        review.findings.add("late-expiry", Risk::Nobody, message);
     }
 }
 

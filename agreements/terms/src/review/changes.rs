@@ -50,7 +50,7 @@ pub(super) fn list(
         rows: Vec::new(),
         known: BTreeMap::new(),
     };
-    changes.payments(proposal.offer, proposal.annex)?;
+    changes.payments(proposal.offer, &proposal.lump_sums())?;
     changes.end(proposal.offer, proposal.end);
     if !changes.items(proposal.offer, proposal.annex)? {
         let message = format!("The amendment makes more than {CHANGES_MAX} changes, which no one can read. Split it.");
@@ -98,14 +98,13 @@ impl Changes<'_> {
     }
 
     /// Adds the lump sums, which are due even if the replaced version had the same ones.
-    fn payments(&mut self, offer: &Offer, annex: &Annex) -> Result<(), OfferError> {
+    fn payments(&mut self, offer: &Offer, amounts: &[i128]) -> Result<(), OfferError> {
         // The first three only say what is replaced, and until when that is possible.
         let Amendment { agreement: _, replaces: _, time: _, isCorrection: is_correction, period, lumpSums: _ } =
             offer.amendment;
         let number = u32::from(period) + 1;
         let label = if is_correction { format!("Correction of period {number}") } else { "One-time payment".into() };
-        let amounts = Description::parse(annex.details.as_bytes()).lump_sums_of(offer);
-        for (payee, amount) in offer.payees.iter().zip(&amounts).filter(|(_, amount)| **amount != 0) {
+        for (payee, amount) in offer.payees.iter().zip(amounts).filter(|(_, amount)| **amount != 0) {
             let shown = self.amount(amount.unsigned_abs());
             let payee = if *payee == offer.supplier { "the supplier".into() } else { self.account(*payee, NONE)? };
             let payment = match *amount > 0 {
@@ -424,10 +423,10 @@ impl Changes<'_> {
         Ok(rows)
     }
 
-    /// Returns the time before which no reading counts for an undecided bill.
+    /// Returns the time up to which no reading counts for an undecided bill.
     fn first_reading(&self, offer: &Offer) -> u64 {
         let margin = offer.timing.marginSeconds.max(self.replaced.offer.timing.marginSeconds);
-        self.replaced.billed_until.saturating_sub(margin.into())
+        self.replaced.billed_until.saturating_sub(u64::from(margin) + 1)
     }
 
     /// Compares the sources at every time whose readings an undecided bill can use.

@@ -10,6 +10,7 @@ mod amendment;
 mod assumptions;
 pub(crate) mod cases;
 mod changes;
+mod coverage;
 mod custom;
 mod facts;
 mod findings;
@@ -70,6 +71,20 @@ pub struct Proposal<'a> {
     pub concurrent: &'a [Concurrent],
     /// Whether the node has found all of the customer's.
     pub is_search_complete: bool,
+}
+
+impl Proposal<'_> {
+    /// Returns what each payee gets once. Those in an annex that an amendment keeps belong to an earlier one.
+    pub fn lump_sums(&self) -> Vec<i128> {
+        if self.keeps_annex() {
+            return self.offer.amendment.lumpSums.clone();
+        }
+        Description::parse(self.annex.details.as_bytes()).lump_sums_of(self.offer)
+    }
+
+    fn keeps_annex(&self) -> bool {
+        self.replaced.is_some_and(|it| it.offer.annexRoot == self.offer.annexRoot)
+    }
 }
 
 /// The version of an agreement that is in force.
@@ -195,6 +210,7 @@ impl<'a> Review<'a> {
             other => other?,
         }
         sources::check(self, &scope.sources)?;
+        coverage::check(self);
         payments::check(self)
     }
 

@@ -14,15 +14,15 @@ use std::{
 
 /// A source, and the time for which an item bills it.
 #[derive(Clone)]
-struct Billing<'a> {
+pub(super) struct Billing<'a> {
     item: usize,
-    source: &'a Source,
-    time: Range<u64>,
+    pub source: &'a Source,
+    pub time: Range<u64>,
 }
 
 impl<'a> Billing<'a> {
     /// Returns each device that has one of some places among an item's sources, within the time of its agreement.
-    fn of(index: usize, item: &'a Item, places: Range<usize>, agreed: &Range<u64>) -> Vec<Self> {
+    pub(super) fn of(index: usize, item: &'a Item, places: Range<usize>, agreed: &Range<u64>) -> Vec<Self> {
         let start = agreed.start.max(item.from);
         let end = if item.until == 0 { agreed.end } else { agreed.end.min(item.until) };
         let mut all = Vec::new();

@@ -314,3 +314,87 @@ fn a_referee_is_told_that_an_escrow_lacks_the_debtors_money() {
         assert_eq!(objections(&deal.world.review_as(&draft, Some(deal.replaced()), is_stand_in, &[])), expected);
     }
 }
+
+/// Returns a household whose meter is private.
+fn private_household() -> World {
+    let mut world = household().with(json!({"arbiter": "auditor"}));
+    world.device.is_private = true;
+    world
+}
+
+#[test]
+fn a_private_source_must_be_shared_for_all_of_its_billed_time() {
+    let deal = Deal::new(private_household());
+    let start = deal.current.offer.boundary(0);
+    let end = deal.current.offer.end();
+    for (from, until, expected) in [(start, end, ""), (start + 1, 0, "invalid-source"), (0, end - 1, "invalid-source")]
+    {
+        let [first, amendment] = [deal.current.clone(), deal.copy()].map(|mut draft| {
+            draft.offer.streams[0].from = from;
+            draft.offer.streams[0].until = until;
+            draft
+        });
+        assert_eq!([deal.world.review(&first, &[]), deal.review(&amendment)].map(|it| objections(&it)), [expected; 2]);
+    }
+
+    // An honest exchange shares each meter only for its own time.
+    let to = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy"});
+    let exchange = deal.amend(json!({"from": "+5h", "replace": [{"to": to, "lastValue": "29000", "firstValue": "5"}]}));
+    assert_eq!(exchange.offer.streams[0].until, NOW + 5 * HOUR);
+    assert_eq!(messages(&deal.review(&exchange), "invalid-source"), "");
+}
+
+#[test]
+fn a_first_offer_cannot_hide_a_change() {
+    let deal = Deal::new(household());
+    assert_eq!(objections(&deal.world.review(&deal.current, &[])), "");
+    let item = &deal.current.annex.items[0];
+    let time = NOW + DAY;
+    let next = item.sources[0].clone();
+    let invented = SourceChange { source: 0, time, next, isCounter: true, lastValue: 58_000, firstValue: 38_000 };
+    let price = ParameterChange { time, parameters: item.parameters.clone() };
+    for changed in [
+        Item { sourceChanges: vec![invented], ..item.clone() },
+        Item { parameterChanges: vec![price], ..item.clone() },
+        Item { from: time, ..item.clone() },
+        Item { until: time, ..item.clone() },
+    ] {
+        let mut draft = deal.current.clone();
+        draft.annex.items[0] = changed;
+        assert_eq!(objections(&deal.world.review(&draft, &[])), "scheduled-change");
+    }
+}
+
+#[test]
+fn declared_values_are_listed_as_long_as_a_bill_can_read_them() {
+    let deal = Deal::new(household());
+    let first = deal.current.offer.boundary(0) - u64::from(deal.current.offer.timing.marginSeconds);
+    for (time, is_listed) in [(first, true), (first - 1, false)] {
+        let mut draft = deal.copy();
+        let item = &mut draft.annex.items[0];
+        let next = item.sources[0].clone();
+        item.sourceChanges.push(SourceChange { source: 0, time, next, isCounter: true, lastValue: 0, firstValue: 0 });
+        assert_eq!(rows(&deal.review(&draft)).contains("the old counter ends at"), is_listed);
+    }
+}
+
+#[test]
+fn the_lump_sum_of_a_confidential_amendment_is_not_shown_again() {
+    let mut deal = Deal::new(household().with(json!({"arbiter": "auditor", "confidential": true})));
+    let credit = deal.amend(json!({"amount": "-5.00"}));
+    assert!(rows(&deal.review(&credit)).contains("gets 5.00 EUR back"));
+    deal.current = credit;
+    let review = deal.review(&deal.amend(json!({"end": "+30h"})));
+    assert_eq!(objections(&review), "");
+    assert!(rows(&review).starts_with("End: ") && !rows(&review).contains("5.00"), "{}", rows(&review));
+}
+
+#[test]
+fn the_author_of_an_end_is_told_that_it_can_be_accepted_afterward() {
+    let deal = Deal::new(household());
+    for (expiry, is_told) in [("+30h", false), ("+31h", true)] {
+        let draft = deal.amend(json!({"end": "+30h", "expiry": expiry}));
+        let review = deal.world.review_for(&draft, Some(deal.replaced()), false, account("seller"), &[]);
+        assert_eq!(messages(&review, "late-expiry").contains("Withdraw this proposal"), is_told);
+    }
+}

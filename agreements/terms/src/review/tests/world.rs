@@ -126,9 +126,23 @@ impl World {
     /// Like [`Self::review`], also for an amendment, and for a referee that would sign in that party's place.
     pub fn review_as(
         &self,
+        draft: &Draft,
+        replaced: Option<Replaced<'_>>,
+        is_stand_in: bool,
+        overrides: &[String],
+    ) -> AgreementReview {
+        let offer = &draft.offer;
+        let reviewer = if offer.proposer == offer.supplier { offer.customer } else { offer.supplier };
+        self.review_for(draft, replaced, is_stand_in, reviewer, overrides)
+    }
+
+    /// Like [`Self::review_as`], for any account.
+    pub fn review_for(
+        &self,
         Draft { offer, annex }: &Draft,
         replaced: Option<Replaced<'_>>,
         is_stand_in: bool,
+        reviewer: Address,
         overrides: &[String],
     ) -> AgreementReview {
         let (_, terms, currency) = &self.parsed();
@@ -146,7 +160,6 @@ impl World {
             concurrent: &self.concurrent,
             is_search_complete: true,
         };
-        let reviewer = if offer.proposer == offer.supplier { offer.customer } else { offer.supplier };
         review(self, proposal, reviewer, overrides).unwrap()
     }
 

@@ -69,7 +69,11 @@ async fn long_amendments_and_corrections_add_documents_and_change_none() {
 
         // The first period should have had 7% too. Its invoice and its credit note are canceled and replaced.
         market.wait_until(2 * 24 * 60);
-        market.amend(id, json!({"corrects": 0, "invoice": settings})).await;
+        for (period, is_backdated) in [(1, false), (0, true)] {
+            let review = market.propose(&signer(), id, json!({"corrects": period, "invoice": settings})).await;
+            assert_eq!(review.findings.iter().any(|it| it.code == "backdated-vat"), is_backdated);
+        }
+        market.countersign(&reader_key(), id).await;
         let all = documents(&market, id).await;
         let expected = [
             "1-1: invoice 4.76",
