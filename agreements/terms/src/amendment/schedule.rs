@@ -1,6 +1,6 @@
 //! Ends, cancels and extends an agreement.
 use super::AmendmentDraft;
-use crate::offer::{At, OfferError, calendar, invalid};
+use crate::offer::{At, OfferError, SIGNING_SECONDS, calendar, invalid};
 use pervade_contracts::agreements::PERIODS_MAX;
 
 impl AmendmentDraft<'_> {
@@ -61,6 +61,12 @@ impl AmendmentDraft<'_> {
         }
         self.offer.timing.earlyEnd = if end == last { 0 } else { end };
         self.changes_bills_after(end.min(ends_now));
+
+        // Otherwise the other party could take the service beyond that end, and then accept it.
+        let now = self.chain.now();
+        if file.expiry.is_none() && now < end && end < ends_now {
+            self.offer.timing.expiry = self.offer.timing.expiry.min(end.max(now + SIGNING_SECONDS));
+        }
         Ok(())
     }
 

@@ -380,3 +380,19 @@ fn parameters_merge_by_name_and_by_position() {
     assert_eq!(patch(json!({"list": {"1": {"x": "5"}}})).unwrap()["list"], json!([{"x": "1", "y": "2"}, {"x": "5"}]));
     assert!(patch(json!({"list": {"2": {}}})).unwrap_err().starts_with("list.2 is no index"));
 }
+
+#[test]
+fn an_earlier_end_expires_when_it_would_take_effect() {
+    let deal = Deal::new("metered", json!({"start": "+2h"}));
+    for (file, seconds) in [
+        (json!({"end": "+30h"}), 30 * HOUR),
+        (json!({"cancel": true}), 2 * HOUR),
+        (json!({"end": "+30h", "expiry": "+40h"}), 40 * HOUR),
+        (json!({"periods": 4}), OPEN_SECONDS),
+    ] {
+        assert_eq!(deal.draft(file.clone()).unwrap().0.timing.expiry, NOW + seconds, "{file}");
+    }
+    let running = Deal::new("metered", json!({"start": "-2h"}));
+    let expiry = |end: &str| running.draft(json!({"end": end})).unwrap().0.timing.expiry - NOW;
+    assert_eq!(["+1m", "-1h"].map(expiry), [offer::SIGNING_SECONDS, OPEN_SECONDS]);
+}
