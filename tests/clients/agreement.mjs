@@ -208,7 +208,8 @@ export async function testAgreements(binary) {
     await click(carrier, 'Review the offer');
     await sign(carrier, 'Sign and send', 'short-deadlines');
     await openWaiting(retailer, 'Fish');
-    await sign(retailer, 'Sign and accept', 'no-referee');
+    await shows(retailer, 'Set “Wait for late readings” to at least 3 days.');
+    await sign(retailer, 'Sign and accept', 'short-deadlines');
     const auditor = await visit(AUDITOR, `thing/${truck.thing}`);
     await auditor.getByRole('link', { name: 'Fish to Berlin' }).click();
     await click(auditor, 'Consent');
@@ -221,8 +222,9 @@ export async function testAgreements(binary) {
     await click(carrier, /Propose 72.5%, which is 7.25\sether/);
     await shows(retailer, 'carrier proposes 72.5% for carrier, which is 7.25 ether');
     await shows(retailer, 'No readings for 1 hour');
-    await shows(retailer, 'If no one decides in time, it comes to 0.00 ether');
+    await shows(retailer, 'it is settled against carrier, for a total of 0.00 ether');
     await shows(retailer, 'The next deadline is');
+    await retailer.getByRole('button', { name: 'Settle the held amount of period 1 at the estimate' }).waitFor();
     await audit(retailer, 'held');
     await click(retailer, 'Agree and settle');
     await shows(carrier, 'Final amount\n7.25 ether');
@@ -246,12 +248,12 @@ export async function testAgreements(binary) {
       await page.waitForURL((url) => url.origin === urls[member]);
     };
     await page.getByLabel('Open a file').setInputFiles({ name: 'RentTerms.json', mimeType: 'application/json', buffer: Buffer.from(JSON.stringify({ abi, bytecode: { object: bytecode } })) });
-    await choose(page, { Supplier: 'carrier', Customer: 'retailer', Referee: 'auditor', Arbiter: 'auditor', 'rent is': 'an amount of money' });
+    await choose(page, { Supplier: 'carrier', Customer: 'retailer', Referee: 'auditor', Arbiter: 'auditor', 'Rent is': 'an amount of money' });
     await click(page, 'Add to charges');
     await expand(page, 'Deadlines');
     await fill(page, {
       Title: MARKUP, 'Order number': MARKUP, Start: localTime(minutesAgo(70)), 'Length of a period': '1h', 'Number of periods': '4', Currency: 'ether', Device: room.id,
-      Reading: 'Temperature', text: MARKUP, 'rent (ether)': '2.5', ...DEADLINES, 'Highest amount per period (ether)': '2.5',
+      Reading: 'Temperature', Text: MARKUP, 'Rent (ether)': '2.5', ...DEADLINES, 'Highest amount per period (ether)': '2.5',
     });
     await expand(page, 'Invoice details');
     await fill(page, { 'Currency of the invoice': 'EUR', 'VAT rate (%)': '19' });

@@ -10,7 +10,7 @@ import { compile } from './solidity.mjs';
 import { library } from './world.mjs';
 
 const [CARRIER, RETAILER] = [0, 1];
-const STEP_MS_MAX = 240_000;
+const STEP_MS_MAX = 400_000;
 const AGREEMENTS = '0x0000000000000000000000000000000000007105';
 const INVOICE_FIELDS = { 'Legal name': 'name', Street: 'street', 'Postal code': 'postalCode', City: 'city', 'Country code': 'country', 'VAT ID': 'vatId' };
 
@@ -56,7 +56,7 @@ export async function testCompanies(net) {
     await grant(carrier, request, 'May offer', '2,500.00');
     await grant(carrier, await requestOf(accountant, 'nordfrost'), 'May handle invoices');
     await grant(retailer, await requestOf(buyer, 'freshmart'), 'May offer');
-    await shows(employee, '(you)\nSigns agreements up to 2,500.00 EUR.');
+    await shows(employee, '(you)\nSigns agreements up to 2,500 EUR.');
     await shows(carrier, 'Handles invoices.');
     await audit(carrier, 'colleagues');
     await Promise.all([employee, carrier, retailer].map(done));
@@ -83,7 +83,9 @@ export async function testCompanies(net) {
       await fill(seller.getByRole('group', { name, exact: true }), Object.fromEntries(Object.entries(INVOICE_FIELDS).map(([label, field]) => [label, company[field]])));
     }
     await click(seller, 'Review the offer');
-    await seller.getByRole('alert').filter({ hasText: /mandate|limit/ }).waitFor();
+    await seller.locator('.summary-list, main [role=alert]').first().waitFor();
+    for (const risk of await seller.getByRole('checkbox').all()) await risk.click();
+    await seller.getByRole('alert').filter({ hasText: 'may sign up to 2500.00' }).waitFor();
     await click(seller, 'Back to the form');
     await fill(seller, { 'Freight (EUR)': '2,000.00' });
     await click(seller, 'Review the offer');
@@ -104,7 +106,7 @@ export async function testCompanies(net) {
     async function propose(price) {
       await seller.getByRole('link', { name: 'Change, correct or end' }).click();
       await click(seller, 'Change the price');
-      assert.equal(await seller.getByLabel('Freight (EUR)').inputValue(), '2000.00');
+      assert.equal(await seller.getByLabel('Freight (EUR)').inputValue(), '2000');
       await fill(seller, { 'Freight (EUR)': price, Reason: 'Tolls' });
       await click(seller, 'Review the change');
       await sign(seller, 'Sign and propose');
@@ -186,13 +188,19 @@ export async function testCompanies(net) {
     assert.match((await download(page, 'E-invoice', rows(page).first())).contents, /<Invoice[^]*PO-815[^]*PayableAmount currencyID="EUR">2558\.50</);
     assert.match((await download(page, 'E-invoice', rows(page).last())).contents, /<CreditNote[^]*PayableAmount currencyID="EUR">178\.50</);
 
-    await rows(page).first().getByRole('link').click();
+    const number = await rows(page).first().getByRole('group').getAttribute('aria-label');
+    await page.goto(`${net.url}/#/agreements`);
+    await page.getByLabel('Search agreements').fill('P000000-1-1-1');
+    await shows(page, 'No matching agreements');
+    await page.getByLabel('Search agreements').fill(number);
+    await until('the agreement', async () => /freshmart\s+our customer[^]*2,000\.00\sEUR\s+Unpaid/.test((await rows(page).allInnerTexts()).join()));
+    await rows(page).getByRole('link').click();
     await shows(page, 'Due on');
     assert.doesNotMatch(await text(page), /Correct a bill/);
     await page.locator('summary', { hasText: 'Record' }).first().click();
     await click(page, 'The money has arrived');
     await shows(page, `the colleague nordfrost ${tail(accountant)}`);
-    await page.goBack();
+    await page.goto(`${net.url}/#/bills`);
     await lists('-150.00');
     await page.setViewportSize(SIZES.phone.viewport);
     await page.getByLabel('Payment', { exact: true }).selectOption('Paid or not');

@@ -1,10 +1,10 @@
-// Tests the forms of the other templates, a token escrow and API keys in the explorer, on a development node.
+// Tests the forms of the other templates, a token escrow, changes and API keys in the explorer, on a development node.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ContractFactory, JsonRpcProvider, Wallet, parseEther } from 'ethers';
 import { Process, freePort } from '../kit/testkit.mjs';
-import { click, fill, localTime, minutesAgo, shows, sign } from './agreement.mjs';
+import { click, expand, fill, localTime, minutesAgo, shows, sign } from './agreement.mjs';
 import { SIZES, audit, done, open, step, text } from './pages.mjs';
 import { MNEMONIC, assert } from './report.mjs';
 import { World, library } from './world.mjs';
@@ -85,11 +85,16 @@ export async function testTemplates(binary) {
     await fill(page, { Currency: token.target });
     for (const price of await page.getByRole('textbox', { name: /^Price/ }).all()) await price.fill('0.20');
     await audit(page, 'metered-offer');
-    await agree(page, 'unknown-token');
+    await offer(page);
+    await actAs(page, CUSTOMER);
+    await page.locator('[name=unknown-token]').waitFor();
+    await click(page, `Trust ${token.target.slice(0, 6)}`);
+    await page.locator('[name=unknown-token]').waitFor({ state: 'detached' });
+    await sign(page, 'Sign and accept', 'no-referee');
     // 15 kWh cost 3.00, and the standing charge is 9.50.
     await shows(page, 'Final amount\n12.50 PTT');
     await actAs(page, SUPPLIER);
-    await click(page, /Withdraw 12\.50\sPTT/);
+    await click(page, /^Withdraw .*12\.50\sPTT/);
     await shows(page, 'Done.');
     assert.equal(await token.balanceOf(accounts[SUPPLIER]), parseEther('12.5'));
 
@@ -132,6 +137,51 @@ export async function testTemplates(binary) {
     // 15 mm are 65 of the 69 from the strike to the exit.
     await shows(page, 'Final amount\n9,420.29 EUR');
     assert.doesNotMatch(await text(page), /Printable|by invoice/);
+    await done(page);
+  }, STEP_MS_MAX);
+
+  await step('a running supply gets a new price and a new meter, survives a declined cancellation, and ends with a fee', async () => {
+    const energy = { property: 'http://qudt.org/vocab/quantitykind/ActiveEnergy', unit: 'kW.h' };
+    const [old, next] = [await device('old-meter', 'energy-meter', (minute) => 100 + minute / 2, energy), await device('new-meter', 'energy-meter', (minute) => (100 + 6 * minute) / 10, energy)];
+    const page = await form(/^Meter/, [old]);
+    const setPrices = async (value) => {
+      for (const price of await page.getByRole('textbox', { name: /^Price/ }).all()) await price.fill(value);
+    };
+    const at = (minute) => localTime(start + minute * 60);
+    await fill(page, { 'Length of a period': '24h', 'Number of periods': '3', 'Standing charge per period (EUR)': '0' });
+    await setPrices('0.20');
+    await agree(page);
+
+    /// Proposes a change as the supplier, and opens its review as the customer.
+    async function propose(kind, values, edit) {
+      await actAs(page, SUPPLIER);
+      await page.getByRole('link', { name: 'Change, correct or end' }).click();
+      await click(page, kind);
+      await fill(page, values);
+      await edit?.();
+      await click(page, 'Review the change');
+      await sign(page, 'Sign and propose');
+      await actAs(page, CUSTOMER);
+      await page.getByRole('link', { name: 'Review the change' }).click();
+    }
+
+    await propose('Change the price', { 'Applies from': at(10) }, () => setPrices('0.40').then(() => audit(page, 'change-form')));
+    await sign(page, 'Sign and accept');
+    await propose('Replace a device', { 'Replaced at': at(20), Device: next.id, 'Last value of the old meter (Wh)': '110000', 'First value of the new meter (Wh)': '22000' });
+    await sign(page, 'Sign and accept');
+    await propose('Cancel the agreement', {});
+    await expand(page, 'Decline');
+    await click(page, 'Confirm');
+    await shows(page, 'was declined');
+    await page.getByRole('link', { name: 'Metered supply' }).click();
+    await expand(page, 'Give notice');
+    await click(page, 'Confirm');
+    await shows(page, 'gave notice, so the agreement ends with period 1');
+    await propose('End the agreement early', { End: at(30), 'Fee (EUR)': '7' });
+    await sign(page, 'Sign and accept');
+    // Each ten minutes: 5 kWh at 0.20, 5 kWh at 0.40, and the new meter's 6 kWh at 0.40. The fee is 7.00.
+    await shows(page, 'Final amount\n12.40 EUR');
+    await audit(page, 'ended');
     await done(page);
   }, STEP_MS_MAX);
 

@@ -10,7 +10,7 @@ import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
 import { Bill, Stage } from "./bill";
 import { Invoices } from "./bills";
-import { type AgreementDetails, type AgreementPeriod, day, isInsurance, isNonzero, localizedAmounts, money, sdk } from "./client";
+import { type AgreementDetails, type AgreementPeriod, day, isInsurance, isNonzero, money, sdk, useSpelling } from "./client";
 import { History, Proposals } from "./history";
 import { Status } from "./list";
 import { Review, Sections } from "./review";
@@ -69,6 +69,7 @@ function Agreement({ details, user, device }: { details: AgreementDetails; user?
 function Progress({ details, user, device }: { details: AgreementDetails; user?: User; device?: Hex }) {
   const { summary: { id, status, currency }, nextStep, actions, amendments, periods, items } = details;
   const clock = useClock();
+  const spell = useSpelling(currency);
   const [chosen, choose] = useState<number>();
   const started = status === "active" || status === "ended" ? periods.filter(({ stage }) => stage !== "upcoming" && stage !== "canceled") : [];
   const deadline = Math.min(...started.map(({ stage, deadline }) => (stage !== "settled" && deadline) || Infinity));
@@ -82,11 +83,11 @@ function Progress({ details, user, device }: { details: AgreementDetails; user?:
       <div class="columns">
         <Proposals details={details} />
         <Panel title="What happens next">
-          <p>{localizedAmounts(nextStep, currency)}{deadline < Infinity && ` The next deadline is ${clock.show(deadline)}.`}</p>
+          <p>{spell(nextStep)}{deadline < Infinity && ` The next deadline is ${clock.show(deadline)}.`}</p>
           {user && <Steps details={details} user={user} actions={steps} />}
         </Panel>
+        {status !== "offered" && <Invoices details={details} />}
       </div>
-      {status !== "offered" && <Invoices details={details} />}
       {period && started.length > 1 && <Periods periods={started} currency={currency} selected={period.index} onSelect={choose} />}
       {period && <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} version={details.summary.version} items={items} />}
     </>

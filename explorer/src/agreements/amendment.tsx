@@ -1,18 +1,19 @@
 /** Changes to an agreement: the form that proposes one, and the page on which the others review it. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { Clock } from "../clock";
+import { Clock, ClockContext, useClock } from "../clock";
 import { Empty, Panel, QueryView } from "../components/layout";
 import { KeyPrompt } from "../components/private";
+import { useQuery } from "../live";
 import { go, link } from "../router";
 import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
 import { useAgreement } from "./agreement";
 import { type AgreementDetails, type AmendmentFile, type TermsInForce, isInsurance, money, nameOf, sdk } from "./client";
 import { difference } from "./difference";
-import { Input, NumberInput, Parameter, type Place, Select, at, unfold } from "./fields";
+import { Input, NumberInput, Parameter, type Place, Select, at, unfold, withUnits } from "./fields";
 import { InvoiceFields } from "./invoice";
-import { withLabels } from "./labels";
+import { LABELS, withLabels } from "./labels";
 import { AccountField, BearerFields, SourceFields, isMain, sourceLabel } from "./offer";
 import { Review } from "./review";
 import { Steps } from "./steps";
@@ -47,7 +48,7 @@ const settledPeriods = ({ periods }: AgreementDetails) => periods.filter(({ stag
 const CHANGES: Record<string, Change> = {
   terms: { title: "Change the price or other terms", isPossible: isActive, initial: (_, { parameters }) => ({ parameters }), Fields: TermsFields },
   replace: { title: "Replace a device", isPossible: isActive, Fields: ReplacementFields },
-  remove: { title: "Stop billing one item", isPossible: (details) => isActive(details) && details.items > 1, Fields: (props) => <><ItemField {...props} required /><TimeField {...props} name="from" label="From" /></> },
+  remove: { title: "Stop billing one item", isPossible: (details) => isActive(details) && details.items > 1, Fields: (props) => <><ItemField {...props} required /><TimeField {...props} name="from" label="Not billed after" /></> },
   end: { title: "End the agreement early", isPossible: isActive, Fields: (props) => <><TimeField {...props} name="end" label="End" required /><SumFields {...props} label="Fee" /></> },
   cancel: {
     title: "Cancel the agreement",
@@ -93,7 +94,7 @@ function Heading({ details: { summary }, title, children }: { details: Agreement
   return (
     <>
       <header class="title"><h1>{title}</h1>{children}<UserChoice /></header>
-      <p class="muted">Agreement {summary.id}: <a href={link("agreement", summary.id)}>{summary.title}</a>. All times are in {Clock.of(summary.timeZone).zone}.</p>
+      <p class="muted">Agreement {summary.id}: <a href={link("agreement", summary.id)}>{summary.title}</a></p>
     </>
   );
 }
@@ -103,7 +104,11 @@ export function AmendmentView({ id, offerHash }: { id: number; offerHash?: Hex }
   const { user } = useUser();
   return (
     <QueryView query={useAgreement(id, user)}>
-      {(details) => (offerHash ? <Proposal key={user?.account} {...{ details, user, offerHash }} /> : <NewAmendment key={user?.account} details={details} user={user} />)}
+      {(details) => (
+        <ClockContext.Provider key={user?.account} value={Clock.of(details.summary.timeZone)}>
+          {offerHash ? <Proposal details={details} user={user} offerHash={offerHash} /> : <NewAmendment details={details} user={user} />}
+        </ClockContext.Provider>
+      )}
     </QueryView>
   );
 }
@@ -113,7 +118,7 @@ function Proposal({ details, user, offerHash }: { details: AgreementDetails; use
   const { id } = details.summary;
   const amendment = details.amendments.find((one) => one.offerHash === offerHash);
   const actions = details.actions.filter((action) => action.offerHash === offerHash);
-  const step = actions.find(({ kind }) => kind === "accept" || kind === "consent");
+  const step = actions.find(({ kind, transactions }) => (kind === "accept" || kind === "consent") && transactions.length === 0);
   return (
     <>
       <Heading details={details} title={amendment ? `Change proposed by ${nameOf(amendment.proposer)}` : "Proposed change"} />
@@ -147,7 +152,8 @@ function NewAmendment({ details, user }: { details: AgreementDetails; user?: Use
     return <><Heading details={details} title="Propose a change" /><KeyPrompt /><Empty>{reason}</Empty></>;
   }
   if (!draft || !change) {
-    const start = (kind: string, { initial }: Change) => setDraft({ kind, terms: termsInForce, entries: initial?.(details, termsInForce) ?? {} });
+    const terms = { ...termsInForce, parameters: withUnits({ ...termsInForce.form, kind: "group" }, termsInForce.parameters) as TermsInForce["parameters"] };
+    const start = (kind: string, { initial }: Change) => setDraft({ kind, terms, entries: initial?.(details, terms) ?? {} });
     return (
       <>
         <Heading details={details} title="Propose a change" />
@@ -185,8 +191,8 @@ function NewAmendment({ details, user }: { details: AgreementDetails; user?: Use
   );
 }
 
-function TimeField({ field, name, label, required, help = "Leave it empty for now." }: FieldsProps & { name: "from" | "end"; label: string; required?: boolean; help?: string }) {
-  return <Input place={field(name)} label={label} type="datetime-local" required={required} help={required ? undefined : help} />;
+function TimeField({ field, name, label, required, help = "If it is empty, the change applies at once." }: FieldsProps & { name: "from" | "end"; label: string; required?: boolean; help?: string }) {
+  return <Input place={field(name)} label={label} type="datetime-local" required={required} help={`Time in ${useClock().zone}.${required ? "" : ` ${help}`}`} />;
 }
 
 function ItemField({ details, terms, field, required }: FieldsProps & { required?: boolean }) {
@@ -201,7 +207,7 @@ function TermsFields(props: FieldsProps) {
   return (
     <>
       <ItemField {...props} />
-      <TimeField {...props} name="from" label="From" help="Leave it empty for now. A trip’s terms change for the whole trip." />
+      <TimeField {...props} name="from" label="Applies from" help={summary.template === "cold-chain" ? "Leave it empty: a trip’s terms change for the whole trip." : undefined} />
       {parameters(true)}
       {!form.fields.every((one) => isMain(form, one)) && <details class="whole"><summary>More terms and assumptions</summary><div class="grid">{parameters(false)}</div></details>}
       <details class="whole">
@@ -218,8 +224,12 @@ function TermsFields(props: FieldsProps) {
 }
 
 function ReplacementFields(props: FieldsProps) {
-  const { terms: { form, sources }, field } = props;
+  const { details: { summary }, terms: { form, sources }, entries, field } = props;
   const replacement = field("replacement");
+  // A meter's display has kWh, but its readings can be in Wh.
+  const bill = useQuery(`sources of ${summary.id}`, () => sdk().getAgreementBill({ agreement: summary.id })).value;
+  const series = bill?.series[Number(entries.replacement?.source ?? 0)];
+  const unit = series?.unit ? ` (${series.unit})` : "";
   return (
     <>
       <ItemField {...props} required />
@@ -230,15 +240,16 @@ function ReplacementFields(props: FieldsProps) {
         <small class="whole">After a new key or mapping, enter the same device again.</small>
         <SourceFields place={at(replacement, "to")} required />
       </fieldset>
-      <NumberInput place={at(replacement, "lastValue")} label="Last value of the old meter" help="Only for a counter, in the unit of its readings." />
-      <NumberInput place={at(replacement, "firstValue")} label="First value of the new meter" />
+      {(!series || series.kind === "counter") && (["lastValue", "firstValue"] as const).map((name) => (
+        <NumberInput key={name} place={at(replacement, name)} label={LABELS[name] + unit} help="In the unit of the readings, which can differ from that on the meter’s display." />
+      ))}
     </>
   );
 }
 
 function PeriodField({ details, field, label, none, help }: FieldsProps & { label: string; none?: string; help?: string }) {
-  const { timeZone, currency } = details.summary;
-  const periods = settledPeriods(details).map(({ index, start, end, due }): [string, string] => [String(index), `${Clock.of(timeZone).between(start, end)}: ${money(due, currency)}`]);
+  const clock = useClock();
+  const periods = settledPeriods(details).map(({ index, start, end, due }): [string, string] => [String(index), `${clock.between(start, end)}: ${money(due, details.summary.currency)}`]);
   return <Select place={field("period")} label={label} help={help} choices={none ? [["", none], ...periods] : periods} />;
 }
 

@@ -11,7 +11,7 @@ import { save } from "../download";
 import { count, displayed, localized, plural, span } from "../format";
 import { useLive, useQuery } from "../live";
 import type { Hex } from "../types";
-import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, isNonzero, localizedAmounts, money, nameOf, sdk } from "./client";
+import { type AgreementBill, type BillAmounts, type BillLine, type BillQuery, type BillSeries, type PeriodStage, STAGES, isNonzero, money, nameOf, sdk, useSpelling } from "./client";
 import { usePages } from "./ledger";
 import { AGREEMENTS } from "./list";
 
@@ -51,6 +51,7 @@ export function Bill({ request, stage, version, items = 1 }: { request: BillQuer
   const [item, setItem] = useState<number>();
   const selected = item === undefined ? request : { ...request, item, device: undefined };
   const query = useQuery(`bill ${JSON.stringify(selected)} ${stage} ${version}`, () => sdk().getAgreementBill(selected), false, isDecided(stage) ? 0 : REFRESH_MS);
+  const spell = useSpelling(query.value?.currency ?? "");
   const { isRunning, run, outcome } = useAction();
   const { status } = useLive();
   const saveProof = async ({ period, item }: AgreementBill) => {
@@ -69,7 +70,7 @@ export function Bill({ request, stage, version, items = 1 }: { request: BillQuer
             <div class="stack">
               {bill.failure ? <p class="problem">The terms failed to compute this bill: {bill.failure}</p> : <Lines {...bill} total={bill.asOf === null ? "Total" : `Amount so far, at ${clock.show(bill.asOf)}`} />}
               {isNonzero(bill.amounts.held) && <p class="notice">{explainHeld(bill)}</p>}
-              {bill.notes.map((note) => <p key={note} class={isNonzero(bill.amounts.held) ? undefined : "note"}>{localizedAmounts(note, bill.currency)}</p>)}
+              {bill.notes.map((note) => <p key={note} class={isNonzero(bill.amounts.held) ? undefined : "note"}>{spell(note)}</p>)}
               {isDecided(bill.stage) && <div class="actions"><button type="button" disabled={isRunning} onClick={() => run(() => saveProof(bill))}>Download proof</button>{outcome}</div>}
             </div>
           )}
@@ -112,7 +113,7 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
   }), [series]);
   const changes = points.filter(({ value }, index) => value !== points[index - 1]?.value);
   return (
-    <Panel title={label.replace(/^geo /, "Route ")} more={<small>{plural(series.count, "reading")}</small>}>
+    <Panel title={label.replace(/^geo /, "Route ").replace(/^\w+/, (name) => name.replace(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`))} more={<small>{plural(series.count, "reading")}</small>}>
       {!last ? <Empty>No readings count for this period.</Empty> : hasChart(series) ? (
         <Chart {...chart} shaded={[]} unit={unit} label={label} range={[bill.start * 1000, Math.max(last.time, gaps.at(-1)?.to ?? 0) * 1000]} />
       ) : kind === "position" ? (
@@ -125,7 +126,7 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
       )}
       {gaps.slice(0, LISTED_MAX).map(({ from, to }) => <p key={from} class="note gap">No readings for {span(to - from)}: {clock.between(from, to)}</p>)}
       {gaps.length > LISTED_MAX && <p class="note">Further gaps: {count(gaps.length - LISTED_MAX)}</p>}
-      {leftOut.map(({ reason, count }) => <p key={reason} class="notice">{plural(count, "reading")} did not count. {reason}</p>)}
+      {leftOut.map(({ reason, count }) => <p key={reason} class="notice">{plural(count, "reading")} did not count: {reason}</p>)}
     </Panel>
   );
 }

@@ -48,7 +48,7 @@ function Documents({ bill: { agreement, invoiceNumber, earlierNumbers } }: { bil
 }
 
 const MONEY_COLUMNS: Column<BillSummary>[] = [
-  { title: "Amount", sort: "amount", class: "number", cell: ({ amount, held, currency }) => <>{amount === null ? "Confidential" : money(amount, currency)} {isNonzero(held) && <small class="line">{money(held, currency)} held</small>}</> },
+  { title: "Amount", sort: "amount", class: "number", cell: ({ amount, held, currency }) => <>{amount === null ? "Confidential" : money(amount, currency)} {amount?.startsWith("-") && <small class="line">credit</small>} {isNonzero(held) && <small class="line">{money(held, currency)} held</small>}</> },
   {
     title: "Payment",
     sort: "dueDate",

@@ -1,9 +1,9 @@
 /** The SDK's actions for agreements, and the words and amounts that all their views share. */
 import type { Amount, NamedAccount, PeriodStage } from "../../../sdk/javascript/src/agreement-types";
 import { agreementActions } from "../../../sdk/javascript/src/agreements";
-import { Clock } from "../clock";
+import { Clock, useClock } from "../clock";
 import type { Tone } from "../components/layout";
-import { localized, shorten } from "../format";
+import { localized, plural, shorten } from "../format";
 import { call } from "../rpc";
 import { type User, send } from "../wallet";
 
@@ -46,6 +46,17 @@ export const namesOf = (accounts: NamedAccount[]): string => [...new Set(account
 /** Formats a day such as `2027-03-31`, which is the same in every time zone. */
 export const day = (date: string): string => Clock.of("UTC").show(Date.parse(date) / 1000, "day");
 
-/** Spells the amounts in one of the node's sentences as the browser does. */
-export const localizedAmounts = (text: string, currency: string): string =>
-  text.replace(/(?<![\w.,])(-?\d+(?:\.\d{1,20})?) (\w+)/g, (found, amount: string, unit: string) => (unit === currency ? money(amount, unit) : found));
+const AMOUNT = /(?<![\w.,])(-?\d+(?:\.\d{1,20})?) (\w+)/g;
+const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:(\d\d)[+-]\d\d:\d\d/g;
+const DURATION = /(?<=^|\s)(\d+)([dhms])(?=[\s.,]|$)/g;
+const TIME_UNITS = { d: "day", h: "hour", m: "minute", s: "second" };
+
+/** Returns a function that spells the amounts, times and durations in one of the node's sentences as the rest of the page does. */
+export function useSpelling(currency: string): (text: string) => string {
+  const clock = useClock();
+  const amount = (found: string, number: string, unit: string) => (unit === currency ? money(number, unit) : found);
+  const time = (found: string, seconds: string) => clock.show(Date.parse(found.replace(" ", "T")) / 1000, seconds === "00" ? "minute" : "second");
+  const duration = (_: string, number: string, unit: keyof typeof TIME_UNITS) => plural(Number(number), TIME_UNITS[unit]);
+  // The property of positions is called geo.
+  return (text) => text.replace(AMOUNT, amount).replace(TIME, time).replace(DURATION, duration).replace(" geo of ", " the position of ");
+}

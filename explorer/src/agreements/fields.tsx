@@ -122,6 +122,17 @@ export function blank({ kind, fields }: Pick<FormField, "kind" | "fields">): unk
   return kind === "list" ? [] : kind === "bool" ? false : "";
 }
 
+/** Writes the durations in a value, which the node returns in seconds, as people do: 1350 becomes `22m 30s`. */
+export function withUnits({ kind, fields }: Pick<FormField, "kind" | "fields">, value: unknown): unknown {
+  const [element] = fields;
+  if (kind === "list" && element && Array.isArray(value)) return value.map((one) => withUnits(element, one));
+  if (kind === "group" && value) return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, withUnits(fields.find((field) => field.name === name) ?? { kind: "text", fields: [] }, member)]));
+  if (kind !== "duration" || !/^[1-9]\d{0,11}$/.test(String(value))) return value;
+  const seconds = Number(value);
+  const parts = { d: seconds / 86_400, h: (seconds / 3_600) % 24, m: (seconds / 60) % 60, s: seconds % 60 };
+  return Object.entries(parts).filter(([, count]) => count >= 1).map(([unit, count]) => `${Math.floor(count)}${unit}`).join(" ");
+}
+
 export function Parameter({ field, place, currency, isNeeded = true }: { field: FormField; place: Place; currency: string; isNeeded?: boolean }) {
   const { kind, label, fields } = field;
   const help = `${field.help}${field.isAssumption ? " The guarantee holds only if this is true." : ""}`.trim();

@@ -5,7 +5,7 @@ import { Panel } from "../components/layout";
 import { Account } from "../components/names";
 import { count } from "../format";
 import { link } from "../router";
-import { type AgreementDetails, localizedAmounts, nameOf, namesOf } from "./client";
+import { type AgreementDetails, nameOf, namesOf, useSpelling } from "./client";
 
 /** The number of the latest steps that are listed at first. */
 const LISTED_MAX = 8;
@@ -32,6 +32,7 @@ export function Proposals({ details: { summary, amendments, actions } }: { detai
 
 export function History({ details: { history, summary } }: { details: AgreementDetails }) {
   const clock = useClock();
+  const spell = useSpelling(summary.currency);
   const [isExpanded, expand] = useState(false);
   const listed = isExpanded ? history : history.slice(-LISTED_MAX);
   return (
@@ -39,7 +40,7 @@ export function History({ details: { history, summary } }: { details: AgreementD
       <ol class="timeline history">
         {listed.map(({ time, text, by, transaction }, index) => (
           <li key={index}>
-            {localizedAmounts(text, summary.currency)}
+            {spell(text)}
             <small class="line">
               {transaction ? <a href={link("transaction", transaction)}>{clock.show(time)}</a> : clock.show(time)}
               {by && <>, signed by the colleague <Account address={by} /></>}

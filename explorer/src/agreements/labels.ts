@@ -25,11 +25,16 @@ export const leavesOf = (fields: FormField[], prefix = ""): [path: string, field
 /** Replaces the paths in an error with the labels of their fields. */
 export function withLabels(error: Error, form: TermsForm): Error {
   const parameters = new Map(leavesOf(form.fields, "parameters."));
-  const labels = new Map(Object.entries(LABELS));
   const invoiceLabels = new Map(Object.entries(INVOICE_LABELS));
   const message = error.message
     .replace(/parameters\.[\w.[\]]+/, (path) => parameters.get(path.replace(/\[\d+\]/g, ""))?.label ?? path)
-    .replace(/\binvoice\.([\w.]+)/, (_, path: string) => path.split(".").map((field) => invoiceLabels.get(field) ?? field).join(", "))
-    .replace(/\b[a-z]+[A-Z]\w+|\b\w+(?=:)/g, (name) => labels.get(name) ?? name);
-  return Object.assign(error, { message });
+    .replace(/\binvoice\.([\w.]+)/, (_, path: string) => path.split(".").map((field) => invoiceLabels.get(field) ?? field).join(", "));
+  return Object.assign(error, { message: labeled(message, [form]) });
+}
+
+/** Replaces the names in a message that are no ordinary words, such as `waitingTime`, with the labels of their fields. */
+export function labeled(message: string, forms: TermsForm[]): string {
+  const parameters = forms.flatMap(({ fields }) => leavesOf(fields)).map(([, { name, label }]) => [name, label] as const);
+  const labels = new Map([...parameters, ...Object.entries(LABELS)]);
+  return message.replace(/(?<![\w.:/-])[a-z]+[A-Z][A-Za-z]+\b/g, (name) => (labels.has(name) ? `“${labels.get(name)}”` : name));
 }

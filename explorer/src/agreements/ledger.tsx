@@ -70,8 +70,8 @@ export function usePages<Row>({ noun, load }: Pick<Ledger<Row>, "noun" | "load">
 
 /** Names the other party, or both if the user's company is neither. */
 export function Parties({ supplier, customer, company }: { supplier: NamedAccount; customer: NamedAccount; company?: Hex }) {
-  if (supplier.address.toLowerCase() === company) return <>{nameOf(customer)} <small class="line">pays us</small></>;
-  if (customer.address.toLowerCase() === company) return <>{nameOf(supplier)} <small class="line">is paid by us</small></>;
+  if (supplier.address.toLowerCase() === company) return <>{nameOf(customer)} <small class="line">our customer</small></>;
+  if (customer.address.toLowerCase() === company) return <>{nameOf(supplier)} <small class="line">our supplier</small></>;
   return <>{nameOf(customer)} <small class="line">pays {nameOf(supplier)}</small></>;
 }
 
@@ -173,7 +173,7 @@ export function FilteredTable<Row>({ ledger }: { ledger: Ledger<Row> }) {
         <select aria-label="Order" value={choices.sort} onChange={(event) => sortBy(event.currentTarget.value as AgreementFilter["sort"])}>
           {orders.map(([value, text]) => <option key={value} value={value}>{text}</option>)}
         </select>
-        <button type="button" aria-pressed={!!choices.isHeld} onClick={() => change({ isHeld: !choices.isHeld })}>With a held amount</button>
+        <button type="button" aria-pressed={!!choices.isHeld} onClick={() => change({ isHeld: !choices.isHeld })}>Held only</button>
       </div>
       {outcome}
       <QueryView query={query}>

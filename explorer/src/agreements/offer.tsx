@@ -1,7 +1,7 @@
 /** A new offer: the choice of terms, the form that fills an offer file, and its review. */
 import { useState } from "preact/hooks";
 import { pageOf, queryCatalog } from "../catalog";
-import { Clock } from "../clock";
+import { Clock, ClockContext } from "../clock";
 import { useAction } from "../components/action";
 import { Panel, QueryView } from "../components/layout";
 import { KeyPrompt } from "../components/private";
@@ -60,7 +60,7 @@ export function NewOffer() {
     scrollTo(0, 0);
   };
   return (
-    <>
+    <ClockContext.Provider value={Clock.of(draft?.offer.timeZone ?? "UTC")}>
       <header class="title">
         <h1>{isReviewing ? "Review your offer" : draft ? `New offer: ${draft.form.title}` : "New offer"}</h1>
         {draft && <button type="button" onClick={() => (isReviewing ? show(false) : setDraft(undefined))}>{isReviewing ? "Back to the form" : "Start over"}</button>}
@@ -88,7 +88,7 @@ export function NewOffer() {
           </div>
         </form>
       )}
-    </>
+    </ClockContext.Provider>
   );
 }
 

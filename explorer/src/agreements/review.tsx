@@ -1,35 +1,39 @@
 /** The review before an offer or an acceptance. The user signs exactly the transactions of the review on the screen. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { useClock } from "../clock";
 import { useAction } from "../components/action";
 import { DetailList, Panel } from "../components/layout";
 import { PriceKeyForm, needsKey } from "../components/private";
 import { ether, plural, shorten } from "../format";
+import { useQuery } from "../live";
 import { useUser } from "../wallet";
 import { Lines } from "./bill";
-import { type AgreementReview, type Hex, type ReviewSection, isNonzero, localizedAmounts, money, namesOf, sdk } from "./client";
+import { type AgreementReview, type Hex, type ReviewSection, isNonzero, money, namesOf, sdk, useSpelling } from "./client";
+import { labeled } from "./labels";
 
 const CASES: Record<string, string> = {
   recent: "With the recent readings", perfect: "If all goes well", lossy: "If a few readings are lost", outage: "If the connection fails for a while",
   withheld: "If bad readings are withheld", bad: "If it goes badly", silent: "If no readings arrive",
 };
 
-const TIME_UNITS = { d: "day", h: "hour", m: "minute", s: "second" };
+/** The last sentence of a finding that trust can remove. A button takes its place. */
+const COMMAND_HINT = / To accept it in all offers[^]*$/;
 
-/** Spells out a duration, and sets addresses and hashes in small print. They stay complete, because an abbreviation can be forged. */
-function readable(text: string, currency: string) {
-  if (/^(\d+ of )?(\d+[dhms] ?)+$/.test(text)) return text.replace(/(\d+)([dhms])/g, (_, number, unit: keyof typeof TIME_UNITS) => plural(Number(number), TIME_UNITS[unit]));
-  return text.split(/(\(?0x[0-9a-f]{40,}\)?)/i).map((part, index) => (index % 2 ? <small key={index} class="hash">{part}</small> : localizedAmounts(part, currency)));
+/** Sets addresses and hashes in small print. They stay complete, because an abbreviation can be forged. */
+function readable(text: string, spell: (text: string) => string) {
+  return text.split(/(\(?0x[0-9a-f]{40,}\)?)/i).map((part, index) => (index % 2 ? <small key={index} class="hash">{part}</small> : spell(part)));
 }
 
 /** Lists facts. The path that nested parameters share, such as "Registers / Counter", becomes their heading. */
 function Facts({ facts, currency }: { facts: ReviewSection["facts"]; currency: string }) {
+  const spell = useSpelling(currency);
   const groups = new Map<string, ReviewSection["facts"]>([["", []]]);
   for (const { label, value } of facts) {
     const [, path = "", name = label] = /^(.+) \/ (.+)$/.exec(label) ?? [];
     groups.set(path, [...(groups.get(path) ?? []), { label: name, value }]);
   }
-  return <>{[...groups].map(([path, own]) => <div key={path}>{path && <h3 class="group">{path}</h3>}<DetailList items={own.map(({ label, value }) => [label, readable(value, currency)])} /></div>)}</>;
+  return <>{[...groups].map(([path, own]) => <div key={path}>{path && <h3 class="group">{path}</h3>}<DetailList items={own.map(({ label, value }) => [label, readable(value, spell)])} /></div>)}</>;
 }
 
 export const Sections = ({ sections, currency }: { sections: ReviewSection[]; currency: string }) => (
@@ -48,6 +52,9 @@ interface ReviewProps {
 export function Review({ load, sign, label, children }: ReviewProps) {
   const { user } = useUser();
   const [{ review, error }, setResult] = useState<{ review?: AgreementReview; error?: Error }>({});
+  const { zone } = useClock();
+  const { value: forms = [] } = useQuery("forms", () => sdk().getTermsForms());
+  const spell = useSpelling(review?.currency ?? "");
   const [accepted, setAccepted] = useState<string[]>([]);
   const [isBusy, setBusy] = useState(true);
   const { isRunning, run, outcome } = useAction();
@@ -62,7 +69,7 @@ export function Review({ load, sign, label, children }: ReviewProps) {
   if (error) return <><p class="problem" role="alert">{error.message}</p>{again}{children}</>;
   if (!review) return <div class="loading" role="status" aria-label="Rehearsing the offer" />;
 
-  const findings = (severity: string) => review.findings.filter((finding) => finding.severity === severity);
+  const findings = (severity: string) => review.findings.filter((finding) => finding.severity === severity).map((finding) => ({ ...finding, message: labeled(finding.message, forms) }));
   const risks = [...new Set(findings("override").map(({ code }) => code))];
   const covers = (codes: string[]) => risks.every((code) => codes.includes(code));
   const toggle = (code: string) => {
@@ -73,7 +80,9 @@ export function Review({ load, sign, label, children }: ReviewProps) {
   // Some transactions may have succeeded before a failure, so the next attempt needs a new list.
   const submit = () => run((report) => sign(review, report).then(() => setBusy(true), (reason) => reload(accepted).then(() => Promise.reject(reason))));
   const trust = (subject: Hex) => run((report) => sdk(user, report).actOnAgreement({ kind: "trust", trust: { subject, isTrusted: true } }).then(() => reload(accepted)));
-  const show = (text: string) => readable(text, review.currency);
+  const show = (text: string) => readable(text, spell);
+  // The table has all changes, so the sentences that list the first ones are left out.
+  const summary = review.summary.filter((sentence) => !sentence.startsWith("Read the other ") && !review.changes.some(({ label }) => sentence.startsWith(`${label}: `)));
   const decision = (
     <div class="fields" aria-busy={isBusy}>
       {risks.length > 0 && <p>To sign, check each risk that you accept.</p>}
@@ -83,7 +92,7 @@ export function Review({ load, sign, label, children }: ReviewProps) {
           <div key={code} class="stack">
             <label class="check notice">
               <input type="checkbox" name={code} checked={accepted.includes(code)} disabled={isBusy || isRunning} onChange={() => toggle(code)} />
-              <span>{own.map(({ message }) => <span key={message} class="line">{show(message)}</span>)}</span>
+              <span>{own.map(({ message }) => <span key={message} class="line">{show(message.replace(COMMAND_HINT, ""))}</span>)}</span>
             </label>
             {[...new Set(own.flatMap((finding) => finding.trust ?? []))].map((subject) => (
               <p key={subject} class="actions">
@@ -102,29 +111,29 @@ export function Review({ load, sign, label, children }: ReviewProps) {
   return (
     <>
       {label && findings("error").map(({ message }) => <p key={message} class="problem" role="alert">{show(message)}</p>)}
-      <Panel title="Summary">
+      <Panel title="Summary" more={<small>Times in {zone}</small>}>
+        <ul class="summary-list">{summary.map((sentence) => <li key={sentence}>{show(sentence)}</li>)}</ul>
         {review.changes.length > 0 && (
           <table class="changes">
             <thead><tr><th>What changes</th><th>Before</th><th>After</th></tr></thead>
-            <tbody>{review.changes.map(({ label, before, after }, index) => <tr key={index}><td>{label}</td><td>{show(before)}</td><td>{show(after)}</td></tr>)}</tbody>
+            <tbody>{review.changes.map(({ label, before, after }, index) => <tr key={index}><td>{show(label)}</td><td>{show(before)}</td><td>{show(after)}</td></tr>)}</tbody>
           </table>
         )}
-        <ul class="summary-list">{review.summary.map((sentence) => <li key={sentence}>{show(sentence)}</li>)}</ul>
       </Panel>
       {label ? <Panel title="Your decision">{decision}{outcome}{children}</Panel> : children}
-      <Details review={review} />
+      <Details review={review} notes={findings("note").map(({ message }) => message)} />
     </>
   );
 }
 
-function Details({ review }: { review: AgreementReview }) {
-  const { rehearsals, sections, trust, mappings, findings, transactions, offerHash, currency } = review;
-  const notes = findings.filter(({ severity }) => severity === "note");
+function Details({ review, notes }: { review: AgreementReview; notes: string[] }) {
+  const { rehearsals, sections, trust, mappings, transactions, offerHash, currency } = review;
+  const spell = useSpelling(currency);
   const fold = (title: string, content: ComponentChildren) => <details class="fold"><summary>{title}</summary>{content}</details>;
-  const sentences = (all: string[]) => <ul class="steps">{all.map((sentence) => <li key={sentence}>{readable(sentence, currency)}</li>)}</ul>;
+  const sentences = (all: string[]) => <ul class="steps">{all.map((sentence) => <li key={sentence}>{readable(sentence, spell)}</li>)}</ul>;
   return (
     <>
-      {notes.length > 0 && fold(`${plural(notes.length, "thing")} to know`, <div class="panel">{sentences(notes.map(({ message }) => message))}</div>)}
+      {notes.length > 0 && fold(`${plural(notes.length, "thing")} to know`, <div class="panel">{sentences(notes)}</div>)}
       {rehearsals.length > 0 && fold("What one period would pay", <Rehearsals review={review} />)}
       {fold("All terms", <Sections sections={sections} currency={currency} />)}
       {fold("Whom you must trust", (
@@ -137,7 +146,7 @@ function Details({ review }: { review: AgreementReview }) {
       ))}
       {transactions.length > 0 && fold("What your wallet will sign", (
         <div class="panel">
-          <ol class="steps">{transactions.map(({ description, value }, index) => <li key={index}>{readable(description, currency)}{BigInt(value) > 0n && <small> (sends {ether(value, 18)})</small>}</li>)}</ol>
+          <ol class="steps">{transactions.map(({ description, value }, index) => <li key={index}>{readable(description, spell)}{BigInt(value) > 0n && <small> (sends {ether(value, 18)})</small>}</li>)}</ol>
           <p class="note">The text that you sign has the hash <span class="hash">{offerHash}</span>.</p>
         </div>
       ))}
@@ -146,12 +155,13 @@ function Details({ review }: { review: AgreementReview }) {
 }
 
 function Rehearsals({ review: { rehearsals, currency, tolerance, largestGain } }: { review: AgreementReview }) {
+  const spell = useSpelling(currency);
   return (
     <div class="panel">
       {rehearsals.map(({ name, description, lines, amounts, failure }, index) => (
         <details key={index} class="case">
           <summary>
-            <span>{CASES[name] ?? name}<small class="line">{failure ?? localizedAmounts(description, currency)}</small></span>
+            <span>{CASES[name] ?? name}<small class="line">{failure ?? spell(description)}</small></span>
             <span class="aside">{amounts ? <><strong>{money(amounts.due, currency)}</strong>{isNonzero(amounts.held) && <small class="line">plus {money(amounts.held, currency)} held; {money(amounts.byDefault, currency)} in all if no one decides</small>}</> : <small>Not rehearsed</small>}</span>
           </summary>
           {amounts ? <Lines lines={lines} amounts={amounts} currency={currency} /> : <p>{description}</p>}

@@ -5,7 +5,7 @@ import { useClock } from "../clock";
 import { useAction } from "../components/action";
 import { link } from "../router";
 import type { User } from "../wallet";
-import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, type Hex, localizedAmounts, money, nameOf, namesOf, sdk } from "./client";
+import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, type Hex, money, nameOf, namesOf, sdk, useSpelling } from "./client";
 import { Input, Labeled } from "./fields";
 import { useCompany } from "./user";
 
@@ -40,14 +40,14 @@ export function Steps({ details, user, actions }: { details: AgreementDetails; u
 function Step(props: StepProps) {
   const { details: { summary }, action, take } = props;
   const { kind, isAwaited, waitsFor } = action;
-  const label = localizedAmounts(action.label, summary.currency);
+  const label = useSpelling(summary.currency)(action.label);
   if (kind === "share") return <Share {...props} />;
   if (kind === "recordPayment") return <Payment {...props} />;
   if (kind === "amend") return <p class="actions"><a class="button" href={link("change", summary.id)}>{summary.status === "ended" ? "Correct a bill or an invoice" : "Change, correct or end"}</a></p>;
   if (kind === "decline" || kind === "giveNotice") return <details><summary>{label}</summary><p>This cannot be undone. <button type="button" onClick={() => take(action)}>Confirm</button></p></details>;
-  if (action.transactions.length === 0 && kind !== "withdraw") return null;
-  // A payout without transactions is blocked, and preparing it returns the cause.
-  const step = action.transactions.length > 0 ? action : ({ kind: "withdraw", agreement: summary.id } as const);
+  // A payment without transactions is blocked, and preparing it returns the cause.
+  const step = action.transactions.length > 0 ? action : (kind === "withdraw" || kind === "fund") && ({ kind, agreement: summary.id } as ActionRequest);
+  if (!step) return null;
   return (
     <p class="actions">
       <button type="button" class={isAwaited ? "primary" : undefined} onClick={() => take(step)}>{label}</button>
@@ -79,7 +79,6 @@ function Share({ details: { summary, periods, referee, payees }, action, user, t
   return (
     <form class="fields" onSubmit={(event) => { event.preventDefault(); share([`${percent}%`]); }}>
       <strong>Divide {period.held ? money(period.held, summary.currency) : "the amount"} held for {clock.between(period.start, period.end)}</strong>
-      {period.estimate !== null && <p>By the estimate, the period comes to {money(period.estimate, summary.currency)}. If no one decides in time, it comes to {money(period.byDefault, summary.currency)}.</p>}
       {period.estimateAcceptedBy.length > 0 && <p>{namesOf(period.estimateAcceptedBy)} would settle at the estimate.</p>}
       {period.proposedShares.map(({ account, shares }) => (
         <p key={account.address} class="actions">
@@ -101,7 +100,7 @@ function Payment({ details, action, take }: StepProps) {
   const [reference, set] = useState<string>();
   return (
     <details>
-      <summary>{localizedAmounts(action.label, details.summary.currency)}</summary>
+      <summary>{action.label}</summary>
       <form class="fields" onSubmit={(event) => { event.preventDefault(); take({ kind: "recordPayment", agreement: details.summary.id, period: action.period ?? undefined, version: action.version ?? undefined, reference }); }}>
         <div class="grid"><Input place={{ value: reference, set }} label="Bank reference" help="Every member can read it." /></div>
         <button type="submit" class="primary">The money has arrived</button>

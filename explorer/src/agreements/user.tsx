@@ -7,13 +7,13 @@ import type { Hex } from "../types";
 import { choose, connectWallet, useUser } from "../wallet";
 import { sdk } from "./client";
 
-const COMPANY_REFRESH_MS = 10_000;
+const REFRESH_MS = 10_000;
 
 const isOf = (member: Member, account?: Hex) => member.accounts.some((other) => other.toLowerCase() === account);
 
 /** Returns the members. On a devnet, where each node signs for one of them, `host` is that of this node. */
 function useMembers(): { all: Member[]; host?: Member } {
-  const { value: all = [] } = useQuery("members", members);
+  const { value: all = [] } = useQuery("members", members, REFRESH_MS);
   const { accounts } = useUser();
   return { all, host: useLive().status?.cluster ? all.find((member) => isOf(member, accounts[0])) : undefined };
 }
@@ -21,7 +21,7 @@ function useMembers(): { all: Member[]; host?: Member } {
 /** Returns the account for which the user acts: the admin who has given the user rights, or else the user's own. */
 export function useCompany(): Hex | undefined {
   const { user } = useUser();
-  const { value } = useQuery(`company of ${user?.account}`, async () => user && (await sdk(user).getMandates()).company.address, COMPANY_REFRESH_MS);
+  const { value } = useQuery(`company of ${user?.account}`, async () => user && (await sdk(user).getMandates()).company.address, REFRESH_MS);
   return value?.toLowerCase() as Hex | undefined;
 }
 

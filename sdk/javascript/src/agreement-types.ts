@@ -128,7 +128,7 @@ export type PreparedTransaction = { description: string; to: Hex | null; data: H
 export type ReviewSection = { title: string; facts: { label: string; value: string }[] };
 
 /** A reason not to sign. One with the severity `override` is accepted by listing its `code` in `overrides`. */
-export type ReviewFinding = { code: string; severity: 'error' | 'override' | 'note'; message: string; isOverridden: boolean };
+export type ReviewFinding = { code: string; severity: 'error' | 'override' | 'note'; message: string; isOverridden: boolean; trust?: Hex };
 
 /** What an offer pays in several cases. `transactions` is empty unless the review approves. */
 export type AgreementReview = {
