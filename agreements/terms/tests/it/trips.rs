@@ -110,7 +110,7 @@ fn zeros_at_a_covered_dock_hold_the_freight() {
     let unloaded = || spell(40..=76, 18);
     let covered = |fix: Option<i128>| move |n| if n < 36 { east(n - 36) } else { fix };
     assert_eq!(pay(covered(east(0)), unloaded()), PAID);
-    // If nobody rules, the carrier gets half.
+    // If nobody rules, the carrier bears the gap.
     assert_eq!([Some(position(0, 0)), None].map(|fix| pay(covered(fix), unloaded())), [(0, FREIGHT); 2]);
 }
 
