@@ -34,6 +34,9 @@ interface RpcResponse {
 /** The maximum number of calls per batch, which is below the node's limit. */
 const BATCH_MAX = 200;
 const TIMEOUT_MS = 20_000;
+/** A review runs the terms many times at a low priority. It is sent alone, and waits as long as a busy node may take. */
+const REVIEWS = ["pervade_draftAgreement", "pervade_draftAmendment", "pervade_reviewAgreement"];
+const REVIEW_TIMEOUT_MS = 120_000;
 /** The error code of a call that needs another role. */
 export const ROLE_REQUIRED = 4100;
 const KEY_NAME = "pervade.key";
@@ -56,14 +59,14 @@ export function setApiKey(key: string | null): void {
   location.reload();
 }
 
-const post = (body: unknown, key: string | null): Promise<Response> =>
+const post = (body: unknown, key: string | null, timeoutMs = TIMEOUT_MS): Promise<Response> =>
   fetch(".", {
     method: "POST",
     headers: { "content-type": "application/json", ...(key && { authorization: `Bearer ${key}` }) },
     // Without this, a wrong key would open the browser's own prompt.
     credentials: key ? "omit" : "same-origin",
     body: JSON.stringify(body),
-    signal: AbortSignal.timeout(TIMEOUT_MS),
+    signal: AbortSignal.timeout(timeoutMs),
   });
 
 /** Returns whether the node accepts a key or token, and gives it the roles `read` and `private`, or the devices of a customer. */
@@ -87,6 +90,7 @@ export async function walletUrl(): Promise<string | undefined> {
 /** Calls a method. Throws `NodeError` if the node returns an error, or `UnreachableError` if it does not respond. */
 export function call<T>(method: string, params: unknown[] = []): Promise<T> {
   return new Promise((resolve, reject) => {
+    if (REVIEWS.includes(method)) return void send([{ method, params, resolve, reject }], REVIEW_TIMEOUT_MS);
     if (pending.length === 0) setTimeout(flush);
     pending.push({ method, params, resolve, reject });
   });
@@ -98,11 +102,11 @@ function flush(): void {
   for (let first = 0; first < all.length; first += BATCH_MAX) void send(all.slice(first, first + BATCH_MAX));
 }
 
-async function send(calls: PendingCall[]): Promise<void> {
+async function send(calls: PendingCall[], timeoutMs = TIMEOUT_MS): Promise<void> {
   const batch = calls.map(({ method, params }, id) => ({ jsonrpc: "2.0", id, method, params }));
   let replies: RpcResponse[];
   try {
-    const response = await post(batch, apiKey());
+    const response = await post(batch, apiKey(), timeoutMs);
     // The key has been revoked, or the token has expired.
     if (response.status === 401 && apiKey()) setApiKey(null);
     const reply = (await response.json()) as RpcResponse | RpcResponse[];

@@ -19,7 +19,7 @@ const MAPPING = 'models/cold-chain/json-tracker.mapping.json';
 
 export const shows = (page, expected) => showsWithin(page, expected, WAIT_MS_MAX);
 export const click = (page, name) => page.getByRole('button', { name }).click({ timeout: WAIT_MS_MAX });
-export const expand = (page, name) => page.locator('summary', { hasText: name }).click();
+export const expand = (page, name) => page.locator('summary', { hasText: name }).click({ timeout: WAIT_MS_MAX });
 const ADDRESS = { Street: 'Kai 1', 'Postal code': '20457', City: 'Hamburg', 'Country code': 'DE' };
 const group = (page, name) => page.getByRole('group', { name, exact: true });
 export const minutesAgo = (minutes) => Math.floor(Date.now() / 60_000 - minutes) * 60;

@@ -83,9 +83,9 @@ export async function testCompanies(net) {
       await fill(seller.getByRole('group', { name, exact: true }), Object.fromEntries(Object.entries(INVOICE_FIELDS).map(([label, field]) => [label, company[field]])));
     }
     await click(seller, 'Review the offer');
-    await seller.locator('.summary-list, main [role=alert]').first().waitFor();
+    await seller.locator('.summary-list, main [role=alert]').first().waitFor({ timeout: STEP_MS_MAX });
     for (const risk of await seller.getByRole('checkbox').all()) await risk.click();
-    await seller.getByRole('alert').filter({ hasText: 'may sign up to 2500.00' }).waitFor();
+    await seller.getByRole('alert').filter({ hasText: 'may sign up to 2500.00' }).waitFor({ timeout: STEP_MS_MAX });
     await click(seller, 'Back to the form');
     await fill(seller, { 'Freight (EUR)': '2,000.00' });
     await click(seller, 'Review the offer');
@@ -116,12 +116,12 @@ export async function testCompanies(net) {
     // A proposal that replaces the one on the screen cannot be accepted in its place.
     await propose('2,400.00');
     await customer.getByRole('link', { name: 'Review the change' }).click();
-    await shows(customer, '2,000.00 EUR\t2,400.00 EUR');
+    await shows(customer, '2,000.00 EUR\n2,400.00 EUR');
     await propose('2,200.00');
     await shows(customer, 'declined, withdrawn or replaced');
     await customer.getByRole('link', { name: 'Vaccines to Berlin' }).click();
     await customer.getByRole('link', { name: 'Review the change' }).click();
-    await shows(customer, '2,000.00 EUR\t2,200.00 EUR');
+    await shows(customer, '2,000.00 EUR\n2,200.00 EUR');
     await audit(customer, 'change');
     await sign(customer, 'Sign and accept');
 
@@ -134,6 +134,9 @@ export async function testCompanies(net) {
     const history = await seller.locator('.history').innerText();
     for (const [member, colleague] of [['nordfrost', dispatcher], ['freshmart', buyer]]) assert.ok(history.includes(`the colleague ${member} ${tail(colleague)}`), history);
     await audit(seller, 'changed');
+    await click(seller, 'Show all');
+    await seller.locator('.history').getByRole('link').first().click();
+    for (const sentence of ['Makes an offer between nordfrost', `nordfrost ${tail(dispatcher)} acted for nordfrost`]) await shows(seller, sentence);
     await Promise.all([seller, customer].map(done));
   }, STEP_MS_MAX);
 

@@ -77,8 +77,12 @@ export function Review({ load, sign, label, children }: ReviewProps) {
     setAccepted(next);
     if (covers(next) && !review.isApproved) void reload(next);
   };
+  const finish = () => {
+    setBusy(true);
+    scrollTo(0, 0);
+  };
   // Some transactions may have succeeded before a failure, so the next attempt needs a new list.
-  const submit = () => run((report) => sign(review, report).then(() => setBusy(true), (reason) => reload(accepted).then(() => Promise.reject(reason))));
+  const submit = () => run((report) => sign(review, report).then(finish, (reason) => reload(accepted).then(() => Promise.reject(reason))));
   const trust = (subject: Hex) => run((report) => sdk(user, report).actOnAgreement({ kind: "trust", trust: { subject, isTrusted: true } }).then(() => reload(accepted)));
   const show = (text: string) => readable(text, spell);
   // The table has all changes, so the sentences that list the first ones are left out.
