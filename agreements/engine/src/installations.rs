@@ -43,12 +43,13 @@ fn installations(
     devices: &[B256],
     times: &Range<u64>,
 ) -> Result<Installations> {
-    let head = Head::new(engine)?;
     let deadline = Deadline::of_call(engine);
     let mut found = Installations::new();
     let template = templates::by_name("metered").ok_or_else(|| internal("the metered template is missing"))?;
     let names = names_of(engine, has_private_role, name)?;
     let ids = involving(engine, &names, OFFER_BLOCKS_MAX, deadline)?;
+    // An earlier state could lack an offer that the search has found.
+    let head = Head::new(engine)?;
 
     // The IDs ascend, so the limits of a newer agreement replace those of an older one.
     for id in ids {

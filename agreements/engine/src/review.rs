@@ -347,7 +347,11 @@ impl<'a> Search<'a> {
             if !self.seen.insert(id) {
                 continue;
             }
-            let mut other = Agreement::without_history(head, id)?;
+            let mut other = match Agreement::without_history(head, id) {
+                // The search of the logs can find an offer in a block after `head`.
+                Err(AgreementError::Unknown { .. }) => continue,
+                other => other?,
+            };
             // Any stranger can make the supplier an offer for the same meter, which means nothing until it is accepted.
             let is_suppliers = other.offer.supplier == offer.supplier && other.state.supplierPeriods > 0;
             let is_related = other.offer.customer == offer.customer || is_suppliers;
