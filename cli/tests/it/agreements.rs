@@ -144,7 +144,7 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.refuses("customer", &format!("agreement accept 1 {RISKS} --yes"), "--hash");
     // Moving last must not hide the supplier's proposal from the referee.
     market.proposes("customer", &replace.replace("810000", "809000"));
-    market.refuses("referee", &format!("agreement review 1 {RISKS}"), "hash");
+    market.refuses("referee", &format!("agreement review 1 {RISKS}"), "two amendments are pending");
     market.prints("referee", &approval, "810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
     let unpaid = "agreement bills --role supplier --payment unpaid";
@@ -199,7 +199,7 @@ async fn long_the_referee_divides_what_a_silent_meter_leaves_open() {
     market.offer["highest"] = json!("12.00");
     market.agree();
     market.prints("supplier", "agreement show 1 --wait", "due        2.00 EUR\nheld       10.00 EUR");
-    market.prints("supplier", "agreement settle 1 100% --yes", "done");
+    market.prints("supplier", "agreement settle 1 100% --yes", "waits for");
     market.prints("customer", "agreement show 1", "proposes 100%");
     market.prints("referee", "agreement settle 1 70% --yes", "done");
     market.prints("customer", "agreement show 1", "status     ended\ndue        9.00 EUR");

@@ -105,9 +105,14 @@ impl<'a> Deal<'a> {
 
     /// Lets the customer accept the offer, or the amendment that waits for it.
     pub async fn accept(&self) -> eyre::Result<()> {
-        let transactions = approved(self.customer, "pervade_reviewAgreement", json!({ "agreement": self.id })).await?;
-        sign(self.customer, transactions).await?;
-        self.supplier.catch_up_with(self.customer).await
+        self.sign_as(self.customer).await
+    }
+
+    /// Lets a member review and sign what waits for it.
+    pub async fn sign_as(&self, member: &Member) -> eyre::Result<()> {
+        let transactions = approved(member, "pervade_reviewAgreement", json!({ "agreement": self.id })).await?;
+        sign(member, transactions).await?;
+        self.supplier.catch_up_with(member).await
     }
 
     /// Accepts without a review.

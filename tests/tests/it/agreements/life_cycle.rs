@@ -123,6 +123,7 @@ pub async fn new_arbiter(market: &Market) -> eyre::Result<()> {
     deal.propose(json!({ "arbiter": auditor.address() })).await?;
     south.catch_up_with(north).await?;
     ensure!(deal.state().await?.version == 0, "one party alone has replaced the arbiter of a private agreement");
-    deal.act(auditor, json!({ "kind": "consent" })).await?;
+    auditor.catch_up_with(north).await?;
+    deal.sign_as(auditor).await?;
     deal.expect(&[FREIGHT], Decider::Arbiter).await
 }
