@@ -108,7 +108,9 @@ impl DemoNetwork {
             );
             write_gateway(&cluster.node_dir(index), index as u32, &config)?;
         }
-        let arguments = [&GATEWAY_ARGUMENTS[..], &["--http.explorer", "--http.vhosts", "*"]].concat();
+        // An unoptimized node on a busy machine needs more than the default time for a review.
+        let settings = ["--http.explorer", "--http.vhosts", "*", "--rpc.evmtimeout", "60s"];
+        let arguments = [&GATEWAY_ARGUMENTS[..], &settings[..]].concat();
         cluster.start_all_at([port, port], &arguments).await?;
         let owner = AccountClient::new(cluster.node(0).rpc.url(), dev_account(0)).await?;
         Ok(Self { cluster, owner, link, carriers, factory, mqtt })
