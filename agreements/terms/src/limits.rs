@@ -45,10 +45,11 @@ impl Limits {
         }
     }
 
-    /// Returns the limits of a bill that also covers the time that the previous one has deferred.
+    /// Returns the limits of a bill that also covers the time that the previous one has deferred. A positive
+    /// least is the part of its minimum that the previous bill has left to this one.
     pub fn with(self, carry: &Carry) -> Self {
         Self {
-            lowest: self.lowest.saturating_add(carry.deferred.least.min(0)),
+            lowest: self.lowest.saturating_add(carry.deferred.least),
             highest: self.highest.saturating_add(carry.deferred.most.max(0)),
             ..self
         }
@@ -58,7 +59,10 @@ impl Limits {
     pub(crate) fn apply(self, mut bill: Bill, carry: &Carry) -> Bill {
         let Self { lowest, highest, .. } = self.with(carry);
         let stated = bill.amount.estimate;
-        bill.amount = bill.amount.clamped(lowest, highest);
+        // The silent time counts toward this period's minimum, so the rest of the minimum waits for it.
+        let is_silent = bill.deferred_amount.estimate > 0;
+        let postponed = if is_silent { lowest.min(highest).saturating_sub(bill.amount.most.max(0)).max(0) } else { 0 };
+        bill.amount = bill.amount.clamped(lowest - postponed, highest);
         if bill.amount.estimate != stated {
             let difference = bill.amount.estimate.saturating_sub(stated);
             bill.lines.push(Line::lump_sum("Beyond the limit of the agreement", difference));
@@ -68,6 +72,12 @@ impl Limits {
         let unused_credit = lowest.min(0).saturating_sub(bill.amount.least.min(0));
         let unused_charge = highest.max(0).saturating_sub(bill.amount.most.max(0));
         bill.deferred_amount = bill.deferred_amount.clamped(unused_credit.min(0), unused_charge.max(0));
+        if postponed > 0 {
+            bill.deferred_amount = bill.deferred_amount.map(|amount| amount.max(postponed));
+            bill.deferred_amount.least = postponed;
+        } else {
+            bill.deferred_amount.least = bill.deferred_amount.least.min(0);
+        }
 
         if self.is_on_account {
             let provisional = bill.deferred_amount.estimate;

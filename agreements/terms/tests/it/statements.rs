@@ -66,6 +66,29 @@ fn a_bill_can_use_what_deferred_periods_have_left_and_no_more() {
     }
 }
 
+#[test]
+fn silent_time_counts_toward_the_minimum() {
+    // The minimum is 20, and the first period has cost 9 so far. Each row has the estimate for the rest of it, the
+    // second bill of the terms, and the amounts due in an escrow and on account.
+    for (estimate, second, in_escrow, on_account) in [
+        (7, 7 + 12, [9, 31], [20, 20]),
+        (30, 30 + 25, [9, 55], [39, 25]),
+        (30, 0, [9, 31], [39, 1]),
+        (0, 12, [20, 20], [20, 20]),
+    ] {
+        for (is_on_account, expected) in [(false, in_escrow), (true, on_account)] {
+            let limits = Limits { lowest: 20, highest: 100, is_on_account, ..Limits::default() };
+            let billed = |bill: Bill, carry: Carry| {
+                let input = Input { period: PERIOD, carry, ..Input::default() };
+                Evidence::new(&returning(&bill.encode()), B256::ZERO, limits, input)
+            };
+            let first = billed(deferring(9, [0, estimate, 999]), Carry::default());
+            let next = billed(exact(second), first.next());
+            assert_eq!([first.split().due, next.split().due], expected, "{estimate} and {second}");
+        }
+    }
+}
+
 /// Returns the statement of items with a limit of -50 to 100 each, whose terms return the given bills.
 fn statement_of(offer: &Offer, items: &[(Item, Bill)]) -> pervade_contracts::agreements::Statement {
     let billed = items.iter().map(|(item, bill)| {
