@@ -1,5 +1,5 @@
 //! Ends, cancels and extends an agreement.
-use super::AmendmentDraft;
+use super::{AmendmentDraft, PAST_END_OPEN_SECONDS};
 use crate::offer::{At, OfferError, SIGNING_SECONDS, calendar, invalid};
 use pervade_contracts::agreements::PERIODS_MAX;
 
@@ -64,8 +64,9 @@ impl AmendmentDraft<'_> {
 
         // Otherwise the other party could take the service beyond that end, and then accept it.
         let now = self.chain.now();
-        if file.expiry.is_none() && now < end && end < ends_now {
-            self.offer.timing.expiry = self.offer.timing.expiry.min(end.max(now + SIGNING_SECONDS));
+        if file.expiry.is_none() && end < ends_now {
+            let latest = if now < end { end.max(now + SIGNING_SECONDS) } else { now + PAST_END_OPEN_SECONDS };
+            self.offer.timing.expiry = self.offer.timing.expiry.min(latest);
         }
         Ok(())
     }

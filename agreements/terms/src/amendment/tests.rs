@@ -394,5 +394,17 @@ fn an_earlier_end_expires_when_it_would_take_effect() {
     }
     let running = Deal::new("metered", json!({"start": "-2h"}));
     let expiry = |end: &str| running.draft(json!({"end": end})).unwrap().0.timing.expiry - NOW;
-    assert_eq!(["+1m", "-1h"].map(expiry), [offer::SIGNING_SECONDS, OPEN_SECONDS]);
+    assert_eq!(["+1m", "-1h"].map(expiry), [offer::SIGNING_SECONDS, DAY]);
+}
+
+#[test]
+fn an_end_that_is_over_stays_open_for_a_day() {
+    let deal = Deal::new("metered", json!({"start": "-2h"}));
+    for (file, seconds) in [
+        (json!({"end": "now"}), DAY),
+        (json!({"cancel": true}), DAY),
+        (json!({"cancel": true, "expiry": "+40h"}), 40 * HOUR),
+    ] {
+        assert_eq!(deal.draft(file.clone()).unwrap().0.timing.expiry, NOW + seconds, "{file}");
+    }
 }

@@ -35,7 +35,8 @@ pub struct AmendmentFile {
     /// terms that cannot be billed in parts, such as those of a trip, change for the whole period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The last time at which the amendment can be signed. The default is in 14 days.
+    /// The last time at which the amendment can be signed. The default is in 14 days. An earlier end or a
+    /// cancellation expires at its time, or in a day if that is over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<String>,
     /// The items to which `parameters`, `lowest`, `highest`, `tolerance` and `gapCap` apply. The default is all.
