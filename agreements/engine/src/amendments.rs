@@ -98,13 +98,20 @@ pub(crate) fn backdates_vat(engine: &Agreements, proposal: Proposal<'_>, has_pri
     let proposed = Invoicing::of(offer, annex);
     for (account, payee) in offer.payees.iter().zip(0..) {
         let (Ok(before), Ok(after)) = (in_force.details(*account), proposed.details(*account)) else { continue };
-        // A referee's node need not have the details of an earlier correction.
-        let valid = if_known(documents.valid_issue(amendment.period, payee, agreement.state.version))?.flatten();
-        if before.has_same_vat(&after) && valid.is_some_and(|it| !it.heading.details.has_same_vat(&after)) {
+        // A referee's node need not have the details of an earlier version.
+        let valid = if_known(documents.valid_issue(amendment.period, payee, agreement.state.version))?;
+        if valid.is_none() && proposal.is_stand_in {
+            return Err(refusal("this node lacks the earlier invoice, and cannot tell whether its VAT would change"));
+        }
+        if before.has_same_vat(&after) && valid.flatten().is_some_and(|it| !it.heading.details.has_same_vat(&after)) {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+fn refusal(cause: &str) -> AgreementError {
+    invalid(format!("account: the referee cannot sign for a party, because {cause}; both parties must sign"))
 }
 
 /// Fails if an account is the referee, and would sign for a party what only that party can agree to.
@@ -123,14 +130,11 @@ pub(crate) fn check_stand_in(
     if !stands_in || offer.annexRoot == agreement.offer.annexRoot {
         return Ok(());
     }
-    let refusal = |what: &str| -> AgreementError {
-        invalid(format!("account: the referee cannot sign for a party, because {what}; both parties must sign"))
-    };
     let before = agreement.annex(engine, has_private_role)?;
     let after = agreement.annex_of(engine, hash, has_private_role)?;
     let amendment = &offer.amendment;
     if !changes_only_sources(&before, &after, amendment.isCorrection) {
-        return Err(refusal("the amendment changes more than sources or the details of a corrected invoice"));
+        return Err(refusal("the amendment changes more than sources or a corrected invoice's names and references"));
     }
 
     // The contract applies these limits to the lump sums that it can see.

@@ -24,7 +24,7 @@ use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{
     AMENDMENTS_MAX, AgreementState, Amendment, Annex, Offer, PAYEES_MAX, Phase, Source,
 };
-use pervade_rpc_types::{AmendmentFile, InvoiceSettings, ProvedDevice};
+use pervade_rpc_types::{AmendmentFile, InvoiceParty, InvoiceSettings, ProvedDevice};
 use serde_json::{Map, Value, json};
 
 /// The default time for which an amendment can be signed. A referee or a household may take that long.
@@ -340,8 +340,13 @@ pub fn changes_only_sources(before: &Annex, after: &Annex, is_correction: bool) 
         if is_correction {
             details.title = None;
             details.order_reference = None;
-            // These settings change what the customer pays, and when, in all later periods too.
+            // These settings change what the customer pays, when and to whom, in all later periods too.
+            let account = |party: InvoiceParty| InvoiceParty { iban: party.iban, ..InvoiceParty::default() };
             details.invoice = details.invoice.map(|it| InvoiceSettings {
+                vat_percent: it.vat_percent,
+                reverse_charge: it.reverse_charge,
+                seller: it.seller.map(account),
+                payees: it.payees.into_iter().map(|(payee, party)| (payee, account(party))).collect(),
                 includes_vat: it.includes_vat,
                 payment_days: it.payment_days,
                 currency: it.currency,

@@ -273,7 +273,9 @@ fn the_referee_can_correct_an_invoice_but_not_what_later_ones_ask() {
     let annex = |details: Value| Annex { details: details.to_string(), ..Annex::default() };
     let before = annex(json!({"timeZone": "Europe/Berlin", "invoice": {"vatPercent": "19", "includesVat": true}}));
     for (invoice, reason, is_allowed) in [
-        (json!({"vatPercent": "7", "includesVat": true}), json!("Wrong rate"), true),
+        (json!({"vatPercent": "19", "includesVat": true, "buyerReference": "7"}), json!("Wrong reference"), true),
+        (json!({"vatPercent": "7", "includesVat": true}), json!("Wrong rate"), false),
+        (json!({"vatPercent": "19", "includesVat": true, "reverseCharge": true}), json!("Wrong rate"), false),
         (json!({"vatPercent": "19"}), json!("Wrong rate"), false),
         (json!({"vatPercent": "19", "includesVat": true, "paymentDays": 1}), json!("Wrong rate"), false),
         (json!({"vatPercent": "19", "includesVat": true}), json!(["malformed"]), false),
@@ -281,6 +283,17 @@ fn the_referee_can_correct_an_invoice_but_not_what_later_ones_ask() {
         let after = annex(json!({"timeZone": "Europe/Berlin", "invoice": invoice, "reason": reason}));
         assert_eq!(changes_only_sources(&before, &after, true), is_allowed, "{}", after.details);
     }
+}
+
+#[test]
+fn the_referee_can_correct_an_address_but_no_bank_account() {
+    let annex = |city: &str, own: &str, other: &str| {
+        let invoice = json!({"seller": {"city": city, "iban": own}, "payees": {"grid": {"city": city, "iban": other}}});
+        Annex { details: json!({"invoice": invoice}).to_string(), ..Annex::default() }
+    };
+    let before = annex("Bonn", "DE01", "DE02");
+    let changed = [annex("Kiel", "DE01", "DE02"), annex("Bonn", "DE03", "DE02"), annex("Bonn", "DE01", "DE03")];
+    assert_eq!(changed.map(|after| changes_only_sources(&before, &after, true)), [true, false, false]);
 }
 
 #[test]
