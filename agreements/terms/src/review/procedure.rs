@@ -74,6 +74,11 @@ fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
     } else {
         format!("Both sides trust {} to state a disputed bill honestly.", account_name(chain, offer.arbiter)?)
     });
+    if !offer.arbiter.is_zero() && offer.is_public() {
+        let appeal = "If the arbiter is overdue, either party alone can hand the agreement to the validators, so both \
+                      sides also trust validators with two thirds of the power.";
+        review.result.trust.push(appeal.into());
+    }
     if offer.referee.is_zero() {
         // The author needs no source to gain by that. It can choose parameters that turn each step into a gap.
         let is_borne_by_acceptor = bearing_party(offer).is_some_and(|party| party != offer.proposer);

@@ -398,3 +398,13 @@ fn the_author_of_an_end_is_told_that_it_can_be_accepted_afterward() {
         assert_eq!(messages(&review, "late-expiry").contains("Withdraw this proposal"), is_told);
     }
 }
+
+#[test]
+fn a_public_offer_with_an_arbiter_names_the_appeal_to_the_validators() {
+    let worlds = [household().with(json!({"arbiter": "auditor"})), household(), private_household()];
+    let names_appeal = |world: World| {
+        let review = world.review(&world.draft("seller").unwrap(), &[]);
+        review.trust.concat().contains("If the arbiter is overdue")
+    };
+    assert_eq!(worlds.map(names_appeal), [true, false, false]);
+}
