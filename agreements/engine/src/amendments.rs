@@ -1,6 +1,6 @@
 //! Drafts amendments, and checks those that a referee is to sign in place of a party.
 use crate::{
-    Agreement, AgreementError, Agreements, Viewer,
+    Agreement, AgreementError, Agreements, Viewer, decided,
     details::if_known,
     documents::Documents,
     draft::deposit,
@@ -15,9 +15,10 @@ use crate::{
 };
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{Offer, Phase};
-use pervade_rpc_types::{AgreementReview, AmendmentRequest, PeriodStage};
+use pervade_rpc_types::{AgreementReview, AmendmentRequest, FindingSeverity, PeriodStage};
 use pervade_terms::{
-    amendment::{AmendmentDraft, InForce, changes_only_sources},
+    amendment::{AmendmentDraft, InForce, changes_only_sources, earliest_replacement},
+    offer::{Description, calendar::format_time},
     review::Proposal,
 };
 
@@ -108,6 +109,50 @@ pub(crate) fn backdates_vat(engine: &Agreements, proposal: Proposal<'_>, has_pri
         }
     }
     Ok(false)
+}
+
+/// Returns an objection to a replacement in time that its item is already billed for, or may be.
+///
+/// The chain has only the time up to which all items are billed, which one silent meter holds back for a whole fleet.
+pub(crate) fn rebilled_time(
+    engine: &Agreements,
+    proposal: Proposal<'_>,
+    has_private_role: bool,
+) -> Result<Option<(FindingSeverity, String)>> {
+    let Proposal { offer, annex, replaced, .. } = proposal;
+    let Some(replaced) = replaced.filter(|it| it.decided > 0) else { return Ok(None) };
+    let decided_until = replaced.offer.boundary(replaced.decided);
+    let pairs = replaced.annex.items.iter().zip(&annex.items).enumerate();
+    let times = pairs.filter_map(|(index, (before, after))| Some((index, earliest_replacement(before, after)?)));
+    let early = Vec::from_iter(times.filter(|(_, time)| *time < decided_until));
+    if early.is_empty() {
+        return Ok(None);
+    }
+
+    let is_fleet = replaced.annex.items.len() > 1;
+    let bills = if is_fleet {
+        let agreement = Agreement::load(engine, offer.amendment.agreement)?;
+        if_known(decided::bills(engine, &agreement, replaced.decided - 1, has_private_role))?
+    } else {
+        None
+    };
+    let billed_until = |index: usize| {
+        let bill = bills.as_ref().and_then(|bills| bills.items.get(index));
+        bill.map_or(replaced.billed_until, |it| decided_until.saturating_sub(it.bill.deferred_seconds))
+    };
+    if let Some(&(index, _)) = early.iter().find(|(index, time)| *time < billed_until(*index)) {
+        let zone = Description::parse(annex.details.as_bytes()).zone();
+        let until = format_time(billed_until(index), &zone);
+        let message = format!(
+            "Item {} is billed up to {until}, so its sources cannot change before that. Use a later time, and correct \
+             the bill instead.",
+            index + 1
+        );
+        return Ok(Some((FindingSeverity::Error, message)));
+    }
+    let doubt = "A source changes within a decided period, and this node lacks the bills that say whether its item is \
+                 already billed for that time. Ask a party for the item's last bill.";
+    Ok((is_fleet && bills.is_none()).then(|| (FindingSeverity::Override, doubt.to_owned())))
 }
 
 fn refusal(cause: &str) -> AgreementError {

@@ -1,7 +1,7 @@
 //! Gathers the circumstances of an offer or an amendment for the review.
 use crate::{
     Agreement, Agreements, Membership, Viewer,
-    amendments::{backdates_vat, check_stand_in},
+    amendments::{backdates_vat, check_stand_in, rebilled_time},
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
     involved::involving,
@@ -195,6 +195,15 @@ pub(crate) fn examine(
         let message = "The period's invoice would be replaced by one with today's VAT, which changes its total. To keep \
                        its VAT, state that in the correction's `invoice`, and restore today's in a further amendment.";
         add_finding(&mut review, "backdated-vat", message.into(), overrides);
+    }
+    match rebilled_time(engine, proposal, registry.has_private_role)? {
+        Some((severity @ FindingSeverity::Error, message)) => {
+            let finding = ReviewFinding { code: "billed-time".into(), severity, message, ..ReviewFinding::default() };
+            review.findings.insert(0, finding);
+            review.is_approved = false;
+        }
+        Some((_, message)) => add_finding(&mut review, "billed-time", message, overrides),
+        None => {}
     }
 
     let mut accounts = match agreement.filter(|_| proposed_block.is_some()) {

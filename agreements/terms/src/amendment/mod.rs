@@ -22,7 +22,7 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{
-    AMENDMENTS_MAX, AgreementState, Amendment, Annex, Offer, PAYEES_MAX, Phase, Source,
+    AMENDMENTS_MAX, AgreementState, Amendment, Annex, Item, Offer, PAYEES_MAX, Phase, Source,
 };
 use pervade_rpc_types::{AmendmentFile, InvoiceParty, InvoiceSettings, ProvedDevice};
 use serde_json::{Map, Value, json};
@@ -359,6 +359,13 @@ pub fn changes_only_sources(before: &Annex, after: &Annex, is_correction: bool) 
         (details, items)
     };
     before.salt == after.salt && bargain(before) == bargain(after)
+}
+
+/// Returns the earliest Unix second from which an amendment adds, alters or drops a replacement of an item's sources.
+pub fn earliest_replacement(before: &Item, after: &Item) -> Option<u64> {
+    let added = after.sourceChanges.iter().filter(|it| !before.sourceChanges.contains(it));
+    let dropped = before.sourceChanges.iter().filter(|it| !after.sourceChanges.contains(it));
+    added.chain(dropped).map(|it| it.time).min()
 }
 
 /// Returns the name under which a source's device reports.

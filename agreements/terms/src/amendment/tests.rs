@@ -6,7 +6,7 @@ use crate::{
     review::tests::world::{NOW, World, account},
     templates,
 };
-use pervade_contracts::agreements::{Item, ParameterChange, STREAMS_MAX};
+use pervade_contracts::agreements::{ParameterChange, STREAMS_MAX};
 use pervade_rpc_types::{OfferFile, TermsChoice};
 
 /// An agreement that starts now, with three periods of 24 hours.
@@ -321,6 +321,17 @@ fn the_exchange_of_a_meter_needs_its_values_and_can_be_corrected() {
 
     deal.world.device.is_private = true;
     deal.refuses(exchange("+6h", "urn:private"), "cannot read a private device");
+}
+
+#[test]
+fn only_a_replacement_that_differs_dates_an_amendment() {
+    let mut deal = Deal::new("metered", json!({}));
+    deal.amend(exchange("+5h", "urn:second"));
+    let before = deal.annex.items[0].clone();
+    deal.amend(exchange("+9h", "urn:third"));
+    let after = &deal.annex.items[0];
+    assert_eq!([earliest_replacement(&before, after), earliest_replacement(after, &before)], [Some(NOW + 9 * HOUR); 2]);
+    assert_eq!(earliest_replacement(after, after), None);
 }
 
 #[test]
