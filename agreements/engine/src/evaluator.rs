@@ -191,6 +191,9 @@ impl<'a> Evaluator<'a> {
         for change in &item.sourceChanges {
             let Some(services) = all.get_mut(usize::from(change.source)) else { continue };
             let exchange = change.isCounter.then_some(Exchange { last: change.lastValue, first: change.firstValue });
+            if let Some(replaced) = services.last_mut() {
+                replaced.reach = replaced.reach.until(change.time, window.margin);
+            }
             services.push(service(&change.next, change.time, exchange));
         }
         all

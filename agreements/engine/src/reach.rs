@@ -39,6 +39,14 @@ impl Reach {
         widest.unwrap_or_else(|| Self { share: None, span_ms: window.span_ms() })
     }
 
+    /// Returns the reach of a source that another one replaces at a Unix second. Its later messages cannot count, so
+    /// they must not use up the limit on values either.
+    pub(crate) fn until(&self, time: u64, margin: u64) -> Self {
+        let served = Window { start: 0, end: time, margin }.span_ms();
+        let end = *self.span_ms.end().min(served.end());
+        Self { share: self.share, span_ms: *self.span_ms.start()..=end }
+    }
+
     /// Returns whether a message counts. The node may have collected others for another item.
     pub(crate) fn has(&self, message: &Message) -> bool {
         match message.samples.as_slice() {
@@ -74,5 +82,13 @@ mod tests {
         assert_eq!([980, 979].map(|until| seconds(&[(DEVICE, 0, until)])), [Some([990, 990]), None]);
         assert_eq!(seconds(&[(B256::repeat_byte(3), 0, 0)]), None);
         assert_eq!(seconds(&[(DEVICE, 0, 1_100), (B256::ZERO, 1_050, 0)]), Some([1_040, 2_010]));
+    }
+
+    #[test]
+    fn a_replaced_source_is_read_only_until_its_replacement_and_the_margin() {
+        let whole = Reach { share: None, span_ms: 990_000..=2_010_999 };
+        assert_eq!(whole.until(1_500, 10).span_ms, 990_000..=1_510_999);
+        assert_eq!(whole.until(3_000, 10), whole);
+        assert!(whole.until(979, 10).span_ms.is_empty());
     }
 }
