@@ -209,7 +209,13 @@ fn gaps(readings: &[Reading], start: u64, end: u64) -> Vec<SeriesGap> {
     let longest = intervals.get(intervals.len() / 2).map_or(0, |median| GAP_INTERVALS * median.max(&1));
     let mut found = Vec::new();
     let mut previous = readings.first().map_or(start, |first| first.time.min(start));
-    for (time, is_flagged) in readings.iter().map(|it| (it.time, it.has(Reading::AFTER_GAP))).chain([(end, false)]) {
+    // The sequence numbers do not continue across the declared values of a replaced counter, but nothing is missing.
+    let is_exchange = |index: usize| readings.get(index).is_some_and(|it| it.has(Reading::NEW_DEVICE));
+    let skips = readings.iter().enumerate().map(|(index, it)| {
+        let adjoins_exchange = is_exchange(index + 1) || index.checked_sub(1).is_some_and(is_exchange);
+        (it.time, it.has(Reading::AFTER_GAP) && !adjoins_exchange)
+    });
+    for (time, is_flagged) in skips.chain([(end, false)]) {
         let from = previous.max(start);
         let to = time.min(end);
         if from < to && (is_flagged || time - previous > longest) {
@@ -271,6 +277,18 @@ mod tests {
         assert_eq!(spans(&[], 99), [(15, 99)]);
         let many = spans(&steady(GAPS_MAX + 2, Reading::AFTER_GAP), 10 * (GAPS_MAX as u64 + 2));
         assert_eq!((many.len(), many[0]), (GAPS_MAX, (20, 30)));
+    }
+
+    #[test]
+    fn the_exchange_of_a_counter_is_no_gap() {
+        let count = |flags: u8| {
+            let mut all = steady(8, 0);
+            all[3].flags = Reading::AFTER_GAP;
+            all[4].flags = Reading::AFTER_GAP;
+            all.insert(4, Reading { time: 40, value: 0, flags });
+            gaps(&all, 10, 80).len()
+        };
+        assert_eq!([count(Reading::NEW_DEVICE), count(0)], [0, 2]);
     }
 
     #[test]
