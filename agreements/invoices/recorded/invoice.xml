@@ -89,10 +89,10 @@
     <cbc:Note>Due by 2026-12-01</cbc:Note>
   </cac:PaymentTerms>
   <cac:TaxTotal>
-    <cbc:TaxAmount currencyID="EUR">17.61</cbc:TaxAmount>
+    <cbc:TaxAmount currencyID="EUR">20.74</cbc:TaxAmount>
     <cac:TaxSubtotal>
-      <cbc:TaxableAmount currencyID="EUR">92.66</cbc:TaxableAmount>
-      <cbc:TaxAmount currencyID="EUR">17.61</cbc:TaxAmount>
+      <cbc:TaxableAmount currencyID="EUR">109.16</cbc:TaxableAmount>
+      <cbc:TaxAmount currencyID="EUR">20.74</cbc:TaxAmount>
       <cac:TaxCategory>
         <cbc:ID>S</cbc:ID>
         <cbc:Percent>19</cbc:Percent>
@@ -103,16 +103,20 @@
     </cac:TaxSubtotal>
   </cac:TaxTotal>
   <cac:LegalMonetaryTotal>
-    <cbc:LineExtensionAmount currencyID="EUR">92.66</cbc:LineExtensionAmount>
-    <cbc:TaxExclusiveAmount currencyID="EUR">92.66</cbc:TaxExclusiveAmount>
-    <cbc:TaxInclusiveAmount currencyID="EUR">110.27</cbc:TaxInclusiveAmount>
+    <cbc:LineExtensionAmount currencyID="EUR">109.16</cbc:LineExtensionAmount>
+    <cbc:TaxExclusiveAmount currencyID="EUR">109.16</cbc:TaxExclusiveAmount>
+    <cbc:TaxInclusiveAmount currencyID="EUR">129.90</cbc:TaxInclusiveAmount>
     <cbc:PrepaidAmount currencyID="EUR">0.00</cbc:PrepaidAmount>
-    <cbc:PayableAmount currencyID="EUR">110.27</cbc:PayableAmount>
+    <cbc:PayableAmount currencyID="EUR">129.90</cbc:PayableAmount>
   </cac:LegalMonetaryTotal>
   <cac:InvoiceLine>
     <cbc:ID>1</cbc:ID>
-    <cbc:InvoicedQuantity unitCode="KWH">300</cbc:InvoicedQuantity>
-    <cbc:LineExtensionAmount currencyID="EUR">93.50</cbc:LineExtensionAmount>
+    <cbc:InvoicedQuantity unitCode="KWH">100</cbc:InvoicedQuantity>
+    <cbc:LineExtensionAmount currencyID="EUR">30.00</cbc:LineExtensionAmount>
+    <cac:InvoicePeriod>
+      <cbc:StartDate>2026-10-01</cbc:StartDate>
+      <cbc:EndDate>2026-10-10</cbc:EndDate>
+    </cac:InvoicePeriod>
     <cac:Item>
       <cbc:Name>Energy</cbc:Name>
       <cac:ClassifiedTaxCategory>
@@ -124,11 +128,33 @@
       </cac:ClassifiedTaxCategory>
     </cac:Item>
     <cac:Price>
-      <cbc:PriceAmount currencyID="EUR">0.31167</cbc:PriceAmount>
+      <cbc:PriceAmount currencyID="EUR">0.30</cbc:PriceAmount>
     </cac:Price>
   </cac:InvoiceLine>
   <cac:InvoiceLine>
     <cbc:ID>2</cbc:ID>
+    <cbc:InvoicedQuantity unitCode="KWH">200</cbc:InvoicedQuantity>
+    <cbc:LineExtensionAmount currencyID="EUR">80.00</cbc:LineExtensionAmount>
+    <cac:InvoicePeriod>
+      <cbc:StartDate>2026-10-11</cbc:StartDate>
+      <cbc:EndDate>2026-10-31</cbc:EndDate>
+    </cac:InvoicePeriod>
+    <cac:Item>
+      <cbc:Name>Energy</cbc:Name>
+      <cac:ClassifiedTaxCategory>
+        <cbc:ID>S</cbc:ID>
+        <cbc:Percent>19</cbc:Percent>
+        <cac:TaxScheme>
+          <cbc:ID>VAT</cbc:ID>
+        </cac:TaxScheme>
+      </cac:ClassifiedTaxCategory>
+    </cac:Item>
+    <cac:Price>
+      <cbc:PriceAmount currencyID="EUR">0.40</cbc:PriceAmount>
+    </cac:Price>
+  </cac:InvoiceLine>
+  <cac:InvoiceLine>
+    <cbc:ID>3</cbc:ID>
     <cbc:InvoicedQuantity unitCode="KWH">-10.5</cbc:InvoicedQuantity>
     <cbc:LineExtensionAmount currencyID="EUR">-0.84</cbc:LineExtensionAmount>
     <cac:Item>
