@@ -220,10 +220,13 @@ async fn stalled_server_fails_within_timeout() {
             drops.tick().await;
         }
     });
-    for (port, code) in
-        [(silent, FailureCode::Timeout), (slow, FailureCode::Timeout), (endless, FailureCode::Unreachable)]
-    {
-        let gateway = bindings(&(QUICK.to_owned() + &config(port)), MockResolver::none());
+    // The truncated body needs no short timeout, which could expire first on a busy machine.
+    for (port, timeout, code) in [
+        (silent, QUICK, FailureCode::Timeout),
+        (slow, QUICK, FailureCode::Timeout),
+        (endless, "", FailureCode::Unreachable),
+    ] {
+        let gateway = bindings(&(timeout.to_owned() + &config(port)), MockResolver::none());
         let failure = read(&gateway, &thing(&format!("http://service.example:{port}/"), "")).await.unwrap_err();
         assert_eq!(failure.code, code, "{failure}");
     }
