@@ -212,7 +212,9 @@ impl Watch {
 fn backlog(calls: impl IntoIterator<Item = (u64, FiringKind)>) -> Option<StageProblem> {
     let (block, _) = calls.into_iter().find(|(_, kind)| matches!(kind, FiringKind::Backlog))?;
     problem(
-        format!("some readings were too late or too inaccurate to evaluate, so it sent a Backlog notice in block {block}"),
+        format!(
+            "some readings were too late or too inaccurate to evaluate, so it sent a Backlog notice in block {block}"
+        ),
         "look for a missed excursion or meeting with `pervade thing history`",
     )
 }
