@@ -55,7 +55,7 @@ pub struct ArchiveBills {
 pub struct ArchiveBill {
     /// The index of the item.
     pub index: usize,
-    /// The thing or stream and the device of each source, including successors.
+    /// The thing or stream and the device of each source, including replacements.
     pub sources: Vec<[B256; 2]>,
     /// The `bill` of `pervade_getAgreementProof` as JSON text, without `code` and `receipts`.
     pub proof: String,
