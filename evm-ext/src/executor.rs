@@ -405,6 +405,14 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         self.evm.ctx.journaled_state.database.changes()
     }
 
+    /// Counts the block toward the running deadlines, and lets those pass that it completes.
+    pub(crate) fn pass_deadlines(&mut self) -> Result<(), StateError> {
+        if self.is_active(THINGS_ADDRESS) && self.forks.number > 0 {
+            self.as_protocol(THINGS_ADDRESS, things::pass_deadlines)?;
+        }
+        Ok(())
+    }
+
     /// Applies the state changes that follow the last transaction.
     pub fn finish(
         self,
@@ -423,6 +431,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         ommers: &[Header],
         withdrawals: Option<&Withdrawals>,
     ) -> Result<(BlockOutcome, BlockState<R>), BlockError> {
+        self.pass_deadlines()?;
         let requests = self.spec_id.is_enabled_in(SpecId::PRAGUE).then(|| self.requests()).transpose()?;
         rewards::pay_rewards(&mut self.evm.ctx.journaled_state.database, self.spec_id, header, ommers)?;
         if let Some(withdrawals) = withdrawals {

@@ -82,11 +82,14 @@ impl<'a> StepRunner<'a> {
             let skipped = Header { number: following, ..header.clone() };
             let mut executor = BlockExecutor::new(spec, &skipped, true, state)?;
             executor.start(&skipped).map_err(start_error)?;
+            executor.pass_deadlines()?;
             state = executor.into_state();
         }
         let mut executor = BlockExecutor::new(spec, &header, true, state)?;
         if !is_started {
             executor.start(&header).map_err(start_error)?;
+            // No step ends a block, and no one censors a test.
+            executor.pass_deadlines()?;
         }
         // The beneficiary is warm in every transaction (EIP-3651), and a step bypasses the handler that ensures this.
         executor.evm_mut().ctx.journaled_state.warm_coinbase_account(current.beneficiary);

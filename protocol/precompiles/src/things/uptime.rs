@@ -6,7 +6,8 @@
 //! block counts like one that was on time.
 //!
 //! A deadline passes once validators with more than a third of the power have proposed a block at or after it. One of
-//! them is honest, so a proposer cannot make a party miss a deadline by leaving out its transaction.
+//! them is honest, and a block counts only after its transactions. A proposer therefore cannot make a party miss a
+//! deadline by leaving out its transaction.
 //!
 //! A halt shows only when a block is due. On a chain without empty blocks, one is due after a fixed share of the next
 //! deadline's remaining time, so a halt that goes unnoticed takes at most that share.
@@ -220,9 +221,24 @@ pub fn advance_uptime(frame: &mut Frame<'_>) -> Result<()> {
     }
     clock.block_time = now;
     clock.uptime = uptime;
+    clock.save(frame)
+}
 
-    // A proposer may lack the backlog during a recovery. The block that completes a round also starts the next one.
-    if now >= clock.recovered_at && clock.is_waiting() && clock.count_proposer(frame)? {
+/// Counts the proposer and lets deadlines pass, after the last transaction of a block.
+///
+/// At the start of the block, a deadline could pass just before the transactions that earlier proposers have censored.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn pass_deadlines(frame: &mut Frame<'_>) -> Result<()> {
+    let mut clock = Clock::load(frame)?;
+    // A proposer may lack the backlog during a recovery.
+    if !clock.is_waiting() || clock.block_time < clock.recovered_at {
+        return Ok(());
+    }
+
+    // The block that completes a round also starts the next one.
+    if clock.count_proposer(frame)? {
         clock.count_proposer(frame)?;
     }
 

@@ -2,7 +2,7 @@
 use crate::{
     PrecompileCall,
     memory_host::{MemoryHost, NOW},
-    things::uptime::{Clock, advance_uptime, after_pause},
+    things::uptime::{Clock, advance_uptime, after_pause, pass_deadlines},
 };
 use alloy_primitives::{Address, Bytes};
 use pervade_chainspec::{PervadeConfig, Rules, ValidatorConfig, params::THINGS_ADDRESS};
@@ -16,11 +16,12 @@ fn host() -> MemoryHost {
     MemoryHost::new(chain)
 }
 
-/// Starts a block some seconds after [`NOW`].
+/// Runs an empty block some seconds after [`NOW`].
 fn block(host: &mut MemoryHost, beneficiary: Address, second: u64) -> Clock {
     let block_timestamp = NOW + second;
-    host.run_in(THINGS_ADDRESS, |call| PrecompileCall { block_timestamp, beneficiary, ..call }, advance_uptime)
-        .unwrap();
+    for step in [advance_uptime, pass_deadlines] {
+        host.run_in(THINGS_ADDRESS, |call| PrecompileCall { block_timestamp, beneficiary, ..call }, step).unwrap();
+    }
     host.run(THINGS_ADDRESS, Clock::load).unwrap()
 }
 

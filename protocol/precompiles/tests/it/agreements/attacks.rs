@@ -54,6 +54,18 @@ fn neither_a_halt_nor_one_proposer_can_close_a_period_before_the_backlog() {
 }
 
 #[test]
+fn a_deadline_passes_only_after_the_transactions_of_the_honest_block() {
+    let mut deal = shipment();
+    let held = deal.agree_at(0, Stage::Closed, &[(10, 40)]);
+    // The ruling time of 15 seconds ends with the block of the censoring validator 0.
+    [1, 2, 0].into_iter().for_each(|validator| deal.block_of(validator, 5));
+    deal.start_block(1, 5);
+    fails(deal.settle_by_default(0, &held), &abi::TooEarly {});
+    deal.end_block();
+    deal.settle_by_default(0, &held).unwrap();
+}
+
+#[test]
 fn a_denied_breach_and_a_silent_party_go_to_the_arbiter() {
     for (honest, hostile, lie) in
         [(CUSTOMER, SUPPLIER, Some(100)), (CUSTOMER, SUPPLIER, None), (SUPPLIER, CUSTOMER, None)]

@@ -449,10 +449,20 @@ impl Deal {
         self.offer.boundary(period + 1)
     }
 
-    fn block_of(&mut self, validator: usize, seconds: u64) {
+    fn start_block(&mut self, validator: usize, seconds: u64) {
         self.harness.next_block(seconds);
         self.harness.evm.ctx.block.beneficiary = self.validators[validator];
         self.harness.as_protocol(THINGS_ADDRESS, things::advance_uptime).unwrap();
+    }
+
+    fn end_block(&mut self) {
+        self.harness.as_protocol(THINGS_ADDRESS, things::pass_deadlines).unwrap();
+    }
+
+    /// Adds an empty block. Later calls have its time, and see the deadlines that it has let pass.
+    fn block_of(&mut self, validator: usize, seconds: u64) {
+        self.start_block(validator, seconds);
+        self.end_block();
     }
 
     fn block(&mut self, seconds: u64) {

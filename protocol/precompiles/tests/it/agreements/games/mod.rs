@@ -190,7 +190,7 @@ impl<'a> Game<'a> {
             censored = if self.random.random_ratio(1, 40) { 8 } else { 0.max(censored - 1) };
             let proposer = if censored > 0 { 0 } else { self.random.random_range(0..4) };
             let is_halted = self.random.random_ratio(1, 50);
-            self.deal.block_of(proposer, if is_halted { 40 } else { 9 });
+            self.deal.start_block(proposer, if is_halted { 40 } else { 9 });
             while self.random.random_ratio(3, 5) {
                 self.attack();
             }
@@ -198,6 +198,7 @@ impl<'a> Game<'a> {
             if proposer != 0 && !is_halted {
                 self.follow_protocol();
             }
+            self.deal.end_block();
         }
         panic!("the funds are locked: {:?}", self.rounds);
     }
