@@ -26,6 +26,8 @@ impl Subjects {
         let mut enclosing = Vec::new();
         let mut layer = Some(document);
         while let Some(mapping) = layer {
+            // An event names its items, although the mapping does not say so.
+            subjects.names_whole |= mapping.get("format").and_then(DocumentValue::as_text) == Some("Epcis");
             let default = mapping.get("subject");
             let rules = mapping.get("observations").and_then(DocumentValue::as_array).unwrap_or_default();
             for rule in rules.iter().filter(|rule| rule.get("property").and_then(DocumentValue::as_text) == Some(iri)) {

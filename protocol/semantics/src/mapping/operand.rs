@@ -10,6 +10,7 @@ use crate::{
     error::Error,
     expression::Expression,
     json::DocumentValue,
+    limits::TEXT_BYTES_MAX,
     meter::Work,
     number::{Decimal, Rational},
     raw_value::{RawValue, groups_thousands, with_point},
@@ -28,6 +29,8 @@ pub(crate) struct Operand {
     pub(crate) point: Option<char>,
     /// The value to use if the payload has none.
     default: Option<RawValue>,
+    /// The reason with which a missing value is rejected. Without one, the operand simply has no value.
+    missing: Option<Box<str>>,
     absent: Vec<RawValue>,
     pub(crate) names: Option<Enumeration>,
     pub(crate) table: Option<Table>,
@@ -66,7 +69,7 @@ enum UnknownCode {
 }
 
 /// The members that an operand may have.
-pub(crate) const OPERAND: [&str; 15] = [
+pub(crate) const OPERAND: [&str; 16] = [
     "value",
     "compute",
     "with",
@@ -75,6 +78,7 @@ pub(crate) const OPERAND: [&str; 15] = [
     "point",
     "absent",
     "default",
+    "missing",
     "enum",
     "otherwise",
     "table",
@@ -131,6 +135,13 @@ impl Operand {
             let raw_value = RawValue::from_value(value).ok().flatten();
             raw_value.ok_or_else(|| members.invalid("default", "must be a number, string or boolean"))
         });
+        let missing = members.text("missing")?;
+        if missing.is_some_and(|reason| reason.len() > TEXT_BYTES_MAX) {
+            return Err(members.invalid("missing", format!("must have at most {TEXT_BYTES_MAX} bytes")));
+        }
+        if missing.is_some() && default.is_some() {
+            return Err(members.invalid("missing", "cannot be combined with default; remove one of them"));
+        }
         let point = match members.text("point")? {
             None => None,
             Some(".") => Some('.'),
@@ -147,6 +158,7 @@ impl Operand {
             part: members.text("match")?.map(|text| part(text, &members.at("match"))).transpose()?,
             point,
             default: default.transpose()?,
+            missing: missing.map(Box::from),
             absent: absent(members)?,
             names: Enumeration::compile(members)?,
             table: Table::compile(members)?,
@@ -188,6 +200,7 @@ impl Operand {
             part: None,
             point: None,
             default: None,
+            missing: None,
             absent: Vec::new(),
             names: None,
             table: None,
@@ -265,7 +278,11 @@ impl Operand {
 
         let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_one_of(&self.absent, work))?;
         let raw = raw.filter(|_| !is_absent);
-        let Some(raw) = raw.or_else(|| self.default.clone()) else { return Ok(None) };
+        let Some(raw) = raw.or_else(|| self.default.clone()) else {
+            let Some(reason) = &self.missing else { return Ok(None) };
+            work.spend(work.prices.parse_byte, reason.len())?;
+            return Err(Error::InvalidValue { needed: "a value", found: format!("none: {reason}") });
+        };
 
         let is_text = self.names.is_none() && matches!(raw, RawValue::Text(_));
         work.number(if is_text { 64 } else { raw.bits() })?;

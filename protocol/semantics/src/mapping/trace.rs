@@ -41,9 +41,9 @@ pub(super) struct Trace {
 impl Trace {
     /// Marks the sources of the value, the time and the subject of a rule whose condition holds.
     pub(super) fn mark_as_read(&mut self, mapping: &Mapping, rule: &Rule, scope: Scope<'_>) {
-        // The total of a session passes over all registers of a signed record, but takes only one of them.
-        let is_signed = mapping.is_signed();
-        let is_specific = |it: &&Operand| !is_signed || it.aggregate.as_ref().is_none_or(|it| it.over.is_none());
+        // A total passes over all registers of a list, but takes only some. The rules for single registers tell which.
+        let has_rules = |list: &Path| mapping.rules.iter().any(|other| other.each.as_ref() == Some(list));
+        let is_specific = |it: &&Operand| !it.aggregate.as_ref().and_then(|it| it.over.as_ref()).is_some_and(has_rules);
         rule.value.operands().filter(is_specific).for_each(|operand| self.mark_operand(operand, scope));
         rule.setting.time.iter().flat_map(|time| time.selectors()).for_each(|selector| self.mark(selector, scope));
         if let Subject::Named(operand) | Subject::Part(operand) | Subject::Eui(operand) = &*rule.setting.subject {

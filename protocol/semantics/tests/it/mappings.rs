@@ -488,3 +488,18 @@ fn enforces_observation_step_and_size_limits() {
     let long = vec![b' '; 24 * 1024 + 1];
     assert!(matches!(summarize(&mapping, &long), Err(Error::LimitExceeded { .. })));
 }
+
+#[test]
+fn a_missing_value_is_rejected_with_the_reason_of_the_mapping() {
+    let program = |members: &str| format!(r#"{{"observations":[{{"property":"urn:t","value":"$.t",{members}}}]}}"#);
+    let mapping = compile(Format::Json, &program(r#""absent":[85],"missing":"attach the probe""#));
+    assert!(summarize(&mapping, br#"{"t":5}"#).is_ok());
+    for payload in ["{}", r#"{"t":85}"#] {
+        let error = summarize(&mapping, payload.as_bytes()).unwrap_err();
+        assert_eq!(error.to_string(), "expected a value, found none: attach the probe");
+    }
+
+    let is_valid = |members: &str| Mapping::compile(&model(), Format::Json, program(members).as_bytes()).is_ok();
+    assert_eq!([1_024, 1_025].map(|bytes| is_valid(&format!(r#""missing":"{}""#, "x".repeat(bytes)))), [true, false]);
+    assert!(!is_valid(r#""missing":"x","default":1"#));
+}

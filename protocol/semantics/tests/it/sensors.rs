@@ -2,16 +2,16 @@
 //!
 //! The payloads are written by hand from the vendors' manuals. `tests/vendor-decoders.mjs` compares more of them with
 //! the vendors' own decoders.
-use crate::bundled_models::{bundled, names, payload};
+use crate::bundled_models::{bundled, file, names, payload};
 use alloy_primitives::{B256, keccak256};
-use pervade_semantics::{Explanation, ValueKind, WorkCounter, json};
+use pervade_semantics::{Explanation, Format, Mapping, ValueKind, WorkCounter, json, subject};
 use serde_json::{Value, json};
 
 /// The arrival of each message: 2026-12-01T11:00:00Z.
 const NOW: u64 = 1_796_122_800;
 /// The names of the parts that the tests expect.
 const PARTS: &str = "probe probe-1 probe-2 probe-3 infrared pt100-2 temp1 temp2 temperature:100 a/temperature \
-                     b/temperature sensor.load 0 1 2 1#L1 1#L2 1#L3 1#Inlet";
+                     b/temperature sensor.load 0 1 2 1#L1 1#L2 1#L3 1#Inlet switch:1";
 const IMPORT: &str = "Energy.Active.Import.Register";
 
 fn explain(name: &str, payload: &str) -> Explanation {
@@ -19,11 +19,14 @@ fn explain(name: &str, payload: &str) -> Explanation {
     bundled(name).explain(B256::ZERO, &bytes, NOW * 1_000, &mut WorkCounter::default())
 }
 
+fn part(whole: B256, name: &str) -> B256 {
+    keccak256([whole.as_slice(), name.as_bytes()].concat())
+}
+
 /// Returns the readings of a property as `PART=VALUE@AGE`, without the part of the device itself or an age of 0 seconds.
 fn series(name: &str, property: &str, payload: &str) -> String {
     let id = bundled(name).model().properties().iter().find(|it| it.iri.ends_with(property)).unwrap().id;
     let Ok(decoded) = explain(name, payload).result else { return "refused".into() };
-    let part = |whole: B256, name: &str| keccak256([whole.as_slice(), name.as_bytes()].concat());
     let readings = decoded.observations.iter().filter(|it| it.property == id).map(|it| {
         let name = PARTS.split(' ').find(|name| name.split('#').fold(B256::ZERO, part) == it.subject);
         assert_eq!(name.is_none(), it.subject.is_zero(), "an unknown subject in {payload}");
@@ -81,6 +84,8 @@ fn stored_entries_keep_their_times() {
         ("dragino-lht65", "02 f8c6 01f4 01f4 81 6b0e8c90", "5@7200 probe=-18.5@7200"),
         ("dragino-lht65", "02 f8c6 01f4 c1f4 09 6b0e8c90", "5@7200 probe=-18.5@7200"),
         ("dragino-lht65", "02 f8c6 01f4 c1f4 09 0000003c", "5 probe=-18.5"),
+        // The end of this entry's time looks like the filler of a live message.
+        ("dragino-lht65", "02 f8c6 01f4 01f4 81 6b0e7fff", "5@10417 probe=-18.5@10417"),
         // An entry without a clock, and the reply to a poll of an empty log.
         ("dragino-lht65", "02 f8c6 01f4 01f4 41 0000003c", ""),
         ("dragino-lht65", "02 0000 0000 0000 00 00000000", ""),
@@ -214,12 +219,104 @@ fn ocpp_registers_are_chosen_by_connector_measurand_phase_and_location() {
         (&first, json!([{"value": "5", "unit": "varh"}]), "refused".to_owned()),
         (&json!({"evseId": 2}), json!([{"value": 1.5, "unitOfMeasure": {"multiplier": 3}}]), "2=1500".to_owned()),
         (&json!({"evse": {"id": 2, "connectorId": 1}}), json!([{"value": 5}]), "2=5".to_owned()),
-        (&json!({"eventType": "Updated"}), json!([{"value": 5}]), String::new()),
+        (&json!({"eventType": "Updated"}), json!([{"value": 5}]), "refused".to_owned()),
     ] {
         let message = ocpp(head, &samples);
         assert_eq!(series("smart-meter/ocpp", "/ActiveEnergy", &message.to_string()), expected, "{message}");
         let call = json!([2, "7", "MeterValues", message]).to_string();
         assert_eq!(series("smart-meter/ocpp-j", "/ActiveEnergy", &call), expected, "{call}");
+    }
+}
+
+#[test]
+fn the_start_and_the_end_of_an_ocpp_transaction_are_read() {
+    let sample = |value: &str, context: &str| json!({"value": value, "unit": "kWh", "context": context});
+    let entry =
+        |time: &str, samples: Value| json!({"timestamp": format!("2026-12-01T{time}:00Z"), "sampledValue": samples});
+    let stop = |data: Value| json!({"connectorId": 1, "meterStop": 12_345, "timestamp": "2026-12-01T11:00:00Z", "transactionData": data});
+    let begin = sample("2", "Transaction.Begin");
+    let end = sample("12.3", "Transaction.End");
+    let charge = json!({"value": "80", "measurand": "SoC", "context": "Transaction.End"});
+    for (message, expected) in [
+        (json!({"connectorId": 2, "meterStart": 2_000, "timestamp": "2026-12-01T10:00:00Z"}), "2=2000@3600"),
+        (stop(json!(null)), "1=12345"),
+        (stop(json!([entry("10:30", json!([sample("7", "Sample.Periodic")]))])), "1=12345 1=7000@1800"),
+        (stop(json!([entry("11:00", json!([charge]))])), "1=12345"),
+        (stop(json!([entry("10:00", json!([begin])), entry("11:00", json!([end]))])), "1=2000@3600 1=12300"),
+        // Some stations date both ends of a transaction by its end.
+        (stop(json!([entry("11:00", json!([begin, end]))])), "1=12300"),
+    ] {
+        assert_eq!(series("smart-meter/ocpp", "/ActiveEnergy", &message.to_string()), expected, "{message}");
+        let call = json!([2, "7", "StopTransaction", message]).to_string();
+        assert_eq!(series("smart-meter/ocpp-j", "/ActiveEnergy", &call), expected, "{call}");
+    }
+}
+
+#[test]
+fn values_without_a_connector_or_a_time_are_rejected_with_the_fix() {
+    let stop = json!({"transactionId": 7, "meterStop": 12_345, "timestamp": "2026-12-01T11:00:00Z"}).to_string();
+    let update = ocpp(&json!({"transactionInfo": {"transactionId": "7"}}), &json!([{"value": 12_345}])).to_string();
+    for (name, payload, fix) in [
+        ("smart-meter/ocpp", stop.as_str(), "let the backend add connectorId"),
+        ("smart-meter/ocpp", update.as_str(), "let the backend add connectorId"),
+        ("climate/dragino-lht65", "03 cbb8 01 01f4 f8c6", "port 3 have no times"),
+    ] {
+        let error = explain(name, payload).result.unwrap_err().to_string();
+        assert!(error.contains(fix), "{error}");
+    }
+
+    // The other fix that the error names suits a station with one connector.
+    let mut document: Value = serde_json::from_str(&file("smart-meter/ocpp.mapping.json")).unwrap();
+    let connector = document["subject"]["part"].as_object_mut().unwrap();
+    connector.remove("missing");
+    connector.insert("default".into(), 1.into());
+    let single = Mapping::compile(bundled("smart-meter/ocpp").model(), Format::Json, document.to_string().as_bytes());
+    let single = single.unwrap();
+    for message in [stop, update] {
+        let found = single.normalize(B256::ZERO, message.as_bytes(), 0, &mut WorkCounter::default()).unwrap();
+        let found = Vec::from_iter(found.iter().map(|it| (it.subject, it.number.to_string())));
+        assert_eq!(found, [(part(B256::ZERO, "1"), "12345".to_owned())]);
+    }
+}
+
+#[test]
+fn each_sensor_of_an_epcis_item_is_a_part_of_it() {
+    let item = "urn:epc:id:sgtin:4012345.011111.9876";
+    let report = |celsius: f32| json!({"type": "Temperature", "value": celsius, "uom": "CEL"});
+    let mut core = report(-18.5);
+    core["component"] = "urn:x:core".into();
+    let elements = json!([
+        {"sensorReport": [report(3.0)]},
+        {"sensorMetadata": {"deviceID": "urn:x:a"}, "sensorReport": [report(5.0), core]},
+        {"sensorMetadata": {"deviceID": "urn:x:b"}, "sensorReport": [report(14.0)]},
+    ]);
+    let event = json!({"type": "ObjectEvent", "action": "OBSERVE", "epcList": [item], "sensorElementList": elements,
+        "eventTime": "2020-12-01T11:00:00Z", "eventTimeZoneOffset": "+00:00"});
+    let explained = explain("custody/epcis", &event.to_string());
+    assert_eq!(explained.warnings(), [""; 0]);
+
+    let found = explained.result.unwrap().observations.into_iter().filter(|it| it.kind == ValueKind::Number);
+    let whole = subject(item);
+    let first = part(whole, "urn:x:a");
+    let expected =
+        [(whole, "300"), (first, "500"), (part(first, "urn:x:core"), "-1850"), (part(whole, "urn:x:b"), "1400")];
+    assert_eq!(
+        Vec::from_iter(found.map(|it| (it.subject, it.number.to_string()))),
+        expected.map(|(sensor, hundredths)| (sensor, hundredths.to_owned()))
+    );
+}
+
+#[test]
+fn the_channels_of_a_shelly_switch_keep_apart_and_queued_messages_keep_their_times() {
+    let queued = json!({"params": {"ts": NOW - 600, "switch:1": {"aenergy": {"total": 7}}}});
+    for (message, expected) in [
+        (json!({"id": 0, "aenergy": {"total": 5}}), "5"),
+        (json!({"id": 1, "aenergy": {"total": 7}}), "switch:1=7"),
+        (queued, "switch:1=7@600"),
+        // Until the clock is set, the timestamp is an uptime.
+        (json!({"params": {"ts": 60, "switch:0": {"aenergy": {"total": 5}}}}), "5"),
+    ] {
+        assert_eq!(series("energy-meter/shelly-switch", "/ActiveEnergy", &message.to_string()), expected, "{message}");
     }
 }
 
@@ -276,6 +373,11 @@ fn the_unread_values_of_every_device_are_named() {
     ] {
         assert_eq!(explain(name, payload).unread.join(" "), expected, "{name}: {payload}");
     }
+    // The sum of the import's phases does not hide another register of the same list.
+    let samples = json!([{"value": "1", "phase": "L1"}, {"value": "2", "phase": "L2"}, {"value": "3", "phase": "L3"},
+        {"value": "4", "phase": "L1", "measurand": "Energy.Active.Export.Register"}]);
+    let message = ocpp(&json!({"connectorId": 1}), &samples).to_string();
+    assert_eq!(explain("smart-meter/ocpp", &message).unread, ["$.sampledValue[3].value"]);
     // The values after an unknown type are lost, which must not happen silently.
     for (name, payload) in
         [("climate/elsys", "010032 3a00"), ("position/cayenne-gps", "0188 06765f f2960a 0003e8 02ee00")]

@@ -55,3 +55,12 @@ fn an_offer_must_choose_a_connector() {
     let (connector, own) = choose(Some("2")).unwrap();
     assert_eq!([connector, choose(Some("2#L1")).unwrap().0], [part(own, "2"), part(part(own, "2"), "L1")]);
 }
+
+#[test]
+fn an_offer_names_the_item_and_the_sensor_of_an_epcis_event() {
+    let events = bundled("custody/epcis.mapping");
+    let choose = |name| resolve(&events, "custody", "Temperature", name);
+    assert!(choose(None).is_err());
+    let item = subject("urn:epc:id:sscc:4012345.0000000333");
+    assert_eq!(choose(Some("urn:epc:id:sscc:4012345.0000000333#urn:x:probe")).unwrap().0, part(item, "urn:x:probe"));
+}

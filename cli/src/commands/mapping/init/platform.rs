@@ -15,7 +15,9 @@ struct Platform {
 }
 
 const OCPP_ADVICE: &str = "each connector is a subject, so an offer names its number. The total is the register without \
-                           a phase, or else the sum of three phases. Name a single phase as 1#L1";
+                           a phase, or else the sum of three phases. Name a single phase as 1#L1. A message that \
+                           names no connector is rejected, so let the backend add it to StopTransaction and \
+                           TransactionEvent";
 
 const PLATFORMS: [Platform; 3] = [
     Platform {
