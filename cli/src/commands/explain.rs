@@ -56,7 +56,7 @@ pub fn run(args: &ExplainArgs) -> Result<(), CliError> {
             (None, Some(id)) => ExplainTarget::Trigger(id),
             (None, None) => ExplainTarget::Request(args.request.unwrap_or_default()),
         };
-        let PathExplanation { stages, notes } = node.call("pervade_explain", json!([target])).await?;
+        let PathExplanation { stages, warnings, notes } = node.call("pervade_explain", json!([target])).await?;
         // Devices and gateways choose parts of these texts.
         let print = |label: &str, text: &str| print_field(label, &text.replace(char::is_control, " "));
         for stage in &stages {
@@ -72,8 +72,10 @@ pub fn run(args: &ExplainArgs) -> Result<(), CliError> {
                 print("reason", &problem.reason);
                 print("fix", &problem.fix);
             }
-            None => println!("No stage fails."),
+            None if warnings.is_empty() => println!("No stage fails."),
+            None => println!("Data arrives, but the readings may be wrong or incomplete."),
         }
+        warnings.iter().for_each(|warning| print("warning", warning));
         notes.iter().for_each(|note| print("note", note));
         Ok(())
     })?

@@ -13,6 +13,7 @@ type Target = { thing: Hex } | { trigger: Hex } | { request: Hex };
 
 interface PathExplanation {
   stages: { name: string; count: number | null; counted: string; problem: { reason: string; fix: string } | null }[];
+  warnings: string[];
   notes: string[];
 }
 
@@ -24,7 +25,7 @@ export function Explanation({ target }: { target: Target }) {
   return (
     <Panel title="Diagnosis">
       <QueryView query={useExplanation(target, REFRESH_MS)}>
-        {({ stages, notes }) => (
+        {({ stages, warnings, notes }) => (
           <div class="diagnosis">
             <DetailList
               items={stages.map((stage) => [
@@ -35,6 +36,7 @@ export function Explanation({ target }: { target: Target }) {
                 </>,
               ])}
             />
+            {warnings.map((warning) => <p key={warning}><Badge tone="wait">warning</Badge> {withCode(capitalized(warning))}</p>)}
             {notes.map((note) => <p class="note" key={note}>{withCode(capitalized(note))}</p>)}
           </div>
         )}

@@ -24,6 +24,8 @@ pub enum ExplainTarget {
 pub struct PathExplanation {
     /// The stages that apply. Only the first one that fails has a problem.
     pub stages: Vec<PathStage>,
+    /// The reasons why the readings may be wrong or incomplete even if no stage fails, such as a wrong clock.
+    pub warnings: Vec<String>,
     /// Further findings, and the reasons why counts are unknown.
     pub notes: Vec<String>,
 }
@@ -64,9 +66,6 @@ pub struct IntakeStatus {
     /// The reason why the latest message failed, or an empty string if it did not.
     #[serde(skip_serializing_if = "is_default")]
     pub problem: String,
-    /// The faults of the clock, the conflicts and the unread values in a sampled message of a public device.
-    #[serde(skip_serializing_if = "is_default")]
-    pub warning: String,
     /// The number of stored dead letters, including those from before the start.
     #[serde(skip_serializing_if = "is_default")]
     pub dead_letters: u64,

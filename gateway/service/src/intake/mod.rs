@@ -11,7 +11,6 @@ mod latest;
 mod redelivery;
 mod repeats;
 mod replay;
-mod sampler;
 mod split;
 
 pub(crate) use decoding::{Decoded, decode};
@@ -42,7 +41,6 @@ use pervade_journal::{
 use pervade_private_store::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
 use repeats::Repeats;
-use sampler::MessageSampler;
 use std::{
     ops::Range,
     sync::{
@@ -119,7 +117,6 @@ pub(super) struct Intake {
     /// A token of which each message holds a clone until it is durable. The value is the longest time that this has
     /// taken since it was last read, in milliseconds.
     unsynced: Arc<AtomicU64>,
-    sampler: MessageSampler,
 }
 
 impl Intake {
@@ -141,7 +138,6 @@ impl Intake {
         Self {
             feed,
             to,
-            sampler: MessageSampler::default(),
             redeliveries: Redeliveries::new(state),
             latest,
             gaps,
@@ -243,7 +239,6 @@ impl Intake {
             return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
         }
         let decoded = self.decode(&message, arrived_ms).await;
-        self.sampler.sample(&self.feed, &self.to.status, &message, arrived_ms).await;
         let parts = decoded.parts().unwrap_or_default().to_vec();
         let is_refused = decoded == Decoded::TooLarge && message.ack_handle.reaches_sender();
         let converted = match is_refused {

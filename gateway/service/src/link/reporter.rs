@@ -24,8 +24,6 @@ pub(crate) async fn report_status(link: Option<&Link>, board: &StatusBoard) {
         let connection = link.state.lock().connections;
         status.sources.retain(|source| source.state != SourceState::Connected);
         status.waiting = status.waiting.into_iter().take(WAITING_REPORTED_MAX).collect();
-        let warned = status.intake.values_mut().filter(|counts| !counts.warning.is_empty());
-        warned.skip(WARNINGS_REPORTED_MAX).for_each(|counts| counts.warning.clear());
         let is_due = last.as_mut().filter(|last| last.connection == connection).is_none_or(|last| {
             last.status.head = status.head;
             last.status != status && (Instant::now() >= last.next_at || outline(&last.status) != outline(&status))
@@ -37,8 +35,6 @@ pub(crate) async fn report_status(link: Option<&Link>, board: &StatusBoard) {
     }
 }
 
-/// The number of things whose warning is reported, which keeps the status of a large site small.
-const WARNINGS_REPORTED_MAX: usize = 64;
 /// The number of a thing's failed messages that are reported at once, for someone who is setting it up.
 const PROMPT_FAILURES_MAX: u64 = 8;
 

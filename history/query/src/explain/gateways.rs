@@ -107,18 +107,19 @@ impl Reports {
                 if device.is_empty() || *device == thing.id { String::new() } else { format!(" from {device}") };
             path.note(format!("{messages} reported so far{origin}: {reason}"));
         }
-        if let Some(counts) = reports.counts(device).filter(|counts| !counts.warning.is_empty()) {
-            path.note(format!("in a sampled message{whose}, {}", counts.warning));
-        }
 
         for status in &reports.0 {
             let IntakeStatus { dead_letters, evicted, replayed, .. } =
                 status.intake.get(&device.source()).cloned().unwrap_or_default();
             if [dead_letters, evicted, replayed] != [0; 3] {
                 let gateway = status.account;
-                path.note(format!(
-                    "dead letters at gateway {gateway}: {dead_letters} kept, {replayed} replayed, {evicted} evicted"
-                ));
+                let text =
+                    format!("dead letters at gateway {gateway}: {dead_letters} kept, {replayed} replayed, {evicted} evicted");
+                if dead_letters > 0 || evicted > 0 {
+                    path.warn(text);
+                } else {
+                    path.note(text);
+                }
             }
         }
         reports

@@ -4,6 +4,7 @@
 //! the checks of the queries that serve it.
 mod gateways;
 mod matching;
+mod message;
 mod request;
 mod thing;
 mod trigger;
@@ -53,6 +54,10 @@ impl PathBuilder<'_> {
 
     fn note(&mut self, text: impl Into<String>) {
         self.found.notes.push(text.into());
+    }
+
+    fn warn(&mut self, text: String) {
+        self.found.warnings.push(text);
     }
 
     fn has_failed(&self) -> bool {

@@ -2,12 +2,12 @@
 use super::{
     PathBuilder,
     gateways::{Reports, not_enrolled},
-    newest, problem, trigger,
+    message, newest, problem, trigger,
 };
 use crate::{
     HistoryError,
     observations::recent,
-    private::{PrivateView, latest_state},
+    private::latest_state,
     things::find_thing,
 };
 use alloy_primitives::B256;
@@ -15,7 +15,6 @@ use pervade_contracts::{IThings::MessageRejected, batch::Stream, explain_revert}
 use pervade_evm_ext::mapping;
 use pervade_private_store::Definition;
 use pervade_rpc_types::{GapReason, KeyType, RegisteredThing, StageProblem, TrustLevel};
-use pervade_semantics::TimeSource;
 use pervade_storage::IndexedObservation;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -24,8 +23,6 @@ use std::collections::BTreeSet;
 const READINGS_MAX: usize = 256;
 /// The number of a description's mappings that are loaded.
 pub(super) const MAPPINGS_MAX: usize = 64;
-/// The age in seconds at which a reading that reaches the chain is pointed out. A wrong time zone exceeds it.
-const DELAY_SECONDS_MAX: u64 = 1_800;
 /// The code of `MessageRejected` for a repeated sequence number, which a redelivery causes too.
 const REPLAYED: u16 = 2;
 
@@ -139,24 +136,7 @@ impl Device {
             None => (None, "readings"),
         };
         path.stage("committed", count, counted.to_owned() + &block.unwrap_or_default(), failure);
-        self.examine_newest(path)
-    }
-
-    /// Notes what a bill would miss although the newest message has passed all stages.
-    fn examine_newest(&self, path: &mut PathBuilder<'_>) -> Result<(), HistoryError> {
-        let Some(readings) = &self.readings else { return Ok(()) };
-        if !self.thing.private {
-            // The chain has no payload of which to explain more, but a gateway may have sampled one.
-            path.found.notes.extend(describe_times(readings, self.last_commit_time));
-            return Ok(());
-        }
-
-        let Some(mut view) = PrivateView::if_available(path.stores, path.has_private_role) else { return Ok(()) };
-        let device = self.thing.fleet.map(|_| self.thing.thing);
-        for warning in view.warnings(self.stream, device)? {
-            path.note(format!("in the newest message, {warning}"));
-        }
-        Ok(())
+        message::examine(path, self)
     }
 
     /// Names a device of a private fleet that this node has turned away, and that is still not enrolled.
@@ -192,21 +172,6 @@ impl Device {
         };
         found.filter(|_| is_empty)
     }
-}
-
-/// Describes what is wrong with the times of the readings in the newest block, which has the time `commit_seconds`.
-fn describe_times(readings: &[IndexedObservation], commit_seconds: u64) -> Option<String> {
-    let block = readings.first()?.block;
-    let mut records = readings.iter().take_while(|it| it.block == block).map(|it| &it.record);
-    let latest_ms = records.clone().map(|it| it.time_ms).max()?;
-    let advice = "`pervade mapping run` shows the offset of the device's clock, and how to correct it";
-    if records.any(|it| it.time_source == TimeSource::Fallback as u8) {
-        let reason = "no bill will count the newest readings, because their own time is missing or implausible";
-        return Some(format!("{reason}; {advice}"));
-    }
-    let delay_seconds = commit_seconds.saturating_sub(latest_ms / 1_000);
-    (delay_seconds > DELAY_SECONDS_MAX)
-        .then(|| format!("the newest readings were {delay_seconds} s old when they reached the chain; {advice}"))
 }
 
 /// Returns the mappings that the affordances of a description name.

@@ -24,7 +24,7 @@ use pervade_evm_ext::{mapping, private::PrivateState};
 use pervade_private_access::{Mappings, PrivateProgress, PrivateStreams, Replay, decode_log};
 use pervade_private_store::{MessageFault, Position, Readings, Store, StoredMessage};
 use pervade_rpc_types::{BundleRequest, GapReason, HistoryGap, ObservationEntry, ThingPage, ThingSummary, TrustLevel};
-use pervade_semantics::WorkCounter;
+use pervade_semantics::{Explanation, WorkCounter};
 use pervade_storage::{
     Aggregator, Direction, IndexedObservation, ObservationOrder, ObservationOrigin, ObservationRecord, StateView,
 };
@@ -336,8 +336,8 @@ impl<'a> PrivateView<'a> {
         Ok(all)
     }
 
-    /// Returns the mapping's warnings about the message that was committed last, by a device or by any in the stream.
-    pub(crate) fn warnings(&mut self, stream: B256, device: Option<B256>) -> Result<Vec<String>, HistoryError> {
+    /// Decodes the message that was committed last, by a device or by any in the stream.
+    pub(crate) fn explain_newest(&mut self, stream: B256, device: Option<B256>) -> Result<Option<Explanation>, HistoryError> {
         self.check_reader(stream)?;
         let selection = Selection { stream, devices: Vec::from_iter(device), ..Selection::default() };
         let batches = 1..=self.stream(stream)?.batches;
@@ -348,10 +348,9 @@ impl<'a> PrivateView<'a> {
             Ok(Visit::Stop { values_done: 0 })
         })?;
 
-        let Some(message) = newest else { return Ok(Vec::new()) };
+        let Some(message) = newest else { return Ok(None) };
         let found = mapping(self.stores.spec(), self.stores.storage().latest_view(), message.mapping)?;
-        let Some(found) = found else { return Ok(Vec::new()) };
-        Ok(found.mapping.explain(stream, &message.payload, message.time_ms, &mut WorkCounter::default()).warnings())
+        Ok(found.map(|found| found.mapping.explain(stream, &message.payload, message.time_ms, &mut WorkCounter::default())))
     }
 
     /// Adds the block, the transaction and the log of their commitments to observations.

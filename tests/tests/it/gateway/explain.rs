@@ -84,15 +84,24 @@ async fn long_names_each_mistake_between_a_device_and_the_chain() -> eyre::Resul
         expect("decoded", cause).await?;
     }
     testbed.publish("a", r#"{"v":1}"#).await?;
-    let healthy = ["received   7 ", "decoded    1 ", "committed  1 ", "No stage fails", "5 kept"];
+    let healthy = ["received   7 ", "decoded    1 ", "committed  1 ", "may be wrong or incomplete", "5 kept"];
     explained(testbed, "urn:x:a", |output| healthy.iter().all(|line| output.contains(line))).await?;
 
-    // A tracker that has missed a GPS week rollover passes all stages.
+    // A tracker that has missed a GPS week rollover passes all stages, long after it was set up.
     testbed.run("thing add urn:x:t --mqtt BROKER/t --mapping models/cold-chain/json-tracker.mapping.json")?;
+    let track = async |message: serde_json::Value| testbed.publish("t", message.to_string()).await;
+    for celsius in 0..9 {
+        track(json!({"ts": now_ms() / 1_000, "temperature": celsius})).await?;
+    }
+    explained(testbed, "urn:x:t", |output| output.contains("committed  9 ") && output.contains("No stage fails")).await?;
     let time = now_ms() / 1_000 - 1_024 * 7 * 86_400;
-    testbed.publish("t", json!({"ts": time, "temperature": 5, "probe": 14}).to_string()).await?;
-    let notes = ["no bill will count the newest readings", "add 619315200 to the `shift`", "no rule reads: $.probe"];
-    explained(testbed, "urn:x:t", |output| notes.iter().all(|note| output.contains(note))).await?;
+    track(json!({"ts": time, "temperature": 5, "humidity": 101, "probe": 14})).await?;
+    let warnings = ["no bill will count", "add 619315200 to the `shift`", "no rule reads: $.probe", "101 is above 100"];
+    explained(testbed, "urn:x:t", |output| {
+        let is_warned = |text: &&str| output.lines().any(|line| line.starts_with("warning") && line.contains(text));
+        warnings.iter().all(is_warned) && !output.contains("No stage fails")
+    })
+    .await?;
 
     let mut owner = testbed.client().await?;
     owner.things(&IThings::setMinTrustLevelCall { thing, minimum: IThings::TrustLevel::None }).await?;
@@ -104,6 +113,14 @@ async fn long_names_each_mistake_between_a_device_and_the_chain() -> eyre::Resul
     testbed.run(&format!("fleet add urn:y:{{{{N}}}} --mqtt BROKER/fleet/{{{{N}}}} {mapping}"))?;
     testbed.publish("fleet/new", r#"{"v":1}"#).await?;
     fails(testbed, "urn:y:{{N}}", "committed", "urn:y:new is not enrolled").await?;
+
+    // Each device of a fleet is examined on its own, even if another one has reported since.
+    testbed.run(&format!("fleet add urn:z:{{{{N}}}} --mqtt BROKER/z/{{{{N}}}} --admit 2 {mapping}"))?;
+    testbed.publish("z/odd", r#"{"v":1,"w":2}"#).await?;
+    testbed.publish("z/fine", r#"{"v":1}"#).await?;
+    explained(testbed, "urn:z:fine", |output| output.contains("committed  1 ") && output.contains("No stage fails")).await?;
+    explained(testbed, "urn:z:odd", |output| output.contains("in the newest message, no rule reads: $.w")).await?;
+    explained(testbed, "urn:z:{{N}}", |output| output.contains("message of urn:z:odd, no rule reads: $.w")).await?;
     testbed.publish("a", r#"{"v":1}"#).await?;
     expect("decoded", "must be signed").await
 }
