@@ -254,7 +254,7 @@ interface IAgreements {
     /// @param canInvoice Whether it can record payments.
     /// @param token With `currency`, the currency of the limit, as in Money.
     /// @param limit The highest value of an offer that it can sign: the larger of maxCharge and maxCredit for each period, plus the lump sums.
-    /// For an amendment, the limit also applies to the offer that it replaces.
+    /// For an amendment, the highest of these amounts in any version counts for each period, and the lump sums of all versions add up.
     /// The largest uint128 allows any value in any currency, and confidential agreements.
     struct Mandate { bool canSign; bool canInvoice; address token; bytes3 currency; uint128 limit; }
 
@@ -491,6 +491,8 @@ interface IAgreements {
     function agentOf(address account) external view returns (address agent);
     function policyOf(address account, address party) external view returns (uint8 roles);
     function mandateOf(address party, address colleague) external view returns (Mandate memory);
+    /// @notice Returns the accounts whose mandates from a party have any right, including those that have left its member.
+    function colleaguesOf(address party) external view returns (address[] memory);
     function trusts(address account, bytes32 subject) external view returns (bool);
     function creditOf(address account, address token) external view returns (uint256 amount);
 }

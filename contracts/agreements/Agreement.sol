@@ -40,7 +40,7 @@ struct Version { bytes32 offerHash; uint40 proposedBlock; }
 /// @param maxPeriods The agreement's number of periods when it was proposed.
 /// @param isAppeal Whether it only hands a public agreement from its named arbiter to the validators.
 /// @param standInUntil The last time at which the referee can sign in place of a party, or zero.
-/// @param replacedValue The value of the replaced offer, which a colleague's mandate must cover too.
+/// @param value The most that all versions up to this one can move together, which a colleague's mandate must cover.
 struct Difference {
     bool reschedules;
     bool fundsAnew;
@@ -49,7 +49,7 @@ struct Difference {
     bool hasNewArbiter;
     bool isAppeal;
     uint40 standInUntil;
-    uint136 replacedValue;
+    uint144 value;
 }
 
 /// @dev A party's acceptance of an amendment, and what it has paid with it.
@@ -72,6 +72,8 @@ struct Proposal {
 /// @param rulings The hash of the period, the version, the agent's epoch and the statement of each validator.
 /// @param versions The amendments that have come into force, from 1.
 /// @param proposals The pending amendment of each party.
+/// @param highestLimit The highest maxCharge or maxCredit of the versions for which an amendment was proposed.
+/// @param lumpSums The sum of the absolute lump sums of all versions.
 struct Agreement {
     uint40 id;
     IAgreements.Phase phase;
@@ -92,6 +94,8 @@ struct Agreement {
     mapping(address validator => bytes32) rulings;
     mapping(uint256 number => Version) versions;
     Proposal[2] proposals;
+    uint256 highestLimit;
+    uint256 lumpSums;
 }
 
 function min(uint256 a, uint256 b) pure returns (uint256) {

@@ -24,7 +24,10 @@ abstract contract Amendments is Offers {
         _checkAmendment(self, current, offer);
         Difference memory difference = _difference(self, current, offer);
         _checkApplies(self, offer, difference);
-        uint256 side = _proposingSide(self.id, offer, difference.replacedValue);
+        // A small mandate must neither give away a large agreement, nor exceed its limit by one amendment after another.
+        self.highestLimit = Math.max(self.highestLimit, _periodLimit(current));
+        difference.value = uint144(_value(offer, self.highestLimit) + self.lumpSums);
+        uint256 side = _proposingSide(self.id, offer, difference.value);
         bytes32 offerHash = _hash(offer);
         require(!wasProposed[offerHash], DuplicateOffer(self.id));
         wasProposed[offerHash] = true;
@@ -45,14 +48,14 @@ abstract contract Amendments is Offers {
     function publish(Offer calldata offer, uint32 offset, bytes calldata part) external {
         if (offer.amendment.agreement == 0) return _publishOffer(offer, offset, part);
         (Agreement storage self, Proposal storage proposal) = _pending(offer);
-        _proposingSide(self.id, offer, proposal.difference.replacedValue);
+        _proposingSide(self.id, offer, proposal.difference.value);
         proposal.publishedBytes = _publish(self.id, offer, proposal.publishedBytes, offset, part);
     }
 
     function accept(Offer calldata offer, uint16 periods) external payable {
         if (offer.amendment.agreement == 0) return _acceptOffer(offer, periods);
         (Agreement storage self, Proposal storage proposal) = _signable(offer);
-        uint256 side = _signingSide(self.id, offer, proposal.difference.replacedValue);
+        uint256 side = _signingSide(self.id, offer, proposal.difference.value);
         require(!proposal.signatures[side].isGiven, WrongRole(msg.sender));
         emit AmendmentSigned(self.id, proposal.offerHash, _party(offer, side));
         _sign(self, offer, proposal, side, periods);
@@ -72,7 +75,7 @@ abstract contract Amendments is Offers {
         if (offer.amendment.agreement == 0) return _declineOffer(offer);
         (Agreement storage self, Proposal storage proposal) = _pending(offer);
         bool hasExpired = block.timestamp > offer.timing.expiry;
-        address account = hasExpired ? msg.sender : _party(offer, _signingSide(self.id, offer, proposal.difference.replacedValue));
+        address account = hasExpired ? msg.sender : _party(offer, _signingSide(self.id, offer, proposal.difference.value));
         emit Declined(self.id, proposal.offerHash, account);
         bool needsBothParties = !_refereeCanSign(proposal) && !proposal.difference.isAppeal;
         if (hasExpired || account == offer.proposer || needsBothParties) return _drop(self, offer, _side(offer, offer.proposer));
@@ -120,6 +123,7 @@ abstract contract Amendments is Offers {
 
         self.versions[++self.version] = Version(proposal.offerHash, proposal.proposedBlock);
         emit Amended(self.id, proposal.offerHash, self.version);
+        self.lumpSums += _absoluteLumpSums(offer);
         self.maxPeriods = _maxPeriods(self, offer, difference);
         uint256[2] memory kept = [_takeOver(self, offer, proposal, SUPPLIER), _takeOver(self, offer, proposal, CUSTOMER)];
         _drop(self, offer, SUPPLIER);
@@ -292,7 +296,6 @@ abstract contract Amendments is Offers {
         found.firstChanged = found.reschedules ? uint8(excess(min(self.maxPeriods, _periodCount(offer)), 1)) : NO_PERIOD;
         found.maxPeriods = self.maxPeriods;
         found.hasNewArbiter = offer.arbiter != current.arbiter;
-        found.replacedValue = uint136(_value(current));
 
         if (_bargain(offer) != _bargain(current)) return found;
         bool hasLumpSums = offer.amendment.isCorrection || offer.amendment.lumpSums.length != 0;

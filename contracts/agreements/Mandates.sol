@@ -6,16 +6,26 @@ import {CUSTOMER, SUPPLIER} from "./Agreement.sol";
 import {Escrow} from "./Escrow.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {SignedMath} from "@openzeppelin/contracts/utils/math/SignedMath.sol";
+import {EnumerableSet} from "@openzeppelin/contracts/utils/structs/EnumerableSet.sol";
 
 /// @title Who may act for a party of Agreements.sol
 abstract contract Mandates is Escrow {
+    using EnumerableSet for EnumerableSet.AddressSet;
+
     IGovernance internal constant GOVERNANCE = IGovernance(address(0x7104));
 
     mapping(address party => mapping(address colleague => Mandate)) private mandates;
+    /// @dev An admin must be able to list its mandates after its node has pruned their logs.
+    mapping(address party => EnumerableSet.AddressSet) private colleagues;
 
     function setMandate(address colleague, Mandate calldata mandate) external {
-        // Otherwise one party could name the other's employee, who would then act for both.
-        if (mandate.canSign || mandate.canInvoice) require(_isColleague(msg.sender, colleague), NotColleague(colleague));
+        if (mandate.canSign || mandate.canInvoice) {
+            // Otherwise one party could name the other's employee, who would then act for both.
+            require(_isColleague(msg.sender, colleague), NotColleague(colleague));
+            colleagues[msg.sender].add(colleague);
+        } else {
+            colleagues[msg.sender].remove(colleague);
+        }
         mandates[msg.sender][colleague] = mandate;
         emit MandateSet(msg.sender, colleague, mandate);
     }
@@ -24,9 +34,13 @@ abstract contract Mandates is Escrow {
         return mandates[party][colleague];
     }
 
+    function colleaguesOf(address party) external view returns (address[] memory) {
+        return colleagues[party].values();
+    }
+
     /// @dev Returns the side of the offer's proposer, for which the caller must be able to sign.
-    function _proposingSide(uint64 id, Offer calldata offer, uint256 replacedValue) internal returns (uint256 side) {
-        side = _signingSide(id, offer, replacedValue);
+    function _proposingSide(uint64 id, Offer calldata offer, uint256 amendedValue) internal returns (uint256 side) {
+        side = _signingSide(id, offer, amendedValue);
         require(_party(offer, side) == offer.proposer, WrongRole(msg.sender));
     }
 
@@ -35,8 +49,8 @@ abstract contract Mandates is Escrow {
         return _signingSide(id, offer, 0);
     }
 
-    /// @param replacedValue The value of the offer that an amendment replaces. A small mandate must not give away a large agreement.
-    function _signingSide(uint64 id, Offer calldata offer, uint256 replacedValue) internal returns (uint256 side) {
+    /// @param amendedValue For a signature on an amendment, the value of the whole agreement with it.
+    function _signingSide(uint64 id, Offer calldata offer, uint256 amendedValue) internal returns (uint256 side) {
         if (msg.sender == offer.supplier) return SUPPLIER;
         if (msg.sender == offer.customer) return CUSTOMER;
         bool isForSupplier = _signsFor(offer.supplier);
@@ -46,7 +60,7 @@ abstract contract Mandates is Escrow {
         Mandate storage mandate = mandates[party][msg.sender];
         if (mandate.limit != type(uint128).max) {
             bool hasCurrency = mandate.token == offer.money.token && mandate.currency == offer.money.currency;
-            bool isWithinLimit = Math.max(_value(offer), replacedValue) <= mandate.limit;
+            bool isWithinLimit = Math.max(_value(offer, 0), amendedValue) <= mandate.limit;
             require(hasCurrency && !offer.isConfidential && isWithinLimit, BeyondMandate(mandate.limit));
         }
         emit ActedFor(id, party, msg.sender);
@@ -70,9 +84,16 @@ abstract contract Mandates is Escrow {
         return colleague != party && member != 0 && member == partysMember && isActive;
     }
 
-    /// @dev Returns the most that an offer can move.
-    function _value(Offer calldata offer) internal pure returns (uint256 value) {
-        value = Math.max(offer.money.maxCharge, offer.money.maxCredit) * (offer.timing.boundaries.length - 1);
-        for (uint256 i = 0; i < offer.amendment.lumpSums.length; i++) value += SignedMath.abs(offer.amendment.lumpSums[i]);
+    /// @dev Returns the most that an offer can move, if an earlier version has allowed `earlierLimit` per period.
+    function _value(Offer calldata offer, uint256 earlierLimit) internal pure returns (uint256) {
+        return Math.max(_periodLimit(offer), earlierLimit) * (offer.timing.boundaries.length - 1) + _absoluteLumpSums(offer);
+    }
+
+    function _periodLimit(Offer calldata offer) internal pure returns (uint256) {
+        return Math.max(offer.money.maxCharge, offer.money.maxCredit);
+    }
+
+    function _absoluteLumpSums(Offer calldata offer) internal pure returns (uint256 sum) {
+        for (uint256 i = 0; i < offer.amendment.lumpSums.length; i++) sum += SignedMath.abs(offer.amendment.lumpSums[i]);
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     registry::Registry,
     review::examine,
     signing::proposing,
+    stake::Stake,
 };
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{Offer, Phase};
@@ -35,7 +36,7 @@ pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentR
     let stranger = || invalid(format!("account: {account} is no party of agreement {id}, and has no mandate of one"));
     let signer = Signer::in_offer(engine, current, account)?.ok_or_else(stranger)?;
     // A small mandate must not give away a large agreement.
-    signer.check(engine, current)?;
+    signer.check(engine, Stake::of(current))?;
     if let Some(period) = file.corrects {
         check_settled(&agreement, period)?;
     }
@@ -62,7 +63,7 @@ pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentR
     {
         offer.money.arbitrationDeposit = deposit(engine, &offer)?.max(current.money.arbitrationDeposit);
     }
-    signer.check(engine, &offer)?;
+    signer.check(engine, Stake::within(&agreement, &offer))?;
 
     let mut review = examine(&registry, &offer, &annex, &terms, Some(&agreement), account, &overrides)?;
     if review.is_approved {

@@ -10,6 +10,7 @@ use crate::{
     registry::Registry,
     review::{base_fee, examine, validators},
     signing::proposing,
+    stake::Stake,
 };
 use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_chainspec::params::CREATE2_DEPLOYER_ADDRESS;
@@ -96,7 +97,7 @@ pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) 
         return Err(HistoryError::PrivateRoleRequired.into());
     }
     if let Some(signer) = Signer::in_offer(engine, &offer, account)? {
-        signer.check(engine, &offer)?;
+        signer.check(engine, Stake::of(&offer))?;
     }
     let (address, deployment) = deployment(engine, &file.terms, &terms, account)?;
     offer.terms = address;

@@ -60,6 +60,7 @@ mod review;
 mod shortfalls;
 mod signing;
 mod sources;
+mod stake;
 mod table;
 mod terms_in_force;
 

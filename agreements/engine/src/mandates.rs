@@ -1,24 +1,18 @@
 //! Who acts for a party: its own account, or a colleague with a mandate. This mirrors `Mandates.sol`.
 use crate::{
     Agreements, Membership,
-    error::{Deadline, Result, invalid},
-    logs::{Lookup, decode},
+    error::{Result, invalid},
     names::{named, token_currency},
     record::{Head, contract},
+    stake::Stake,
 };
 use alloy_primitives::{Address, FixedBytes, I256, U256};
-use alloy_sol_types::SolEvent;
 use pervade_contracts::{
     IGovernance,
     addresses::GOVERNANCE_ADDRESS,
-    agreements::{
-        AGREEMENTS_ADDRESS,
-        IAgreements::{self, MandateSet},
-        Mandate, Offer,
-    },
+    agreements::{IAgreements, Mandate, Offer},
 };
 use pervade_rpc_types::{ColleagueMandate, Mandates, MandatesQuery};
-use pervade_storage::LogFilter;
 use pervade_terms::money::{Currency, format_decimal};
 use std::collections::BTreeSet;
 
@@ -61,40 +55,33 @@ impl Signer {
         self.mandate.as_ref().is_none_or(|mandate| mandate.canSign)
     }
 
-    /// Returns whether the contract lets the account sign an offer, and take the steps in its agreement.
-    pub(crate) fn covers(&self, offer: &Offer) -> bool {
+    /// Returns whether the contract lets the account sign for a stake.
+    pub(crate) fn covers(&self, stake: Stake) -> bool {
         let is_within_limit = |mandate: &Mandate| {
-            let has_currency = mandate.token == offer.money.token && mandate.currency == offer.money.currency;
-            has_currency && !offer.isConfidential && value_of(offer) <= U256::from(mandate.limit)
+            let has_currency = mandate.token == stake.token && mandate.currency == stake.currency;
+            has_currency && stake.value.is_some_and(|value| value <= mandate.limit)
         };
         self.can_sign() && self.mandate.as_ref().is_none_or(|it| it.limit == NO_LIMIT || is_within_limit(it))
     }
 
-    /// Fails with the reason and the fix unless the account's rights [cover](Self::covers) an offer.
-    pub(crate) fn check(&self, engine: &Agreements, offer: &Offer) -> Result<()> {
-        let Some(mandate) = self.mandate.as_ref().filter(|_| !self.covers(offer)) else { return Ok(()) };
+    /// Fails with the reason and the fix unless the account's rights [cover](Self::covers) a stake.
+    pub(crate) fn check(&self, engine: &Agreements, stake: Stake) -> Result<()> {
+        let Some(mandate) = self.mandate.as_ref().filter(|_| !self.covers(stake)) else { return Ok(()) };
         let currency = mandate_currency(engine, mandate.token, mandate.currency)?;
-        let show = |units: U256| currency.show(units.saturating_to());
-        let limit = show(U256::from(mandate.limit));
-        let reason = if !mandate.canSign {
-            "may only handle invoices".to_owned()
-        } else if offer.isConfidential {
-            format!("may sign up to {limit}, but the chain cannot see the value of a confidential agreement")
-        } else if mandate.token != offer.money.token || mandate.currency != offer.money.currency {
-            format!("may sign only agreements in {}", currency.code)
-        } else {
-            format!("may sign up to {limit}, but this agreement can cost {}", show(value_of(offer)))
+        let show = |units: u128| currency.show(0_i128.saturating_add_unsigned(units));
+        let limit = show(mandate.limit);
+        let reason = match stake.value {
+            _ if !mandate.canSign => "may only handle invoices".to_owned(),
+            None => format!("may sign up to {limit}, but the chain cannot see the value of a confidential agreement"),
+            _ if mandate.token != stake.token || mandate.currency != stake.currency => {
+                format!("may sign only agreements in {}", currency.code)
+            }
+            Some(value) => format!("may sign up to {limit}, but this agreement can cost {} in all", show(value)),
         };
         let Self { account, party, .. } = self;
-        Err(invalid(format!("account: {account} {reason}; ask {party} to sign, or to change the mandate")))
+        let admin = named(engine, *party)?.member.map_or_else(|| party.to_string(), |it| format!("the admin of {it}"));
+        Err(invalid(format!("account: {account} {reason}; ask {admin} to sign, or for more rights")))
     }
-}
-
-/// Returns the most that an offer can move, which a mandate limits.
-fn value_of(offer: &Offer) -> U256 {
-    let periods = offer.timing.boundaries.len().saturating_sub(1);
-    let bills = U256::from(offer.money.maxCharge.max(offer.money.maxCredit)) * U256::from(periods);
-    offer.amendment.lumpSums.iter().fold(bills, |sum, amount| sum + U256::from(amount.unsigned_abs()))
 }
 
 fn mandate_currency(engine: &Agreements, token: Address, code: FixedBytes<3>) -> Result<Currency> {
@@ -138,22 +125,8 @@ pub(crate) fn company_of(engine: &Agreements, account: Address) -> Result<Addres
 /// Returns the company for which an account acts, and that company's colleagues.
 pub fn list_mandates(engine: &Agreements, query: &MandatesQuery) -> Result<Mandates> {
     let company = company_of(engine, query.account)?;
-    let mut candidates = BTreeSet::from([query.account]);
-    candidates.extend(member(engine, company)?.into_iter().flat_map(|member| member.accounts));
-
-    // A member's contracts, such as a Safe, are listed nowhere else.
-    let storage = engine.storage();
-    let topics = vec![vec![MandateSet::SIGNATURE_HASH], vec![company.into_word()]];
-    let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics };
-    let blocks = storage.first_block()..=storage.latest_view().number();
-    Lookup::Indexed.blocks(storage, filter, blocks, Deadline::of_call(engine), &mut |_, receipts| {
-        let events = receipts.iter().flat_map(|receipt| &receipt.logs).filter_map(decode::<MandateSet>);
-        candidates.extend(events.filter(|event| event.party == company).map(|event| event.colleague));
-        true
-    })?;
-
     let mut granted = Vec::new();
-    for colleague in candidates {
+    for colleague in BTreeSet::from_iter(contract(engine, &IAgreements::colleaguesOfCall { party: company })?) {
         if let Some(mandate) = mandate_of(engine, company, colleague)? {
             granted.push(describe(engine, colleague, &mandate)?);
         }

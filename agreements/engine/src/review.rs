@@ -12,6 +12,7 @@ use crate::{
     registry::Registry,
     retention,
     signing::{accepting, awaited_by_draft, consenting, needed_consents},
+    stake::Stake,
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolValue;
@@ -85,7 +86,10 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
         return Ok(review);
     }
     review.transactions = match signer {
-        Some(signer) => accepting(&registry, offer, offer.is_amendment().then_some(&*agreement.offer), &signer)?,
+        Some(signer) => {
+            signer.check(engine, Stake::within(&agreement, offer))?;
+            accepting(&registry, offer, offer.is_amendment().then_some(&*agreement.offer), &signer)?
+        }
         None => {
             check_stand_in(engine, &agreement, offer, account, registry.has_private_role)?;
             consenting(engine, offer, account)?

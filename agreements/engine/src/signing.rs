@@ -87,7 +87,6 @@ fn signing<C: SolCall>(
 ) -> Result<Vec<PreparedTransaction>> {
     let engine = registry.engine;
     let party = signer.party;
-    signer.check(engine, offer)?;
     let agent = name_agent(engine, party)?;
     if agent.is_some() && signer.mandate.is_some() {
         return Err(invalid(format!(

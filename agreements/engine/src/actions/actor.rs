@@ -5,6 +5,7 @@ use crate::{
     error::{Deadline, Result, invalid},
     mandates::{Signer, company_of, invoices_for},
     names::{currency_of, named},
+    stake::Stake,
 };
 use alloy_primitives::{Address, U256};
 use pervade_contracts::agreements::{IAgreements, Offer, Phase};
@@ -75,10 +76,10 @@ impl<'a> Actor<'a> {
         self.party_for(&self.agreement.offer)
     }
 
-    /// Returns the party for which the account can sign an offer. A mandate must also cover the offer in force.
+    /// Returns the party for which the account can sign an offer.
     pub(super) fn party_for(&self, offer: &Offer) -> Option<Address> {
         let signer = self.signer.as_ref()?;
-        (signer.covers(offer) && signer.covers(&self.agreement.offer)).then_some(signer.party)
+        signer.covers(Stake::within(self.agreement, offer)).then_some(signer.party)
     }
 
     pub(super) fn other_party(&self, party: Address) -> Address {
@@ -184,7 +185,7 @@ impl<'a> Actor<'a> {
         let needs_signer =
             !matches!(request.kind, ActionKind::Withdraw | ActionKind::RecordPayment | ActionKind::Proceed);
         let signer = self.signer.as_ref().filter(|_| needs_signer);
-        if let Some(Err(error)) = signer.map(|signer| signer.check(self.engine, &agreement.offer)) {
+        if let Some(Err(error)) = signer.map(|signer| signer.check(self.engine, Stake::of(&agreement.offer))) {
             return error;
         }
         let is_party_in_force = self.party().is_some() && agreement.state.phase == Phase::Active;

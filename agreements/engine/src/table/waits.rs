@@ -1,30 +1,36 @@
 //! For whom an agreement waits. It has the same rules as `is_awaited` in `actions`, but for all accounts at once and
 //! without transactions, so that a filter can test every row. The tests of the tables compare the two.
-use crate::{Agreement, Agreements, error::Result, mandates::Signer};
+use crate::{Agreement, Agreements, error::Result, mandates::Signer, stake::Stake};
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{Offer, Phase};
 use pervade_rpc_types::{ActionKind, PeriodStage};
-use std::{ops::Range, sync::Arc};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 const ALWAYS: Range<u64> = 0..u64::MAX;
 
 /// A step that an agreement needs from an account.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Wait {
     account: Address,
     pub(super) kind: ActionKind,
     /// The Unix seconds in which it is needed, unless a transaction changes that.
     pub(super) times: Range<u64>,
-    /// The offer that a colleague's mandate must cover.
-    offer: Arc<Offer>,
+    /// What a colleague's mandate must cover, if the account is a party.
+    stake: Option<Stake>,
 }
 
 impl Wait {
+    fn new(agreement: &Agreement, offer: &Offer, account: Address, kind: ActionKind, times: Range<u64>) -> Self {
+        let is_party = [offer.supplier, offer.customer].contains(&account);
+        Self { account, kind, times, stake: is_party.then(|| Stake::within(agreement, offer)) }
+    }
+
     pub(super) fn all_of(engine: &Agreements, agreement: &Agreement) -> Result<Vec<Self>> {
         let offer = &agreement.offer;
         let state = &agreement.state;
         let funded = [(offer.supplier, state.supplierPeriods), (offer.customer, state.customerPeriods)];
-        let wait = |account, kind, times| Self { account, kind, times, offer: offer.clone() };
+        let wait = |account, kind, times| Self::new(agreement, offer, account, kind, times);
         let mut all = Vec::<Self>::new();
 
         if state.phase == Phase::Offered {
@@ -65,10 +71,10 @@ impl Wait {
     }
 
     /// Returns the steps that would put a first offer or an amendment in force.
-    fn for_signatures(engine: &Agreements, agreement: &Agreement, offer: &Arc<Offer>) -> Result<Vec<Self>> {
+    fn for_signatures(engine: &Agreements, agreement: &Agreement, offer: &Offer) -> Result<Vec<Self>> {
         let parties = [offer.supplier, offer.customer];
         let times = 0..offer.timing.expiry.saturating_add(1);
-        let wait = |account, kind| Self { account, kind, times: times.clone(), offer: offer.clone() };
+        let wait = |account, kind| Self::new(agreement, offer, account, kind, times.clone());
         let awaited = agreement.awaited_by(engine, offer)?;
         if awaited.is_empty() {
             return Ok(parties.map(|party| wait(party, ActionKind::Proceed)).into());
@@ -79,7 +85,7 @@ impl Wait {
 
     /// Returns whether an account can take the step: as its own, or as a colleague of a party.
     pub(super) fn is_for(&self, signer: &Signer) -> bool {
-        let is_party = [self.offer.supplier, self.offer.customer].contains(&self.account);
-        self.account == signer.account || (is_party && self.account == signer.party && signer.covers(&self.offer))
+        self.account == signer.account
+            || (self.account == signer.party && self.stake.is_some_and(|stake| signer.covers(stake)))
     }
 }

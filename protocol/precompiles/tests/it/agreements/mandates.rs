@@ -88,6 +88,35 @@ fn a_limit_covers_the_lump_sums_and_the_offer_that_an_amendment_replaces() {
 }
 
 #[test]
+fn amendments_in_a_row_cannot_exceed_a_limit() {
+    let mut deal = Deal::new(2).with(on_account).started();
+    deal.set_mandate(CUSTOMER, BUYER, Mandate { currency: (*b"EUR").into(), ..signing(210) }).unwrap();
+    let beyond = abi::BeyondMandate { limit: 210 };
+    for amount in [6, 4] {
+        let fee = deal.suggest(SUPPLIER, |offer| offer.amendment.lumpSums = vec![amount]);
+        deal.sign_as(BUYER, &fee, ALL).unwrap();
+    }
+    // A lower price for later periods makes no room, because earlier ones may have been billed at the higher price.
+    let cheaper = deal.suggest(SUPPLIER, |offer| offer.money.maxCharge = 1);
+    deal.sign_as(BUYER, &cheaper, ALL).unwrap();
+
+    let fee = deal.suggest(SUPPLIER, |offer| offer.amendment.lumpSums = vec![1]);
+    fails(deal.sign_as(BUYER, &fee, ALL), &beyond);
+    let own = deal.draft(CUSTOMER, |offer| offer.amendment.lumpSums = vec![1]);
+    fails(deal.amend_as(BUYER, &own, ALL), &beyond);
+    deal.sign_as(CUSTOMER, &fee, ALL).unwrap();
+}
+
+#[test]
+fn the_state_lists_each_colleague_with_a_right_once() {
+    let mut deal = Deal::new(1);
+    for (mandate, expected) in [(signing(1), &[BUYER][..]), (signing(2), &[BUYER]), (Mandate::default(), &[])] {
+        deal.set_mandate(CUSTOMER, BUYER, mandate).unwrap();
+        assert_eq!(deal.view(&abi::colleaguesOfCall { party: CUSTOMER }), expected);
+    }
+}
+
+#[test]
 fn a_revoked_mandate_or_account_signs_nothing_more() {
     let revocations: [fn(&mut Deal); 2] = [
         |deal| deal.set_mandate(CUSTOMER, BUYER, Mandate::default()).unwrap(),

@@ -89,6 +89,14 @@ async fn a_colleague_acts_within_its_rights_until_they_are_taken_back() {
     market.countersign(&reader_key(), id).await;
     assert_eq!(market.get(id).offer.proposer, signer().address());
     assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::Amend]);
+    // Corrections add up, whichever party proposes the next one.
+    let further = json!({"corrects": 0, "amount": "0.01"});
+    let expected = "may sign up to 20.50 EUR, but this agreement can cost 20.51 EUR in all; ask the admin of owner";
+    let request = json!({"agreement": id, "amendment": further});
+    assert!(market.refusal(&clerk, "pervade_draftAmendment", request).await.contains(expected));
+    market.propose(&reader_key(), id, further).await;
+    assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::Amend]);
+    assert!(market.list(json!({"account": clerk.address(), "waiting": true})).await.is_empty());
 
     market.take(&signer(), mandate(json!({"canInvoice": true}))).await;
     assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::RecordPayment; 2]);
