@@ -8,14 +8,15 @@ use crate::{
     error::{Result, invalid},
     invoicing::{Invoicing, is_sale},
     receivables::DueDate,
+    signed_calendar::SignedCalendar,
 };
 use alloy_primitives::hex;
-use jiff::{civil::Date, tz::TimeZone};
-use pervade_contracts::agreements::Offer;
+use jiff::civil::Date;
+use pervade_contracts::agreements::{Annex, Offer};
 use pervade_invoices::{InvoiceDetails, InvoiceError, PAYMENT_DAYS_DEFAULT};
 use pervade_rpc_types::InvoiceSettings;
-use pervade_terms::offer::{Description, calendar::timestamp};
-use std::{borrow::Cow, cell::RefCell, collections::BTreeMap, rc::Rc};
+use pervade_terms::offer::Description;
+use std::{borrow::Cow, cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
 /// What a bill is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -132,7 +133,7 @@ impl<'a> Documents<'a> {
     /// Returns the issues of a bill whose amount is final, oldest first. There is none while its details are missing.
     pub(crate) fn issues(&self, bill: BillId) -> Result<Vec<Issue>> {
         let origin = self.origin(bill.charged)?;
-        let zone = self.zone(bill.charged)?;
+        let calendar = self.calendar(origin)?;
         let period = self.period_of(bill.charged)?;
         let mut issues = Vec::new();
         if !is_sale(&self.agreement.offer) {
@@ -145,7 +146,7 @@ impl<'a> Documents<'a> {
             {
                 heading.details = heading.details.correcting(&corrected.heading.details);
             }
-            issues.push(Issue { reissue: None, day: day(&zone, self.final_at(bill.charged)?), heading });
+            issues.push(Issue { reissue: None, day: calendar.day(self.final_at(bill.charged)?), heading });
         }
 
         let Some(period) = period else { return Ok(issues) };
@@ -154,7 +155,8 @@ impl<'a> Documents<'a> {
                 && let Ok(heading) = self.heading(version, bill.payee)?
                 && issues.last().is_none_or(|last| last.heading != heading)
             {
-                issues.push(Issue { reissue: Some(version), day: day(&zone, self.amended_at(version)?), heading });
+                let day = self.calendar(version)?.day(self.amended_at(version)?);
+                issues.push(Issue { reissue: Some(version), day, heading });
             }
         }
         Ok(issues)
@@ -171,17 +173,16 @@ impl<'a> Documents<'a> {
 
     /// Returns the last day for paying a bill, given its valid issue if it has one.
     pub(crate) fn due_date(&self, bill: BillId, issue: Option<&Issue>) -> Result<DueDate> {
-        let zone = self.zone(bill.charged)?;
+        let calendar = self.calendar(self.origin(bill.charged)?)?;
         let day = match issue {
             Some(issue) => issue.heading.details.due_date(issue.day),
             None => {
                 let description = self.description(self.origin(bill.charged)?)?;
                 let days = description.invoice.as_ref().and_then(|it| it.payment_days).unwrap_or(PAYMENT_DAYS_DEFAULT);
-                day(&zone, self.final_at(bill.charged)?).saturating_add(jiff::Span::new().days(i64::from(days)))
+                calendar.day(self.final_at(bill.charged)?).saturating_add(jiff::Span::new().days(i64::from(days)))
             }
         };
-        let end = day.tomorrow().and_then(|next| next.to_zoned(zone)).map_err(invalid)?.timestamp().as_second();
-        Ok(DueDate { day, end: end.try_into().unwrap_or(0) })
+        Ok(DueDate { day, end: calendar.end_of(day) })
     }
 
     /// Returns a version's heading for a payee, or the detail that is missing.
@@ -219,9 +220,9 @@ impl<'a> Documents<'a> {
         })
     }
 
-    /// Returns the time zone of a bill's dates.
-    pub(crate) fn zone(&self, charged: Charged) -> Result<TimeZone> {
-        Ok(self.description(self.origin(charged)?)?.zone())
+    /// Returns the calendar of the documents that arise under a version.
+    pub(crate) fn calendar(&self, version: u16) -> Result<SignedCalendar> {
+        self.annex(version).map(|annex| SignedCalendar::of(&annex))
     }
 
     /// Returns the Unix second at which an amendment has made a version.
@@ -266,21 +267,19 @@ impl<'a> Documents<'a> {
         if let Some(known) = self.descriptions.borrow().get(&version) {
             return Ok(known.clone());
         }
-        let hash = self.agreement.versions.get(usize::from(version)).ok_or_else(|| self.unknown_version())?.hash;
-        let annex = self.agreement.annex_of(self.engine, hash, self.has_private_role)?;
-        let description = Rc::new(Description::parse(annex.details.as_bytes()));
+        let description = Rc::new(Description::parse(self.annex(version)?.details.as_bytes()));
         self.descriptions.borrow_mut().insert(version, description.clone());
         Ok(description)
+    }
+
+    fn annex(&self, version: u16) -> Result<Arc<Annex>> {
+        let hash = self.agreement.versions.get(usize::from(version)).ok_or_else(|| self.unknown_version())?.hash;
+        self.agreement.annex_of(self.engine, hash, self.has_private_role)
     }
 
     fn unknown_version(&self) -> AgreementError {
         invalid(format!("version: the agreement has {} amendments, which count from 1", self.agreement.state.version))
     }
-}
-
-/// Returns the local day of a Unix second.
-pub(crate) fn day(zone: &TimeZone, time: u64) -> Date {
-    zone.to_datetime(timestamp(time)).date()
 }
 
 pub(crate) fn title_of(description: &Description, agreement: u64) -> String {

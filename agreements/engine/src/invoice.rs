@@ -2,13 +2,13 @@
 //! for a number, and none has to store it. The texts in this file are part of those documents, and must not change.
 use crate::{
     Agreement, AgreementError, Agreements, Viewer, decided,
-    documents::{BillId, Charged, DocumentId, Documents, Issue, day},
+    documents::{BillId, Charged, DocumentId, Documents, Issue},
     error::{Result, invalid},
     invoicing::is_sale,
     shortfalls::Shortfalls,
+    signed_calendar::SignedCalendar,
 };
 use alloy_primitives::I256;
-use jiff::tz::TimeZone;
 use pervade_contracts::agreements::Decider;
 use pervade_invoices::{Charge, Days, Invoice, Reference, Relation};
 use pervade_rpc_types::{InvoiceFiles, InvoiceRequest};
@@ -123,7 +123,7 @@ impl Writer<'_> {
     fn of_period(&self, index: u16, payee: u16) -> Result<Content> {
         let Self { engine, agreement, has_private_role, .. } = *self;
         let record = agreement.record(index)?;
-        let zone = self.documents.zone(Charged::Period(index))?;
+        let calendar = self.documents.calendar(record.state.version)?;
         let settlement =
             record.settled.as_ref().ok_or_else(|| invalid("period: only a settled period has an invoice"))?;
         let bills = decided::bills(engine, agreement, index, has_private_role)?;
@@ -138,8 +138,8 @@ impl Writer<'_> {
         let end = own().map(|bill| bill.completed_at.unwrap_or(period_end)).max().unwrap_or(period_end);
         let charge = |line: &Line| {
             // Peppol's rules R110 and R111 keep a line's days within those of the invoice.
-            let part = line.from.zip(line.until).map(|(from, until)| days(&zone, from.min(end), until.min(end)));
-            let whole = days(&zone, start, end);
+            let part = line.from.zip(line.until).map(|(from, until)| days(&calendar, from.min(end), until.min(end)));
+            let whole = days(&calendar, start, end);
             let within = |part: Days| Days { first: part.first.min(whole.last), last: part.last.min(whole.last) };
             Charge {
                 label: line.label.clone(),
@@ -155,7 +155,7 @@ impl Writer<'_> {
         let was_held = stated.get(usize::from(payee)).is_some_and(|it| it.held != 0);
         Ok(Content {
             proof: format!("period:{}:statement:{}", index + 1, record.state.statement),
-            days: days(&zone, start, end),
+            days: days(&calendar, start, end),
             charges: own().flat_map(|bill| &bill.lines).map(charge).collect(),
             settled,
             adjustment: if was_held { decision(settlement.event.decider) } else { ADJUSTMENT },
@@ -165,7 +165,7 @@ impl Writer<'_> {
 
     fn of_lump_sum(&self, version: u16, payee: u16) -> Result<Content> {
         let charged = Charged::LumpSum(version);
-        let zone = self.documents.zone(charged)?;
+        let calendar = self.documents.calendar(version)?;
         let time = self.documents.amended_at(version)?;
         let sums = self.agreement.lump_sums(self.engine, version, self.has_private_role)?;
         let nothing = || invalid(format!("version: amendment {version} has no correction or fee for this payee"));
@@ -174,10 +174,10 @@ impl Writer<'_> {
         let (mut label, days) = match self.documents.period_of(charged)? {
             Some(period) => {
                 let offer = self.agreement.offer_of(period);
-                let days = days(&zone, offer.boundary(period), offer.boundary(period + 1));
+                let days = days(&calendar, offer.boundary(period), offer.boundary(period + 1));
                 (format!("Correction of period {}", period + 1), days)
             }
-            None => ("Fee".to_owned(), days(&zone, time, time)),
+            None => ("Fee".to_owned(), days(&calendar, time, time)),
         };
         if let Some(reason) = self.documents.reason(version)? {
             label = format!("{label}: {reason}");
@@ -214,8 +214,8 @@ impl Writer<'_> {
 }
 
 /// Returns the local days between two Unix seconds. A time that ends at midnight has nothing of the following day.
-fn days(zone: &TimeZone, from: u64, until: u64) -> Days {
-    Days { first: day(zone, from), last: day(zone, until.saturating_sub(1).max(from)) }
+fn days(calendar: &SignedCalendar, from: u64, until: u64) -> Days {
+    Days { first: calendar.day(from), last: calendar.day(until.saturating_sub(1).max(from)) }
 }
 
 /// Returns the text of the line by which the settlement of a held amount differs from the estimated lines.

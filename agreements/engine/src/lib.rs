@@ -58,6 +58,7 @@ mod registry;
 mod retention;
 mod review;
 mod shortfalls;
+mod signed_calendar;
 mod signing;
 mod sources;
 mod stake;

@@ -109,6 +109,22 @@ async fn long_amendments_and_corrections_add_documents_and_change_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn dates_follow_the_signed_offsets_even_if_the_rules_of_the_zone_have_changed() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    market.details = described("Milk", "PO-77");
+    // This node's rules put London at UTC, but the parties have signed when it was two hours behind.
+    market.details["timeZone"] = json!("Europe/London");
+    market.change_item = |item| item.utcOffsets = vec![IAgreements::UtcOffset { from: 0, offset: -7_200 }];
+    let id = market.agree(PUBLIC, &[1], |_| ()).await;
+    market.wait_until(61);
+    settle_at(&market, id, 100).await;
+    let html = market.call::<InvoiceFiles>(INVOICE, json!({"agreement": id})).await.html;
+    for fact in ["Issued</dt><dd>2099-12-31<", "Due</dt><dd>2100-01-30<", "<dd>2099-12-31 to 2099-12-31<"] {
+        assert!(html.contains(fact), "{html}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_correction_gives_an_invoice_to_a_period_that_lacked_the_details() {
     let market = Market::new(OWNER, FUTURE).await;
     let id = market.agree(PUBLIC, &[1], |_| ()).await;
