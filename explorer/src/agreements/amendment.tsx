@@ -49,12 +49,12 @@ const CHANGES: Record<string, Change> = {
   terms: { title: "Change the price or other terms", isPossible: isActive, initial: (_, { parameters }) => ({ parameters }), Fields: TermsFields },
   replace: { title: "Replace a device", isPossible: isActive, Fields: ReplacementFields },
   remove: { title: "Stop billing one item", isPossible: (details) => isActive(details) && details.items > 1, Fields: (props) => <><ItemField {...props} required /><TimeField {...props} name="from" label="Not billed after" /></> },
-  end: { title: "End the agreement early", isPossible: isActive, Fields: (props) => <><TimeField {...props} name="end" label="End" required /><SumFields {...props} label="Fee" /></> },
+  end: { title: "End the agreement early", isPossible: isActive, Fields: (props) => <><TimeField {...props} name="end" label="End" required /><SumFields {...props} label="Fee" /><ExpiryField {...props} /></> },
   cancel: {
     title: "Cancel the agreement",
     isPossible: (details) => isActive(details) && !details.periods.some(({ stage }) => stage === "held" || stage === "settled"),
     initial: () => ({ cancel: true }),
-    Fields: (props) => <><p class="whole">No period will be billed.</p><SumFields {...props} label="Fee" /></>,
+    Fields: (props) => <><p class="whole">No period will be billed.</p><SumFields {...props} label="Fee" /><ExpiryField {...props} /></>,
   },
   extend: { title: "Extend the agreement", isPossible: isActive, Fields: ({ field, details }) => <Input place={field("periods")} label="Number of periods" type="number" required help={`The new total. It is ${details.periods.length} now.`} /> },
   correct: {
@@ -193,6 +193,10 @@ function NewAmendment({ details, user }: { details: AgreementDetails; user?: Use
 
 function TimeField({ field, name, label, required, help = "If it is empty, the change applies at once." }: FieldsProps & { name: "from" | "end"; label: string; required?: boolean; help?: string }) {
   return <Input place={field(name)} label={label} type="datetime-local" required={required} help={`Time in ${useClock().zone}.${required ? "" : ` ${help}`}`} />;
+}
+
+function ExpiryField({ field }: FieldsProps) {
+  return <Input place={field("expiry")} label="Open until" help="A date, or a delay such as +3d. If it is empty, the other party must accept before the change applies, or within 15 minutes if it applies at once." />;
 }
 
 function ItemField({ details, terms, field, required }: FieldsProps & { required?: boolean }) {

@@ -29,8 +29,6 @@ use serde_json::{Map, Value, json};
 
 /// The default time for which an amendment can be signed. A referee or a household may take that long.
 const OPEN_SECONDS: u64 = 14 * DAY;
-/// The default time for which an end that is already over can be signed. The supply may go on meanwhile.
-const PAST_END_OPEN_SECONDS: u64 = DAY;
 /// The longest reason.
 pub const REASON_CHARS_MAX: usize = TITLE_CHARS_MAX;
 /// The smallest lump sum that the contract refuses.

@@ -1,6 +1,6 @@
 //! Ends, cancels and extends an agreement.
-use super::{AmendmentDraft, PAST_END_OPEN_SECONDS};
-use crate::offer::{At, OfferError, SIGNING_SECONDS, calendar, invalid};
+use super::AmendmentDraft;
+use crate::offer::{At, OfferError, calendar, default_expiry, invalid};
 use pervade_contracts::agreements::PERIODS_MAX;
 
 impl AmendmentDraft<'_> {
@@ -63,10 +63,8 @@ impl AmendmentDraft<'_> {
         self.changes_bills_after(end.min(ends_now));
 
         // Otherwise the other party could take the service beyond that end, and then accept it.
-        let now = self.chain.now();
         if file.expiry.is_none() && end < ends_now {
-            let latest = if now < end { end.max(now + SIGNING_SECONDS) } else { now + PAST_END_OPEN_SECONDS };
-            self.offer.timing.expiry = self.offer.timing.expiry.min(latest);
+            self.offer.timing.expiry = self.offer.timing.expiry.min(default_expiry(end, self.chain.now()));
         }
         Ok(())
     }

@@ -418,15 +418,15 @@ fn an_earlier_end_expires_when_it_would_take_effect() {
     }
     let running = Deal::new("metered", json!({"start": "-2h"}));
     let expiry = |end: &str| running.draft(json!({"end": end})).unwrap().0.timing.expiry - NOW;
-    assert_eq!(["+1m", "-1h"].map(expiry), [offer::SIGNING_SECONDS, DAY]);
+    assert_eq!(["+1m", "-1h"].map(expiry), [60, offer::SIGNING_SECONDS]);
 }
 
 #[test]
-fn an_end_that_is_over_stays_open_for_a_day() {
+fn an_end_that_is_over_leaves_only_the_time_to_sign() {
     let deal = Deal::new("metered", json!({"start": "-2h"}));
     for (file, seconds) in [
-        (json!({"end": "now"}), DAY),
-        (json!({"cancel": true}), DAY),
+        (json!({"end": "now"}), offer::SIGNING_SECONDS),
+        (json!({"cancel": true}), offer::SIGNING_SECONDS),
         (json!({"cancel": true, "expiry": "+40h"}), 40 * HOUR),
     ] {
         assert_eq!(deal.draft(file.clone()).unwrap().0.timing.expiry, NOW + seconds, "{file}");

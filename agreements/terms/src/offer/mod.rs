@@ -42,7 +42,7 @@ pub const TITLE_CHARS_MAX: usize = 200;
 const DURATION_MAX: u64 = 366 * DAY;
 /// The longest time for which the contract lets an offer stay open, in seconds.
 const OFFER_DURATION_MAX: u64 = 60 * DAY;
-/// The time that people need to sign, for which an offer stays open by default even if it has started.
+/// The time that people need to sign, for which a proposal stays open by default if it takes effect at once.
 pub const SIGNING_SECONDS: u64 = 15 * MINUTE;
 /// The most private streams or devices of a first offer. The contract allows as many again for replacements.
 pub(crate) const FIRST_STREAMS_MAX: usize = STREAMS_MAX / 2;
@@ -380,13 +380,20 @@ fn duration_or_zero(field: &str, text: Option<&str>, default: u64) -> Result<u32
     (seconds <= DURATION_MAX).then_some(seconds as u32).ok_or("use a time of at most 366d").at(field)
 }
 
-/// Parses the last time to sign. Without a text, that is `default`, but 15 minutes to 30 days from `now`.
+/// Returns the default expiry of a proposal that takes effect at a Unix second: that time, within 30 days.
+///
+/// Whoever signs later knows what has happened since, so a time that is over leaves only the time to sign.
+pub(crate) fn default_expiry(time: u64, now: u64) -> u64 {
+    if time > now { time.min(now + OFFER_DURATION_MAX / 2) } else { now + SIGNING_SECONDS }
+}
+
+/// Parses the last time to sign. Without a text, that is the [`default_expiry`] for the time `default`.
 pub(crate) fn expiry(text: Option<&str>, zone: &TimeZone, now: u64, default: u64) -> Result<u64, OfferError> {
     let stated = text.map(|it| parse_time(it, zone, now)).transpose().at("expiry")?;
     if stated.is_some_and(|time| time > now + OFFER_DURATION_MAX) {
         return Err(invalid("expiry", "use a time within 60 days"));
     }
-    Ok(stated.unwrap_or(default.clamp(now + SIGNING_SECONDS, now + OFFER_DURATION_MAX / 2)))
+    Ok(stated.unwrap_or(default_expiry(default, now)))
 }
 
 /// Returns the start of an offer file, and the end of each period.

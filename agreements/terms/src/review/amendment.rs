@@ -105,13 +105,13 @@ fn lump_sums(review: &mut Review<'_>) {
 
 /// Warns the author of an earlier end that the other party can first take the service, and then accept.
 fn late_end(review: &mut Review<'_>, replaced: Replaced<'_>) {
-    let Proposal { offer, end, offered_at, .. } = review.proposal;
-    let is_late = end < replaced.end && offer.timing.expiry > end.max(offered_at + SIGNING_SECONDS);
+    let Proposal { offer, end, .. } = review.proposal;
+    let is_late = end < replaced.end && offer.timing.expiry > end;
     if is_late && review.findings.account == offer.proposer {
         let [end, expiry] = [end, offer.timing.expiry].map(|it| format_time(it, review.zone));
         let message = format!(
             "The other party can accept until {expiry}, and nothing after {end} is then billed. Withdraw this proposal \
-             if the delivery or the supply goes on, or set an earlier expiry."
+             if the delivery or the supply goes on. To give it more or less time, set `expiry`."
         );
         review.findings.add("late-expiry", Risk::Nobody, message);
     }

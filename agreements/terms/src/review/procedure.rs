@@ -125,15 +125,21 @@ fn times(review: &mut Review<'_>) {
     }
 
     let start = timing.boundaries[0];
-    if !offer.is_amendment() && start + SIGNING_SECONDS < offered_at {
+    let is_past = start + SIGNING_SECONDS < offered_at;
+    if !offer.is_amendment() && is_past {
         let ago = format_duration(offered_at - start);
         let message = format!("The first period starts {ago} before the offer, so a party may know the outcome.");
         review.findings.add("past-start", Risk::Parties, message);
     }
-    if !offer.is_amendment() && timing.expiry > start.max(offered_at + SIGNING_SECONDS) {
+    // An offer that starts at once needs some time for signing, but its author must know what that gives away.
+    let is_author = review.findings.account == offer.proposer;
+    let quiet_until = if is_author && !is_past { start } else { start.max(offered_at + SIGNING_SECONDS) };
+    if !offer.is_amendment() && timing.expiry > quiet_until {
         let is_far = timing.expiry > start.max(offered_at) + LATE_ACCEPTANCE_MAX;
         let until = format_time(timing.expiry, review.zone);
-        let message = format!("The offer is open until {until}, so the last to sign may know some of the readings.");
+        let message = format!(
+            "The offer is open until {until}, so the last to sign may know some of the readings. A later start avoids that."
+        );
         review.findings.add("late-expiry", if is_far { Risk::Parties } else { Risk::Nobody }, message);
     }
 

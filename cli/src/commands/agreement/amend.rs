@@ -21,7 +21,7 @@ pub struct ProposalArgs {
     /// Reason, for the other party. It is as visible as the prices
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
-    /// Last time to sign, such as +3d [default: in 14 days, at an earlier end, or in a day if that is over]
+    /// Last time to sign, such as +3d [default: in 14 days, at an earlier end, or in 15 minutes if that is over]
     #[arg(long, value_name = "TIME")]
     pub expiry: Option<String>,
     /// The review.

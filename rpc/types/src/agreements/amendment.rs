@@ -36,7 +36,7 @@ pub struct AmendmentFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
     /// The last time at which the amendment can be signed. The default is in 14 days. An earlier end or a
-    /// cancellation expires at its time, or in a day if that is over.
+    /// cancellation expires at its time, or in 15 minutes if that is over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<String>,
     /// The items to which `parameters`, `lowest`, `highest`, `tolerance` and `gapCap` apply. The default is all.

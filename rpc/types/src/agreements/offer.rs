@@ -42,7 +42,7 @@ pub struct OfferFile {
     /// The start: RFC 3339, a local date or time, `now`, or a delay such as `+10m`. The default is `now`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<String>,
-    /// The last time at which the offer can be accepted. The default is the start, but at least 15 minutes from now.
+    /// The last time at which the offer can be accepted. The default is the start, or in 15 minutes if that is over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<String>,
     /// The length of a period, such as `24h`, `1 day` or `1 month`. Days and months follow the local calendar.

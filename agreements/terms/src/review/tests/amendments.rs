@@ -392,8 +392,8 @@ fn the_lump_sum_of_a_confidential_amendment_is_not_shown_again() {
 #[test]
 fn the_author_of_an_end_is_told_that_it_can_be_accepted_afterward() {
     let deal = Deal::new(household());
-    for (expiry, is_told) in [("+30h", false), ("+31h", true)] {
-        let draft = deal.amend(json!({"end": "+30h", "expiry": expiry}));
+    for (end, expiry, is_told) in [("+30h", "+30h", false), ("+30h", "+31h", true), ("+5m", "+6m", true)] {
+        let draft = deal.amend(json!({"end": end, "expiry": expiry}));
         let review = deal.world.review_for(&draft, Some(deal.replaced()), false, account("seller"), &[]);
         assert_eq!(messages(&review, "late-expiry").contains("Withdraw this proposal"), is_told);
     }

@@ -1,5 +1,5 @@
 //! The defaults of an offer file, and the way back from encoded parameters to those of a file.
-use super::{NOW, World, account, meter};
+use super::{NOW, World, account, messages, meter};
 use crate::offer::{
     Draft, Drafter,
     calendar::{DAY, MINUTE},
@@ -33,8 +33,13 @@ fn the_party_that_has_a_device_bears_its_gaps_by_default() {
 #[test]
 fn an_offer_expires_at_its_start_and_can_bind_for_a_term() {
     let draft = |changes: Value| World::brief("metered").with(json!({"periods": 3})).with(changes).draft("seller");
-    for (start, expected) in [("-1h", 15 * MINUTE), ("+14m", 15 * MINUTE), ("+2d", 2 * DAY), ("+31d", 30 * DAY)] {
+    for (start, expected) in [("-1h", 15 * MINUTE), ("+14m", 14 * MINUTE), ("+2d", 2 * DAY), ("+31d", 30 * DAY)] {
         assert_eq!(draft(json!({"start": start})).unwrap().offer.timing.expiry, NOW + expected, "{start}");
+    }
+    for (start, is_told) in [("now", true), ("+1m", false)] {
+        let world = World::brief("metered").with(json!({"start": start}));
+        let review = world.review_for(&world.draft("seller").unwrap(), None, false, account("seller"), &[]);
+        assert_eq!(messages(&review, "late-expiry").contains("A later start"), is_told, "{start}");
     }
 
     let timing = |changes| {
