@@ -113,8 +113,9 @@ impl Reports {
                 status.intake.get(&device.source()).cloned().unwrap_or_default();
             if [dead_letters, evicted, replayed] != [0; 3] {
                 let gateway = status.account;
-                let text =
-                    format!("dead letters at gateway {gateway}: {dead_letters} kept, {replayed} replayed, {evicted} evicted");
+                let text = format!(
+                    "dead letters at gateway {gateway}: {dead_letters} kept, {replayed} replayed, {evicted} evicted"
+                );
                 if dead_letters > 0 || evicted > 0 {
                     path.warn(text);
                 } else {

@@ -4,12 +4,7 @@ use super::{
     gateways::{Reports, not_enrolled},
     message, newest, problem, trigger,
 };
-use crate::{
-    HistoryError,
-    observations::recent,
-    private::latest_state,
-    things::find_thing,
-};
+use crate::{HistoryError, observations::recent, private::latest_state, things::find_thing};
 use alloy_primitives::B256;
 use pervade_contracts::{IThings::MessageRejected, batch::Stream, explain_revert};
 use pervade_evm_ext::mapping;

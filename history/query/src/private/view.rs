@@ -337,7 +337,11 @@ impl<'a> PrivateView<'a> {
     }
 
     /// Decodes the message that was committed last, by a device or by any in the stream.
-    pub(crate) fn explain_newest(&mut self, stream: B256, device: Option<B256>) -> Result<Option<Explanation>, HistoryError> {
+    pub(crate) fn explain_newest(
+        &mut self,
+        stream: B256,
+        device: Option<B256>,
+    ) -> Result<Option<Explanation>, HistoryError> {
         self.check_reader(stream)?;
         let selection = Selection { stream, devices: Vec::from_iter(device), ..Selection::default() };
         let batches = 1..=self.stream(stream)?.batches;
@@ -350,7 +354,8 @@ impl<'a> PrivateView<'a> {
 
         let Some(message) = newest else { return Ok(None) };
         let found = mapping(self.stores.spec(), self.stores.storage().latest_view(), message.mapping)?;
-        Ok(found.map(|found| found.mapping.explain(stream, &message.payload, message.time_ms, &mut WorkCounter::default())))
+        Ok(found
+            .map(|found| found.mapping.explain(stream, &message.payload, message.time_ms, &mut WorkCounter::default())))
     }
 
     /// Adds the block, the transaction and the log of their commitments to observations.

@@ -90,7 +90,8 @@ async fn long_private_letters_stay_private_and_are_erased_with_their_device() ->
     readings(&testbed, "fleet", stream, 1, 0).await?;
     testbed.run("thing replay urn:x:{{N}}")?;
     assert_eq!(readings(&testbed, "fleet", stream, 2, received_ms).await?, json!([[3, false, false], [1, true, true]]));
-    explained(&testbed, "urn:x:marked-a", |output| output.contains("committed  2 ") && !output.contains("fails at")).await?;
+    explained(&testbed, "urn:x:marked-a", |output| output.contains("committed  2 ") && !output.contains("fails at"))
+        .await?;
     testbed.run("thing remove urn:x:{{N}}")?;
     wait_until("the erasure", async || Ok(files()?.next().is_none())).await
 }

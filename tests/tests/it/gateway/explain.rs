@@ -93,7 +93,8 @@ async fn long_names_each_mistake_between_a_device_and_the_chain() -> eyre::Resul
     for celsius in 0..9 {
         track(json!({"ts": now_ms() / 1_000, "temperature": celsius})).await?;
     }
-    explained(testbed, "urn:x:t", |output| output.contains("committed  9 ") && output.contains("No stage fails")).await?;
+    explained(testbed, "urn:x:t", |output| output.contains("committed  9 ") && output.contains("No stage fails"))
+        .await?;
     let time = now_ms() / 1_000 - 1_024 * 7 * 86_400;
     track(json!({"ts": time, "temperature": 5, "humidity": 101, "probe": 14})).await?;
     let warnings = ["no bill will count", "add 619315200 to the `shift`", "no rule reads: $.probe", "101 is above 100"];
@@ -118,7 +119,8 @@ async fn long_names_each_mistake_between_a_device_and_the_chain() -> eyre::Resul
     testbed.run(&format!("fleet add urn:z:{{{{N}}}} --mqtt BROKER/z/{{{{N}}}} --admit 2 {mapping}"))?;
     testbed.publish("z/odd", r#"{"v":1,"w":2}"#).await?;
     testbed.publish("z/fine", r#"{"v":1}"#).await?;
-    explained(testbed, "urn:z:fine", |output| output.contains("committed  1 ") && output.contains("No stage fails")).await?;
+    explained(testbed, "urn:z:fine", |output| output.contains("committed  1 ") && output.contains("No stage fails"))
+        .await?;
     explained(testbed, "urn:z:odd", |output| output.contains("in the newest message, no rule reads: $.w")).await?;
     explained(testbed, "urn:z:{{N}}", |output| output.contains("message of urn:z:odd, no rule reads: $.w")).await?;
     testbed.publish("a", r#"{"v":1}"#).await?;
