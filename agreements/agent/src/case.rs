@@ -594,7 +594,8 @@ impl Case<'_> {
     /// That time is for late readings. None can arrive during a halt, and their backlog drains during the recovery.
     fn has_waited(&mut self, end: u64, delay: u64) -> Result<bool> {
         let response_seconds = self.agreement.offer.timing.responseSeconds.into();
-        let time = self.context.agreements.end_of_wait(end, response_seconds, self.now)?;
+        let start = self.context.agreements.start_of_wait(self.agreement, end)?;
+        let time = self.context.agreements.end_of_wait(start, response_seconds, self.now)?;
         Ok(self.has_come(time.map_or(self.now + POSTPONED_PAUSE_SECONDS_MAX, |time| time + delay)))
     }
 

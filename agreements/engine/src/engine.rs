@@ -6,7 +6,7 @@ use crate::{
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::{Billed, Evaluator},
     logs::{Lookup, header},
-    private,
+    pauses, private,
     record::{AgreementCache, Annexes, Head, Journal, contract, terms},
     retention,
 };
@@ -126,6 +126,14 @@ impl Agreements {
     /// Calls a view of the contract in the latest state.
     pub fn view<C: SolCall>(&self, call: &C) -> Result<C::Return> {
         contract(self, call)
+    }
+
+    /// Returns the Unix second from which late readings could arrive after one of an agreement's periods.
+    ///
+    /// That is the period's `end`, unless the next block came much later. Without empty blocks, the chain records no
+    /// pause for such a halt.
+    pub fn start_of_wait(&self, agreement: &Agreement, end: u64) -> Result<u64> {
+        pauses::start_of_wait(self, agreement, end)
     }
 
     /// Returns the earliest Unix second at which the chain has been up for `seconds` since the Unix second `start`.

@@ -1,17 +1,30 @@
 //! Measures a wait in the chain's uptime, which skips each halt and the recovery after it.
 //!
-//! `docs/specification/deadlines-and-holds.md` specifies the pauses and their storage.
-use crate::error::Result;
-use alloy_primitives::{U256, keccak256};
-use pervade_chainspec::{ChainSpec, Rules, params::THINGS_ADDRESS};
-use pervade_contracts::private::layout::unpack;
-use pervade_evm_ext::governance::chain_settings;
-use pervade_storage::{StateReader, StateView};
-use std::ops::Range;
+//! `docs/specification/deadlines-and-holds.md` specifies the pauses.
+use crate::{
+    Agreement, Agreements,
+    error::{AgreementError, Result},
+    logs::header,
+    public::first_block_from,
+};
+use pervade_chainspec::{ChainSpec, Rules};
+use pervade_evm_ext::{governance::chain_settings, private::PrivateState};
+use pervade_storage::StateView;
 
-/// The slot of the array of pauses.
-const PAUSES_SLOT: U256 = U256::from_limbs([37, 0, 0, 0]);
-const PAUSE_BITS: [usize; 2] = [40, 40];
+/// Implements [`Agreements::start_of_wait`].
+pub(crate) fn start_of_wait(engine: &Agreements, agreement: &Agreement, end: u64) -> Result<u64> {
+    if agreement.time < end || engine.spec().pervade().is_none_or(|chain| chain.ignores_halts) {
+        return Ok(end);
+    }
+    let number = match first_block_from(engine.storage(), end, agreement.block) {
+        Err(AgreementError::NoHistory { .. }) => return Ok(end),
+        found => found?,
+    };
+    let time = header(engine.storage(), number)?.timestamp;
+    // No agent has asked for a block at an end that was over before the offer.
+    let is_late = number > agreement.state.offeredBlock && time >= end + Rules::LATEST.limits.halt_seconds_min;
+    Ok(if is_late { time } else { end })
+}
 
 /// The pauses up to one block. Times are Unix seconds.
 pub(crate) struct Pauses<'a> {
@@ -23,31 +36,10 @@ pub(crate) struct Pauses<'a> {
 impl Pauses<'_> {
     /// Implements [`crate::Agreements::end_of_wait`].
     pub(crate) fn end_of_wait(&self, start: u64, seconds: u64, now: u64) -> Result<Option<u64>> {
-        let count: u64 = self.state.storage(&THINGS_ADDRESS, &PAUSES_SLOT)?.saturating_to();
-        let mut low = 0_u64;
-        let mut high = count;
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.pause(middle)?.end <= start { low = middle + 1 } else { high = middle }
-        }
-
-        let mut end = start + seconds;
-        for index in low..count {
-            let pause = self.pause(index)?;
-            if pause.start >= end {
-                break;
-            }
-            end += pause.end - pause.start.max(start);
-        }
+        let mut state = PrivateState::new(self.spec, self.state, self.state.number(), self.block_time);
+        let end = state.end_of_wait(start, seconds)?;
         let is_uncertain = self.block_time < end && end <= now && self.is_halted(now)?;
         Ok((!is_uncertain).then_some(end))
-    }
-
-    fn pause(&self, index: u64) -> Result<Range<u64>> {
-        let first = U256::from_be_bytes(keccak256(PAUSES_SLOT.to_be_bytes::<32>()).0);
-        let word = self.state.storage(&THINGS_ADDRESS, &first.wrapping_add(U256::from(index)))?;
-        let [start, end] = unpack(PAUSE_BITS, word);
-        Ok(start..end)
     }
 
     /// Returns whether the next empty block is so late that it will record a pause.

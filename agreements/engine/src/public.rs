@@ -52,7 +52,7 @@ pub(crate) fn collect(evaluator: &Evaluator<'_>, devices: &mut Devices, budget: 
 }
 
 /// Returns the first block at or after a Unix second, or the one after `last`.
-fn first_block_from(storage: &Storage, time: u64, last: u64) -> Result<u64> {
+pub(crate) fn first_block_from(storage: &Storage, time: u64, last: u64) -> Result<u64> {
     let mut low = storage.first_block().max(1);
     let mut high = last + 1;
     if low > 1 && header(storage, low)?.timestamp >= time {

@@ -163,6 +163,11 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| things::deadline_time(frame, deadline))
     }
 
+    /// Calls [`things::end_of_wait`].
+    pub fn end_of_wait(&mut self, start: u64, seconds: u64) -> Result<u64, StorageError> {
+        self.read(|frame| things::end_of_wait(frame, start, seconds))
+    }
+
     /// Returns the open challenges of a stream.
     pub fn challenges(&mut self, stream: B256) -> Result<Vec<Challenge>, StorageError> {
         self.read(|frame| private::challenges(frame, stream))

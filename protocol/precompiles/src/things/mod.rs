@@ -87,7 +87,7 @@ pub use requests::{ContentRange, keep_parent_hash, remove_finished};
 pub(crate) use requests::{RequestSource, fetch};
 pub use scheduler::{Callback, emit_failure, finish_call, is_due, plan, promote, start_call};
 pub use triggers::evaluation_gas;
-pub use uptime::{advance_uptime, deadline_time, pass_deadlines};
+pub use uptime::{advance_uptime, deadline_time, end_of_wait, pass_deadlines};
 
 use crate::{Access, Frame, Precompile, PrecompileError};
 use alloy_primitives::{Bytes, U256};

@@ -189,6 +189,32 @@ pub(super) fn after_pause(frame: &mut Frame<'_>, time: u64) -> Result<u64> {
     Ok(time)
 }
 
+/// Returns the earliest time at which the clock has run for `seconds` since `start`, by the pauses so far. Times are
+/// Unix seconds.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn end_of_wait(frame: &mut Frame<'_>, start: u64, seconds: u64) -> Result<u64> {
+    let (count, first) = pauses(frame)?;
+    let mut pause = |index| frame.load(THINGS_ADDRESS, offset(first, index)).map(|word| unpack(PAUSE_BITS, word));
+    let mut low = 0u64;
+    let mut high = count;
+    while low < high {
+        let middle = low.midpoint(high);
+        if pause(middle)?[1] <= start { low = middle.saturating_add(1) } else { high = middle }
+    }
+
+    let mut end = start.saturating_add(seconds);
+    for index in low..count {
+        let [paused_at, resumed_at] = pause(index)?;
+        if paused_at >= end {
+            break;
+        }
+        end = end.saturating_add(resumed_at.saturating_sub(paused_at.max(start)));
+    }
+    Ok(end)
+}
+
 /// Advances the clock at the start of a block, before due timers leave the wheel.
 ///
 /// # Errors

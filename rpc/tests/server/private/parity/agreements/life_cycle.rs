@@ -210,6 +210,19 @@ async fn an_outline_reads_logs_only_once_per_decision() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_wait_starts_with_the_first_block_if_that_comes_long_after_the_end() {
+    let market = Market::new(READER, FUTURE).await;
+    let id = market.agree(PUBLIC, &[1], |_| ()).await;
+    let start_of_wait = |end| market.fixture.node.rpc.agreements.start_of_wait(&market.get(id), end).unwrap();
+    assert_eq!(start_of_wait(FUTURE + 3_600), FUTURE + 3_600);
+
+    market.wait_until(150);
+    let resumed = market.get(id).time;
+    let ends = [FUTURE - 60, FUTURE + 3_600, resumed - 10, resumed - 9];
+    assert_eq!(ends.map(start_of_wait), [FUTURE - 60, resumed, resumed, resumed - 9]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wait_skips_a_halt_and_its_recovery() {
     let market = Market::new(READER, FUTURE).await;
     let id = market.agree(PUBLIC, &[1], |offer| offer.timing.waitingSeconds = 3_600).await;
