@@ -5,7 +5,7 @@ use crate::{
     store::RecordStore,
     transport::{PAGE_BYTES, PEER_TIME_MAX, RecordRequest, download, recipients, records_to_judge},
 };
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, KECCAK256_EMPTY};
 use parking_lot::Mutex;
 use pervade_agreements::{Agreement, AgreementError, AgreementRecord, Agreements, Membership, SharedRecord};
 use pervade_chainspec::{ChainSpec, NodeId, ValidatorConfig};
@@ -16,7 +16,7 @@ use pervade_contracts::agreements::{
 use pervade_evm_ext::governance::{nodes_by_member, validator_set};
 use pervade_host::clock::unix_seconds;
 use pervade_private_sync::{PrivateThreads, append_item};
-use pervade_storage::Storage;
+use pervade_storage::{StateReader, Storage};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -122,11 +122,22 @@ impl Context {
         }
     }
 
-    /// Returns those of the accounts that the node serves, and whose agent it is.
+    /// Returns whether an account is a revoked contract that the operator has not listed as a client.
+    ///
+    /// Anyone can still call such a contract. It could make any number of agreements at this node's expense.
+    fn is_disowned(&self, account: Address) -> Result<bool> {
+        if self.clients.contains(&account) || !self.is_revoked(account)? {
+            return Ok(false);
+        }
+        let found = self.storage().latest_view().account(&account)?;
+        Ok(found.is_some_and(|it| it.code_hash != KECCAK256_EMPTY))
+    }
+
+    /// Returns those of the accounts that the node serves and pays for, and whose agent it is.
     pub(crate) fn speakers(&self, accounts: impl IntoIterator<Item = Address>) -> Result<Vec<Speaker>> {
         let mut speakers = Vec::new();
         for account in accounts {
-            if self.serves(account)? {
+            if self.serves(account)? && !self.is_disowned(account)? {
                 let key = self.agreements.view(&agentOfCall { account })?;
                 let is_revoked = self.is_revoked(account)?;
                 speakers.extend(self.keys.contains(&key).then_some(Speaker { account, key, is_revoked }));
@@ -143,6 +154,12 @@ impl Context {
             return Ok(None);
         }
         let agent = self.agreements.view(&agentOfCall { account })?;
+        if self.keys.contains(&agent) && self.is_disowned(account)? {
+            return Ok(Some(format!(
+                "{account} is a revoked contract, so this node sends nothing for it and the arbiter decides its \
+                 periods; to keep paying for its agreements, add it to --private.clients"
+            )));
+        }
         let is_usable = !self.is_revoked(agent)?;
         if is_usable && self.keys.contains(&agent) {
             return Ok(None);

@@ -56,11 +56,22 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         retailer.send(wallet, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
         retailer.send(wallet, &acceptCall { offer: of_wallet.offer.clone(), periods: 1 }, deposit).await?;
         let of_revoked = Deal::agree(market.honest(), file.clone()).await?;
+        let disowned = north.deploy(WALLET, Vec::new()).await?;
+        let impatient = with(file.clone(), json!({ "waitingTime": "1s" }));
+        let of_disowned = Deal::offer_changed(market.honest(), impatient, |offer| offer.customer = disowned).await?;
+        revoke(north, disowned).await?;
         revoke(north, retailer.address()).await?;
         truck.report(&rows[11..]).await?;
         for deal in [of_wallet, of_revoked] {
             deal.expect(&[FREIGHT], Decider::Parties).await?;
         }
+
+        // A revoked contract can still name the agent and accept, but the node does not state for it.
+        let deposit = of_disowned.offer.funding(disowned, 0, 1).value;
+        north.send(disowned, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
+        north.send(disowned, &acceptCall { offer: of_disowned.offer.clone(), periods: 1 }, deposit).await?;
+        of_disowned.expect(&[FREIGHT], Decider::Arbiter).await?;
+        wait_for_metric(&node, AT_RISK, 0.0).await?;
 
         // This shipment stays open, because it lacks readings. The auditor has named the agent too.
         let truck = market.device(north, Public).await?;
