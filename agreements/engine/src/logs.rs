@@ -1,5 +1,8 @@
 //! Finds logs, either quickly through the log index, or with a proof that none is missing.
-use crate::error::{Deadline, Result, internal};
+use crate::{
+    Agreements,
+    error::{Deadline, Result, internal},
+};
 use alloy_consensus::Header;
 use alloy_primitives::{B256, Bloom, BloomInput, Log, U256};
 use alloy_sol_types::SolEvent;
@@ -8,7 +11,7 @@ use pervade_contracts::agreements::AGREEMENTS_ADDRESS;
 use pervade_history::{events::missing_block, receipt_proof::encoded};
 use pervade_storage::{LogFilter, Receipt, Storage};
 use serde::{Deserialize, Serialize};
-use std::{ops::RangeInclusive, sync::Arc};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 /// The number of blocks that one search in the index returns.
 pub(crate) const PAGE_BLOCKS: usize = 1_024;
@@ -43,6 +46,9 @@ impl PlacedLog {
     }
 }
 
+/// The contract's logs in one block, by the topic that names their agreement.
+pub(crate) type BlockLogs = BTreeMap<B256, Vec<PlacedLog>>;
+
 /// How to find the blocks that have some logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lookup {
@@ -74,19 +80,30 @@ impl Lookup {
         if self == Self::Verified {
             return verified_blocks(storage, &filter, blocks, deadline, visit);
         }
-        let (mut first, last) = blocks.into_inner();
-        while first <= last {
-            let found = storage.blocks_with_logs(&filter, first, last, PAGE_BLOCKS)?;
-            for &number in &found {
-                deadline.check()?;
-                if !visit(number, &receipts(storage, number)?) {
-                    return Ok(());
-                }
-            }
-            first = found.get(PAGE_BLOCKS - 1).unwrap_or(&last) + 1;
-        }
-        Ok(())
+        indexed_blocks(storage, &filter, blocks, deadline, &mut |number| Ok(visit(number, &receipts(storage, number)?)))
     }
+}
+
+/// Visits the number of each block that the index has for a filter, in ascending order, until `visit` returns `false`.
+pub(crate) fn indexed_blocks(
+    storage: &Storage,
+    filter: &LogFilter,
+    blocks: RangeInclusive<u64>,
+    deadline: Deadline,
+    visit: &mut dyn FnMut(u64) -> Result<bool>,
+) -> Result<()> {
+    let (mut first, last) = blocks.into_inner();
+    while first <= last {
+        let found = storage.blocks_with_logs(filter, first, last, PAGE_BLOCKS)?;
+        for &number in &found {
+            deadline.check()?;
+            if !visit(number)? {
+                return Ok(());
+            }
+        }
+        first = found.get(PAGE_BLOCKS - 1).unwrap_or(&last) + 1;
+    }
+    Ok(())
 }
 
 fn verified_blocks(
@@ -143,6 +160,32 @@ pub(crate) fn logs_of(id: u64, receipts: &[Receipt]) -> Vec<PlacedLog> {
     let logs = receipts.iter().enumerate().flat_map(|(index, it)| it.logs.iter().map(move |log| (index, log)));
     let own = logs.filter(|(_, log)| log.address == AGREEMENTS_ADDRESS && log.topics().get(1) == Some(&topic(id)));
     own.map(|(transaction, log)| PlacedLog { transaction, log: log.clone() }).collect()
+}
+
+/// Like [`logs_of`], through a cache. Otherwise each of a block's agreements would decode the receipts of all others.
+pub(crate) fn cached_logs_of(engine: &Agreements, id: u64, number: u64) -> Result<Vec<PlacedLog>> {
+    let storage = engine.storage();
+    let cache = &engine.cache.blocks;
+    let own = |block: &BlockLogs| block.get(&topic(id)).cloned().unwrap_or_default();
+    let hash = storage.block_hash(number)?.filter(|_| number >= storage.first_block());
+    if let Some(found) = hash.and_then(|hash| cache.lock().get(&hash).map(own)) {
+        return Ok(found);
+    }
+
+    let mut block = BlockLogs::new();
+    let mut bytes = 0;
+    for (transaction, receipt) in receipts(storage, number)?.iter().enumerate() {
+        for log in receipt.logs.iter().filter(|log| log.address == AGREEMENTS_ADDRESS) {
+            let Some(agreement) = log.topics().get(1) else { continue };
+            bytes += 2 * size_of::<PlacedLog>() + size_of_val(log.topics()) + log.data.data.len();
+            block.entry(*agreement).or_default().push(PlacedLog { transaction, log: log.clone() });
+        }
+    }
+    let found = own(&block);
+    if let Some(hash) = hash {
+        cache.lock().insert(hash, block, bytes);
+    }
+    Ok(found)
 }
 
 /// Returns the events of one type among the logs of a block.

@@ -1,5 +1,5 @@
 //! What the engine keeps in memory.
-use crate::{blooms::VerifiedBlooms, table::Table};
+use crate::{blooms::VerifiedBlooms, logs::BlockLogs, table::Table};
 use alloy_primitives::B256;
 use parking_lot::Mutex;
 use pervade_contracts::agreements::{Annex, Offer};
@@ -23,6 +23,7 @@ pub(crate) struct AgreementCache {
     pub(crate) bills: Cache<Arc<PeriodBills>>,
     /// The roots of decided bills, by the hash of their statement alone. Both are public.
     pub(crate) roots: Cache<B256>,
+    pub(crate) blocks: Cache<BlockLogs>,
     pub(crate) blooms: VerifiedBlooms,
     /// The exception: rows that follow the chain.
     pub(crate) table: Table,

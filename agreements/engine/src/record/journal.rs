@@ -4,7 +4,10 @@ use crate::{
     Agreements,
     error::{AgreementError, Deadline, Result, internal},
     kept_logs::KeptLogs,
-    logs::{Logged, Lookup, PlacedLog, RECENT_BLOCKS_MAX, decode, filter_for, logs_of, receipts, topic},
+    logs::{
+        Logged, Lookup, PlacedLog, RECENT_BLOCKS_MAX, cached_logs_of, decode, filter_for, indexed_blocks, logs_of,
+        topic,
+    },
 };
 use alloy_primitives::{B256, Log};
 use alloy_sol_types::SolValue;
@@ -78,11 +81,11 @@ impl Journal {
 
     /// Like [`Self::offer`], with the place of the event.
     pub(crate) fn proposal(&self, engine: &Agreements, hash: B256, block: u64) -> Result<Logged<Offer>> {
-        let logs = match receipts(engine.storage(), block) {
+        let logs = match cached_logs_of(engine, self.id, block) {
             Err(error @ AgreementError::NoHistory { .. }) => {
                 self.kept(engine)?.0.get(&block).ok_or(error)?.logs.clone()
             }
-            found => logs_of(self.id, &found?),
+            found => found?,
         };
         let found = logs.iter().rev().find_map(|PlacedLog { transaction, log }| {
             let amendment = decode::<AmendmentProposed>(log).map(|it| it.offer);
@@ -113,9 +116,15 @@ impl Journal {
                 return Ok(());
             }
         }
-        lookup.blocks(engine.storage(), filter, first.max(first_block)..=last, deadline, &mut |number, all| {
-            visit(number, &logs_of(self.id, all))
-        })
+        let blocks = first.max(first_block)..=last;
+        match lookup {
+            Lookup::Indexed => indexed_blocks(engine.storage(), &filter, blocks, deadline, &mut |number| {
+                Ok(visit(number, &cached_logs_of(engine, self.id, number)?))
+            }),
+            Lookup::Verified => lookup.blocks(engine.storage(), filter, blocks, deadline, &mut |number, all| {
+                visit(number, &logs_of(self.id, all))
+            }),
+        }
     }
 
     /// Returns the latest logs of some events that a party can emit without limit, oldest first. The result can also
@@ -135,7 +144,7 @@ impl Journal {
         let (numbers, _) = storage.newest_blocks_with_logs(&filter, first, u64::MAX, RECENT_BLOCKS_MAX)?;
         for number in numbers.into_iter().rev() {
             deadline.check()?;
-            found.extend(logs_of(self.id, &receipts(storage, number)?).into_iter().map(|it| it.log));
+            found.extend(cached_logs_of(engine, self.id, number)?.into_iter().map(|it| it.log));
         }
         Ok(found)
     }
