@@ -7,6 +7,7 @@
 //! DIR/gateway/       the embedded gateway's journal of device messages
 //! DIR/private/       the batches and definitions of private streams
 //! DIR/agreements/    the logs, bills and unpublished items of agreements, and the bookmark of their agent
+//! DIR/lists.json     a cache of the rows in the lists of agreements and bills
 //! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
 //! DIR/recoveries/    the accepted plans of recoveries from a lost quorum
@@ -129,6 +130,11 @@ impl DataDir {
     /// Returns the directory with the items and bills of agreements.
     pub fn agreements(&self) -> PathBuf {
         self.root.join("agreements")
+    }
+
+    /// Returns the file with the saved lists of agreements and bills.
+    pub fn lists(&self) -> PathBuf {
+        self.root.join("lists.json")
     }
 
     /// Returns the directory of the private store.

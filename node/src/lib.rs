@@ -42,6 +42,7 @@ pub mod gateway;
 pub mod health;
 pub mod keys;
 pub mod ledger;
+mod lists;
 pub mod logging;
 pub mod metrics;
 pub mod observer;

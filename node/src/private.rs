@@ -8,6 +8,7 @@ use crate::{
     dev,
     keys::unlock_keystore,
     ledger::Ledger,
+    lists::maintain_lists,
     pacing::unix_seconds,
     service::Role,
     shutdown::Shutdown,
@@ -29,13 +30,14 @@ use pervade_rpc::{ClusterView, LocalCalls, RpcHandle};
 use pervade_storage::{ExecutedBlock, Storage};
 use pervade_txpool::TxPool;
 use serde_json::{Value, json, value::RawValue};
-use std::{io, sync::Arc, thread::JoinHandle};
+use std::{io, path::PathBuf, sync::Arc, thread::JoinHandle};
 use tokio::sync::{Mutex, broadcast};
 
 /// The private store and the agent's key, which are opened before anything else starts.
 pub(crate) struct PrivateSetup {
     store: Store,
     agreements: AgentSetup,
+    lists: PathBuf,
     settings: SyncSettings,
     account: Option<Account<Secp256k1Key>>,
     /// The accounts with which the agent of agreements states: `account`, and that of the node's validator.
@@ -82,8 +84,9 @@ impl PrivateSetup {
         agent_accounts.dedup_by_key(|account| account.address());
 
         let appointment = private.appointment.clone();
+        let lists = datadir.lists();
         match Store::open(&datadir.private()) {
-            Ok(store) => Ok(Some(Self { store, agreements, settings, account, agent_accounts, appointment })),
+            Ok(store) => Ok(Some(Self { store, agreements, lists, settings, account, agent_accounts, appointment })),
             // Private streams must not keep a validator from running.
             Err(error) => {
                 tracing::error!(%error, "failed to open the private store; running without private streams");
@@ -111,6 +114,7 @@ impl PrivateSetup {
         AttachedPrivate {
             service: Arc::new(PrivateService::new(spec, storage, self.store, identity, self.settings.clone())),
             agreements: self.agreements,
+            lists: self.lists,
             settings: self.settings,
             account: self.account,
             agent_accounts: self.agent_accounts,
@@ -127,6 +131,7 @@ pub(crate) struct AttachedPrivate {
     /// The service for JSON-RPC clients.
     pub(crate) service: Arc<PrivateService>,
     agreements: AgentSetup,
+    lists: PathBuf,
     settings: SyncSettings,
     account: Option<Account<Secp256k1Key>>,
     agent_accounts: Vec<Account<Secp256k1Key>>,
@@ -171,6 +176,9 @@ impl AttachedPrivate {
         let agent = self.agreements.connect(rpc.agreements.clone(), shared.clone(), senders);
         let records = agent.record_server();
         threads.push(shared.spawn("agreements", move |_| agent.run()).map_err(failed)?);
+        let agreements = rpc.agreements.clone();
+        let lists = self.lists;
+        threads.push(shared.spawn("lists", move |shared| maintain_lists(&agreements, &lists, shared)).map_err(failed)?);
         if let Some(requests) = requests {
             threads.push(shared.start_server(requests, records).map_err(failed)?);
         }

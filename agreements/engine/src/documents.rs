@@ -16,10 +16,11 @@ use pervade_contracts::agreements::{Annex, Offer};
 use pervade_invoices::{InvoiceDetails, InvoiceError, PAYMENT_DAYS_DEFAULT};
 use pervade_rpc_types::InvoiceSettings;
 use pervade_terms::offer::Description;
+use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
 /// What a bill is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Charged {
     /// The period with this index.
     Period(u16),
@@ -28,14 +29,14 @@ pub(crate) enum Charged {
 }
 
 /// One payee's bill within an agreement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct BillId {
     pub(crate) charged: Charged,
     pub(crate) payee: u16,
 }
 
 /// One document within an agreement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DocumentId {
     pub(crate) bill: BillId,
     /// The version of the correction that has issued it, or `None` for the bill's first document.

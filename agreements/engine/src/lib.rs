@@ -82,4 +82,4 @@ pub use proof::{archive_bills, prove_bill};
 pub use record::{Agreement, Pending, PeriodRecord, Version};
 pub use review::review_offer;
 pub use sources::{device_of, sources_of};
-pub use table::{list_agreements, list_bills};
+pub use table::{list_agreements, list_bills, restore_table, save_table, update_table};

@@ -8,10 +8,11 @@ use crate::{
 };
 use jiff::civil::Date;
 use pervade_rpc_types::PaymentStatus;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeSet;
 
 /// What one payee gets for a decided period, or as an amendment's lump sum. Amounts are in the smallest unit.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Receivable {
     pub(crate) id: BillId,
     /// The period that is billed or corrected.
@@ -32,11 +33,20 @@ pub(crate) struct Receivable {
 }
 
 /// The last day for a payment.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct DueDate {
+    #[serde(serialize_with = "write_day", deserialize_with = "read_day")]
     pub(crate) day: Date,
     /// The Unix second at which that day ends in the agreement's time zone.
     pub(crate) end: u64,
+}
+
+fn write_day<S: Serializer>(day: &Date, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(day)
+}
+
+fn read_day<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Date, D::Error> {
+    String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
 }
 
 impl Receivable {

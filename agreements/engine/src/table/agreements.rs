@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{Agreements, Viewer, error::Result};
 use pervade_rpc_types::{AgreementFilter, AgreementOrder, AgreementPage, AgreementSummary, PaymentStatus};
+use std::sync::Arc;
 
 /// Returns a page of the agreements that match a filter.
 pub fn list_agreements(engine: &Agreements, viewer: &Viewer, filter: &AgreementFilter) -> Result<AgreementPage> {
@@ -18,7 +19,7 @@ fn page(selection: &Selection<'_>, Rows { rows, omitted, now }: Rows<'_>) -> Res
     let filter = selection.filter;
     let mut found = Vec::new();
     let mut totals = Totals::default();
-    for row in rows.values() {
+    for row in rows.values().map(Arc::as_ref) {
         let view = row.view(selection.has_private_role);
         if selection.admits(row, view, now)
             && (view.is_held || !filter.is_held)

@@ -6,16 +6,24 @@
 //! ```
 //!
 //! Logs only say which rows are stale. A row is always read like any other agreement, so the tables cannot disagree with
-//! its details. Nothing is stored, and nothing that a node states depends on a row.
+//! its details. Nothing that a node states depends on a row.
+//!
+//! A node calls [`update_table`] all the time, so that a list finds few stale rows. It also saves the rows, and answers
+//! from those after a start, until it has read each one again.
 mod agreements;
 mod bills;
 mod page;
 mod row;
+mod saved;
 mod selection;
 mod waits;
 
 pub(crate) use row::{Row, Sums};
-pub use {agreements::list_agreements, bills::list_bills};
+pub use {
+    agreements::list_agreements,
+    bills::list_bills,
+    saved::{restore_table, save_table},
+};
 
 use crate::{
     Agreement, AgreementError, Agreements,
@@ -25,7 +33,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Log, U256};
 use alloy_sol_types::SolEvent;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use pervade_contracts::{
     addresses::GOVERNANCE_ADDRESS,
     agreements::{
@@ -36,6 +44,7 @@ use pervade_contracts::{
 use pervade_storage::{LogFilter, Storage};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -43,6 +52,10 @@ use std::{
 const ROWS_BYTES_MAX: usize = 256 << 20;
 /// The time for which one call reads rows, unless the node's limit for calls is less than twice that.
 const LOADING_TIME_MAX: Duration = Duration::from_secs(2);
+/// The time for which [`update_table`] keeps the lists waiting, unless one row takes longer.
+const UPDATE_TIME_MAX: Duration = Duration::from_millis(20);
+/// The number of restored rows that become stale at once.
+const RECHECKED_ROWS_MAX: usize = 4;
 /// The time after which a row is read again if that has failed or timed out. It keeps one such row from slowing all calls.
 const RETRY_DELAY: Duration = Duration::from_secs(600);
 /// The contract's events whose first topic is no agreement, and that change no row.
@@ -59,11 +72,30 @@ pub(crate) struct Table {
 
 /// The rows that a query searches.
 struct Rows<'a> {
-    rows: &'a BTreeMap<u64, Row>,
+    rows: &'a BTreeMap<u64, Arc<Row>>,
     /// The number of agreements without a row, or whose row is incomplete because reading it has timed out.
     omitted: u64,
     /// About the time of the next block, in Unix seconds.
     now: u64,
+}
+
+/// Reads some stale rows, and returns whether all rows are now up to date.
+pub fn update_table(engine: &Agreements) -> Result<bool> {
+    let mut state = engine.cache.table.state.lock();
+    // A backfill can move on all the time, and must not restart a round.
+    if state.stale.is_empty() {
+        state.note_backfill(engine.storage());
+        for _ in 0..RECHECKED_ROWS_MAX {
+            let id = state.restored.pop_last();
+            state.stale.extend(id);
+        }
+    }
+    let result = match state.refresh(engine, Instant::now() + UPDATE_TIME_MAX) {
+        Err(AgreementError::Loading { .. }) => Ok(false),
+        result => result.map(|()| state.restored.is_empty()),
+    };
+    MutexGuard::unlock_fair(state);
+    result
 }
 
 impl Table {
@@ -81,15 +113,15 @@ impl Table {
     ) -> Result<T> {
         if let Some(id) = only {
             let agreement = Agreement::load(engine, id)?;
-            let rows = BTreeMap::from([(id, Row::read(engine, &agreement, has_private_role)?)]);
+            let rows = BTreeMap::from([(id, Arc::new(Row::read(engine, &agreement, has_private_role)?))]);
             return query(Rows { rows: &rows, omitted: 0, now: agreement.now() });
         }
 
-        let table = &engine.cache.table;
-        let end = Instant::now() + LOADING_TIME_MAX.min(engine.stores.call_time_max / 2);
-        let mut state = table.state.try_lock_until(end).ok_or(AgreementError::Loading { left: None })?;
-        let recorded = std::mem::take(&mut *table.recorded.lock());
-        state.stale.extend(recorded);
+        let time_max = engine.stores.call_time_max;
+        let end = Instant::now() + LOADING_TIME_MAX.min(time_max / 2);
+        let mut state =
+            engine.cache.table.state.try_lock_for(time_max).ok_or(AgreementError::Loading { left: None })?;
+        state.note_backfill(engine.storage());
         state.refresh(engine, end)?;
 
         let partial = state.retries.keys().filter(|id| state.rows.all.contains_key(id)).count();
@@ -105,6 +137,8 @@ struct TableState {
     rows: BoundedRows,
     /// The agreements whose rows must be read before the next answer.
     stale: BTreeSet<u64>,
+    /// The rows from before the node's start that it has not read again. Its records or its release can have changed.
+    restored: BTreeSet<u64>,
     /// The agreements whose rows are to be read again at a time.
     retries: BTreeMap<u64, Instant>,
     /// The highest ID so far.
@@ -125,20 +159,31 @@ impl TableState {
             let count = contract(engine, &IAgreements::agreementCountCall {})?;
             *self = Self { stale: (1..=count).collect(), count, followed: latest, ..Self::default() };
         }
-        if storage.first_block() < self.first_block {
-            // A backfill has brought older blocks.
-            self.stale.extend((1..=self.count).filter(|id| !self.rows.all.contains_key(id)));
-        }
-        self.first_block = storage.first_block();
+        self.first_block = self.first_block.max(storage.first_block());
+        self.stale.extend(std::mem::take(&mut *engine.cache.table.recorded.lock()));
         let now = Instant::now();
         self.stale.extend(self.retries.iter().filter(|(_, time)| **time <= now).map(|(id, _)| *id));
 
-        let result = self.follow(storage, latest, end).and_then(|()| self.load(engine, end));
+        let mut accounts = BTreeSet::new();
+        let followed = self.follow(storage, latest, end, &mut accounts);
+        if !accounts.is_empty() {
+            self.stale.extend(self.rows.all.values().filter(|row| row.depends_on(&accounts)).map(|row| row.id));
+        }
+        let result = followed.and_then(|()| self.load(engine, end));
         self.anchors.clear();
         for number in [self.followed, storage.latest_view().number()] {
             self.anchors.push((number, storage.block_hash(number)?.unwrap_or_default()));
         }
         result
+    }
+
+    /// Marks the missing rows if a backfill has brought older blocks.
+    fn note_backfill(&mut self, storage: &Storage) {
+        let first_block = storage.first_block();
+        if first_block < self.first_block {
+            self.first_block = first_block;
+            self.stale.extend((1..=self.count).filter(|id| !self.rows.all.contains_key(id)));
+        }
     }
 
     /// Returns whether the chain still has the blocks that the rows rest on, and all later ones.
@@ -150,14 +195,14 @@ impl TableState {
         Ok(is_intact)
     }
 
-    /// Marks the rows that the blocks up to `latest` have changed.
-    fn follow(&mut self, storage: &Storage, latest: u64, end: Instant) -> Result<()> {
+    /// Marks the rows that the blocks up to `latest` have changed, and collects the accounts whose settings have.
+    fn follow(&mut self, storage: &Storage, latest: u64, end: Instant, accounts: &mut BTreeSet<Address>) -> Result<()> {
         let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS, GOVERNANCE_ADDRESS], topics: Vec::new() };
         while self.followed < latest {
             let found = storage.blocks_with_logs(&filter, self.followed + 1, latest, PAGE_BLOCKS)?;
             let searched = found.get(PAGE_BLOCKS - 1).copied().unwrap_or(latest);
             for number in found {
-                self.note(receipts(storage, number)?.iter().flat_map(|receipt| &receipt.logs));
+                self.note(receipts(storage, number)?.iter().flat_map(|receipt| &receipt.logs), accounts);
                 self.followed = number;
                 if number < latest && Instant::now() >= end {
                     return Err(AgreementError::Loading { left: None });
@@ -168,8 +213,7 @@ impl TableState {
         Ok(())
     }
 
-    fn note<'a>(&mut self, logs: impl Iterator<Item = &'a Log>) {
-        let mut accounts = BTreeSet::new();
+    fn note<'a>(&mut self, logs: impl Iterator<Item = &'a Log>, accounts: &mut BTreeSet<Address>) {
         for log in logs.filter(|log| [AGREEMENTS_ADDRESS, GOVERNANCE_ADDRESS].contains(&log.address)) {
             let [signature, topics @ ..] = log.topics() else { continue };
             if log.address == GOVERNANCE_ADDRESS || *signature == PolicySet::SIGNATURE_HASH {
@@ -179,9 +223,6 @@ impl TableState {
                 self.count = self.count.max(id);
                 self.stale.insert(id);
             }
-        }
-        if !accounts.is_empty() {
-            self.stale.extend(self.rows.all.values().filter(|row| row.depends_on(&accounts)).map(|row| row.id));
         }
     }
 
@@ -197,6 +238,7 @@ impl TableState {
             let row = agreement.and_then(|agreement| Row::read(engine, &agreement, true));
             let is_final =
                 matches!(row, Ok(_) | Err(AgreementError::NoHistory { .. } | AgreementError::Unknown { .. }));
+            self.restored.remove(&id);
             self.retries.remove(&id);
             // A row that has timed out in part lacks amounts.
             if !is_final || deadline.check().is_err() {
@@ -204,7 +246,7 @@ impl TableState {
             }
             self.rows.remove(id);
             if let Ok(row) = row {
-                self.rows.insert(row, ROWS_BYTES_MAX);
+                self.rows.insert(Arc::new(row), ROWS_BYTES_MAX);
             }
             if !self.stale.is_empty() && Instant::now() >= end {
                 return Err(AgreementError::Loading { left: Some(self.stale.len() as u64) });
@@ -217,14 +259,14 @@ impl TableState {
 /// Rows within a size. Those that matter least to an office make room first, and among them the oldest.
 #[derive(Default)]
 struct BoundedRows {
-    all: BTreeMap<u64, Row>,
+    all: BTreeMap<u64, Arc<Row>>,
     ranks: BTreeSet<(row::Rank, u64)>,
     bytes: usize,
 }
 
 impl BoundedRows {
     /// Adds a row whose ID is not among the rows.
-    fn insert(&mut self, row: Row, bytes_max: usize) {
+    fn insert(&mut self, row: Arc<Row>, bytes_max: usize) {
         self.bytes += row.bytes();
         self.ranks.insert((row.rank, row.id));
         self.all.insert(row.id, row);
@@ -253,7 +295,7 @@ mod tests {
         let kept = |bytes_max: usize| {
             let mut rows = BoundedRows::default();
             for (rank, id) in ranks.into_iter().zip(1..) {
-                rows.insert(Row::blank(id, rank), bytes_max);
+                rows.insert(Arc::new(Row::blank(id, rank)), bytes_max);
             }
             Vec::from_iter(rows.all.into_keys())
         };

@@ -14,13 +14,14 @@ use pervade_contracts::agreements::{Annex, Offer, Phase};
 use pervade_history::private::latest_state;
 use pervade_rpc_types::{ActionKind, AgreementStatus, AgreementSummary, NamedAccount, PaymentStatus};
 use pervade_terms::{money::Currency, offer::Description, templates};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// About the size of a row's names, texts and entries in the table's maps.
 const ROW_OVERHEAD_BYTES: usize = 768;
 
 /// How much an agreement matters when the table is full.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Rank {
     /// It never started, or it has ended and is paid.
     Closed,
@@ -30,15 +31,16 @@ pub(crate) enum Rank {
 }
 
 /// One agreement. All but [`Self::private`] is public.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) id: u64,
     pub(super) rank: Rank,
-    pub(super) phase: Phase,
+    /// The status when the row was read. An offer can have expired since.
+    pub(super) last_status: AgreementStatus,
     /// The Unix second after which the first offer has expired.
     expiry: u64,
     version: u16,
-    template: Option<&'static str>,
+    template: Option<String>,
     pub(super) supplier: NamedAccount,
     pub(super) customer: NamedAccount,
     pub(super) payees: Vec<NamedAccount>,
@@ -49,6 +51,7 @@ pub(crate) struct Row {
     pub(super) things: Vec<B256>,
     /// The escrow's token. Two tokens can have the same name.
     pub(super) token: Address,
+    #[serde(with = "SavedCurrency")]
     pub(super) currency: Currency,
     is_on_account: bool,
     pub(super) is_confidential: bool,
@@ -62,8 +65,15 @@ pub(crate) struct Row {
     private: Option<Box<View>>,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Currency")]
+struct SavedCurrency {
+    code: String,
+    decimals: u8,
+}
+
 /// What one kind of client sees of an agreement. Each is read with that client's role, so it cannot have more.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct View {
     pub(super) title: String,
     pub(super) order_reference: Option<String>,
@@ -81,7 +91,7 @@ pub(crate) struct View {
 }
 
 /// Amounts in the smallest unit of one currency.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Sums {
     pub(crate) due: i128,
     pub(crate) held: i128,
@@ -134,10 +144,10 @@ impl Row {
         Ok(Self {
             id: agreement.id,
             rank,
-            phase: agreement.state.phase,
+            last_status: agreement.status(),
             expiry: offer.timing.expiry,
             version: agreement.state.version,
-            template: templates::by_code_hash(offer.termsHash).map(|it| it.name),
+            template: templates::by_code_hash(offer.termsHash).map(|it| it.name.to_owned()),
             supplier,
             customer,
             payees,
@@ -162,11 +172,9 @@ impl Row {
     }
 
     pub(super) fn status(&self, now: u64) -> AgreementStatus {
-        match self.phase {
-            Phase::Offered if now <= self.expiry => AgreementStatus::Offered,
-            Phase::Active => AgreementStatus::Active,
-            Phase::Ended => AgreementStatus::Ended,
-            _ => AgreementStatus::Declined,
+        match self.last_status {
+            AgreementStatus::Offered if now > self.expiry => AgreementStatus::Declined,
+            status => status,
         }
     }
 
@@ -196,7 +204,7 @@ impl Row {
             title: view.title.clone(),
             order_reference: view.order_reference.clone(),
             version: self.version.into(),
-            template: self.template.map(str::to_owned),
+            template: self.template.clone(),
             status: self.status(now),
             supplier: self.supplier.clone(),
             customer: self.customer.clone(),
@@ -229,7 +237,7 @@ impl Row {
         Self {
             id,
             rank,
-            phase: Phase::Active,
+            last_status: AgreementStatus::Active,
             expiry: 0,
             version: 0,
             template: None,

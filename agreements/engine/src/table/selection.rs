@@ -10,8 +10,9 @@ use crate::{
     receivables::Receivable,
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::agreements::Phase;
-use pervade_rpc_types::{ActionKind, AgreementFilter, AgreementOrder, AgreementSide, NamedAccount, PaymentStatus};
+use pervade_rpc_types::{
+    ActionKind, AgreementFilter, AgreementOrder, AgreementSide, AgreementStatus, NamedAccount, PaymentStatus,
+};
 
 /// The most words of a search.
 const SEARCH_WORDS_MAX: usize = 16;
@@ -44,7 +45,8 @@ impl Member {
             }
         }
         let states = [row.supplier.address, row.customer.address, row.arbiter].contains(&self.signer.account);
-        kinds.extend((self.lacks_agent && states && row.phase == Phase::Active).then_some(ActionKind::SetAgent));
+        let is_active = row.last_status == AgreementStatus::Active;
+        kinds.extend((self.lacks_agent && states && is_active).then_some(ActionKind::SetAgent));
         kinds
     }
 }
@@ -124,7 +126,8 @@ impl<'a> Selection<'a> {
     pub(super) fn admits(&self, row: &Row, view: &View, now: u64) -> bool {
         let filter = self.filter;
         // Anyone can make an offer that names a device, and it must not pass for that device's bill.
-        let is_billed = matches!(row.phase, Phase::Active | Phase::Ended) && !row.is_confidential;
+        let is_billed =
+            matches!(row.last_status, AgreementStatus::Active | AgreementStatus::Ended) && !row.is_confidential;
         (is_billed || !self.is_confined)
             && filter.status.is_none_or(|status| status == row.status(now))
             && self.member.as_ref().is_none_or(|member| self.has_role(member, row))

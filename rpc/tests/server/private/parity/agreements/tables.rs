@@ -1,6 +1,6 @@
 //! The tables of agreements and bills, and the history of an agreement.
 use super::*;
-use pervade_agreements::{Agreements, Viewer, list_agreements, list_bills};
+use pervade_agreements::{Agreements, Viewer, list_agreements, list_bills, restore_table, save_table, update_table};
 use pervade_contracts::{
     IGovernance, JoinMember,
     addresses::GOVERNANCE_ADDRESS,
@@ -308,6 +308,43 @@ async fn a_table_loads_over_several_calls_and_counts_what_it_could_not_read() {
     assert_eq!(list().unwrap().omitted, 3);
     let page = list_agreements(&restarted(&market, Duration::from_secs(120)), &OFFICE, &AgreementFilter::default());
     assert_eq!(page.map(|it| (it.count, it.omitted)).unwrap(), (3, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_start_the_saved_table_answers_at_once_and_follows_the_chain() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    market.details = described("Milk", "PO-77");
+    let ids = [market.agree(PUBLIC, &[1], |_| ()).await, market.agree(PRIVATE, &[1], |_| ()).await];
+    market.wait_until(61);
+    settle_at(&market, ids[PUBLIC], 500).await;
+    let patient = || restarted(&market, Duration::from_secs(120));
+    let update = |engine: &Agreements| while !update_table(engine).unwrap() {};
+    let lists = |engine: &Agreements| {
+        let filter = AgreementFilter::default();
+        (list_agreements(engine, &OFFICE, &filter).unwrap(), list_bills(engine, &OFFICE, &filter).unwrap())
+    };
+    let before = patient();
+    update(&before);
+    let saved = save_table(&before).unwrap().unwrap();
+
+    // Without any time, a call could not read these rows itself.
+    let hurried = restarted(&market, Duration::ZERO);
+    assert!(restore_table(&hurried, &saved[..saved.len() - 1]).is_err());
+    restore_table(&hurried, &saved).unwrap();
+    assert_eq!(lists(&hurried), lists(&before));
+    assert!(
+        list_agreements(&hurried, &Viewer { has_private_role: false, ..OFFICE }, &AgreementFilter::default())
+            .is_ok_and(|page| page.agreements[0].title == "Agreement 2")
+    );
+
+    // The payment has a log. The lost record has none, so only the second reading of all rows notices it.
+    market.take(&signer(), json!({"kind": "recordPayment", "agreement": ids[PUBLIC]})).await;
+    market.fixture.records.0.lock().clear();
+    let after = patient();
+    restore_table(&after, &saved).unwrap();
+    assert_eq!(lists(&after).1.bills[0].payment, PaymentStatus::Paid);
+    update(&after);
+    assert_eq!(lists(&after).0.agreements[0].title, "Agreement 2");
 }
 
 #[tokio::test(flavor = "multi_thread")]
