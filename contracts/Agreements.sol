@@ -117,7 +117,7 @@ contract Agreements is Amendments {
             require(stage == Stage.Settled, WrongPeriodStage(stage));
         }
         bool isKnown = version <= self.version && payee < offer.payees.length;
-        require(!_isEscrow(offer) && isKnown && bytes(note).length <= NOTE_BYTES_MAX, InvalidPaymentRecord());
+        require(isKnown && bytes(note).length <= NOTE_BYTES_MAX, InvalidPaymentRecord());
         require(_invoicesFor(self.id, offer.payees[payee]) || _invoicesFor(self.id, offer.supplier), WrongRole(msg.sender));
         emit PaymentRecorded(self.id, period, version, payee, note);
     }

@@ -115,6 +115,11 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Returns whether any bill is paid outside the contract. Otherwise no one needs to record a payment.
+    fn has_debts(&self) -> bool {
+        self.agreement.offer.is_on_account() || !self.shortfalls.is_empty()
+    }
+
     fn of_period(&self, period: u16) -> Result<Vec<Receivable>> {
         let Self { engine, agreement, .. } = *self;
         let record = agreement.record(period)?;
@@ -123,7 +128,7 @@ impl Reader<'_> {
         let settled_at = record.settled.as_ref().map(|it| agreement.time_of(engine, it.block)).transpose()?;
         self.deadline.check()?;
         let amounts = if_known(agreement.amounts(engine, period, self.has_private_role))?.flatten().unwrap_or_default();
-        let unrecorded = agreement.unpaid(engine, period)?;
+        let unrecorded = if self.has_debts() { agreement.unpaid(engine, period)? } else { BTreeSet::new() };
 
         let mut all = Vec::new();
         for payee in 0..agreement.offer_of(period).payees.len() as u16 {
@@ -149,7 +154,7 @@ impl Reader<'_> {
         let charged = Charged::LumpSum(version);
         let time = self.documents.amended_at(version)?;
         let period = self.documents.period_of(charged)?;
-        let unrecorded = agreement.unpaid_lump_sums(engine, version)?;
+        let unrecorded = if self.has_debts() { agreement.unpaid_lump_sums(engine, version)? } else { BTreeSet::new() };
 
         let owed = sums.into_iter().zip(0..).filter(|(amount, _)| *amount != 0);
         let bills = owed.map(|(amount, payee)| Receivable::new(BillId { charged, payee }, period, Some(amount), time));
@@ -159,8 +164,9 @@ impl Reader<'_> {
     /// Adds the payment and the documents of a final amount. `unrecorded` has the payees without a recorded payment.
     fn settled(&self, bill: Receivable, settled_at: u64, unrecorded: &BTreeSet<u16>) -> Result<Receivable> {
         let is_on_account = self.agreement.offer.is_on_account();
-        let is_unrecorded = is_on_account && unrecorded.contains(&bill.id.payee);
-        let unpaid = if is_unrecorded { bill.amount.unwrap_or(0) } else { self.shortfalls.of(bill.id) };
+        let is_unrecorded = unrecorded.contains(&bill.id.payee);
+        let debt = if is_on_account { bill.amount.unwrap_or(0) } else { self.shortfalls.of(bill.id) };
+        let unpaid = if is_unrecorded { debt } else { 0 };
         let is_paid = unpaid == 0 && !(is_unrecorded && bill.amount.is_none());
 
         let issues = if_known(self.documents.issues(bill.id))?;

@@ -5,6 +5,7 @@ use crate::{
     error::{Deadline, Result, invalid},
     mandates::{Signer, company_of, invoices_for},
     names::{currency_of, named},
+    shortfalls::Shortfalls,
     stake::Stake,
 };
 use alloy_primitives::{Address, U256};
@@ -26,6 +27,8 @@ pub(crate) struct Actor<'a> {
     pub(super) companies: BTreeSet<Address>,
     /// Those of them whose payments it can record.
     pub(super) invoicing: BTreeSet<Address>,
+    /// What an escrow has left to be paid like a bill on account.
+    pub(super) shortfalls: Shortfalls,
 }
 
 /// Returns the number of periods that a party has funded.
@@ -63,7 +66,8 @@ impl<'a> Actor<'a> {
         for company in &companies {
             invoicing.extend(invoices_for(engine, *company, account)?.then_some(*company));
         }
-        Ok(Self { engine, agreement, account, has_private_role, signer, companies, invoicing })
+        let shortfalls = Shortfalls::read(engine, agreement)?;
+        Ok(Self { engine, agreement, account, has_private_role, signer, companies, invoicing, shortfalls })
     }
 
     /// Returns the offer in force.

@@ -1,7 +1,8 @@
-//! The steps that conclude a payment: the note of one on account, and the withdrawal from the escrow.
+//! The steps that conclude a payment: the note of one outside the contract, and the withdrawal from the escrow.
 use super::{Actor, money, prepared, unprepared};
 use crate::{
     details::if_known,
+    documents::{BillId, Charged},
     error::{Result, invalid},
     names::token_currency,
     record::{Head, contract},
@@ -26,7 +27,8 @@ fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>>
     let Actor { engine, agreement, .. } = *actor;
     let offer = &agreement.offer;
     let is_payee = offer.payees.iter().any(|payee| actor.invoicing.contains(payee));
-    if !is_payee && !actor.invoicing.contains(&offer.supplier) {
+    let has_debts = offer.is_on_account() || !actor.shortfalls.is_empty();
+    if !has_debts || (!is_payee && !actor.invoicing.contains(&offer.supplier)) {
         return Ok(BTreeSet::new());
     }
     let mut unpaid =
@@ -36,6 +38,8 @@ fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>>
         let sums = if_known(agreement.lump_sums(engine, version, actor.has_private_role))?.unwrap_or_default();
         unpaid.retain(|payee| sums.get(usize::from(*payee)).is_some_and(|sum| *sum != 0));
     }
+    let charged = if version == 0 { Charged::Period(period) } else { Charged::LumpSum(version) };
+    unpaid.retain(|&payee| offer.is_on_account() || actor.shortfalls.of(BillId { charged, payee }) != 0);
     unpaid.retain(|payee| !is_payee || actor.invoicing.contains(&offer.payees[usize::from(*payee)]));
     Ok(unpaid)
 }

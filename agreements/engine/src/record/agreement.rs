@@ -434,9 +434,9 @@ impl Agreement {
         Ok(latest)
     }
 
-    /// Returns the payees for which no payment of a settled period on account is recorded.
+    /// Returns the payees for which no payment of a settled period is recorded. An escrow needs none for what it has paid.
     pub(crate) fn unpaid(&self, engine: &Agreements, period: u16) -> Result<BTreeSet<u16>> {
-        let Some(settled) = self.record(period)?.settled.as_ref().filter(|_| self.offer.is_on_account()) else {
+        let Some(settled) = self.record(period)?.settled.as_ref() else {
             return Ok(BTreeSet::new());
         };
         let mut unpaid = owed(self.offer_of(period), &settled.event.amounts);
@@ -446,12 +446,12 @@ impl Agreement {
         Ok(unpaid)
     }
 
-    /// Returns the payees for which no payment of a version's lump sum on account is recorded. It does not know whether
+    /// Returns the payees for which no payment of a version's lump sum is recorded. It does not know whether
     /// a confidential amendment that changes the annex has any.
     pub(crate) fn unpaid_lump_sums(&self, engine: &Agreements, version: u16) -> Result<BTreeSet<u16>> {
         let has_lump_sums = |it: &&Version| match it.offer.isConfidential {
             true => it.number > 0 && self.items_key(it.hash) == Some(it.hash),
-            false => it.offer.is_on_account() && !it.offer.amendment.lumpSums.is_empty(),
+            false => !it.offer.amendment.lumpSums.is_empty(),
         };
         let Some(found) = self.versions.get(usize::from(version)).filter(has_lump_sums) else {
             return Ok(BTreeSet::new());

@@ -93,6 +93,8 @@ fn the_referees_correction_is_reported_as_unpaid_and_spares_later_periods() {
     deal.approve(REFEREE, &offer).unwrap();
     assert_eq!(deal.events::<abi::Shortfall>(), [abi::Shortfall { id: 1, creditor: SUPPLIER, amount: U256::from(15) }]);
     assert_eq!((deal.outcome(0), deal.agreement().customerBalance), (Some(95), 100));
+    deal.send(SUPPLIER, &abi::recordPaymentCall { offer, period: 0, version: 1, payee: 0, note: String::new() })
+        .unwrap();
 }
 
 #[test]

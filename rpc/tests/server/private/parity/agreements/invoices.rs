@@ -161,6 +161,12 @@ async fn a_shortfall_stays_payable_on_its_own_invoice_and_blocks_no_other() {
     let page: BillPage = market.call("pervade_getBills", json!({"sort": "start"})).await;
     assert_eq!(Vec::from_iter(page.bills.iter().map(|it| it.payment)), [PaymentStatus::Unpaid, PaymentStatus::Paid]);
     assert_eq!(page.totals[0].unpaid, "2.00");
+
+    // Only the first bill has a payment to record, so the request needs no period.
+    market.take(&signer(), json!({"kind": "recordPayment", "agreement": id})).await;
+    let page: BillPage = market.call("pervade_getBills", json!({"sort": "start"})).await;
+    assert_eq!(Vec::from_iter(page.bills.iter().map(|it| it.payment)), [PaymentStatus::Paid; 2]);
+    assert_eq!(documents(&market, id).await, all);
 }
 
 #[tokio::test(flavor = "multi_thread")]
