@@ -342,6 +342,8 @@ interface IAgreements {
     error InvalidOffer(OfferFault fault);
     /// @notice This offer or amendment has already been proposed, in agreement {id}. Change its expiry to make it again.
     error DuplicateOffer(uint64 id);
+    /// @notice The customer has made offer {id} for the same devices since this one was reviewed; review this one again.
+    error OutdatedReview(uint64 id);
     /// @notice An amendment has replaced this offer; use version {version} of the agreement.
     error Superseded(uint16 version);
     /// @notice The amendment is invalid. {fault}.
@@ -388,7 +390,7 @@ interface IAgreements {
     error TooManyStatements();
     /// @notice There must be one share per payee, each from 0 to 10,000.
     error InvalidShares();
-    /// @notice A payment can be recorded only for a payee's settled bill or lump sum in an agreement on account, with a note of at most 140 bytes.
+    /// @notice A payment can be recorded only for a payee's settled bill or lump sum, with a note of at most 140 bytes.
     error InvalidPaymentRecord();
     /// @notice Account {account} has nothing to withdraw in this currency.
     error NoCredit(address account);
@@ -415,7 +417,9 @@ interface IAgreements {
 
     /// @notice Makes a first offer, and accepts it for the proposer as `accept` does.
     /// @param annex The first part of a published annex, which is usually all of it.
-    function propose(Offer calldata offer, uint16 periods, bytes calldata annex) external payable returns (uint64 id);
+    /// @param reviewedBlock The latest block that the proposer's review has seen. A customer's offer fails if the customer has made another
+    /// one to this supplier since, for the same terms, things and streams.
+    function propose(Offer calldata offer, uint16 periods, bytes calldata annex, uint64 reviewedBlock) external payable returns (uint64 id);
     /// @notice Proposes an amendment, and accepts it for the proposer as `accept` does. It replaces the proposer's pending one.
     /// @param current The offer in force.
     function amend(Offer calldata current, Offer calldata offer, uint16 periods, bytes calldata annex) external payable;
@@ -455,7 +459,7 @@ interface IAgreements {
     /// @notice Settles a held amount as the offer says for gaps on which no one decides, after the ruling time. Anyone can call this.
     function settleByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external;
 
-    /// @notice Lets a payee or the supplier note that an invoice of an agreement on account has been paid. All members see the note.
+    /// @notice Lets a payee or the supplier note the payment of a bill on account, or of what an escrow could not pay. All members see the note.
     /// @param version The amendment whose lump sum was paid, or zero for the bill of the settled period.
     function recordPayment(Offer calldata offer, uint16 period, uint16 version, uint16 payee, string calldata note) external;
     /// @notice Pays out an account's credit from all agreements, in a token or, for zero, in ether. Anyone can have it paid to that account.

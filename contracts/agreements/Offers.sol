@@ -44,6 +44,7 @@ abstract contract Offers is Mandates {
     uint64 public agreementCount;
     mapping(uint64 id => bytes32) private offerHashes;
     mapping(bytes32 offerHash => Agreement) private agreements;
+    mapping(bytes32 subject => uint64 id) private latestCustomersOffers;
     mapping(address account => mapping(address party => uint8)) public policyOf;
     mapping(address account => mapping(bytes32 subject => bool)) public trusts;
 
@@ -59,7 +60,7 @@ abstract contract Offers is Mandates {
         emit TrustSet(msg.sender, subject, isTrusted);
     }
 
-    function propose(Offer calldata offer, uint16 periods, bytes calldata annex) external payable returns (uint64 id) {
+    function propose(Offer calldata offer, uint16 periods, bytes calldata annex, uint64 reviewedBlock) external payable returns (uint64 id) {
         Amendment memory none;
         _check(keccak256(abi.encode(offer.amendment)) == keccak256(abi.encode(none)) && offer.timing.earlyEnd == 0, OfferFault.Amendment);
         _checkOffer(offer, _isPublic(offer));
@@ -70,6 +71,7 @@ abstract contract Offers is Mandates {
         require(self.id == 0, DuplicateOffer(self.id));
         id = ++agreementCount;
         uint256 side = _proposingSide(id, offer, 0);
+        if (side == CUSTOMER) _noteCustomersOffer(id, offer, reviewedBlock);
         offerHashes[id] = offerHash;
         (self.id, self.phase, self.hasNamedArbiter) = (uint40(id), Phase.Offered, offer.arbiter != address(0));
         (self.offeredBlock, self.billedUntil) = (uint40(block.number), uint40(offer.timing.boundaries[0]));
@@ -117,6 +119,14 @@ abstract contract Offers is Mandates {
         Agreement storage self = _byId(id);
         if (version == 0) return (offerHashes[id], self.offeredBlock);
         return (self.versions[version].offerHash, self.versions[version].proposedBlock);
+    }
+
+    /// @dev A review objects to paying twice for a device, but it cannot see an offer that is not in a block yet.
+    function _noteCustomersOffer(uint64 id, Offer calldata offer, uint64 reviewedBlock) private {
+        bytes32 subject = keccak256(abi.encode(offer.supplier, offer.customer, offer.termsHash, offer.things, offer.streams));
+        Agreement storage latest = _byId(latestCustomersOffers[subject]);
+        require(latest.offeredBlock <= reviewedBlock, OutdatedReview(latest.id));
+        latestCustomersOffers[subject] = id;
     }
 
     function _publishOffer(Offer calldata offer, uint32 offset, bytes calldata part) internal {

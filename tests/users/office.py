@@ -77,10 +77,10 @@ def fill(network, count):
     for numbers in chunks(range(1, count + 1), 500):
         offers, acceptances, statements, payments = [], [], {SUPPLIER: [], CUSTOMER: []}, []
         for number in numbers:
-            offer, periods, annex, deposit = proposals[number % len(proposals)]
+            offer, periods, annex, reviewed, deposit = proposals[number % len(proposals)]
             offer = variant(offer, number)
             statement = (bytes(31) + b"\1", end, False, True, 0, 0, [(cents_of(number), 0, 0, 0)])
-            offers.append(call("propose", offer, periods, annex, wei=deposit))
+            offers.append(call("propose", offer, periods, annex, reviewed, wei=deposit))
             if number % 10 < ACCEPTED:
                 acceptances.append(call("accept", offer, periods, wei=deposit))
             if number % 10 < SETTLED:

@@ -103,10 +103,11 @@ pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) 
     offer.terms = address;
     offer.money.arbitrationDeposit = deposit(engine, &offer)?;
 
+    let reviewed_block = engine.storage().latest_view().number();
     let mut review = examine(&registry, &offer, &annex, &terms, None, account, &overrides)?;
     if review.is_approved {
         review.transactions.extend(deployment);
-        review.transactions.extend(proposing(&registry, &offer, None, account, &encoded)?);
+        review.transactions.extend(proposing(&registry, &offer, None, account, &encoded, reviewed_block)?);
     }
     Ok(review)
 }

@@ -195,6 +195,12 @@ pub(crate) fn examine(
         .deadline
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
+    if let Some(id) = search.twin.filter(|_| protected == offer.customer && !offer.is_amendment()) {
+        let message = format!("Offer {id} for the same devices and time is open too. If you sign both, you pay twice.");
+        let severity = FindingSeverity::Note;
+        let code = "already-paid".into();
+        review.findings.push(ReviewFinding { code, severity, message, ..ReviewFinding::default() });
+    }
     if backdates_vat(engine, proposal, registry.has_private_role)? {
         let message = "The period's invoice would be replaced by one with today's VAT, which changes its total. To keep \
                        its VAT, state that in the correction's `invoice`, and restore today's in a further amendment.";
@@ -307,6 +313,13 @@ fn add_finding(review: &mut AgreementReview, code: &str, message: String, overri
     review.is_approved &= is_overridden;
 }
 
+/// Returns whether two offers have the same parties, terms and devices.
+fn has_same_subject(offer: &Offer, other: &Offer) -> bool {
+    (offer.supplier, offer.customer, offer.termsHash) == (other.supplier, other.customer, other.termsHash)
+        && offer.things == other.things
+        && offer.streams == other.streams
+}
+
 /// A search for the other agreements that can bill the same devices as an offer.
 struct Search<'a> {
     registry: &'a Registry<'a>,
@@ -314,13 +327,22 @@ struct Search<'a> {
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
+    /// An open offer for the same devices that the customer has not signed, or whose acceptance is not in a block yet.
+    twin: Option<u64>,
     /// The size of the items of all that are found.
     bytes: usize,
 }
 
 impl<'a> Search<'a> {
     fn new(registry: &'a Registry<'a>, offer: &'a Offer, own: Option<&Agreement>) -> Self {
-        Self { registry, offer, seen: own.map(|it| it.id).into_iter().collect(), found: Vec::new(), bytes: 0 }
+        Self {
+            registry,
+            offer,
+            seen: own.map(|it| it.id).into_iter().collect(),
+            found: Vec::new(),
+            twin: None,
+            bytes: 0,
+        }
     }
 
     /// Finds all agreements of the customer if that is the `party`, and for both parties the supplier's latest ones on
@@ -373,7 +395,12 @@ impl<'a> Search<'a> {
             let is_open = other.state.phase == Phase::Offered || other.is_running();
             let periods = if is_open { other.state.maxPeriods } else { other.state.periods };
             let mut end = other.offer.boundary(periods);
-            if !is_related || !is_signed || end <= offer.boundary(0).max(other.offer.boundary(0)) {
+            let start = offer.boundary(0).max(other.offer.boundary(0));
+            let is_unanswered = !is_signed && other.status() == AgreementStatus::Offered;
+            if is_unanswered && start < end.min(offer.end()) && has_same_subject(offer, &other.offer) {
+                self.twin = Some(id);
+            }
+            if !is_related || !is_signed || end <= start {
                 continue;
             }
 

@@ -21,12 +21,14 @@ use pervade_terms::offer::{Chain, SIGNING_SECONDS};
 /// Returns the transactions that propose a first offer, or an amendment of the `current` one.
 ///
 /// `encoded` is what the offer publishes, or else the whole annex for this node's store, or nothing if it is unchanged.
+/// `reviewed_block` is the latest block at the start of the review.
 pub(crate) fn proposing(
     registry: &Registry<'_>,
     offer: &Offer,
     current: Option<&Offer>,
     account: Address,
     encoded: &[u8],
+    reviewed_block: u64,
 ) -> Result<Vec<PreparedTransaction>> {
     let engine = registry.engine;
     let stranger = || invalid(format!("account: {account} is no party, and has no mandate of exactly one"));
@@ -40,6 +42,7 @@ pub(crate) fn proposing(
             offer: offer.clone(),
             periods,
             annex,
+            reviewedBlock: reviewed_block,
         })?,
         Some(old) => signing(registry, offer, current, &signer, "Propose the amendment", |periods| {
             IAgreements::amendCall { current: old.clone(), offer: offer.clone(), periods, annex }

@@ -145,7 +145,7 @@ fn a_mandate_is_only_for_the_own_member_and_one_side() {
     // Both parties of this offer belong to one member.
     deal.offer = Offer { supplier: ARBITER, customer: REFEREE, arbiter: OPERATOR, ..deal.offer.clone() };
     deal.offer = Offer { proposer: ARBITER, referee: Address::ZERO, ..deal.offer.clone() };
-    let proposal = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new() };
+    let proposal = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 };
     for party in [ARBITER, REFEREE] {
         deal.set_mandate(party, GATEWAY, signing(100)).unwrap();
     }

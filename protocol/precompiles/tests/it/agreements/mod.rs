@@ -222,11 +222,17 @@ impl Deal {
     }
 
     fn propose(&mut self, periods: u16) -> Sent {
+        self.propose_after(self.harness.block().0, periods)
+    }
+
+    /// Makes an offer whose review has seen the blocks up to a number.
+    fn propose_after(&mut self, reviewed_block: u64, periods: u16) -> Sent {
         let offer = self.offer.clone();
         let from = self.offer.proposer;
         let annex = vec![1; ANNEX_PART_BYTES.min(offer.annexBytes as usize)].into();
         let value = offer.funding(from, 0, periods).value;
-        self.pay(from, value, &abi::proposeCall { offer, periods, annex }).map(|id| self.id = id)
+        let call = abi::proposeCall { offer, periods, annex, reviewedBlock: reviewed_block };
+        self.pay(from, value, &call).map(|id| self.id = id)
     }
 
     fn accept(&mut self, from: Address, periods: u16) -> Sent {

@@ -22,6 +22,19 @@ fn an_agreement_starts_with_the_last_consent() {
 }
 
 #[test]
+fn a_customer_cannot_repeat_an_offer_that_its_review_has_not_seen() {
+    let mut deal = Deal::new(1).with(|offer| offer.proposer = CUSTOMER);
+    let reviewed_block = deal.harness.block().0;
+    deal.block(1);
+    deal.propose_after(reviewed_block, 1).unwrap();
+    deal.offer.timing.expiry += 1;
+    fails(deal.propose_after(reviewed_block, 1), &abi::OutdatedReview { id: 1 });
+    deal.propose_after(reviewed_block + 1, 1).unwrap();
+    deal.offer.things.push(B256::repeat_byte(1));
+    deal.propose_after(reviewed_block, 1).unwrap();
+}
+
+#[test]
 fn an_offer_that_never_starts_returns_everything_once() {
     let mut deal = Deal::new(2).with(|offer| (offer.arbiter, offer.money.maxCredit) = (OPERATOR, 30));
     deal.propose(1).unwrap();
@@ -38,7 +51,7 @@ fn an_offer_that_never_starts_returns_everything_once() {
 #[test]
 fn an_offer_cannot_be_forged_changed_or_revived() {
     let mut deal = Deal::new(1);
-    let forged = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new() };
+    let forged = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 };
     fails(deal.send(CUSTOMER, &forged), &abi::WrongRole { account: CUSTOMER });
     fails(deal.send(SUPPLIER, &forged), &abi::WrongValue { expected: U256::from(DEPOSIT) });
     deal.propose(1).unwrap();

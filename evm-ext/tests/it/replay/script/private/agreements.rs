@@ -56,7 +56,8 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
     let device = word(is_fleet.into());
     let agreed = offer(chain, stream, device);
     let offer = || agreed.clone();
-    send(chain, OWNER, abi::proposeCall { offer: offer(), periods: 1, annex: Bytes::new() }).value(U256::from(DEPOSIT));
+    send(chain, OWNER, abi::proposeCall { offer: offer(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 })
+        .value(U256::from(DEPOSIT));
     send(chain, ADMIN, abi::consentCall { offer: offer() });
     send(chain, OTHER, abi::acceptCall { offer: offer(), periods: 1 }).value(U256::from(DEPOSIT)).gives("HoldSet");
     chain.send(OWNER, IThings::retireCall { thing: stream }).gives("UnderAgreement");
@@ -117,7 +118,8 @@ fn amend(chain: &mut Recorder) {
     send(chain, ADMIN, abi::setAgentCall { agent: ADMIN.address() });
     send(chain, OTHER, abi::setTrustCall { subject: first.termsHash, isTrusted: true });
     send(chain, OTHER, abi::setMandateCall { colleague: OUTSIDER.address(), mandate: abi::Mandate::default() });
-    send(chain, OWNER, abi::proposeCall { offer: first.clone(), periods: 2, annex: Bytes::new() }).value(deposit);
+    send(chain, OWNER, abi::proposeCall { offer: first.clone(), periods: 2, annex: Bytes::new(), reviewedBlock: 0 })
+        .value(deposit);
     send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 2 }).value(deposit).gives("HoldSet");
     send(chain, OTHER, abi::giveNoticeCall { offer: first.clone() }).gives("HoldSet");
 

@@ -132,7 +132,8 @@ impl Market {
             self.fixture.records.put(offer.offer_hash(), AgreementRecord::Items, &encoded).unwrap();
         }
         let value = offer.funding(supplier, 0, 1).value;
-        self.pay(&signer(), value, &IAgreements::proposeCall { offer, periods: 1, annex: published.into() }).await;
+        let call = IAgreements::proposeCall { offer, periods: 1, annex: published.into(), reviewedBlock: 0 };
+        self.pay(&signer(), value, &call).await;
         self.fixture.node.rpc.agreements.view(&IAgreements::agreementCountCall {}).unwrap()
     }
 
