@@ -7,7 +7,7 @@ use pervade_contracts::{
     agreements::{Bearer, Offer, ROLE_OWNER},
     digest,
 };
-use pervade_rpc_types::{ActionKind, AgreementAction, Mandates};
+use pervade_rpc_types::{ActionKind, AgreementAction, AgreementReview, Mandates};
 
 sol! {
     function setBlocked(address account, bool isBlocked);
@@ -201,11 +201,75 @@ async fn the_referee_signs_for_a_party_only_what_the_contract_means_it_to() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_referee_without_the_earlier_invoice_does_not_sign_its_replacement() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    market.details = tables::described("Milk", "PO-77");
+    let mut settings = market.details["invoice"].clone();
+    let id = market.agree(PUBLIC, &[SIGNING], confidential_with_referee).await;
+    market.settle_first_period(id).await;
+    market.amend(id, json!({"title": "Cream"})).await;
+    settings["buyer"]["name"] = json!("Bakery Ltd");
+    market.propose(&signer(), id, json!({"corrects": 0, "invoice": settings})).await;
+
+    let review = || {
+        let engine = tables::restarted(&market, std::time::Duration::from_secs(120));
+        let request = json!({"agreement": id, "account": arbiter_key().address()});
+        pervade_agreements::review_offer(&engine, &tables::OFFICE, serde_json::from_value(request).unwrap())
+    };
+    review().unwrap();
+    market.fixture.records.0.lock().remove(&(market.get(id).hash, AgreementRecord::Items)).unwrap();
+    let refusal = review().unwrap_err().to_string();
+    assert!(refusal.contains("lacks the earlier invoice"), "{refusal}");
+}
+
+/// Returns code that returns some bytes, which makes creation code of runtime code.
+fn returning(bytes: &[u8]) -> Vec<u8> {
+    [&[0x61][..], &(bytes.len() as u16).to_be_bytes(), &hex!("80600c6000396000f3"), bytes].concat()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_changes_in_a_decided_period_only_after_what_its_own_item_is_billed_for() {
+    use pervade_rpc_types::FindingSeverity::{Error, Override};
+    for (deferred_seconds, has_bills, expected) in
+        [(900, true, None), (899, true, Some(Error)), (900, false, Some(Override))]
+    {
+        let bill = pervade_terms::Bill { deferred_seconds, ..Default::default() };
+        let market = Market::with_terms(OWNER, FUTURE, returning(&returning(&bill.encode()))).await;
+        let id = market.agree(PUBLIC, &[SIGNING, 1], |_| ()).await;
+        market.wait_until(61);
+        // The statement is that of a fleet in which another item is billed only until 00:30.
+        let mut evaluation = market.evaluate(id, Default::default()).unwrap();
+        evaluation.statement.billedUntil = FUTURE + 1_800;
+        if !has_bills {
+            evaluation.statement.bills = B256::repeat_byte(1);
+        }
+        market.state(id, &evaluation).await;
+
+        let to = json!({"device": market.fixture.twins(1)[PUBLIC], "mapping": market.fixture.mapping});
+        let amendment = json!({"from": "2100-01-01T00:45:00Z", "replace": [{"item": 0, "to": to}]});
+        let request = json!({"agreement": id, "account": signer().address(), "amendment": amendment});
+        let review: AgreementReview = market.call("pervade_draftAmendment", request).await;
+        let finding = review.findings.iter().find(|it| it.code == "billed-time");
+        assert_eq!(finding.map(|it| it.severity), expected, "{:#?}", review.findings);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_customer_is_told_of_a_second_open_offer_for_the_same_devices() {
+    let market = Market::new(OWNER, FUTURE).await;
+    for (device, is_told) in [(1, false), (SIGNING, false), (1, true)] {
+        let id = market.offer(PUBLIC, &[device], |offer| offer.timing.expiry += u64::from(is_told)).await;
+        let request = json!({"agreement": id, "account": reader_key().address()});
+        let review: AgreementReview = market.call("pervade_reviewAgreement", request).await;
+        assert_eq!(review.findings.iter().any(|it| it.message.starts_with("Offer 1 for the same devices")), is_told);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_blocked_token_is_named_and_does_not_block_the_ether() {
     let mut market = Market::new(OWNER, FUTURE).await;
     let code = hex::decode(include_str!("../../../../../../tests/contracts/OddToken.hex").trim()).unwrap();
-    // The file has the runtime code, and these 12 bytes return what follows them.
-    let code = [&[0x61][..], &(code.len() as u16).to_be_bytes(), &hex!("80600c6000396000f3"), &code].concat();
+    let code = returning(&code);
     let receipt = market.fixture.transact(&signer(), TxKind::Create, U256::ZERO, code).await;
     let token: Address = receipt["contractAddress"].as_str().unwrap().parse().unwrap();
     let in_tokens = |offer: &mut Offer| {
