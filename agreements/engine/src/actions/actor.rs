@@ -7,6 +7,7 @@ use crate::{
     names::{currency_of, named},
     shortfalls::Shortfalls,
     stake::Stake,
+    table::Wait,
 };
 use alloy_primitives::{Address, U256};
 use pervade_contracts::agreements::{IAgreements, Offer, Phase};
@@ -32,7 +33,7 @@ pub(crate) struct Actor<'a> {
 }
 
 /// Returns the number of periods that a party has funded.
-pub(super) fn funded(agreement: &Agreement, party: Address) -> u16 {
+fn funded(agreement: &Agreement, party: Address) -> u16 {
     let state = &agreement.state;
     if party == agreement.offer.customer { state.customerPeriods } else { state.supplierPeriods }
 }
@@ -43,13 +44,6 @@ fn funding_deadline(agreement: &Agreement, party: Address) -> Option<u64> {
     let deadline = offer.boundary(state.periods).saturating_sub(offer.timing.noticeSeconds.into());
     let is_possible = state.phase == Phase::Active && funded(agreement, party) < state.maxPeriods;
     (is_possible && agreement.now() < deadline).then_some(deadline)
-}
-
-/// Returns whether the agreement ends unless a party funds it further, and less than one period is left to do that.
-pub(crate) fn awaits_funding(agreement: &Agreement, party: Address) -> bool {
-    let last_start = agreement.offer.boundary(funded(agreement, party).saturating_sub(1));
-    let notice_seconds = u64::from(agreement.offer.timing.noticeSeconds);
-    funding_deadline(agreement, party).is_some() && last_start <= agreement.now() + notice_seconds
 }
 
 impl<'a> Actor<'a> {
@@ -137,6 +131,13 @@ impl<'a> Actor<'a> {
             all.push(unprepared(ActionKind::Amend, "Propose a correction"));
         }
         all.extend(payouts::withdrawal(self)?);
+
+        let waits = Wait::all_of(self.engine, agreement)?;
+        let for_itself = Signer { account: self.account, party: self.account, mandate: None };
+        let signer = self.signer.as_ref().unwrap_or(&for_itself);
+        for step in &mut all {
+            step.is_awaited |= waits.iter().any(|wait| wait.is_step(step, signer, agreement.now()));
+        }
         Ok(all)
     }
 
@@ -225,8 +226,7 @@ impl<'a> Actor<'a> {
         if funding_deadline(agreement, party).is_some() {
             // A colleague whose company has not given an allowance learns that when it asks for the step.
             let step = self.fund(party, funded(agreement, party) + 1);
-            let step = step.unwrap_or_else(|_| unprepared(ActionKind::Fund, "Fund the next period"));
-            all.push(AgreementAction { is_awaited: awaits_funding(agreement, party), ..step });
+            all.push(step.unwrap_or_else(|_| unprepared(ActionKind::Fund, "Fund the next period")));
         }
         let now = agreement.now();
         let last = offer.bound_periods(now + 1, now);

@@ -1,5 +1,5 @@
 //! The steps on a first offer, and on a pending amendment.
-use super::{Actor, action, actor::funded, name_agent, unprepared};
+use super::{Actor, action, name_agent, unprepared};
 use crate::{Pending, error::Result};
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{IAgreements, Offer, Phase};
@@ -15,9 +15,8 @@ pub(super) fn on_offer(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
         all.extend(signature(actor, offer, &agreement.awaited(actor.engine)?, "the offer")?);
         let label = if party == Some(offer.proposer) { "Withdraw the offer" } else { "Decline the offer" };
         all.extend(party.map(|_| decline(offer, label)));
-    } else if let Some(party) = party {
-        let cancel = decline(offer, "Cancel the expired offer, and free its deposits");
-        all.push(AgreementAction { is_awaited: funded(agreement, party) > 0, ..cancel });
+    } else if party.is_some() {
+        all.push(decline(offer, "Cancel the expired offer, and free its deposits"));
     }
     Ok(all.into_iter().map(|step| AgreementAction { offer_hash: Some(agreement.hash), ..step }).collect())
 }
@@ -38,7 +37,7 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
         if pending.referee_can_sign && actor.account == offer.referee && awaited.contains(&absent) {
             let label = format!("Review {name}, and sign it in place of {}", actor.name(absent)?);
             let waits_for = actor.names(awaited.into_iter().filter(|it| ![absent, actor.account].contains(it)))?;
-            all.push(AgreementAction { is_awaited: true, waits_for, ..unprepared(ActionKind::Consent, label) });
+            all.push(AgreementAction { waits_for, ..unprepared(ActionKind::Consent, label) });
         } else {
             all.extend(signature(actor, offer, &awaited, &name)?);
         }
@@ -64,8 +63,8 @@ fn signature(actor: &Actor<'_>, offer: &Offer, awaited: &[Address], name: &str) 
     let signer = party.unwrap_or(actor.account);
     if awaited.is_empty() {
         let label = if offer.is_amendment() { format!("Put {name} in force") } else { "Start the agreement".into() };
-        let start = action(ActionKind::Proceed, label, &IAgreements::proceedCall { offer: offer.clone(), period: 0 });
-        return Ok(Some(AgreementAction { is_awaited: party.is_some(), ..start }));
+        let call = IAgreements::proceedCall { offer: offer.clone(), period: 0 };
+        return Ok(Some(action(ActionKind::Proceed, label, &call)));
     }
     if !awaited.contains(&signer) {
         return Ok(None);
@@ -75,7 +74,7 @@ fn signature(actor: &Actor<'_>, offer: &Offer, awaited: &[Address], name: &str) 
         None => consent(actor, offer, name)?,
     };
     let waits_for = actor.names(awaited.iter().copied().filter(|account| *account != signer))?;
-    Ok(Some(AgreementAction { is_awaited: true, waits_for, ..step }))
+    Ok(Some(AgreementAction { waits_for, ..step }))
 }
 
 /// Returns the consent to all of the account's roles. The label names them, because the node of a neutral member

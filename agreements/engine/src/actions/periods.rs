@@ -34,11 +34,7 @@ fn on_held_amount(actor: &Actor<'_>, period: u16) -> Result<Vec<AgreementAction>
     let mut all = Vec::new();
     if let Some(party) = actor.party() {
         let accepted = agreement.estimate_accepted_by(engine, period)?;
-        let is_awaited = !accepted.contains(&party) && !agreement.proposed_shares(engine, period)?.contains_key(&party);
-        all.push(AgreementAction {
-            is_awaited,
-            ..unprepared(ActionKind::Share, format!("Propose how to divide {name}"))
-        });
+        all.push(unprepared(ActionKind::Share, format!("Propose how to divide {name}")));
         if !accepted.contains(&party) {
             let other = actor.other_party(party);
             let is_final = bearer == Some(other) || accepted.contains(&other);
@@ -48,7 +44,7 @@ fn on_held_amount(actor: &Actor<'_>, period: u16) -> Result<Vec<AgreementAction>
             all.push(AgreementAction { waits_for, ..action(ActionKind::AcceptEstimate, label, &call) });
         }
     } else if actor.account == agreement.offer.referee {
-        all.push(AgreementAction { is_awaited: true, ..unprepared(ActionKind::Share, format!("Rule on {name}")) });
+        all.push(unprepared(ActionKind::Share, format!("Rule on {name}")));
     }
 
     if agreement.record(period)?.state.hasPassed {

@@ -19,6 +19,7 @@ mod selection;
 mod waits;
 
 pub(crate) use row::{Row, Sums};
+pub(crate) use waits::Wait;
 pub use {
     agreements::list_agreements,
     bills::list_bills,

@@ -1,9 +1,8 @@
-//! For whom an agreement waits. It has the same rules as `is_awaited` in `actions`, but for all accounts at once and
-//! without transactions, so that a filter can test every row. The tests of the tables compare the two.
+//! For whom an agreement waits. The filters of the tables and the steps of an account both use these rules.
 use crate::{Agreement, Agreements, error::Result, mandates::Signer, stake::Stake};
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use pervade_contracts::agreements::{Offer, Phase};
-use pervade_rpc_types::{ActionKind, PeriodStage};
+use pervade_rpc_types::{ActionKind, AgreementAction, PeriodStage};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -11,8 +10,12 @@ const ALWAYS: Range<u64> = 0..u64::MAX;
 
 /// A step that an agreement needs from an account.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Wait {
+pub(crate) struct Wait {
     account: Address,
+    /// The hash of the offer that is to be signed, or else of the one in force.
+    offer_hash: B256,
+    /// The period whose held amount is to be divided.
+    period: Option<u32>,
     pub(super) kind: ActionKind,
     /// The Unix seconds in which it is needed, unless a transaction changes that.
     pub(super) times: Range<u64>,
@@ -23,10 +26,11 @@ pub(super) struct Wait {
 impl Wait {
     fn new(agreement: &Agreement, offer: &Offer, account: Address, kind: ActionKind, times: Range<u64>) -> Self {
         let is_party = [offer.supplier, offer.customer].contains(&account);
-        Self { account, kind, times, stake: is_party.then(|| Stake::within(agreement, offer)) }
+        let stake = is_party.then(|| Stake::within(agreement, offer));
+        Self { account, offer_hash: offer.offer_hash(), period: None, kind, times, stake }
     }
 
-    pub(super) fn all_of(engine: &Agreements, agreement: &Agreement) -> Result<Vec<Self>> {
+    pub(crate) fn all_of(engine: &Agreements, agreement: &Agreement) -> Result<Vec<Self>> {
         let offer = &agreement.offer;
         let state = &agreement.state;
         let funded = [(offer.supplier, state.supplierPeriods), (offer.customer, state.customerPeriods)];
@@ -39,13 +43,15 @@ impl Wait {
             let depositors = funded.iter().filter(|(_, periods)| *periods > 0);
             all.extend(depositors.map(|(party, _)| wait(*party, ActionKind::Decline, expired.clone())));
         }
-        for pending in agreement.pending.iter().filter(|it| it.is_published && it.applies_to(agreement)) {
+        let possible =
+            agreement.pending.iter().filter(|it| state.phase == Phase::Active || it.offer.amendment.isCorrection);
+        for pending in possible.filter(|it| it.is_published && it.applies_to(agreement)) {
             let signatures = Self::for_signatures(engine, agreement, &pending.offer)?;
             let is_accepted = !signatures.iter().any(|it| it.kind == ActionKind::Accept);
             all.extend(signatures);
             if pending.referee_can_sign && !is_accepted {
                 let times = 0..pending.offer.timing.expiry.saturating_add(1);
-                all.push(wait(pending.offer.referee, ActionKind::Consent, times));
+                all.push(Self::new(agreement, &pending.offer, pending.offer.referee, ActionKind::Consent, times));
             }
         }
         if state.phase != Phase::Active {
@@ -65,7 +71,9 @@ impl Wait {
             let estimating = agreement.estimate_accepted_by(engine, period)?;
             let deciders = [offer.supplier, offer.customer, offer.referee].into_iter().filter(|it| !it.is_zero());
             let silent = deciders.filter(|it| !proposed.contains_key(it) && !estimating.contains(it));
-            all.extend(silent.map(|account| wait(account, ActionKind::Share, ALWAYS)));
+            all.extend(
+                silent.map(|account| Self { period: Some(period.into()), ..wait(account, ActionKind::Share, ALWAYS) }),
+            );
         }
         Ok(all)
     }
@@ -81,6 +89,12 @@ impl Wait {
         }
         let kind = |account| if parties.contains(&account) { ActionKind::Accept } else { ActionKind::Consent };
         Ok(awaited.into_iter().map(|account| wait(account, kind(account))).collect())
+    }
+
+    /// Returns whether it is a step that is listed for an account at the Unix second `now`.
+    pub(crate) fn is_step(&self, step: &AgreementAction, signer: &Signer, now: u64) -> bool {
+        let has_same_subject = step.period == self.period && step.offer_hash.is_none_or(|hash| hash == self.offer_hash);
+        step.kind == self.kind && has_same_subject && self.times.contains(&now) && self.is_for(signer)
     }
 
     /// Returns whether an account can take the step: as its own, or as a colleague of a party.
