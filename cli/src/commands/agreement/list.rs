@@ -19,7 +19,7 @@ use pervade_rpc_types::{
     AgreementFilter, AgreementOrder, AgreementPage, AgreementSide, AgreementStatus, AgreementSummary, BillPage,
     BillSummary, CurrencyTotals, PaymentStatus,
 };
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, de::DeserializeOwned};
 use std::io::{self, ErrorKind};
 
 /// The most rows that the node returns at once.
@@ -201,8 +201,7 @@ pub(super) async fn agreements(args: &ListArgs) -> Result<(), CliError> {
     let columns = [Right, Left, Left, Left, Right, Right, Right, Right, Left];
     let mut report = Report::default();
     report.table(columns, [header.map(String::from)].into_iter().chain(rows));
-    print_with_totals(report, &all.totals);
-    Ok(())
+    print_with_totals(report, &node, "pervade_getAgreements", filter, all.totals).await
 }
 
 pub(super) async fn bills(args: &ListArgs) -> Result<(), CliError> {
@@ -236,8 +235,7 @@ pub(super) async fn bills(args: &ListArgs) -> Result<(), CliError> {
     let columns = [Right, Left, Left, Left, Right, Right, Left, Left, Left, Left];
     let mut report = Report::default();
     report.table(columns, [header.map(String::from)].into_iter().chain(rows));
-    print_with_totals(report, &all.totals);
-    Ok(())
+    print_with_totals(report, &node, "pervade_getBills", filter, all.totals).await
 }
 
 /// Requests a page until the node has read all agreements.
@@ -266,12 +264,38 @@ fn warn_of_omitted(count: u64) {
     }
 }
 
-fn print_with_totals(mut report: Report, totals: &[CurrencyTotals]) {
+/// The sums of a page of agreements or bills.
+#[derive(Deserialize)]
+struct Sums {
+    totals: Vec<CurrencyTotals>,
+}
+
+/// Prints a table and its totals. What a company is paid and what it pays make no common sum.
+async fn print_with_totals(
+    mut report: Report,
+    node: &Remote,
+    method: &'static str,
+    filter: AgreementFilter,
+    totals: Vec<CurrencyTotals>,
+) -> Result<(), CliError> {
+    let mut groups = Vec::new();
+    if filter.account.is_some() && filter.role.is_none() {
+        for (label, side) in [("receivable", AgreementSide::Supplier), ("payable", AgreementSide::Customer)] {
+            let filter = AgreementFilter { role: Some(side), cursor: None, limit: Some(1), ..filter.clone() };
+            groups.push((label, page::<Sums>(node, method, &filter).await?.totals));
+        }
+    } else {
+        groups.push(("total", totals));
+    }
+
     report.line("");
-    for CurrencyTotals { currency, due, held, unpaid } in totals {
-        report.field("total", &format!("{due} {currency} due, of which {unpaid} unpaid, and {held} held"));
+    for (label, totals) in groups {
+        for CurrencyTotals { currency, due, held, unpaid } in totals {
+            report.field(label, &format!("{due} {currency} billed, of which {unpaid} unpaid, and {held} more held"));
+        }
     }
     report.print();
+    Ok(())
 }
 
 /// Returns what a bill is for.
