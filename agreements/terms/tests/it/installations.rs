@@ -244,6 +244,35 @@ fn a_warm_load_is_billed_by_its_probe_and_not_by_the_housing() {
 }
 
 #[test]
+fn stored_entries_close_the_gap_of_a_logger_that_was_out_of_range() {
+    let logger = mapping("climate/dragino-lht65", |_| ());
+    let gap = START + 2 * HOUR..START + 4 * HOUR;
+    let agreement = Agreement::example("cold-chain", |_| ());
+    let pay = |stored: Option<u16>| {
+        let mut series = trip(|_| 500);
+        series[1].retain(|it| !gap.contains(&(it.time_ms / 1_000)));
+        if let Some(hundredths) = stored {
+            let entries = gap.clone().step_by(300).map(|time| format!("{hundredths:04x}01f401f441{time:08x}"));
+            let payload = hex::decode(format!("02{}", String::from_iter(entries))).unwrap();
+            let time_ms = gap.end * 1_000;
+            let found =
+                logger.read_message(B256::ZERO, &payload, EventTime::message(time_ms), &mut WorkCounter::default());
+            let found = found.unwrap().observations;
+            let samples = found.iter().filter(|it| it.subject == part("probe")).map(Sample::from).collect();
+            series[1].push(Message { time_ms, samples, ..Message::default() });
+        }
+        // The logger does not number its messages.
+        series[1].iter_mut().for_each(|it| it.sequence = None);
+        agreement.pay(&series)
+    };
+    for hundredths in [500, 1_200] {
+        let load = |second| if gap.contains(&(START + second)) { hundredths.into() } else { 500 };
+        assert_eq!(pay(Some(hundredths)), agreement.pay(&trip(load)), "{hundredths}");
+    }
+    assert!(pay(None).1 > 0);
+}
+
+#[test]
 fn a_single_lorawan_meter() {
     let wrapped = mapping("water-meter/mbus-water", |document| {
         let inner = std::mem::replace(document, file("envelopes/loriot.json"));
