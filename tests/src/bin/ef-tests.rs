@@ -18,11 +18,19 @@ struct Arguments {
     /// Also print the tests that pass
     #[arg(long)]
     verbose: bool,
+    /// Use RocksDB only for the first test of each file, and an in-memory disk for the others
+    #[arg(long)]
+    quick: bool,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let options = ef::EfOptions { filter: arguments.filter, threads: arguments.threads, verbose: arguments.verbose };
+    let options = ef::EfOptions {
+        filter: arguments.filter,
+        threads: arguments.threads,
+        verbose: arguments.verbose,
+        quick: arguments.quick,
+    };
     match ef::run(&arguments.paths, &options) {
         Ok(report) => {
             println!("{report}");

@@ -4,7 +4,7 @@ use super::{
     Verdict,
     json::{self, failed},
     network,
-    store::{self, TestStore},
+    store::{self, Engine, TestStore},
 };
 use alloy_consensus::BlockBody;
 use alloy_primitives::{B256, U256};
@@ -16,12 +16,12 @@ use serde_json::Value;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Runs one blockchain test.
-pub(super) fn run(test: &Value) -> Result<(), Verdict> {
+pub(super) fn run(test: &Value, engine: Engine) -> Result<(), Verdict> {
     let config = network::config(json::text(test, "network")?, &test["config"])?;
     let header = &test["genesisBlockHeader"];
     let spec = store::chain_spec(&store::genesis(config, header, &test["pre"]))?;
     check_genesis(&spec, test)?;
-    let mut chain = BlockTree::new(&spec)?;
+    let mut chain = BlockTree::new(&spec, engine)?;
     let blocks = test["blocks"].as_array().map_or(&[] as &[Value], Vec::as_slice);
     for (index, block) in blocks.iter().enumerate() {
         let expected = exception(block);
@@ -95,8 +95,8 @@ struct ImportedBlock {
 }
 
 impl<'a> BlockTree<'a> {
-    fn new(spec: &'a ChainSpec) -> Result<Self, Verdict> {
-        let store = TestStore::open(spec)?;
+    fn new(spec: &'a ChainSpec, engine: Engine) -> Result<Self, Verdict> {
+        let store = TestStore::open(spec, engine)?;
         let block = store.storage.head();
         if block.hash != spec.genesis_hash() {
             return failed("the storage has a different genesis block");

@@ -23,6 +23,7 @@ mod trie;
 
 pub use report::EfReport;
 
+use self::store::Engine;
 use eyre::WrapErr;
 use serde_json::Value;
 use std::{
@@ -45,6 +46,8 @@ pub struct EfOptions {
     pub threads: usize,
     /// Whether to print the tests that pass.
     pub verbose: bool,
+    /// Whether only the first test of each file uses RocksDB, and the others an in-memory disk.
+    pub quick: bool,
 }
 
 /// The reason why a test did not pass.
@@ -128,9 +131,10 @@ fn run_file(file: &Path, options: &EfOptions, report: &Mutex<EfReport>) {
         if options.filter.as_ref().is_some_and(|text| !path.contains(text) && !name.contains(text)) {
             continue;
         }
+        let engine = if options.quick && recognized > 1 { Engine::Memory } else { Engine::RocksDb };
         let run = AssertUnwindSafe(|| match kind {
-            FixtureKind::Blockchain => vec![(name.clone(), blockchain::run(test))],
-            FixtureKind::State => state::run(name, test),
+            FixtureKind::Blockchain => vec![(name.clone(), blockchain::run(test, engine))],
+            FixtureKind::State => state::run(name, test, engine),
             FixtureKind::Transaction => transaction::run(name, test),
             FixtureKind::Trie => vec![(name.clone(), trie::run(test, secure))],
             FixtureKind::TrieOrder => vec![(name.clone(), trie::run_order(test))],

@@ -4,7 +4,7 @@ use super::{
     LATER_FORK, Verdict,
     json::{self, failed},
     network,
-    store::{self, TestStore},
+    store::{self, Engine, TestStore},
 };
 use alloy_consensus::{Header, transaction::SignerRecoverable};
 use alloy_eips::Decodable2718;
@@ -14,11 +14,11 @@ use pervade_storage::{Account, StateReader, StateView, StorageError, Transaction
 use serde_json::Value;
 
 /// Runs every fork and case of one test.
-pub(super) fn run(name: &str, test: &Value) -> Vec<(String, Result<(), Verdict>)> {
+pub(super) fn run(name: &str, test: &Value, engine: Engine) -> Vec<(String, Result<(), Verdict>)> {
     let mut results = Vec::new();
     for (fork, cases) in test["post"].as_object().into_iter().flatten() {
         for (index, case) in cases.as_array().into_iter().flatten().enumerate() {
-            results.push((format!("{name} {fork}/{index}"), run_case(test, fork, case)));
+            results.push((format!("{name} {fork}/{index}"), run_case(test, fork, case, engine)));
         }
     }
     if results.is_empty() {
@@ -28,11 +28,11 @@ pub(super) fn run(name: &str, test: &Value) -> Vec<(String, Result<(), Verdict>)
     results
 }
 
-fn run_case(test: &Value, fork: &str, case: &Value) -> Result<(), Verdict> {
+fn run_case(test: &Value, fork: &str, case: &Value, engine: Engine) -> Result<(), Verdict> {
     let config = network::config(fork, &test["config"])?;
     let merged = network::is_merged(fork)?;
     let spec = store::chain_spec(&store::genesis(config, &store::plain_header(), &test["pre"]))?;
-    let store = TestStore::open(&spec)?;
+    let store = TestStore::open(&spec, engine)?;
     let view = store.storage.latest_view();
     let header = header(&test["env"], merged)?;
     let forks = spec.forks_at(header.number, header.timestamp, merged);

@@ -2,9 +2,9 @@
 use super::{Verdict, json};
 use alloy_primitives::{KECCAK256_EMPTY, U256};
 use pervade_chainspec::ChainSpec;
-use pervade_storage::{HistoryMode, StateReader, Storage, StorageOptions};
+use pervade_storage::{HistoryMode, MemoryDisk, StateReader, Storage, StorageOptions};
 use serde_json::{Map, Value, json};
-use std::path::Path;
+use std::{io, path::Path};
 use tempfile::TempDir;
 
 /// A memory-backed directory that is used for temporary files if it exists.
@@ -15,18 +15,23 @@ const CACHE_BYTES: usize = 4 << 20;
 /// The maximum number of files that a storage keeps open.
 const OPEN_FILES_MAX: i32 = 64;
 
-/// A storage in a temporary directory that is deleted on drop.
+/// What holds the records of a [`TestStore`]. All code above it is the same.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Engine {
+    /// RocksDB in a temporary directory. Creating it takes far longer than most tests.
+    RocksDb,
+    /// The in-memory disk of the simulations.
+    Memory,
+}
+
+/// A storage that is deleted on drop.
 pub(super) struct TestStore {
     pub(super) storage: Storage,
-    _directory: TempDir,
+    _directory: Option<TempDir>,
 }
 
 impl TestStore {
-    pub(super) fn open(spec: &ChainSpec) -> Result<Self, Verdict> {
-        let memory = Path::new(MEMORY_DIRECTORY);
-        let mut builder = tempfile::Builder::new();
-        builder.prefix("pervade-ef-");
-        let directory = if memory.is_dir() { builder.tempdir_in(memory) } else { builder.tempdir() }?;
+    pub(super) fn open(spec: &ChainSpec, engine: Engine) -> Result<Self, Verdict> {
         let options = StorageOptions {
             history: HistoryMode::Archive,
             block_cache_bytes: CACHE_BYTES,
@@ -34,8 +39,25 @@ impl TestStore {
             open_files_max: OPEN_FILES_MAX,
             ..StorageOptions::default()
         };
-        Ok(Self { storage: Storage::open(directory.path(), spec, options)?, _directory: directory })
+        match engine {
+            Engine::RocksDb => {
+                let directory = temporary_directory()?;
+                let storage = Storage::open(directory.path(), spec, options)?;
+                Ok(Self { storage, _directory: Some(directory) })
+            }
+            Engine::Memory => {
+                let storage = Storage::open_in_memory(&MemoryDisk::default(), spec, options)?;
+                Ok(Self { storage, _directory: None })
+            }
+        }
     }
+}
+
+fn temporary_directory() -> io::Result<TempDir> {
+    let memory = Path::new(MEMORY_DIRECTORY);
+    let mut builder = tempfile::Builder::new();
+    builder.prefix("pervade-ef-");
+    if memory.is_dir() { builder.tempdir_in(memory) } else { builder.tempdir() }
 }
 
 /// Builds a genesis file from a test's header and accounts.
