@@ -12,7 +12,7 @@ use pervade_contracts::agreements::{Annex, Item, Offer, Source, item_hash};
 use pervade_history::HistoryError;
 use pervade_terms::{
     Carry, Evidence, Input, LIMITS, Limits, Period, Terms, in_parallel,
-    series::{self, Exchange, NEIGHBORS_MAX, Segment, Series, Window},
+    series::{self, Exchange, NEIGHBORS_MAX, Segment, Series},
 };
 use std::collections::BTreeMap;
 
@@ -71,6 +71,31 @@ struct Service<'a> {
     reach: Reach,
     from: u64,
     exchange: Option<Exchange>,
+}
+
+impl<'a> Service<'a> {
+    /// Returns the original device and the replacements of each source that an input reads, in the order of time.
+    fn all(offer: &Offer, item: &'a Item, input: &Input) -> Vec<Vec<Self>> {
+        let window = input.window(offer.timing.marginSeconds.into());
+        let service = |source: &'a Source, from: u64, exchange: Option<Exchange>| Self {
+            source,
+            reach: Reach::of(offer, source, window).since(from, window.margin),
+            from,
+            exchange,
+        };
+        // One source beyond the limit is enough to make the terms fail.
+        let count = if input.is_idle() { 0 } else { LIMITS.sources_max + 1 };
+        let mut all = Vec::from_iter(item.sources.iter().take(count).map(|source| vec![service(source, 0, None)]));
+        for change in &item.sourceChanges {
+            let Some(services) = all.get_mut(usize::from(change.source)) else { continue };
+            let exchange = change.isCounter.then_some(Exchange { last: change.lastValue, first: change.firstValue });
+            if let Some(replaced) = services.last_mut() {
+                replaced.reach = replaced.reach.until(change.time, window.margin);
+            }
+            services.push(service(&change.next, change.time, exchange));
+        }
+        all
+    }
 }
 
 /// The messages of some items, by the share of a private stream. No one has to deliver a device's batches outside it.
@@ -172,40 +197,13 @@ impl<'a> Evaluator<'a> {
         self.annex.items.get(index).ok_or_else(unknown)
     }
 
-    fn window(&self, input: &Input) -> Window {
-        input.window(self.offer.timing.marginSeconds.into())
-    }
-
-    /// Returns the original device and the replacements of each source that an input reads, in the order of time.
-    fn services(&self, item: &'a Item, input: &Input) -> Vec<Vec<Service<'a>>> {
-        let window = self.window(input);
-        let service = |source: &'a Source, from: u64, exchange: Option<Exchange>| Service {
-            source,
-            reach: Reach::of(self.offer, source, window),
-            from,
-            exchange,
-        };
-        // One source beyond the limit is enough to make the terms fail.
-        let count = if input.is_idle() { 0 } else { LIMITS.sources_max + 1 };
-        let mut all = Vec::from_iter(item.sources.iter().take(count).map(|source| vec![service(source, 0, None)]));
-        for change in &item.sourceChanges {
-            let Some(services) = all.get_mut(usize::from(change.source)) else { continue };
-            let exchange = change.isCounter.then_some(Exchange { last: change.lastValue, first: change.firstValue });
-            if let Some(replaced) = services.last_mut() {
-                replaced.reach = replaced.reach.until(change.time, window.margin);
-            }
-            services.push(service(&change.next, change.time, exchange));
-        }
-        all
-    }
-
     /// Reads the messages of some items with their carries, or returns `None` if they are too many.
     fn collect(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Option<Pass>> {
         let mut pass = Pass { streams: BTreeMap::new(), missing_batches: 0, values: 0 };
         let budget = Budget::default();
         for &(index, carry) in items {
             let item = self.item_at(index)?;
-            let services = self.services(item, &Input::new(item, period, carry.clone()));
+            let services = Service::all(self.offer, item, &Input::new(item, period, carry.clone()));
             for Service { source, reach, .. } in services.iter().flatten().filter(|it| !it.reach.span_ms.is_empty()) {
                 want(pass.streams.entry(reach.share).or_default(), source, &reach.span_ms);
             }
@@ -224,8 +222,8 @@ impl<'a> Evaluator<'a> {
         let hash = item_hash(self.annex.item_salt(index), index, item);
         let limits = Limits::of(self.offer, item);
         let mut input = Input::new(item, period, carry);
-        let window = self.window(&input);
-        let sources = self.services(item, &input);
+        let window = input.window(self.offer.timing.marginSeconds.into());
+        let sources = Service::all(self.offer, item, &input);
 
         let mut all = Vec::new();
         let mut rejected = Vec::new();
@@ -262,5 +260,30 @@ impl<'a> Evaluator<'a> {
         let missing_batches = pass.map_or(0, |pass| pass.missing_batches);
         let omitted_batches = self.omitted.iter().map(BatchRun::count).fold(0, u64::saturating_add);
         Ok(Billed { evidence, series: all, rejected, missing_batches, omitted_batches })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_sol_types::SolValue;
+    use pervade_contracts::agreements::SourceChange;
+    use pervade_terms::offer::empty_item;
+
+    #[test]
+    fn each_public_device_of_a_source_is_read_only_for_its_own_time_and_the_margin() {
+        // The word 0x20 is the offset of the struct, and 0x100 that of its empty key.
+        let source = Source::abi_decode(&[0x20_u64, 0, 0, 0, 0, 0, 0, 0, 0x100, 0].abi_encode()).unwrap();
+        let change =
+            |time| SourceChange { source: 0, time, next: source.clone(), isCounter: true, lastValue: 0, firstValue: 0 };
+        let changes = [500, 1_500, 3_000].map(change).to_vec();
+        let item = Item { sources: vec![source.clone()], sourceChanges: changes, ..empty_item() };
+        let mut offer = Offer::default();
+        offer.timing.marginSeconds = 10;
+        let input = Input::new(&item, Period { start: 1_000, end: 2_000, ..Period::default() }, Carry::default());
+
+        let services = Service::all(&offer, &item, &input).remove(0);
+        let spans = Vec::from_iter(services.into_iter().map(|it| Some(it.reach.span_ms).filter(|it| !it.is_empty())));
+        assert_eq!(spans, [None, Some(990_000..=1_510_999), Some(1_490_000..=2_010_999), None]);
     }
 }

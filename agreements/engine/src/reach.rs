@@ -47,6 +47,13 @@ impl Reach {
         Self { share: self.share, span_ms: *self.span_ms.start()..=end }
     }
 
+    /// Returns the reach of a source that takes over at a Unix second. Its earlier messages cannot count either.
+    pub(crate) fn since(&self, time: u64, margin: u64) -> Self {
+        let served = Window { start: time, end: time, margin }.span_ms();
+        let start = *self.span_ms.start().max(served.start());
+        Self { share: self.share, span_ms: start..=*self.span_ms.end() }
+    }
+
     /// Returns whether a message counts. The node may have collected others for another item.
     pub(crate) fn has(&self, message: &Message) -> bool {
         match message.samples.as_slice() {
