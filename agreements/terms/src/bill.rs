@@ -62,12 +62,20 @@ pub struct Bill {
     pub deferred_amount: Range,
     /// The Unix second at which the agreement was fulfilled, as by an arrival.
     pub completed_at: Option<u64>,
+    /// What the periods with deferred time have cost so far beyond their minimum, if they have one. The node sets this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub surplus: Option<Range>,
 }
 
 impl Bill {
     /// Returns what the next period takes from this bill.
     pub fn next(&self) -> Carry {
-        Carry { data: self.carry.clone(), deferred_seconds: self.deferred_seconds, deferred: self.deferred_amount }
+        Carry {
+            data: self.carry.clone(),
+            deferred_seconds: self.deferred_seconds,
+            deferred: self.deferred_amount,
+            surplus: self.surplus,
+        }
     }
 
     /// Appends a line with a certain amount, unless that is zero.
@@ -85,7 +93,7 @@ impl Bill {
         Ok(Self { lines: self.lines, amount, ..part })
     }
 
-    /// Returns the ABI encoding, which lacks the times of the lines.
+    /// Returns the ABI encoding, which lacks the times of the lines and the surplus.
     pub fn encode(&self) -> Vec<u8> {
         let line = |Line { label, quantity, unit, amount, spread, .. }| abi::Line {
             label,
@@ -130,6 +138,7 @@ impl Bill {
             deferred_seconds: seconds(bill.deferredSeconds, "deferredSeconds is negative or too large")?,
             deferred_amount: range(bill.deferredAmount)?,
             completed_at: Some(seconds(bill.completedAt, "completedAt is outside the period")?).filter(|it| *it != 0),
+            surplus: None,
         })
     }
 
@@ -168,4 +177,7 @@ pub struct Carry {
     pub deferred_seconds: u64,
     /// What that time can cost. On account, the previous bill has included the estimate.
     pub deferred: Range,
+    /// What the periods of that time have cost so far beyond their minimum, if they have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub surplus: Option<Range>,
 }

@@ -1,6 +1,6 @@
 //! The input and the ABI of `ITerms.evaluate`.
 use crate::{
-    Carry, Period,
+    Carry, Period, Range,
     series::{NEIGHBORS_MAX, Reading, Window},
 };
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
@@ -29,6 +29,7 @@ pub(crate) mod abi {
         }
         function evaluate(Input input) returns (Bill);
         function canComplete() returns (bool);
+        function completingValue(bytes parameters) returns (int256 value, int256 radiusMeters);
     }
 }
 
@@ -107,8 +108,15 @@ impl Input {
     pub(crate) fn hash(&self) -> B256 {
         let deferred = self.carry.deferred;
         let calldata = keccak256(self.calldata());
-        let all = (calldata, self.carry.deferred_seconds, deferred.least, deferred.estimate, deferred.most);
+        let surplus = Range::amounts(self.carry.surplus);
+        let all = (calldata, self.carry.deferred_seconds, deferred.least, deferred.estimate, deferred.most, surplus);
         keccak256(all.abi_encode_params())
+    }
+
+    /// Returns the input that bills only the time which earlier periods have deferred.
+    pub(crate) fn until_start(&self, is_last: bool) -> Self {
+        let period = Period { end: self.period.start, is_last, ..self.period };
+        Self { period, changes: Vec::new(), ..self.clone() }.part(0, self.carry.clone())
     }
 
     /// Returns the input for the time after `index` changes, with the readings of its own window and their neighbors.

@@ -1,5 +1,5 @@
 //! The bill of one item, with everything that is needed to recompute it.
-use crate::{Bill, Carry, Failure, Input, Limits, Split, Terms};
+use crate::{Bill, Carry, Failure, Input, Limits, Range, Split, Terms, minimum::EarlierTime};
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_contracts::agreements::bill_leaf;
@@ -63,7 +63,8 @@ impl ItemBill {
         let Split { due, held, by_default, by_estimate } = self.split;
         let times = self.bill.lines.iter().map(|it| (it.from.unwrap_or_default(), it.until.unwrap_or_default()));
         let bill = keccak256(self.bill.encode());
-        let result = (bill, Vec::from_iter(times), due, held, by_default, by_estimate, self.has_ended);
+        let surplus = Range::amounts(self.bill.surplus);
+        let result = (bill, Vec::from_iter(times), surplus, due, held, by_default, by_estimate, self.has_ended);
         bill_leaf(item, self.call, keccak256(result.abi_encode_params()))
     }
 }
@@ -78,7 +79,7 @@ impl Evidence {
         let stated = stated(terms, &input);
         let input = stated.as_ref().ok().and_then(|bill| until_completion(terms, &input, bill)).unwrap_or(input);
         let failure = stated.as_ref().err().map(Failure::to_string);
-        let bill = limited(stated.ok(), limits, &input);
+        let bill = limited(terms, stated.ok(), limits, &input);
         Self { code_hash: terms.code_hash(), item, limits, input, bill, failure, is_refused: false }
     }
 
@@ -88,7 +89,7 @@ impl Evidence {
         if input.is_idle() {
             return Self::new(terms, item, limits, input);
         }
-        let bill = limited(None, limits, &input);
+        let bill = limited(terms, None, limits, &input);
         let input = Input { series: Vec::new(), ..input };
         Self { code_hash: terms.code_hash(), item, limits, input, bill, failure: Some(reason), is_refused: true }
     }
@@ -134,7 +135,7 @@ impl Evidence {
         }
         let stated = if self.is_refused { None } else { stated(terms, &self.input).ok() };
         let has_failed = stated.is_none();
-        let bill = limited(stated, self.limits, &self.input);
+        let bill = limited(terms, stated, self.limits, &self.input);
         if bill != self.bill || has_failed != self.failure.is_some() {
             return Err(EvidenceError::OtherBill(Box::new(bill)));
         }
@@ -148,12 +149,15 @@ fn stated(terms: &Terms, input: &Input) -> Result<Bill, Failure> {
 }
 
 /// Applies the limits to the bill of the terms, or to their failure. No lowest amount is due outside an item's time.
-fn limited(stated: Option<Bill>, limits: Limits, input: &Input) -> Bill {
+fn limited(terms: &Terms, stated: Option<Bill>, limits: Limits, input: &Input) -> Bill {
     let is_whole = input.period.end.saturating_sub(input.period.start) >= input.period.seconds.max(1);
     // A part of a period does not owe the whole period's minimum either.
     let with_zero = Limits { lowest: limits.lowest.min(0), highest: limits.highest.max(0), ..limits };
     let limits = if is_whole { limits } else { with_zero };
-    stated.map_or_else(|| limits.failed(&input.carry), |bill| limits.apply(bill, &input.carry))
+    let Some(bill) = stated else { return limits.failed(&input.carry) };
+    let is_divided = limits.has_minimum(&input.carry) && input.carry.deferred_seconds > 0;
+    let earlier = if is_divided { EarlierTime::of(terms, input, &bill) } else { EarlierTime::default() };
+    limits.apply_after(earlier, bill, &input.carry)
 }
 
 /// Returns the input without the readings that a complete bill does not need. A logger keeps reporting after an

@@ -1,5 +1,5 @@
 //! What an offer makes of the bill that its terms return: the limits, the running balance and the held amount.
-use crate::{Bill, Carry, Line, Range, json};
+use crate::{Bill, Carry, Line, Range, json, minimum::EarlierTime};
 use pervade_contracts::agreements::{Bearer, Item, Offer};
 use serde::{Deserialize, Serialize};
 
@@ -45,8 +45,7 @@ impl Limits {
         }
     }
 
-    /// Returns the limits of a bill that also covers the time that the previous one has deferred. A positive
-    /// least is the part of its minimum that the previous bill has left to this one.
+    /// Returns the limits of a bill that also covers the time that the previous one has deferred.
     pub fn with(self, carry: &Carry) -> Self {
         Self {
             lowest: self.lowest.saturating_add(carry.deferred.least),
@@ -55,14 +54,24 @@ impl Limits {
         }
     }
 
-    /// Limits a bill of the terms, and settles the running balance on account.
-    pub(crate) fn apply(self, mut bill: Bill, carry: &Carry) -> Bill {
-        let Self { lowest, highest, .. } = self.with(carry);
-        let stated = bill.amount.estimate;
-        // The silent time counts toward this period's minimum, so the rest of the minimum waits for it.
-        let is_silent = bill.deferred_amount.estimate > 0;
-        let postponed = if is_silent { lowest.min(highest).saturating_sub(bill.amount.most.max(0)).max(0) } else { 0 };
-        bill.amount = bill.amount.clamped(lowest - postponed, highest);
+    /// Returns whether a bill depends on the minimum of its own period or of an earlier one.
+    pub(crate) const fn has_minimum(self, carry: &Carry) -> bool {
+        self.lowest > 0 || carry.surplus.is_some()
+    }
+
+    /// Limits a bill of the terms that has no time of earlier periods, and settles the running balance on account.
+    pub(crate) fn apply(self, bill: Bill, carry: &Carry) -> Bill {
+        self.apply_after(EarlierTime::default(), bill, carry)
+    }
+
+    /// Like [`Self::apply`], for any bill.
+    pub(crate) fn apply_after(self, earlier: EarlierTime, mut bill: Bill, carry: &Carry) -> Bill {
+        let mut stated = bill.amount.estimate;
+        if self.has_minimum(carry) {
+            stated = earlier.charge_minimum(&mut bill, carry, self.lowest);
+        }
+        let Self { lowest, highest, .. } = Self { lowest: self.lowest.min(0), ..self }.with(carry);
+        bill.amount = bill.amount.clamped(lowest, highest);
         if bill.amount.estimate != stated {
             let difference = bill.amount.estimate.saturating_sub(stated);
             bill.lines.push(Line::lump_sum("Beyond the limit of the agreement", difference));
@@ -72,12 +81,7 @@ impl Limits {
         let unused_credit = lowest.min(0).saturating_sub(bill.amount.least.min(0));
         let unused_charge = highest.max(0).saturating_sub(bill.amount.most.max(0));
         bill.deferred_amount = bill.deferred_amount.clamped(unused_credit.min(0), unused_charge.max(0));
-        if postponed > 0 {
-            bill.deferred_amount = bill.deferred_amount.map(|amount| amount.max(postponed));
-            bill.deferred_amount.least = postponed;
-        } else {
-            bill.deferred_amount.least = bill.deferred_amount.least.min(0);
-        }
+        bill.deferred_amount.least = bill.deferred_amount.least.min(0);
 
         if self.is_on_account {
             let provisional = bill.deferred_amount.estimate;

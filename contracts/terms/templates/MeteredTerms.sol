@@ -151,7 +151,7 @@ contract MeteredTerms is ITerms {
         Usage memory usage = Usages.takeRestarting(register.counter, register.restarts, series, baseline, input.end, input.isLast);
         // A meter that has never reported may be broken rather than idle.
         if (register.isIdleWhenSilent && series.length > 0) {
-            usage.history = History(0, 0, 0);
+            usage.history = History(0, 0, 0, 0);
             if (usage.readings.length == 0 || usage.readings[0].time() > usage.from) usage.from = Math.max(usage.from, series[0].time());
             usage.to = Math.min(usage.to, series[series.length - 1].time());
         } else {

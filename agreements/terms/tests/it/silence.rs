@@ -109,6 +109,72 @@ fn a_charger_that_reports_only_in_sessions_is_estimated_as_idle() {
 }
 
 #[test]
+fn an_inverter_that_sleeps_at_night_is_idle_for_a_night_but_not_for_weeks() {
+    // It reports from 06:00 to 18:00, and yields 1 kW in that time. So 30 days have 360 kWh, or 108.00.
+    let paid = |days: u64| {
+        let hours = (0..days).flat_map(|day| (0..=12).map(move |hour| (day, hour))).zip(0..);
+        let reading = |((day, hour), sequence): ((u64, u64), u64)| {
+            message(sequence, START + day * DAY + (6 + hour) * HOUR, (1_000 * (1 + 12 * day + hour)).into())
+        };
+        paid_by_default(&flat("0.30", 1).bills(&[hours.map(reading).collect()]))
+    };
+    // After 14 days, 168 kWh in 324 hours make 202.222 kWh in the remaining 390.
+    assert_eq!([30, 14].map(paid), [10_800, 11_107]);
+}
+
+/// Returns a meter that draws one power in watts in each half of a month, and the last of them from then on.
+fn stepped(watts: &[u64]) -> impl Fn(u64) -> i128 {
+    move |time| {
+        let halves = (START..time).step_by(15 * DAY as usize).enumerate();
+        let used = halves.map(|(half, from)| watts[half.min(watts.len() - 1)] * (time - from).min(15 * DAY));
+        (1_000 + used.sum::<u64>() / HOUR).into()
+    }
+}
+
+fn with_minimum(months: u32) -> Agreement {
+    let mut agreement = flat("0.30", months);
+    agreement.limits.lowest = 2_000;
+    agreement
+}
+
+#[test]
+fn each_period_costs_its_minimum_or_its_own_consumption_however_late_the_readings_are() {
+    // Half a month at 50 W costs 5.40. The meter is silent in the second half, and then sends its backlog.
+    for (watts, owed) in [
+        ([50, 50, 50], 2_000 + 2_000),
+        ([50, 50, 400], 2_000 + 8_640),
+        ([50, 400, 50], 4_860 + 2_000),
+        ([400, 0, 50], 4_320 + 2_000),
+        ([0, 100, 400], 2_000 + 8_640),
+    ] {
+        for is_on_account in [false, true] {
+            let mut agreement = with_minimum(2);
+            agreement.limits.is_on_account = is_on_account;
+            let until = |end: u64| regular(START..=START + end, DAY / 4, stepped(&watts));
+            let bills = two_bills(&agreement, until(15 * DAY), until(2 * MONTH));
+            assert_eq!(total(&bills), (owed, 0), "{watts:?}, on account: {is_on_account}");
+            assert!(bills[0].split().due >= 2_000 && bills[1].verify(&agreement.terms).is_ok());
+            assert_eq!(bills[1].bill.lines.iter().map(|it| it.amount).sum::<i128>(), bills[1].bill.amount.estimate);
+        }
+    }
+}
+
+#[test]
+fn a_minimum_holds_only_what_a_gap_across_periods_leaves_open() {
+    let resumed = |watts: &[u64], from: u64, end: u64| {
+        let mut all = regular(START..=START + end, DAY / 4, stepped(watts));
+        all.retain(|it| !(START + 15 * DAY + 1..START + from).contains(&(it.time_ms / 1_000)));
+        total(&with_minimum((end / MONTH) as u32).bills(&[all]))
+    };
+    // Both months are above the minimum, wherever the energy of the gap belongs.
+    assert_eq!(resumed(&[400], 45 * DAY, 2 * MONTH), (2 * 8_640, 0));
+    // The 48.60 of the gap can use up the 14.60 that are left of the first minimum, or none of it.
+    assert_eq!(resumed(&[50, 50, 400], 45 * DAY, 2 * MONTH), (540 + 4_860 + 4_320, 1_460));
+    // A silence through the whole second month can also use up its 20.00.
+    assert_eq!(resumed(&[50, 50, 400], 75 * DAY, 3 * MONTH), (540 + 13_500 + 4_320, 1_460 + 2_000));
+}
+
+#[test]
 fn a_false_value_that_has_ended_a_bill_is_not_charged_again() {
     let agreement = flat("0.30", 2);
     let bills = |excess: i128| {

@@ -66,29 +66,6 @@ fn a_bill_can_use_what_deferred_periods_have_left_and_no_more() {
     }
 }
 
-#[test]
-fn silent_time_counts_toward_the_minimum() {
-    // The minimum is 20, and the first period has cost 9 so far. Each row has the estimate for the rest of it, the
-    // second bill of the terms, and the amounts due in an escrow and on account.
-    for (estimate, second, in_escrow, on_account) in [
-        (7, 7 + 12, [9, 31], [20, 20]),
-        (30, 30 + 25, [9, 55], [39, 25]),
-        (30, 0, [9, 31], [39, 1]),
-        (0, 12, [20, 20], [20, 20]),
-    ] {
-        for (is_on_account, expected) in [(false, in_escrow), (true, on_account)] {
-            let limits = Limits { lowest: 20, highest: 100, is_on_account, ..Limits::default() };
-            let billed = |bill: Bill, carry: Carry| {
-                let input = Input { period: PERIOD, carry, ..Input::default() };
-                Evidence::new(&returning(&bill.encode()), B256::ZERO, limits, input)
-            };
-            let first = billed(deferring(9, [0, estimate, 999]), Carry::default());
-            let next = billed(exact(second), first.next());
-            assert_eq!([first.split().due, next.split().due], expected, "{estimate} and {second}");
-        }
-    }
-}
-
 /// Returns the statement of items with a limit of -50 to 100 each, whose terms return the given bills.
 fn statement_of(offer: &Offer, items: &[(Item, Bill)]) -> pervade_contracts::agreements::Statement {
     let billed = items.iter().map(|(item, bill)| {
@@ -164,7 +141,8 @@ fn a_statement_sums_each_payee_and_proves_each_bill() {
     assert_eq!(bills.amounts(1), Err(StatementError::UnknownPayee(1)));
 
     assert_eq!(PeriodBills::from_bytes(&bills.to_bytes(), &offer, &annex).as_ref(), Some(&bills));
-    let forgeries: [fn(&mut PeriodBills); 6] = [
+    let forgeries: [fn(&mut PeriodBills); 7] = [
+        |it| it.items[1].bill.surplus = Some(Range::default()),
         |it| it.items[1].bill.deferred_amount.most += 1,
         |it| it.items[1].bill.lines[0].from = Some(1),
         |it| it.items[1].has_ended = true,
@@ -197,7 +175,8 @@ fn stored_evidence_is_recomputed_and_any_change_is_found() {
     let stored: Evidence = serde_json::from_str(&serde_json::to_string(&evidence).unwrap()).unwrap();
     assert_eq!((stored.split().due, stored.verify(&agreement.terms)), (4_320, Ok(evidence.leaf())));
     assert!(stored.verify(&Terms::new(Vec::new().into())).is_err());
-    let forgeries: [(fn(&mut Evidence), bool); 5] = [
+    let forgeries: [(fn(&mut Evidence), bool); 6] = [
+        (|it| it.input.carry.surplus = Some(Range::default()), true),
         (|it| it.bill.amount.estimate += 1, false),
         (|it| it.input.series[0][24].value += 100, false),
         (|it| it.is_refused = true, false),
