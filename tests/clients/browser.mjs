@@ -244,6 +244,7 @@ await step('displays consumption, and only that of their own meter to a customer
 
   const page = await open(`${node.url}/#/thing/${device.thing}`, { timezoneId: 'UTC' });
   await shows(page, '3.5 kWh. This leaves out 1 implausible or late reading');
+  await shows(page, 'No agreement that states limits was found for this meter');
   await page.getByRole('button', { name: 'All', exact: true }).click();
   const axisWidth = () => page.locator('.chart .u-axis').last().evaluate((axis) => axis.offsetWidth);
   await until('an axis that fits "12,000,000 Wh"', async () => (await axisWidth()) > 80);

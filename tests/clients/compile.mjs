@@ -23,6 +23,8 @@ const outputs = {
   '../../contracts/examples/Alarm.json': JSON.stringify({ abi: alarm.abi, bytecode: alarm.bytecode }) + '\n',
   // The README deploys this file.
   '../../contracts/examples/HeatLog.json': JSON.stringify({ abi: heatLog.abi, bytecode: heatLog.bytecode }) + '\n',
+  // `pervade-terms` embeds this file.
+  '../../contracts/queries/Consumption.hex': hex(compile(library, 'queries/Consumption.sol', { viaIR: true }).deployed),
   'Token.json': JSON.stringify({ abi, bytecode }, null, 1) + '\n',
   'StoredBytes.hex': hex(compile(target, 'StoredBytes.sol').deployed),
   'MyContractDB.hex': hex(compile(library, 'examples/MyContractDB.sol').bytecode),

@@ -8,21 +8,28 @@ use crate::{
     record::Head,
     sources::device_of,
 };
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes};
 use pervade_contracts::agreements::{Phase, Source, SourceChange};
 use pervade_evm_ext::things;
 use pervade_history::{
     HistoryError,
-    meters::{InstallationSource, Installations},
+    meters::{Installation, Installations, MeterRules},
 };
-use pervade_semantics::counter::{Counter, Exchange};
-use pervade_terms::{parameters::Schema, templates};
+use pervade_rpc_types::ConsumptionSeries;
+use pervade_terms::{
+    Failure, consumption,
+    parameters::Schema,
+    series::{Exchange, Reading},
+    templates,
+};
 use std::{collections::BTreeMap, ops::Range};
 
 /// The most blocks with offers for a device or fleet that a query examines. They are the latest ones.
+///
+/// Anyone can make offers, so this needs a bound. The response counts the meters whose limits were not found.
 const OFFER_BLOCKS_MAX: usize = 1_024;
 
-impl InstallationSource for Agreements {
+impl MeterRules for Agreements {
     fn installations(
         &self,
         has_private_role: bool,
@@ -31,6 +38,23 @@ impl InstallationSource for Agreements {
         times: &Range<u64>,
     ) -> Result<Installations, HistoryError> {
         Ok(installations(self, has_private_role, name, devices, times)?)
+    }
+
+    fn measure(
+        &self,
+        installation: &Installation,
+        readings: &[Reading],
+        boundaries: &[u64],
+    ) -> Result<ConsumptionSeries, HistoryError> {
+        let measured = Deadline::of_call(self).run(consumption::code(), |code| {
+            consumption::measure(code, &installation.parameters, installation.register, readings, boundaries)
+        })?;
+        measured.map_err(|failure| match failure {
+            Failure::TooLarge { .. } => {
+                HistoryError::InvalidParams { reason: "a meter has more readings than a bill can; use a shorter range" }
+            }
+            failure => HistoryError::Execution { reason: failure.to_string() },
+        })
     }
 }
 
@@ -47,7 +71,11 @@ fn installations(
     let mut found = Installations::new();
     let template = templates::by_name("metered").ok_or_else(|| internal("the metered template is missing"))?;
     let names = names_of(engine, has_private_role, name)?;
-    let ids = involving(engine, &names, OFFER_BLOCKS_MAX, deadline)?;
+    let mut ids = involving(engine, &names, OFFER_BLOCKS_MAX, deadline)?;
+    if names != devices && !devices.is_empty() {
+        // The offers on the rest of a large fleet must not hide those that name these devices.
+        ids.extend(involving(engine, devices, OFFER_BLOCKS_MAX, deadline)?);
+    }
     // An earlier state could lack an offer that the search has found.
     let head = Head::new(engine)?;
 
@@ -70,10 +98,10 @@ fn installations(
                 }
                 // The limits in force at the end of the queried time apply.
                 let change = item.parameterChanges.iter().rfind(|it| it.time < times.end);
-                let counters = schema.counters(change.map_or(&item.parameters, |it| &it.parameters));
-                for ((source, counter), position) in item.sources.iter().zip(counters).zip(0..) {
-                    let own = item.sourceChanges.iter().filter(|it| it.source == position);
-                    install(&mut found, source, counter, own.map(|it| (it.time, it)).collect());
+                let parameters = change.map_or(&item.parameters, |it| &it.parameters);
+                for (register, source) in item.sources.iter().take(schema.register_count(parameters)).enumerate() {
+                    let own = item.sourceChanges.iter().filter(|it| usize::from(it.source) == register);
+                    install(&mut found, source, parameters, register, own.map(|it| (it.time, it)).collect());
                 }
             }
         }
@@ -97,17 +125,26 @@ fn has_owners_consent(engine: &Agreements, agreement: &Agreement, names: &[B256]
 }
 
 /// Records the devices that have served as one source, given its changes by time.
-fn install(found: &mut Installations, source: &Source, counter: Counter, changes: BTreeMap<u64, &SourceChange>) {
+fn install(
+    found: &mut Installations,
+    source: &Source,
+    parameters: &Bytes,
+    register: usize,
+    changes: BTreeMap<u64, &SourceChange>,
+) {
+    let set_limits = |it: &mut Installation| {
+        it.parameters = parameters.clone();
+        it.register = register;
+    };
     let mut old = (device_of(source), source.property);
-    found.entry(old).or_default().counter = counter;
+    set_limits(found.entry(old).or_default());
     for (time, change) in changes {
         let new = (device_of(&change.next), change.next.property);
-        let values = u64::try_from(change.lastValue).ok().zip(u64::try_from(change.firstValue).ok());
-        let exchange = values.filter(|_| change.isCounter).map(|(last, first)| Exchange { time, last, first });
+        let exchange = change.isCounter.then_some((time, Exchange { last: change.lastValue, first: change.firstValue }));
         for key in [old, new] {
             let it = found.entry(key).or_default();
-            it.counter = counter;
-            it.exchanges.extend(exchange.filter(|exchange| !it.exchanges.contains(exchange)));
+            set_limits(it);
+            it.exchanges.extend(exchange);
             match (key == old, key == new) {
                 (true, false) => it.service.end = time,
                 (false, _) if it.service.end == u64::MAX => it.service.start = time,

@@ -19,11 +19,13 @@
 pub mod amendment;
 mod bill;
 mod call;
+pub mod consumption;
 pub mod csv;
 mod delivery;
 mod evidence;
 mod json;
 mod limits;
+mod minimum;
 pub mod money;
 pub mod offer;
 pub mod parameters;

@@ -197,7 +197,7 @@ impl Terms {
         self.run(calldata, LIMITS.gas_base)
     }
 
-    fn run(&self, calldata: Bytes, gas: u64) -> Result<Bytes, Failure> {
+    pub(crate) fn run(&self, calldata: Bytes, gas: u64) -> Result<Bytes, Failure> {
         let input = InputsImpl { input: CallInput::Bytes(calldata), ..Default::default() };
         let code = ExtBytecode::new_with_hash(self.code.clone(), self.hash);
         let mut interpreter = Interpreter::<EthInterpreter>::new(SharedMemory::new(), code, input, true, SPEC, gas);

@@ -16,6 +16,7 @@ interface Series {
   unit: string;
   exponent: number;
   meters: number;
+  withoutLimits: number;
   rejected: number;
   values: { quantity: Hex | bigint; estimated: number; doubtful: number }[];
 }
@@ -54,6 +55,7 @@ async function load(meters: Meters, interval: Interval, at: Date): Promise<Consu
         continue;
       }
       known.meters += more.meters;
+      known.withoutLimits += more.withoutLimits;
       known.rejected += more.rejected;
       known.values = known.values.map(({ quantity, estimated, doubtful }, index) => {
         const other = more.values[index] ?? { quantity: 0n, estimated: 0, doubtful: 0 };
@@ -118,7 +120,7 @@ function Periods({ meters, newest }: { meters: Meters; newest: Date }) {
   );
 }
 
-function Bars({ series: { values, unit, exponent, meters, rejected }, starts, label }: { series: Series; starts: number[]; label: (ms: number) => string }) {
+function Bars({ series: { values, unit, exponent, meters, withoutLimits, rejected }, starts, label }: { series: Series; starts: number[]; label: (ms: number) => string }) {
   const text = (quantity: bigint) => (unit === "W.h" ? formatQuantity(quantity, exponent - 3, "kW.h") : formatQuantity(quantity, exponent, unit));
   const mark = (word: string, affected: number) => (affected === 0 ? [] : meters > 1 ? `${word} for ${count(affected)} of ${count(meters)} meters` : word);
   const rows = values.map(({ quantity, estimated, doubtful }, index) => ({ ms: starts[index] ?? 0, quantity: BigInt(quantity), remark: [mark("estimated", estimated), mark("incomplete", doubtful)].flat().join(", ") }));
@@ -139,6 +141,8 @@ function Bars({ series: { values, unit, exponent, meters, rejected }, starts, la
       </div>
       <p class="note">
         <strong>{text(total)}</strong>{meters > 1 && ` from ${count(meters)} meters`}. {rejected > 0 && `This leaves out ${plural(rejected, "implausible or late reading")}. `}Striped periods are estimated or incomplete. Times are in {timeZone}.
+        {withoutLimits > 0 && ` No agreement that states limits was found for ${meters > 1 ? plural(withoutLimits, "meter") : "this meter"}, so a false first or latest reading counts.`}
+        {" "}This is no bill, and includes readings that came too late for one.
       </p>
       <details>
         <summary>List the periods</summary>

@@ -17,7 +17,7 @@
 //! # Non-goals
 //!
 //! This crate does not parse or authenticate calls (`pervade-rpc`), and writes to neither store. It does not read
-//! agreements: `pervade-agreements` implements [`events::AgreementFeed`] and [`meters::InstallationSource`] for it.
+//! agreements: `pervade-agreements` implements [`events::AgreementFeed`] and [`meters::MeterRules`] for it.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 pub mod browse;

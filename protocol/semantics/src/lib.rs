@@ -40,7 +40,6 @@ mod cache;
 mod calendar;
 pub mod cbor;
 pub mod cefact;
-pub mod counter;
 pub mod epcis;
 mod error;
 mod expression;

@@ -62,7 +62,7 @@ pub struct Property {
     pub minimum: I256,
     /// The maximum canonical number.
     pub maximum: I256,
-    /// Whether the number accumulates, so that [its increase](crate::counter) is a consumption.
+    /// Whether the number accumulates, so that its increase is a consumption.
     pub is_counter: bool,
 }
 

@@ -21,7 +21,7 @@ pub struct ConsumptionPage {
 }
 
 /// The increases of one counter, summed over meters.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct ConsumptionSeries {
@@ -36,6 +36,9 @@ pub struct ConsumptionSeries {
     pub exponent: i8,
     /// The number of meters.
     pub meters: u64,
+    /// The number of those meters for which the node has found no agreement that states their limits. A false first or
+    /// latest reading of such a meter counts.
+    pub without_limits: u64,
     /// The number of readings that do not count, such as dips and spikes.
     pub rejected: u64,
     /// The consumption in each period.
@@ -63,8 +66,9 @@ impl ConsumptionPage {
             (it.property, &it.unit, it.exponent) == (more.property, &more.unit, more.exponent)
         };
         let Some(sum) = self.series.iter_mut().find(is_same) else { return self.series.push(more) };
-        (sum.meters, sum.rejected) =
-            (sum.meters.saturating_add(more.meters), sum.rejected.saturating_add(more.rejected));
+        sum.meters = sum.meters.saturating_add(more.meters);
+        sum.without_limits = sum.without_limits.saturating_add(more.without_limits);
+        sum.rejected = sum.rejected.saturating_add(more.rejected);
         for (sum, more) in sum.values.iter_mut().zip(more.values) {
             sum.quantity = sum.quantity.saturating_add(more.quantity);
             sum.estimated = sum.estimated.saturating_add(more.estimated);

@@ -254,14 +254,9 @@ impl Schema {
         (it.is_limit && source > 0) || (it.notation == Notation::Source(source) && !it.is_assumption)
     }
 
-    /// Returns the physical limits of each register in encoded parameters of the metered template.
-    pub fn counters(&self, parameters: &[u8]) -> Vec<pervade_semantics::counter::Counter> {
-        let counter = |register: &Value| {
-            let [max_per_hour, resolution, modulus] = ["maxPerHour", "resolution", "modulus"]
-                .map(|name| u64::try_from(int(&register["counter"][name])).unwrap_or(u64::MAX));
-            pervade_semantics::counter::Counter { max_per_hour, resolution, modulus }
-        };
-        list(&self.decode(parameters).unwrap_or_default()["registers"]).iter().map(counter).collect()
+    /// Returns the number of registers in encoded parameters of the metered template.
+    pub fn register_count(&self, parameters: &[u8]) -> usize {
+        list(&self.decode(parameters).unwrap_or_default()["registers"]).len()
     }
 
     /// Returns the thresholds that encoded parameters set for the readings of a source.

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod arrivals;
 mod clauses;
+mod consumption;
 mod csv;
 mod fairness;
 mod installations;

@@ -87,6 +87,13 @@ pub(super) async fn consumption(args: &ConsumptionArgs) -> Result<(), CliError> 
                 .into_iter()
                 .chain(sum.periods.iter().zip(&series.values).map(|(start, value)| line(series, start, value))),
         );
+        if series.without_limits > 0 {
+            eprintln!(
+                "warning: no agreement that states limits was found for {} of {meters} meters, so a false first or \
+                 latest reading counts",
+                series.without_limits
+            );
+        }
     }
     if sum.series.is_empty() {
         eprintln!("no counter has readings; if the model lacks the kind Counter, name a property with --property");

@@ -1,6 +1,6 @@
 //! Computes the increases of counters per hour, day or month.
 use super::{
-    Installation, InstallationSource, Installations,
+    Installation, Installations, MeterRules,
     periods::{Interval, boundaries},
 };
 use crate::{
@@ -9,13 +9,11 @@ use crate::{
     observations::{HistoryQuery, Search},
     private::{PrivateView, Selection},
 };
-use alloy_primitives::{B256, U256};
+use alloy_primitives::B256;
 use pervade_evm_ext::mapping;
-use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, PeriodConsumption, TrustLevel};
-use pervade_semantics::{
-    Property, TimeSource, ValueKind,
-    counter::{Counter, Curve, Quality, Reading, Series},
-};
+use pervade_readings::series::Reading;
+use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, HistoryGap, TrustLevel};
+use pervade_semantics::{Property, TimeSource, ValueKind};
 use pervade_storage::{Direction, IndexedObservation, ObservationFilter, ObservationOrder};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,8 +35,6 @@ const INSIDE: Search = Search {
     from_time_ms: None,
     shares: 1,
 };
-/// The longest time between two readings that is not a gap, in seconds.
-const GAP_SECONDS: u64 = 3_600;
 
 /// The meters and the periods of a query.
 pub struct ConsumptionQuery {
@@ -69,7 +65,7 @@ pub struct ConsumptionQuery {
 /// Returns the consumption of a page of meters.
 pub fn consumption(
     stores: &HistoryStores,
-    agreements: &dyn InstallationSource,
+    rules: &dyn MeterRules,
     query: &ConsumptionQuery,
 ) -> Result<ConsumptionPage, HistoryError> {
     let has_private_role = query.has_private_role;
@@ -102,8 +98,8 @@ pub fn consumption(
     let page = ConsumptionPage { periods, ..ConsumptionPage::default() };
     let property = query.property;
     let installations =
-        agreements.installations(has_private_role, name, &devices[..limit.min(devices.len())], &times)?;
-    let mut run = Run { installations, stores, has_private_role, started, property, boundaries, times, page };
+        rules.installations(has_private_role, name, &devices[..limit.min(devices.len())], &times)?;
+    let mut run = Run { installations, rules, stores, has_private_role, started, property, boundaries, times, page };
     for (device, count) in devices.iter().zip(1..) {
         run.add(*device)?;
         if count < devices.len() && (count == limit || started.elapsed() > PAGE_TIME_MAX) {
@@ -118,6 +114,7 @@ pub fn consumption(
 /// One call in progress. Times are in Unix seconds.
 struct Run<'a> {
     stores: &'a HistoryStores,
+    rules: &'a dyn MeterRules,
     has_private_role: bool,
     started: Instant,
     property: Option<B256>,
@@ -145,7 +142,8 @@ impl Meter {
 /// The readings of one subject with the same property, unit and scale.
 #[derive(Default)]
 struct Register {
-    series: Series,
+    /// The flags of each reading, by its Unix millisecond and its value.
+    readings: BTreeMap<(u64, u64), u8>,
     /// The number of observations in the range that cannot count.
     unusable: usize,
 }
@@ -153,28 +151,28 @@ struct Register {
 impl Register {
     /// Returns whether only an earlier reading can tell if the first increase is the end of a run of spurious zeros.
     fn rises_from_zero(&self) -> bool {
-        let mut readings = self.series.readings.iter();
-        readings.clone().min().is_some_and(|first| first.value == 0) && readings.any(|reading| reading.value > 0)
+        let mut values = self.readings.keys().map(|(_, value)| *value);
+        values.next() == Some(0) && values.any(|value| value > 0)
+    }
+
+    /// Returns the readings of a time of service, with the values that its exchanges declare.
+    fn series(&self, installation: &Installation) -> Vec<Reading> {
+        let all = self.readings.iter().map(|(&(time_ms, value), &flags)| Reading {
+            time: time_ms / 1_000,
+            value: value.into(),
+            flags,
+        });
+        // A reading in the very second of an exchange could be from either meter.
+        let counts = |it: &Reading| installation.service.contains(&it.time) && !installation.exchanges.contains_key(&it.time);
+        let mut series = Vec::from_iter(all.filter(counts));
+        series.extend(installation.exchanges.iter().flat_map(|(time, exchange)| exchange.readings(*time)));
+        series.sort_by_key(|it| it.time);
+        series
     }
 }
 
 fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
     one.start.max(other.start)..one.end.min(other.end)
-}
-
-/// Returns the curve of readings that are in the order of their milliseconds, and those that it rejects. A curve sorts
-/// the readings of one second by value, which would turn a fall into an increase.
-fn validate(counter: &Counter, series: &Series) -> (Curve, BTreeSet<Reading>) {
-    let mut kept = series.clone();
-    let mut rejected = BTreeSet::new();
-    kept.readings.dedup_by(|later, earlier| {
-        let is_fall = later.time == earlier.time && later.value < earlier.value;
-        rejected.extend(is_fall.then_some(*later));
-        is_fall
-    });
-    let curve = counter.curve(&kept);
-    rejected.extend(curve.rejected());
-    (curve, rejected)
 }
 
 impl Run<'_> {
@@ -254,10 +252,11 @@ impl Run<'_> {
             let is_usable = record.kind == ValueKind::Number as u8 && record.time_source != TimeSource::Fallback as u8;
             let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
             let register = registers.entry((position, record.subject, record.unit, record.exponent)).or_default();
-            register.series.is_dated_by_arrival |=
+            let is_dated_by_arrival =
                 record.time_source == TimeSource::Message as u8 && record.trust_level < TrustLevel::Device as u8;
+            let flags = if is_dated_by_arrival { Reading::GATEWAY_TIME } else { 0 };
             match u64::try_from(record.number) {
-                Ok(value) if is_usable => register.series.readings.push(Reading { time, value }),
+                Ok(value) if is_usable => _ = register.readings.insert((record.time_ms, value), flags),
                 _ => register.unusable += usize::from(times.contains(&time)),
             }
         };
@@ -280,46 +279,12 @@ impl Run<'_> {
             let property = counters[position].id;
             let iri = Some(counters[position].iri.clone());
             let installation = self.installations.get(&(device, property)).cloned().unwrap_or_default();
-            let (values, rejected) = self.consumption(register, installation);
-            self.page.add(ConsumptionSeries { property, iri, unit, exponent, meters: 1, rejected, values });
+            let shown = overlap(&installation.service, &self.times);
+            let boundaries = Vec::from_iter(self.boundaries.iter().map(|time| shown.start.max(*time).min(shown.end)));
+            let measured = self.rules.measure(&installation, &register.series(&installation), &boundaries)?;
+            let rejected = measured.rejected + register.unusable as u64;
+            self.page.add(ConsumptionSeries { property, iri, unit, exponent, rejected, ..measured });
         }
         Ok(())
-    }
-
-    /// Returns the consumption in each period, and the number of readings that do not count.
-    fn consumption(&self, mut register: Register, installation: Installation) -> (Vec<PeriodConsumption>, u64) {
-        let Installation { counter, service, exchanges } = installation;
-        register.series.readings.retain(|it| service.contains(&it.time));
-        let series = Series { exchanges, ..register.series };
-        let shown = overlap(&service, &self.times);
-        let (curve, outliers) = validate(&counter, &series);
-        let values = self.boundaries.windows(2).map(|pair| {
-            let times = overlap(&(pair[0]..pair[1]), &shown);
-            if times.is_empty() {
-                return PeriodConsumption::default();
-            }
-            let part = curve.consumption(times, GAP_SECONDS);
-            let [estimated, doubtful] = [Quality::Estimated, Quality::Doubtful].map(|it| u64::from(part.quality == it));
-            PeriodConsumption { quantity: U256::from(part.quantity), estimated, doubtful }
-        });
-        let is_replaced = |time: u64| series.exchanges.iter().any(|exchange| exchange.time == time);
-        let rejected = outliers.iter().filter(|it| shown.contains(&it.time) && !is_replaced(it.time)).count();
-        (values.collect(), (register.unusable + rejected) as u64)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_zero_is_rejected_with_whichever_neighbor_it_shares_a_second() {
-        for times in [[5, 5, 5], [5, 5, 6], [5, 6, 6], [5, 6, 7]] {
-            let readings = times.into_iter().zip([94_500, 0, 94_501]).map(|(time, value)| Reading { time, value });
-            let series = Series { readings: readings.collect(), ..Series::default() };
-            let (curve, rejected) = validate(&Counter::UNLIMITED, &series);
-            assert_eq!(curve.consumption(0..10, GAP_SECONDS).quantity, 1, "{times:?}");
-            assert_eq!(Vec::from_iter(rejected), [series.readings[1]]);
-        }
     }
 }

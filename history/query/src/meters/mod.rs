@@ -1,4 +1,4 @@
-//! The consumption of meters, which follows from the history of either store by the same rules as in payment terms.
+//! The consumption of meters. This module finds their readings in either store, and [`MeterRules`] judge them.
 mod consumption;
 mod periods;
 
@@ -6,32 +6,35 @@ pub use consumption::{ConsumptionQuery, consumption};
 pub use periods::Interval;
 
 use crate::HistoryError;
-use alloy_primitives::B256;
-use pervade_semantics::counter::{Counter, Exchange};
+use alloy_primitives::{B256, Bytes};
+use pervade_readings::series::{Exchange, Reading};
+use pervade_rpc_types::ConsumptionSeries;
 use std::{collections::BTreeMap, ops::Range};
 
 /// The limits of one of a device's counters, and the Unix seconds in which it has served as a meter.
 #[derive(Clone)]
 pub struct Installation {
-    /// The limits.
-    pub counter: Counter,
+    /// The encoded parameters of the agreement that states the limits. They are empty if there is none.
+    pub parameters: Bytes,
+    /// The index of the counter among the registers of those parameters.
+    pub register: usize,
     /// The time of service.
     pub service: Range<u64>,
-    /// The exchanges with its predecessor and its successor.
-    pub exchanges: Vec<Exchange>,
+    /// The exchanges with its predecessor and its successor, by their Unix second.
+    pub exchanges: BTreeMap<u64, Exchange>,
 }
 
 impl Default for Installation {
     fn default() -> Self {
-        Self { counter: Counter::UNLIMITED, service: 0..u64::MAX, exchanges: Vec::new() }
+        Self { parameters: Bytes::new(), register: 0, service: 0..u64::MAX, exchanges: BTreeMap::new() }
     }
 }
 
 /// The installations by device and property.
 pub type Installations = BTreeMap<(B256, B256), Installation>;
 
-/// What metered agreements say about counters, so that a query judges their readings as a bill does.
-pub trait InstallationSource {
+/// What metered agreements say about counters, and the code that bills them.
+pub trait MeterRules {
     /// Returns the installations of some devices of the thing or fleet `name` that touch some Unix seconds.
     fn installations(
         &self,
@@ -40,4 +43,12 @@ pub trait InstallationSource {
         devices: &[B256],
         times: &Range<u64>,
     ) -> Result<Installations, HistoryError>;
+
+    /// Returns the consumption of one counter between ascending Unix seconds, still without its property.
+    fn measure(
+        &self,
+        installation: &Installation,
+        readings: &[Reading],
+        boundaries: &[u64],
+    ) -> Result<ConsumptionSeries, HistoryError>;
 }

@@ -67,6 +67,16 @@ pub struct Exchange {
     pub first: i128,
 }
 
+impl Exchange {
+    /// Returns the two readings that stand for an exchange at a Unix second.
+    pub const fn readings(self, time: u64) -> [Reading; 2] {
+        [
+            Reading { time, value: self.last, flags: Reading::AFTER_GAP },
+            Reading { time, value: self.first, flags: Reading::NEW_DEVICE },
+        ]
+    }
+}
+
 /// The original device of a source, or a declared successor.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Segment {
@@ -192,9 +202,8 @@ pub fn build(segments: &[Segment], window: Window) -> Series {
             counted.extend(candidates.iter().map(|it| (it.time_ms, Some(it.value))));
         }
         if index > 0 && window.span_ms().contains(&segment.from.saturating_mul(1_000)) {
-            if let Some(Exchange { last, first }) = segment.exchange {
-                readings.push(Reading { time: segment.from, value: last, flags: Reading::AFTER_GAP });
-                readings.push(Reading { time: segment.from, value: first, flags: Reading::NEW_DEVICE });
+            if let Some(exchange) = segment.exchange {
+                readings.extend(exchange.readings(segment.from));
             } else if let Some(first) = own.first_mut() {
                 first.flags |= Reading::AFTER_GAP;
             }

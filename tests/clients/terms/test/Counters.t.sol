@@ -25,8 +25,8 @@ contract CountersTest is Fixture {
         (cost,) = Usages.between(_meter(0), _hourly(readings), START, end).cost(Tariffs.spot(_hourly(prices), 1 hours, -10, 50, end));
     }
 
-    function test_BillsAndQueriesApplyTheSameRules() external view {
-        Case[] memory cases = abi.decode(vm.parseJson(vm.readFile("../../../protocol/semantics/src/counter/cases.json")), (Case[]));
+    function test_OnlyPlausibleIncreasesCount() external view {
+        Case[] memory cases = abi.decode(vm.parseJson(vm.readFile("counters.json")), (Case[]));
         require(cases.length > 0, "no cases");
         for (uint256 i = 0; i < cases.length; i++) {
             Case memory it = cases[i];

@@ -239,7 +239,7 @@ async fn query_and_bill_agree_across_a_rollover_and_an_exchange() {
             json!({"source": source, "property": keccak256("urn:t"), "interval": "hour", "fromDate": "2100-01-01"});
         let page: pervade_rpc_types::ConsumptionPage = market.call("pervade_getConsumption", query).await;
         let hour = &page.series[0].values[0];
-        assert_eq!((hour.quantity, hour.doubtful), (U256::from(57 + 20), 0));
+        assert_eq!((hour.quantity, hour.doubtful, page.series[0].without_limits), (U256::from(57 + 20), 0, 0));
         assert_eq!(market.amounts(id), (57 + 20, 0));
     }
 }
