@@ -282,6 +282,10 @@ impl<'a> Registry<'a> {
         let period = Period { start: window.start, end: window.end, is_last: true, ..Period::default() };
         match (Evaluator { deadline: self.deadline, ..evaluator }).item(0, period, Carry::default()) {
             Err(AgreementError::NoHistory { .. } | AgreementError::History(HistoryError::NotReader)) => Ok(Vec::new()),
+            // A device with more readings than a bill can have must not look silent, so this takes only the latest.
+            Ok(billed) if billed.evidence.is_refused && window.end > window.start + 1 => {
+                self.series(&offer, sources, Window { start: window.end - (window.end - window.start) / 16, ..window })
+            }
             billed => Ok(billed?.series),
         }
     }

@@ -137,6 +137,11 @@ impl MappingDocument {
         self.rules.contains_key(&property.iri)
     }
 
+    /// Returns whether this is a bundled mapping of charging stations, which may be silent between sessions.
+    pub(crate) fn is_charger(&self) -> bool {
+        matches!(self.name, Some("smart-meter/ocmf" | "smart-meter/ocpp" | "smart-meter/ocpp-j"))
+    }
+
     /// Returns whether the readings of an unsigned message certainly get the time of its arrival.
     pub(crate) fn lacks_timestamps(&self) -> bool {
         !["\"time\"", "Senml", "Sparkplug"].iter().any(|it| self.text.contains(it))

@@ -2,7 +2,11 @@
 use super::{custom, invented, schedule::Schedule};
 use crate::{
     Bill, Carry, Input, LIMITS, Period, Terms,
-    offer::{At, OfferError, calendar::utc_offsets, invalid},
+    offer::{
+        At, OfferError,
+        calendar::{DAY, format_duration, utc_offsets},
+        invalid,
+    },
     parameters::{ParameterValue, Scales, Schema, TemplateKind, count_decimals, int, list, text},
     series::Reading,
 };
@@ -95,8 +99,12 @@ impl<'a> Cases<'a> {
         }
         let readings = cases.expected_readings();
         let limit = LIMITS.readings_max as u64;
-        if schema.kind.is_some() && readings / 3 * 2 > limit {
-            let reason = format!("it has about {readings} readings, but the limit is {limit}; use shorter periods");
+        if schema.kind.is_some() && readings > limit {
+            let reason = format!(
+                "at two thirds of maxStepSeconds, an item has {readings} readings, but the limit is {limit}; use periods \
+                 of at most {}, or let the devices report less often and raise maxStepSeconds",
+                cases.fitting_period(readings)
+            );
             return Err(invalid("period", reason));
         }
         Ok(cases)
@@ -208,6 +216,12 @@ impl<'a> Cases<'a> {
     pub(crate) fn expected_readings(&self) -> u64 {
         let readings = |source| self.max_step(source).map_or(1_000, |step| self.longest_period() * 3 / 2 / step + 1);
         (0..self.scales.sources.len()).map(readings).sum()
+    }
+
+    /// Returns the longest period that terms can bill, in words, if the offer's longest one has some readings.
+    pub(super) fn fitting_period(&self, readings: u64) -> String {
+        let seconds = self.longest_period().saturating_mul(LIMITS.readings_max as u64) / readings.max(1);
+        format_duration(if seconds >= DAY { seconds / DAY * DAY } else { seconds })
     }
 
     pub(super) fn first_period(&self) -> Period {

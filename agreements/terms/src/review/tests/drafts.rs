@@ -66,7 +66,7 @@ fn written(world: &World) -> Value {
 }
 
 #[test]
-fn a_single_meter_is_assumed_to_go_on_as_it_has() {
+fn meters_are_assumed_to_go_on_as_they_have() {
     let assumed = |world: World| written(&world)["registers"][0]["assumedPerDay"].clone();
     assert_eq!(assumed(meter()), "24");
     assert_eq!(assumed(meter().with(json!({"parameters.registers.0.assumedPerDay": "0"}))), "0");
@@ -74,7 +74,15 @@ fn a_single_meter_is_assumed_to_go_on_as_it_has() {
     // Half of the rating is the most that a party without the readings accepts.
     assert_eq!(assumed(meter().with(json!({"parameters.registers.0.counter.maxPerHour": "1.5"}))), "18");
     let fleet = json!({"sources.0.device": null, "items": [{"device": "a"}, {"device": "b"}]});
-    assert_eq!(assumed(meter().with(fleet)), "0");
+    assert_eq!(assumed(meter().with(fleet.clone())), "24");
+    // The first item states a zero, and the others keep sharing their terms.
+    let mut registers = meter().file["parameters"]["registers"].clone();
+    registers[0]["assumedPerDay"] = "0".into();
+    let items = json!([{"device": "a", "parameters": {"registers": registers}}, {"device": "b"}, {"device": "c"}]);
+    let mixed = meter().with(fleet).with(json!({"items": items}));
+    let items = mixed.draft("seller").unwrap().annex.items;
+    assert!(items[0].parameters != items[1].parameters && items[1].parameters == items[2].parameters);
+    assert_eq!(assumed(mixed), "0");
 }
 
 #[test]
