@@ -130,6 +130,32 @@ contract MeteredTest is Fixture {
         }
     }
 
+    function test_AMeterThatLosesOnePercentHasLittleHeldAtSpotPrices() external view {
+        Input memory input = _household(Price.Spot, 7 days);
+        Reading[] memory all = input.series[0];
+        int256 owed = _evaluate(terms, input).amount.estimate;
+        uint256 holding;
+        for (uint256 seed = 0; seed < 11; seed++) {
+            input.series[0] = _lossy(all, 1, seed);
+            (, int256 held) = _evaluate(terms, input).split(0);
+            if (100 * held >= owed) holding++;
+        }
+        require(2 * holding < 11, "the median week holds 1% or more");
+    }
+
+    /// @dev The tariff and the hourly meters of docs/start/energy-community.md.
+    function test_TheEnergyCommunityHasLittleHeldAtOnePercentLoss() external view {
+        MeteredTerms.Parameters memory p = _parameters(Price.Fixed);
+        Change[] memory prices = new Change[](5);
+        for (uint256 i = 0; i < 5; i++) prices[i] = Change([int256(0), 7, 11, 15, 22][i] * 1 hours, [int256(21), 34, -2, 38, 21][i] * 1e6);
+        p.standingCharge = 0;
+        p.registers[0].prices = prices;
+        p.registers[0].counter.maxStepSeconds = 90 minutes;
+        Input memory input = _period(abi.encode(p), 1 days, 1);
+        input.series[0] = _regular(START, START + 28 hours, 1 hours, 1_000_000, 500);
+        _requireLittleHeld(terms, input);
+    }
+
     function test_DroppingReadingsOrPricesGainsAtMostTheTolerance() external view {
         for (uint256 i = 0; i < 3; i++) {
             Input memory input = _household(Price(i), 1 days);
