@@ -4,14 +4,20 @@
 //     vendor-decoders.mjs PERVADE DIRECTORY [SEED] [COUNT]
 //
 // DIRECTORY has checkouts of dragino/dragino-end-node-decoder, Milesight-IoT/SensorDecoders, decentlab/decentlab-decoders,
-// ElectronicCats/CayenneLPP and TheThingsNetwork/lorawan-devices. Their decoders run with your permissions.
+// ElectronicCats/CayenneLPP and TheThingsNetwork/lorawan-devices. Their decoders run with your permissions. A standard's mapping is compared
+// with a library that implements the standard, so also run these commands in DIRECTORY:
+//
+//     npm install --prefix . --ignore-scripts lwm2m-codec@0.1.1 node-opcua-json@2.182.2 sparkplug-payload@1.0.3 zigbee-herdsman-converters@26.139.0
+//     python3 -m venv venv
+//     venv/bin/pip install amshan==2.1.1 asyncua==2.1.0 kpn-senml==1.0.1 ocpp==2.1.0 pymodbus==3.6.9 pysunspec2==1.3.7 sdm-modbus==0.7.0
 //
 // Each payload must yield the decoder's values, with the same sensors and times. The script counts the deliberate differences,
-// and fails for any other, for a missing decoder, and for a binary mapping that it does not know.
+// and fails for any other, for a missing decoder, and for a mapping that it does not know. It lists the mappings without a decoder.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import vm from 'node:vm';
 
@@ -22,13 +28,22 @@ const NOW = Math.floor(Date.now() / 1000);
 // Dragino's decoder prints local times.
 process.env.TZ = 'UTC';
 
-/** The binary mappings that have no decoder here, with what checks them instead. */
+/** The mappings that are not compared here, by the reason. */
 const OTHERS = {
-  'energy-meter/dlms-kamstrup': 'meter-corpora.py',
-  'energy-meter/dlms-push': 'meter-corpora.py',
-  'energy-meter/eastron-sdm120': 'a list of registers, without a decoder',
-  'climate/lwm2m-tlv': 'examples from lwm2m-codec',
-  'machine-state/opcua-uadp': 'examples that follow OPC UA Part 14',
+  'meter-corpora.py compares it with the telegrams of other decoders': [
+    'smart-meter/dsmr', 'smart-meter/dsmr-legacy', 'smart-meter/mbus', 'smart-meter/ocmf', 'water-meter/mbus-water',
+  ],
+  'no decoder, because the format is our own': [
+    'climate/json-sensor', 'cold-chain/json-tracker', 'energy-price/json-price', 'energy-price/json-price-list',
+    'machine-state/senml-machine', 'weather/json-rain-gauge', 'weather/json-rain-gauge-list',
+  ],
+  'no decoder, because the platform sends decoded values; its examples follow its documentation': [
+    'climate/eclipse-ditto', 'climate/home-assistant', 'climate/ngsi-ld', 'climate/shelly-ht', 'climate/tasmota-bme280',
+    'climate/tasmota-sensors', 'cold-chain/traccar', 'energy-meter/shelly-switch', 'energy-meter/tasmota-energy', 'position/owntracks',
+  ],
+  'no library is compared; its examples follow the standard': [
+    'custody/epcis', 'custody/erc721-transfer', 'lwm2m/lwm2m-controls', 'lwm2m/lwm2m-sensors', 'machine-state/opcua-pubsub',
+  ],
 };
 
 // Payloads
@@ -102,6 +117,7 @@ const DEVICES = [
       const housing = () => [...big(2, celsius(100)), ...big(2, between(0, 1000))];
       const battery = big(2, 0xc000 + between(2500, 3300));
       const flags = pick(0x40, 0x80) + pick(1, 2, 6, 9, 10, 11);
+      if (!between(0, 9)) return [3, [...battery, between(1, 4), ...times(1, 20, probe)]];
       return [2, pick(
         [...battery, ...housing(), pick(0, 1, 2, 4, 5, 6, 7, 8, 11, 15, 0x10, 0x20), ...probe(), ...big(2, between(0, 1000))],
         [...probe(), ...housing(), pick(9, 10), ...big(4, stored(0))],
@@ -112,6 +128,7 @@ const DEVICES = [
       const output = decoder.Decoder(bytes, port);
       const data = output.data ?? output;
       const probe = (value, time) => reading('Temperature', value, { part: 'probe', time, skipped: value === 327.67 ? '327.67 means no probe' : undefined });
+      if (data.Temp) return data.Temp.map((value) => reading('Temperature', value, { skipped: 'port 3 has no times, and is rejected' }));
       if (data.DATALOG) {
         const isVoltage = (bytes[6] & 0x0f) === 6;
         return [...data.DATALOG.matchAll(/\[(.*?),(.*?),(.*?),(.*?)\]/g)].flatMap(([, external, temperature, humidity, date]) => {
@@ -293,6 +310,138 @@ const DEVICES = [
   },
 ];
 
+// Libraries
+
+const library = createRequire(join(resolve(directory), 'package.json'));
+const repeat = (example) => Array.from({ length: Number(count) }, example);
+const toHex = (payload) => Buffer.from(payload).toString('hex');
+
+/** Returns the examples of a LoRaWAN device, each with the readings of the vendor's decoder. */
+function decoded(device) {
+  const decoder = vm.createContext({ console: { log() {} } });
+  vm.runInContext(readFileSync(join(directory, device.decoder), 'utf8'), decoder);
+  const payloads = repeat(device.payload).filter(([, bytes]) => bytes.length > 0);
+  return payloads.map(([port, bytes]) => ({ port, hex: toHex(bytes), readings: device.readings(decoder, [...bytes], port) }));
+}
+
+const python = (mapping, name) => ({
+  mapping,
+  name,
+  examples() {
+    const script = fileURLToPath(new URL('vendor-libraries.py', import.meta.url));
+    const { stdout, stderr, status, error } = spawnSync(join(directory, 'venv/bin/python'), [script, mapping, seed, count], { encoding: 'utf8' });
+    if (status !== 0) throw error ?? new Error(stderr);
+    return JSON.parse(stdout);
+  },
+});
+
+/** Describes a mapping of Sparkplug, whose temperature is a metric of any numeric type, and can be stored or null. */
+const sparkplug = (mapping, name, part) => ({
+  mapping,
+  name: 'sparkplug-payload',
+  examples: () => repeat(() => {
+    const metrics = times(1, 3, (index) => {
+      const type = pick('Int8', 'Int16', 'Int32', 'Int64', 'Float', 'Double');
+      const value = type.startsWith('Int') ? celsius(1) : celsius(2) / 2;
+      return { name, type, value: between(0, 5) ? value : null, timestamp: stored(index) * 1000, isHistorical: true };
+    });
+    const payload = library('sparkplug-payload').get('spBv1.0').encodePayload({ timestamp: NOW * 1000, metrics });
+    const readings = metrics.map(({ value, timestamp }) => reading('Temperature', value ?? undefined, { part, time: timestamp / 1000 }));
+    return { hex: toHex(payload), readings };
+  }),
+});
+
+/** The factors from the units that zigbee2mqtt declares to those of the models. */
+const UNITS = { '°C': 1, '%': 1, ppm: 1, hPa: 100, mbar: 100, kPa: 1000, V: 1, mV: 0.001, A: 1, mA: 0.001, W: 1, kW: 1000, Wh: 1, kWh: 1000 };
+
+/** Describes a mapping of zigbee2mqtt, with an example for each unit in which a device that has the member `mark` sends a member. */
+const zigbee = (mapping, mark, members) => ({
+  mapping,
+  name: 'zigbee-herdsman-converters',
+  examples() {
+    const { prepareDefinition } = library('zigbee-herdsman-converters');
+    const models = new Map();
+    for (const { model, exposes } of library('zigbee-herdsman-converters/devices/index').default.map(prepareDefinition)) {
+      const all = typeof exposes === 'function' ? exposes({ isDummyDevice: true }, {}) : exposes;
+      if (!all.some(({ property }) => property === mark)) continue;
+      for (const { property, unit } of all.filter((it) => it.property in members && it.unit in UNITS)) {
+        models.set(`${property} ${unit}`, [...(models.get(`${property} ${unit}`) ?? []), model]);
+      }
+    }
+    return [...models].map(([key, names]) => {
+      const [member, unit] = key.split(' ');
+      const message = {};
+      const readings = Object.entries(members).map(([name, { property, typical, part, units }]) => {
+        const sent = name === member ? unit : units[0];
+        message[name] = typical / UNITS[sent];
+        const skipped = units.includes(sent) ? undefined : `${name} in ${sent}, from ${names.length} models such as ${names[0]}`;
+        return reading(property, typical, { part, skipped });
+      });
+      return { hex: toHex(JSON.stringify(message)), readings };
+    });
+  },
+});
+
+const SOURCES = [
+  ...DEVICES.map((device) => ({ mapping: device.mapping, name: device.decoder.split('/').at(-1), examples: () => decoded(device) })),
+  {
+    mapping: 'climate/lwm2m-tlv',
+    name: 'lwm2m-codec',
+    examples: () => repeat(() => {
+      // The library takes a whole number for an integer, which this resource is not.
+      const values = times(1, 3, () => celsius(1) + 0.25);
+      const instances = Object.fromEntries(values.map((value, index) => [index, { 5601: -40.5, 5700: value, 5701: 'Cel' }]));
+      const readings = values.map((value, index) => reading('Temperature', value, { part: index ? String(index) : '' }));
+      return { hex: toHex(library('lwm2m-codec').encode('tlv', '/3303', instances)), readings };
+    }),
+  },
+  {
+    mapping: 'machine-state/opcua-json',
+    name: 'node-opcua-json',
+    examples: () => repeat(() => {
+      const { JsonEncodingScheme, opcuaJsonEncodeDataValue } = library('node-opcua-json');
+      const value = pick(0, celsius(1));
+      const status = pick('Good', 'Good', 'UncertainLastUsableValue', 'BadSensorFailure');
+      const time = stored(0);
+      const data = new (library('node-opcua-data-value').DataValue)({
+        value: { dataType: pick('Int16', 'Int32', 'Float', 'Double'), value },
+        statusCode: library('node-opcua-status-code').StatusCodes[status],
+        sourceTimestamp: new Date(time * 1000),
+      });
+      const skipped = status === 'Good' ? undefined : 'a status that is not good';
+      return { hex: toHex(JSON.stringify(opcuaJsonEncodeDataValue(data, JsonEncodingScheme.Compact, []))), readings: [reading('Temperature', value, { time, skipped })] };
+    }),
+  },
+  sparkplug('climate/sparkplug-climate', 'Temperature', ''),
+  sparkplug('machine-state/sparkplug-machine', 'Spindle/Temperature', 'Spindle'),
+  zigbee('climate/zigbee2mqtt-climate', 'temperature', {
+    temperature: { property: 'Temperature', typical: -18.5, units: ['°C'] },
+    temperature_probe: { property: 'Temperature', typical: -18.5, part: 'probe', units: ['°C'] },
+    humidity: { property: 'RelativeHumidity', typical: 45, units: ['%'] },
+    pressure: { property: 'AtmosphericPressure', typical: 101_300, units: ['hPa', 'mbar'] },
+    co2: { property: 'mole_fraction_of_carbon_dioxide_in_air', typical: 600, units: ['ppm'] },
+    voltage: { property: 'Voltage', typical: 3, units: ['mV'] },
+  }),
+  zigbee('energy-meter/zigbee2mqtt-plug', 'energy', {
+    energy: { property: 'ActiveEnergy', typical: 12_000, units: ['kWh'] },
+    power: { property: 'ActivePower', typical: 1_500, units: ['W'] },
+    voltage: { property: 'Voltage', typical: 230, units: ['V'] },
+    current: { property: 'ElectricCurrent', typical: 6.5, units: ['A'] },
+  }),
+  python('climate/lwm2m-climate', 'kpn-senml'),
+  python('cold-chain/senml-tracker', 'kpn-senml'),
+  python('energy-meter/dlms-kamstrup', 'amshan'),
+  python('energy-meter/dlms-push', 'amshan'),
+  python('energy-meter/eastron-sdm120', 'sdm-modbus'),
+  python('energy-meter/lwm2m-power', 'kpn-senml'),
+  python('energy-meter/modbus-registers', 'pymodbus'),
+  python('energy-meter/sunspec-inverter', 'pysunspec2'),
+  python('machine-state/opcua-uadp', 'asyncua'),
+  python('position/lwm2m-location', 'kpn-senml'),
+  python('smart-meter/ocpp', 'the schemas of OCPP'),
+  python('smart-meter/ocpp-j', 'the schemas of OCPP'),
+];
+
 // Comparison
 
 /** Returns the readings that `pervade mapping run` prints, and what else it says. */
@@ -304,13 +453,15 @@ function run(mapping, payload, ...flags) {
 
 const scratch = mkdtempSync(join(tmpdir(), 'vendor-decoders-'));
 const subjects = new Map();
-/** Returns the subject of a part of the device, or of the device itself if the name is empty. */
+/** Returns the subject of a part of the device such as `1#L2`, or of the device itself if the name is empty. */
 function subjectOf(part) {
   if (!subjects.has(part)) {
     const [mapping, payload] = ['mapping.json', 'payload.json'].map((name) => join(scratch, name));
-    const observations = [{ property: 'urn:n', constant: 1, subject: { part: { value: '$.part', absent: [''] } } }];
-    writeFileSync(mapping, JSON.stringify({ format: 'Json', model: { iri: 'urn:m', properties: [{ iri: 'urn:n' }] }, observations }));
-    writeFileSync(payload, JSON.stringify({ part }));
+    const [outer, inner] = part.split('#');
+    const observations = [{ property: 'urn:n', constant: 1, subject: { part: '$.inner' } }];
+    const content = { value: '$', subject: { part: { value: '$.outer', absent: [''] } }, mapping: { format: 'Json', observations } };
+    writeFileSync(mapping, JSON.stringify({ format: 'Json', model: { iri: 'urn:m', properties: [{ iri: 'urn:n' }] }, content }));
+    writeFileSync(payload, JSON.stringify({ outer, inner }));
     subjects.set(part, run(mapping, payload).readings[0].subject);
   }
   return subjects.get(part);
@@ -320,55 +471,54 @@ function subjectOf(part) {
 function isSame(theirs, ours, exponents) {
   const time = ours.timeSource === 'message' ? undefined : Date.parse(ours.time) / 1000;
   if (!ours.property.endsWith(`/${theirs.property}`) || ours.subject !== subjectOf(theirs.part) || time !== theirs.time) return false;
+  if (typeof theirs.value === 'string') return ours.value === theirs.value;
   if (theirs.property === 'geo') return ['latitude', 'longitude'].every((name) => Math.abs(ours.value[name] - theirs.value[name]) < 1e-7);
   const hasTwoDecimals = Math.abs(theirs.value * 100 - Math.round(theirs.value * 100)) < 1e-6;
   return Math.abs(ours.value - theirs.value) <= 0.501 * 10 ** exponents.get(ours.property) + (hasTwoDecimals ? 0.005 : 0);
 }
 
-/** Compares one device, and returns the number of payloads that differ without a reason. */
-function compare(device) {
-  const decoder = vm.createContext({ console: { log() {} } });
-  vm.runInContext(readFileSync(join(directory, device.decoder), 'utf8'), decoder);
-  const model = JSON.parse(readFileSync(join(MODELS, device.mapping, '../model.json'), 'utf8'));
+/** Compares a mapping with one decoder, and returns the number of payloads that differ without a reason. */
+function compare({ mapping, name, examples }) {
+  const model = JSON.parse(readFileSync(join(MODELS, mapping, '../model.json'), 'utf8'));
   const exponents = new Map(model.properties.map(({ iri, exponent = 0 }) => [iri, exponent]));
 
   const skipped = new Map();
   let equal = 0;
   let faults = 0;
-  for (let round = 0; round < Number(count); round++) {
-    const [port, bytes] = device.payload();
-    if (bytes.length === 0) continue;
-    const hex = Buffer.from(bytes).toString('hex');
-    const { readings: surplus, stderr } = run(join(MODELS, `${device.mapping}.mapping.json`), `0x${hex}`, '--port', String(port));
+  for (const { port, hex, readings } of examples()) {
+    const flags = port === undefined ? [] : ['--port', String(port)];
+    const { readings: surplus, stderr } = run(join(MODELS, `${mapping}.mapping.json`), `0x${hex}`, ...flags);
     const missing = [];
-    for (const theirs of device.readings(decoder, [...bytes], port).filter(({ value }) => value !== undefined)) {
+    for (const theirs of readings.filter(({ value }) => value !== undefined)) {
       const index = surplus.findIndex((ours) => isSame(theirs, ours, exponents));
       if (theirs.skipped) skipped.set(theirs.skipped, (skipped.get(theirs.skipped) ?? 0) + 1);
       else if (index < 0) missing.push(theirs);
       else equal += surplus.splice(index, 1).length;
     }
-    if (missing.length + surplus.length > 0 && faults++ === 0) {
-      console.log(`DIFFERS ${device.mapping}, port ${port}, ${hex}\n  decoder: ${JSON.stringify(missing)}\n  mapping: ${JSON.stringify(surplus)}\n  ${stderr}`);
+    if (missing.length + surplus.length > 0 && faults++ < 3) {
+      console.log(`DIFFERS ${mapping} 0x${hex} ${flags.join(' ')}\n  decoder: ${JSON.stringify(missing)}\n  mapping: ${JSON.stringify(surplus)}\n  ${stderr}`);
     }
   }
   const reasons = [...skipped].map(([reason, number]) => `; ${number} skipped: ${reason}`).join('');
-  console.log(`${device.mapping} (${device.decoder.split('/').at(-1)}): ${equal} values are equal, ${faults} payloads differ${reasons}`);
+  console.log(`${mapping} (${name}): ${equal} values are equal, ${faults} payloads differ${reasons}`);
   return equal === 0 ? faults + 1 : faults;
 }
 
 let faults = 0;
-for (const device of DEVICES) {
-  const exists = existsSync(join(directory, device.decoder));
-  if (!exists) console.log(`MISSING ${device.decoder}, so ${device.mapping} is not compared`);
-  faults += exists ? compare(device) : 1;
+for (const source of SOURCES) {
+  try {
+    faults += compare(source);
+  } catch (error) {
+    console.log(`FAILED ${source.name}, so ${source.mapping} is not compared: ${error.message}`);
+    faults += 1;
+  }
 }
 for (const file of readdirSync(MODELS, { recursive: true }).filter((name) => name.endsWith('.mapping.json'))) {
   const name = file.replace('.mapping.json', '');
-  const isBinary = JSON.parse(readFileSync(join(MODELS, file), 'utf8')).format === 'Binary';
-  if (isBinary && !DEVICES.some(({ mapping }) => mapping === name)) {
-    console.log(name in OTHERS ? `${name}: not compared here (${OTHERS[name]})` : `UNKNOWN ${name}: add its decoder to this script`);
-    faults += name in OTHERS ? 0 : 1;
-  }
+  if (SOURCES.some(({ mapping }) => mapping === name)) continue;
+  const reason = Object.keys(OTHERS).find((it) => OTHERS[it].includes(name));
+  console.log(reason ? `${name}: not compared (${reason})` : `UNKNOWN ${name}: add its decoder to this script`);
+  faults += reason ? 0 : 1;
 }
 rmSync(scratch, { recursive: true });
 console.log(`seed ${seed}: ${faults} faults`);

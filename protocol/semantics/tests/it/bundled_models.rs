@@ -306,6 +306,10 @@ fn bundled_mappings_read_the_other_messages_of_their_devices() {
             "8.9",
         ),
         ("energy-meter/shelly-switch", r#"{"method":"NotifyEvent","params":{"ts":1.7e9,"events":[{"id":0}]}}"#, ""),
+        // Some devices send millivolts or milliamperes under the same names.
+        ("energy-meter/zigbee2mqtt-plug", r#"{"power":4600,"voltage":230,"current":20}"#, "4600 230 20"),
+        ("energy-meter/zigbee2mqtt-plug", r#"{"power":4600,"voltage":230,"current":20000}"#, "4600 230"),
+        ("energy-meter/zigbee2mqtt-plug", r#"{"energy":2,"voltage":3000}"#, "2000"),
         ("climate/zigbee2mqtt-climate", r#"{"temperature":-100,"humidity":654.36,"pressure":983.6}"#, "98360"),
         ("climate/tasmota-sensors", r#"{"SCD30":{"CarbonDioxide":0},"MHZ19B":{"CarbonDioxide":612}}"#, "612"),
         // The report after joining a network, a reply to a command, and a door sensor of the same family.
