@@ -5,8 +5,24 @@ use serde_json::{Value, json};
 const LATITUDES: [&str; 2] = ["latitude", "lat"];
 const LONGITUDES: [&str; 4] = ["longitude", "lon", "lng", "long"];
 /// The names of fields that are false or zero without a fix. A tracker then often repeats its last position.
-const FIX_NAMES: [&str; 10] =
-    ["valid", "isvalid", "fix", "hasfix", "fixvalid", "validfix", "fixquality", "sat", "sats", "satellites"];
+const FIX_NAMES: [&str; 14] = [
+    "valid",
+    "isvalid",
+    "fix",
+    "hasfix",
+    "fixvalid",
+    "validfix",
+    "fixquality",
+    "fixtype",
+    "fixstatus",
+    "sat",
+    "sats",
+    "satellites",
+    "numsats",
+    "numsv",
+];
+/// The texts that stand for "no fix". NMEA 0183 marks a void position with V.
+const NO_FIX_TEXTS: [&str; 8] = ["V", "none", "invalid", "no fix", "No Fix", "no_fix", "NO_FIX", "nofix"];
 /// The names of fields that are true without a fix.
 const NO_FIX_NAMES: [&str; 4] = ["fixfailed", "nofix", "outdated", "stale"];
 
@@ -44,14 +60,26 @@ impl<'a> Position<'a> {
 
         let series = |field: &Field| field.series.as_ref().map(|series| series.path.clone());
         for field in fields.iter().filter(|field| series(field) == series(self.latitude)) {
-            // NMEA 0183 marks a void position with V.
-            let (values, word) = match (has_name(field, &FIX_NAMES), has_name(field, &NO_FIX_NAMES)) {
-                (true, _) => (json!([false, 0, "V"]), "false or 0"),
-                (_, true) => (json!([true, 1]), "true"),
-                _ => continue,
-            };
+            let mut values = Vec::new();
+            let mut words = Vec::new();
+            if has_name(field, &FIX_NAMES) {
+                values.extend([json!(false), json!(0)]);
+                words.push("false or 0");
+            } else if has_name(field, &NO_FIX_NAMES) {
+                values.extend([json!(true), json!(1)]);
+                words.push("true");
+            }
+            // A status of 0 often means that all is well, so only its texts count.
+            let is_text = field.values.iter().any(|value| value.as_text().is_some());
+            if is_text && (has_name(field, &FIX_NAMES) || has_name(field, &["status"])) {
+                values.extend(NO_FIX_TEXTS.map(Value::from));
+                words.push("a text such as V or none");
+            }
+            if values.is_empty() {
+                continue;
+            }
             faults.push(json!({"path": field.selector(), "in": values}));
-            line.push_str(&format!(", or if {} is {word}", field.place()));
+            line.push_str(&format!(", or if {} is {}", field.place(), words.join(" or ")));
         }
         (json!({"not": {"any": faults}}), line)
     }

@@ -268,6 +268,18 @@ fn a_drafted_position_needs_a_fix_and_keeps_its_accuracy() {
     assert!(readings(&draft, &message(52.5, 13.4, true)).contains(&"accuracy=8 m".to_owned()));
     assert_eq!(readings(&proposed(r#"{"acc":8}"#), r#"{"acc":8}"#), ["acc=8"]);
 
+    for (name, with_fix, without) in [
+        ("gpsStatus", json!("A"), json!("V")),
+        ("fix", json!("3d"), json!("none")),
+        ("fixType", json!(3), json!(0)),
+        ("numSV", json!(9), json!(0)),
+    ] {
+        let messages = [with_fix, without].map(|state| json!({"lat": 52.5, "lon": 13.4, name: state}).to_string());
+        let draft = proposed(&messages[0]);
+        let fixes = messages.map(|it| readings(&draft, &it).iter().any(|line| line.starts_with("geo=")));
+        assert_eq!(fixes, [true, false], "{name}");
+    }
+
     let point = r#"{"type":"Point","coordinates":[13.4,52.5]}"#;
     assert_eq!(readings(&proposed(point), point)[0], r#"geo={"latitude":52.5,"longitude":13.4} deg"#);
 }
