@@ -30,7 +30,9 @@ struct Input {
 /// @title Payment terms as a pure function of readings
 /// @notice docs/build/custom-terms.md shows how to write, test and offer terms.
 /// @dev Terms also declare `check(Parameters)`, which reverts for unusable parameters and puts their type into the ABI. Terms that never set
-/// `completedAt` can declare `canComplete()` to return false, so that agents need not run them for each new reading.
+/// `completedAt` can declare `canComplete()` to return false, so that agents need not run them for each new reading. Others can declare
+/// `completingValue(bytes parameters) returns (int256 value, int256 radiusMeters)`. Agents then run them before the period's end only if the
+/// first source reports that value, or a position within that radius of it.
 interface ITerms {
     /// @notice Returns what the customer owes the supplier. The bill's range must contain the amount that any missing readings could give.
     function evaluate(Input memory input) external pure returns (Bill memory);

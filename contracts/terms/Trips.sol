@@ -39,6 +39,8 @@ library Trips {
     int256 private constant AWAY_METERS = 500;
     /// @dev The number of readings after a period that a series has at most.
     uint256 private constant NEIGHBORS_MAX = 4;
+    /// @dev The flag of a fix that ends a silent stop in the fence.
+    uint256 private constant PARKED = 64;
 
     /// @dev A time in which the vehicle was in the fence, or may have been.
     /// @param since The earliest time at which it can have entered.
@@ -103,7 +105,31 @@ library Trips {
         _bridge(kept, returnSeconds);
     }
 
+    /// @notice Takes a silence for a stop, because many trackers sleep while they are parked, and none has a fix under a roof.
+    /// The silence must begin in the fence, end near it, and outlast a stay by one step. The fix that ends it then counts as inside.
+    /// A skipped sequence number shows that messages were lost instead. **A jammed tracker, or an outage of one without numbers, passes.**
+    /// @param kept The result of `believed`, which this function changes.
+    /// @param all The distances from which that came.
+    /// @param nearMeters The distance from the fence within which the tracker has a fix again.
+    /// @param coveredFrom If this is not zero, the first stop can also begin near the fence, or at this time if no fix precedes it.
+    /// A silent stop next door then passes too, so allow it only where that gains little, as at a pickup.
+    function assumeParked(Tracker memory tracker, Reading[] memory kept, Reading[] memory all, int256 nearMeters, int256 coveredFrom) internal pure {
+        Reading last = Readings.pack(coveredFrom, nearMeters + 1, 0);
+        uint256 next;
+        for (uint256 i = 0; i < kept.length; i++) {
+            Reading fix = kept[i];
+            if (fix.value() <= nearMeters) {
+                bool isSilent = last.value() == 0 || (coveredFrom != 0 && (i == 0 || last.value() <= nearMeters));
+                if (isSilent) (isSilent, next) = _isSilent(tracker, all, next, last.time(), fix.time());
+                if (isSilent) kept[i] = fix.withValue(0).with(Readings.FORGIVEN | PARKED);
+                if (kept[i].value() == 0) coveredFrom = 0;
+            }
+            last = fix;
+        }
+    }
+
     /// @notice Returns the first stop that begins after an uncertain time. A gap can hide a stop if it leaves time for the detour and the stay.
+    /// A gap within a stop can hide a drive, and so an earlier departure.
     /// If the first regular fix after the period is inside, and the speed allows an arrival by the end, the end is the time of the arrival.
     /// The phase of the reports thus makes no one late.
     function firstStay(Tracker memory tracker, Reading[] memory meters, Range memory from, int256 end) internal pure returns (Stay memory stay) {
@@ -149,25 +175,51 @@ library Trips {
         return false;
     }
 
-    /// @notice Returns the latest time of the departure from the last stop that the fixes after `from` and up to `until` prove, or else `from`.
-    function lastDeparture(Tracker memory tracker, Reading[] memory meters, int256 from, int256 until) internal pure returns (int256 time) {
-        time = from;
-        int256 entered;
-        for (uint256 i = 0; i < meters.length; i++) {
+    /// @notice Returns the end of the last stop after `from` and up to `until`, or else `from`. The least time and the estimate are those of
+    /// the last stop that the fixes prove. The most also allows for a stop that they do not, such as one in a gap.
+    function lastDeparture(Tracker memory tracker, Reading[] memory meters, int256 from, int256 until) internal pure returns (Range memory time) {
+        time = exactly(from);
+        Visit memory visit;
+        Reading previous = Readings.pack(from, 0, 0);
+        for (uint256 i = 0; i < meters.length && meters[i].time() <= until; i++) {
             Reading fix = meters[i];
-            if (fix.time() <= from) continue;
-            if (fix.time() > until) break;
-            if (fix.value() == 0) {
-                if (entered == 0) entered = fix.time();
-            } else if (entered != 0) {
-                Reading previous = meters[i - 1];
-                if (previous.time() - entered >= tracker.staySeconds) {
-                    time = previous.time();
-                    if (_isGap(tracker, previous, fix)) time = Math.max(time, fix.time() - _travelSeconds(tracker, fix));
-                }
-                entered = 0;
+            if (fix.time() > from) {
+                if (!visit.isOpen && (fix.value() == 0 || _isGap(tracker, previous, fix))) _enter(tracker, visit, previous, from);
+                if (fix.has(PARKED)) visit.first = fix.time() - tracker.staySeconds;
+                if (fix.value() == 0 && visit.first == 0) visit.first = fix.time();
+                if (fix.value() > 0 && visit.isOpen) _depart(tracker, time, visit, previous, fix);
             }
+            previous = fix;
         }
+
+        // Anything can happen after the last fix.
+        if (until - previous.time() <= tracker.maxStepSeconds) return time;
+        if (!visit.isOpen) _enter(tracker, visit, previous, from);
+        if (until - visit.since >= tracker.staySeconds) time.most = Math.max(time.most, until);
+    }
+
+    /// @dev Closes a visit at a fix outside the fence, and moves the last departure to its end if it can have been a stop.
+    function _depart(Tracker memory tracker, Range memory time, Visit memory visit, Reading previous, Reading fix) private pure {
+        visit.isOpen = false;
+        int256 until = fix.time() - _travelSeconds(tracker, fix);
+        bool isProved = visit.first != 0 && previous.time() - visit.first >= tracker.staySeconds;
+        if (isProved) time.least = time.estimate = previous.time();
+        else if (until - visit.since < tracker.staySeconds) return;
+        time.most = Math.max(time.most, _isGap(tracker, previous, fix) ? Math.max(previous.time(), until) : previous.time());
+    }
+
+    /// @dev Returns whether the time between two believed fixes can be a stop, in which the tracker has sent no fix and lost no two
+    /// messages in a row. It searches from the index `next`, and returns where to search from for a later time.
+    function _isSilent(Tracker memory tracker, Reading[] memory all, uint256 next, int256 from, int256 until) private pure returns (bool, uint256) {
+        if (until - from <= tracker.staySeconds + tracker.maxStepSeconds) return (false, next);
+        for (; from < until; next++) {
+            Reading fix = all[next];
+            if (fix.time() <= from) continue;
+            if (fix.has(Readings.AFTER_GAP) && 2 * (fix.time() - from) > 3 * tracker.maxStepSeconds) return (false, next);
+            if (fix.time() < until && !fix.has(Readings.CONFLICT)) return (false, next);
+            from = fix.time();
+        }
+        return (true, next);
     }
 
     /// @dev Returns the index at which the track jumps back to where it was, or zero if it does not.
@@ -238,6 +290,7 @@ library Trips {
                 if (visit.isOpen) {
                     if (visit.since > end) return stay;
                     if (fix.value() == 0) {
+                        _allowReturn(tracker, stay, visit, previous, fix, end);
                         _remain(tracker, stay, visit, fix, isGap, end);
                         // The series has no later fix that could prove a stop which begins at the end of the period.
                         bool isCut = i + 1 == meters.length && i + 1 >= NEIGHBORS_MAX && meters[i + 1 - NEIGHBORS_MAX].time() > end;
@@ -270,7 +323,14 @@ library Trips {
         if (visit.first == 0) visit.first = fix.time();
         if (isGap) visit.latest = fix.time();
         else if (visit.first == fix.time()) visit.latest = Math.min(fix.time(), end);
-        if (fix.time() - visit.first >= tracker.staySeconds) _prove(stay, visit, fix, end);
+        if (fix.time() - visit.first >= tracker.staySeconds || fix.has(PARKED)) _prove(stay, visit, fix, end);
+    }
+
+    /// @dev Widens a stay if the gap before a fix inside leaves time to complete a stop, to be seen outside twice, and to return.
+    function _allowReturn(Tracker memory tracker, Stay memory stay, Visit memory visit, Reading previous, Reading fix, int256 end) private pure {
+        if (!_isGap(tracker, previous, fix)) return;
+        int256 awaySeconds = fix.time() - Math.max(previous.time(), visit.since + tracker.staySeconds);
+        if (2 * awaySeconds > 3 * tracker.maxStepSeconds) _allow(stay, visit, Math.max(previous.time(), visit.since), end);
     }
 
     function _prove(Stay memory stay, Visit memory visit, Reading fix, int256 end) private pure {

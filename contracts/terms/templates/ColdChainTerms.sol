@@ -16,13 +16,16 @@ contract ColdChainTerms is ITerms {
     /// @param allowedSeconds The time outside the band from `low` to `high` that costs nothing.
     /// @param meanLimit The highest mean kinetic temperature that costs nothing.
     /// @param frozenSeconds The longest time at or below `freezing` for which any freight is paid. That time is rounded to minutes.
-    /// @param latePenalty The penalty if the load is not delivered within the period. The terms cannot tell a late load from a lost one.
+    /// @param latePenalty The penalty for a late delivery. A load that is not delivered within the period may never be, so its freight is held.
+    /// @param lateSeconds The last part of the period, in which a delivery is late.
     /// @param handover The text that the receiver scans. If it is empty, the load is delivered by a stop at `destination`.
     /// @param origin The place of the pickup. If its center is 0, 0, temperatures count from the start of the period, and the tracker
     /// must only have been away from the destination.
     /// @param staySeconds The shortest stop that is a pickup or a delivery.
     /// @param forgivenSeconds The missing time of each probe that is taken to lie between its neighbors. That never hides freezing.
     /// @param hasAccuracy Whether the last source is no probe, but the accuracy of the positions in meters.
+    /// @param sleepMeters The distance from a stop within which a tracker that has slept, or had no fix, has one again. With zero,
+    /// a silence is never a stop.
     /// @param maxWarmingPerHour The fastest change with open doors, which bounds the gaps that are not forgiven.
     /// @param probe The assumptions about the probes. Its `maxChangePerHour` bounds cooling. The tracker reports as often as they do.
     struct Parameters {
@@ -36,6 +39,7 @@ contract ColdChainTerms is ITerms {
         int256 freezing;
         int256 frozenSeconds;
         int256 latePenalty;
+        int256 lateSeconds;
         string handover;
         Geofence destination;
         Geofence origin;
@@ -43,6 +47,7 @@ contract ColdChainTerms is ITerms {
         int256 forgivenSeconds;
         bool hasAccuracy;
         int256 maxMetersPerSecond;
+        int256 sleepMeters;
         int256 maxWarmingPerHour;
         Sensor probe;
     }
@@ -68,7 +73,7 @@ contract ColdChainTerms is ITerms {
     function check(Parameters memory p) public pure {
         require(p.price > 0, "price must be positive");
         require(p.penaltyPerHour >= 0 && p.meanPenalty >= 0 && p.latePenalty >= 0, "penalties must not be negative");
-        require(p.allowedSeconds >= 0 && p.frozenSeconds >= 0 && p.forgivenSeconds >= 0, "durations must not be negative");
+        require(p.allowedSeconds >= 0 && p.frozenSeconds >= 0 && p.forgivenSeconds >= 0 && p.lateSeconds >= 0, "durations must not be negative");
         require(p.freezing < p.low && p.low < p.high && p.low < p.meanLimit, "low must be above freezing, and below high and meanLimit");
         // Narrower limits would declare every gap harmless.
         require(p.probe.lowest <= p.freezing && p.probe.highest > p.high && p.probe.highest > p.meanLimit, "the probe must reach beyond all limits");
@@ -76,12 +81,20 @@ contract ColdChainTerms is ITerms {
         Signals.check(p.probe);
         if (bytes(p.handover).length > 0) return require(!_hasOrigin(p) && !p.hasAccuracy, "origin and accuracy need a tracker, so remove handover");
         _tracker(p).check();
+        require(p.sleepMeters >= 0 && p.sleepMeters <= 50_000, "sleepMeters must be from 0 to 50,000");
         Arrivals.check(p.destination);
         if (!_hasOrigin(p)) return;
         Arrivals.check(p.origin);
         int256 center = Readings.position(p.origin.latitude, p.origin.longitude);
         int256 apart = Arrivals.distance(center, p.destination, Arrivals.cosine(p.destination.latitude));
         require(apart > p.origin.radiusMeters, "origin and destination must not overlap");
+    }
+
+    /// @notice Returns the scan or the place that can prove the delivery, as `ITerms` describes.
+    function completingValue(bytes memory parameters) external pure returns (int256 value, int256 radiusMeters) {
+        Parameters memory p = abi.decode(parameters, (Parameters));
+        if (bytes(p.handover).length > 0) return (Readings.text(p.handover), 0);
+        return (Readings.position(p.destination.latitude, p.destination.longitude), p.destination.radiusMeters + p.sleepMeters);
     }
 
     /// @inheritdoc ITerms
@@ -104,7 +117,12 @@ contract ColdChainTerms is ITerms {
         bill.add("Excursions beyond the allowance", outside.estimate * 1e18 / 1 minutes, "min", outside.times(-p.penaltyPerHour).over(1 hours));
         bill.add("Mean kinetic temperature", worst.mean.estimate * 1e16, "Cel", worst.mean.exceeds(p.meanLimit).times(-p.meanPenalty));
         bill.add("Freezing", frozen.estimate * 1e18 / 1 minutes, "min", frozen.exceeds(p.frozenSeconds).times(-p.price));
-        bill.add("Late delivery", trip.delivery.exceeds(input.end).times(-p.latePenalty));
+        bill.add("Late delivery", trip.delivery.exceeds(input.end - p.lateSeconds).times(-p.latePenalty));
+        if (trip.delivery.most > input.end) {
+            // No reading of the period shows whether the load arrives later. It is estimated as lost if it has certainly not arrived.
+            Range memory isLost = Range(0, trip.delivery.exceeds(input.end).least, 1);
+            bill.add("No delivery", isLost.times(Math.min(p.latePenalty - p.price, 0)));
+        }
         if (trip.pickup.most > input.end) bill.add("No pickup", trip.pickup.exceeds(input.end).times(-p.price));
         bill.clamp("Penalties beyond the freight", 0, p.price);
 
@@ -123,7 +141,7 @@ contract ColdChainTerms is ITerms {
         }
 
         Tracker memory tracker = _tracker(p);
-        Reading[] memory remaining = _metersTo(p, input, p.destination);
+        Reading[] memory remaining = _metersTo(p, input, p.destination, 0);
         if (_hasOrigin(p)) return _tripFromOrigin(p, input, remaining);
         trip.pickup = tracker.firstAbsence(remaining, input.start, input.end);
         Stay memory unloading = tracker.firstStay(remaining, trip.pickup, input.end);
@@ -134,7 +152,7 @@ contract ColdChainTerms is ITerms {
     /// @dev Returns the trip that ends with the first delivery after the truck was at the origin.
     function _tripFromOrigin(Parameters memory p, Input memory input, Reading[] memory remaining) private pure returns (Trip memory trip) {
         Tracker memory tracker = _tracker(p);
-        Reading[] memory driven = _metersTo(p, input, p.origin);
+        Reading[] memory driven = _metersTo(p, input, p.origin, input.start);
         Stay memory loading = tracker.firstStay(driven, exactly(input.start), input.end);
         Range memory loaded = loading.departure.max(exactly(input.start));
         // The period can start as the truck leaves, and its logger can be switched on after that.
@@ -155,15 +173,16 @@ contract ColdChainTerms is ITerms {
         }
 
         // Positions do not show at which stop the truck was loaded. Counting only from the last one would let a return erase a breach.
-        int256 last = tracker.lastDeparture(driven, first.most, trip.delivery.most);
-        trip.start = Range(first.least, last, last);
+        trip.start = tracker.lastDeparture(driven, first.most, trip.delivery.most);
+        trip.start.least = first.least;
     }
 
-    function _metersTo(Parameters memory p, Input memory input, Geofence memory fence) private pure returns (Reading[] memory meters) {
-        meters = Arrivals.distances(input.series[0], fence);
-        if (p.hasAccuracy) Trips.doubtInaccurate(meters, input.series[input.series.length - 1], fence.radiusMeters);
+    function _metersTo(Parameters memory p, Input memory input, Geofence memory fence, int256 coveredFrom) private pure returns (Reading[] memory kept) {
+        Reading[] memory all = Arrivals.distances(input.series[0], fence);
+        if (p.hasAccuracy) Trips.doubtInaccurate(all, input.series[input.series.length - 1], fence.radiusMeters);
         // That time covers one lost or stray fix.
-        return _tracker(p).believed(meters, p.probe.maxStepSeconds * 3 / 2);
+        kept = _tracker(p).believed(all, p.probe.maxStepSeconds * 3 / 2);
+        if (p.sleepMeters > 0) _tracker(p).assumeParked(kept, all, p.sleepMeters, coveredFrom);
     }
 
     /// @dev Raises `worst` to what a probe shows. Returns whether a forgiven gap lacks more than one reading.
@@ -175,31 +194,35 @@ contract ColdChainTerms is ITerms {
         probe.end = probe.end.clamp(probe.start + 1, input.end);
         probe.doubtImpossible();
         probe.padStart(p.forgivenSeconds + sensor.maxStepSeconds);
-        int256 latestStart = Math.min(trip.start.most, input.end - 1);
+        Range memory start = trip.start.min(exactly(input.end - 1));
 
         // Doors warm a load quickly, and it recovers quickly. Only a fast change below the band says that it can also freeze quickly.
         probe.heedChanges(type(int128).min, p.low - 1);
-        worst.frozen = worst.frozen.max(_fromEitherStart(p, probe, latestStart, _frozen));
+        worst.frozen = worst.frozen.max(_fromAnyStart(p, probe, start, _frozen));
 
         sensor.maxChangePerHour = Math.max(sensor.maxChangePerHour, p.maxWarmingPerHour);
         probe.heedChanges(type(int128).min, type(int128).max);
         int256 earlySeconds = trip.delivery.most <= input.end ? p.forgivenSeconds : int256(0);
         probe.padEnd(earlySeconds + sensor.maxStepSeconds);
         isAwaited = probe.forgive(p.forgivenSeconds) > sensor.maxStepSeconds;
-        worst.outside = worst.outside.max(_fromEitherStart(p, probe, latestStart, _outside));
-        worst.mean = worst.mean.max(_fromEitherStart(p, probe, latestStart, _mean));
+        worst.outside = worst.outside.max(_fromAnyStart(p, probe, start, _outside));
+        worst.mean = worst.mean.max(_fromAnyStart(p, probe, start, _mean));
     }
 
-    /// @dev Measures a signal from its start, and from a later one if the positions leave the time of the pickup open.
-    function _fromEitherStart(
+    /// @dev Measures a signal from the estimated, the earliest and the latest start, if the positions leave the time of the pickup open.
+    function _fromAnyStart(
         Parameters memory p,
         Signal memory probe,
-        int256 latestStart,
+        Range memory start,
         function(Parameters memory, Signal memory) pure returns (Range memory) measure
-    ) private pure returns (Range memory) {
-        if (latestStart == probe.start) return measure(p, probe);
-        Signal memory late = Signal(probe.series, probe.sensor, latestStart, probe.end.max(exactly(latestStart + 1)));
-        return measure(p, late).union(measure(p, probe));
+    ) private pure returns (Range memory result) {
+        result = measure(p, _from(probe, start.estimate));
+        if (start.least < start.estimate) result = result.union(measure(p, probe));
+        if (start.most > start.estimate) result = result.union(measure(p, _from(probe, start.most)));
+    }
+
+    function _from(Signal memory probe, int256 start) private pure returns (Signal memory) {
+        return Signal(probe.series, probe.sensor, start, probe.end.max(exactly(start + 1)));
     }
 
     function _frozen(Parameters memory p, Signal memory probe) private pure returns (Range memory) {

@@ -193,7 +193,7 @@ async fn agree(
     let probe = add("probe", json!({ "property": TEMPERATURE, "value": "$.t", "unit": "Cel" })).await?;
     let parameters = json!({
         "price": (PRICE / 100).to_string(), "low": "2", "high": "8", "allowedSeconds": "0s", "penaltyPerHour": "60",
-        "latePenalty": "0", "meanPenalty": "0", "destination": { "latitude": "0", "longitude": "0" },
+        "meanPenalty": "0", "destination": { "latitude": "50.01", "longitude": "10" },
         "forgivenSeconds": "0s", "probe": { "maxStepSeconds": "90s" },
     });
     let offer = json!({
@@ -207,10 +207,13 @@ async fn agree(
     for key in ["customer-keys/admin", "arbiter-keys/admin"] {
         sign(site, customer, key, "accept 1").await?;
     }
-    // The load stays far from its destination, so the whole period counts.
+    // The load arrives at the very end and stays, so the whole period counts.
     eventually(async || subscribed_gateway(owner, 2).await).await?;
-    let position = |minute| json!({ "lat": 50, "lon": 10, "at": start + 60 * minute }).to_string().into_bytes();
-    site.broker.publish("tracker", (0..=minutes as u64).map(position).collect()).await?;
+    let position = |minute: u64| {
+        let latitude = if minute < minutes as u64 { 50.0 } else { 50.01 };
+        json!({ "lat": latitude, "lon": 10, "at": start + 60 * minute }).to_string().into_bytes()
+    };
+    site.broker.publish("tracker", (0..=minutes as u64 + 4).map(position).collect()).await?;
     Ok(probe)
 }
 

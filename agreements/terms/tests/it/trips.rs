@@ -1,8 +1,11 @@
 //! Real trackers and loggers on a trip to Berlin, with a reading every five minutes. Amounts are in cents.
 //!
 //! The freight is 2,000.00 for 2 to 8 °C within six hours. Ten minutes are free, and a further hour costs 600.00.
-use crate::support::{Agreement, START, message};
-use pervade_terms::series::{Message, position};
+use crate::support::{Agreement, START, message, paid_by_default};
+use pervade_terms::{
+    Delivery, Terms,
+    series::{Message, position, text},
+};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
@@ -59,6 +62,174 @@ fn pay_without(
     agreement.pay(&[messages(|n| track(n).filter(|_| !is_lost(n))), messages(|n| probe(n).filter(|_| !is_lost(n)))])
 }
 
+/// Returns the range of the bill, and what is paid if nobody rules.
+fn outcome(agreement: &Agreement, sources: &[Vec<Message>]) -> (RangeInclusive<i128>, i128) {
+    let bills = agreement.bills(sources);
+    (bills[0].bill.amount.least..=bills[0].bill.amount.most, paid_by_default(&bills))
+}
+
+/// Returns the messages of a device that sends nothing, and so skips no number, where it has no value.
+fn asleep(value: impl Fn(i64) -> Option<i128>) -> Vec<Message> {
+    messages(value).into_iter().zip(0..).map(|(it, number)| Message { sequence: Some(number), ..it }).collect()
+}
+
+fn except(readings: RangeInclusive<i64>, value: impl Fn(i64) -> Option<i128>) -> impl Fn(i64) -> Option<i128> {
+    move |n| value(n).filter(|_| !readings.contains(&n))
+}
+
+/// Returns an agreement whose origin is 30 steps west of the destination.
+fn from_origin(mut parameters: Value) -> Agreement {
+    parameters["origin"] = json!({"latitude": "52.52", "longitude": "11.605"});
+    agreement(parameters)
+}
+
+/// The truck stops at the origin from reading 10 to 20, and delivers with reading 50.
+fn loading(n: i64) -> Option<i128> {
+    east((n - 10).min(0) - 30 + (n - 20).clamp(0, 30))
+}
+
+/// The truck stops at the destination from reading 36 to 48, and drives on.
+fn unloading(n: i64) -> Option<i128> {
+    east((n - 36).min(0) + (n - 48).max(0))
+}
+
+#[test]
+fn a_load_that_has_not_arrived_by_the_end_is_held_and_a_late_one_is_paid() {
+    let trip = |arrival| [messages(arriving(arrival)), messages(cold)];
+    let default = agreement(json!({}));
+    assert_eq!(outcome(&default, &trip(72)), (FREIGHT..=FREIGHT, FREIGHT));
+    // A load that arrives after the end is owed 1,800.00, and a lost one nothing.
+    for arrival in [73, 500] {
+        assert_eq!(outcome(&default, &trip(arrival)), (0..=180_000, 0));
+        assert_eq!(default.bills(&trip(arrival))[0].bill.amount.estimate, 0);
+    }
+    // The load is due with reading 48.
+    let lenient = agreement(json!({"lateSeconds": "2h"}));
+    assert_eq!([48, 49, 72, 73].map(|it| lenient.pay(&trip(it))), [PAID, (180_000, 0), (180_000, 0), (0, 180_000)]);
+}
+
+#[test]
+fn a_tracker_that_sleeps_as_soon_as_it_parks_proves_the_delivery() {
+    let default = agreement(json!({}));
+    let emptied = || spell(38..=76, 18);
+    let track = || except(37..=48, unloading);
+    let zeros = messages(|n| track()(n).or(Some(position(0, 0))));
+    for sources in [
+        [messages(unloading), messages(emptied())],
+        [asleep(track()), messages(emptied())],
+        [asleep(track()), asleep(except(37..=48, emptied()))],
+        [zeros, messages(emptied())],
+    ] {
+        assert_eq!(default.pay(&sources), PAID);
+    }
+
+    // The truck may only have driven past if messages are lost, or if it wakes far away or never.
+    let strict = agreement(json!({"sleepMeters": "0"}));
+    for (agreement, track) in [
+        (&default, messages(track())),
+        (&default, asleep(except(37..=49, unloading))),
+        (&default, asleep(except(37..=76, unloading))),
+        (&strict, asleep(track())),
+    ] {
+        assert_eq!(outcome(agreement, &[track, messages(emptied())]), (0..=FREIGHT, 0));
+    }
+}
+
+#[test]
+fn a_silence_must_outlast_a_stay_by_one_step() {
+    let pay = |last: i64| {
+        let track = asleep(except(37..=last, move |n| east((n - 36).min(0) + (n - last).max(0))));
+        agreement(json!({})).pay(&[track, messages(cold)])
+    };
+    assert_eq!([38, 39].map(pay), [(0, FREIGHT), PAID]);
+}
+
+#[test]
+fn a_silent_stop_at_the_origin_proves_the_pickup() {
+    let default = from_origin(json!({}));
+    let empty = || spell(0..=18, 20);
+    let zeros = messages(|n| except(10..=20, loading)(n).or(Some(position(0, 0))));
+    // The tracker sleeps after its first fix there, or has none. The last truck waits under the roof from the start.
+    for track in
+        [asleep(except(11..=20, loading)), asleep(except(10..=20, loading)), zeros, asleep(except(0..=20, loading))]
+    {
+        assert_eq!(default.pay(&[track.clone(), messages(empty())]), PAID);
+        assert_eq!(default.pay(&[track.clone(), asleep(except(11..=20, empty()))]), PAID);
+        assert_eq!(default.pay(&[track.clone(), messages(spell(22..=27, 12))]), (FREIGHT - 20_000, 0));
+        assert_eq!(from_origin(json!({"sleepMeters": "0"})).pay(&[track, messages(cold)]), (0, FREIGHT));
+    }
+    // A silence that begins 8 km away proves nothing.
+    assert_eq!(default.pay(&[asleep(except(9..=20, loading)), messages(cold)]), (0, FREIGHT));
+}
+
+#[test]
+fn a_rest_near_the_origin_does_not_postpone_the_pickup() {
+    // The loaded truck sleeps 4 km away from reading 21 to 33, and its load freezes there.
+    let resting = |n: i64| loading(if n <= 21 { n } else { (n - 12).max(21) });
+    let trip = |track| from_origin(json!({})).pay(&[track, messages(spell(24..=30, -5))]);
+    assert_eq!(trip(messages(resting)), (0, 0));
+    assert_eq!(trip(asleep(except(22..=32, resting))), (0, FREIGHT));
+}
+
+#[test]
+fn a_gap_can_hide_a_second_stop_at_the_origin() {
+    // The warm truck leaves after reading 5, returns from reading 13 to 20 or waits 8 km away, and then delivers.
+    let track = |waits_at: i64| {
+        move |n: i64| match n {
+            6..=10 => east(-29),
+            11..=22 => east(waits_at),
+            _ => loading(n.max(10)),
+        }
+    };
+    let returning = |n| if (13..=20).contains(&n) { east(-30) } else { track(-29)(n) };
+    let warm = || messages(spell(6..=9, 9));
+    let default = from_origin(json!({}));
+    // Ten minutes are beyond the allowance.
+    let open = (FREIGHT - 10_000..=FREIGHT, FREIGHT - 10_000);
+    assert_eq!(outcome(&default, &[messages(returning), warm()]), open);
+    let hidden = [messages(except(13..=20, returning)), warm()];
+    assert_eq!(outcome(&default, &hidden), open);
+    assert_eq!(default.bills(&hidden)[0].bill.amount.estimate, FREIGHT - 10_000, "a gap is no proof");
+    assert_eq!(default.pay(&[messages(track(-29)), warm()]), (FREIGHT - 10_000, 0));
+}
+
+#[test]
+fn a_gap_between_two_fixes_at_the_origin_can_hide_a_drive() {
+    let parked = |n: i64| loading(n.max(10));
+    let round = |n| if (6..=15).contains(&n) { east(-29) } else { parked(n) };
+    let frozen = || messages(spell(7..=12, -5));
+    let default = from_origin(json!({}));
+    assert_eq!(outcome(&default, &[messages(round), frozen()]), (0..=FREIGHT, 0));
+    assert_eq!(outcome(&default, &[messages(except(6..=15, round)), frozen()]), (0..=FREIGHT, 0));
+    // The trailer is only too cold before its pickup, and the tracker reports, sleeps or loses one fix.
+    for track in [messages(parked), asleep(except(6..=15, parked)), messages(except(6..=6, parked))] {
+        assert_eq!(default.pay(&[track, frozen()]), PAID);
+    }
+}
+
+#[test]
+fn terms_declare_every_value_that_can_complete_their_bill() {
+    let of = |it: &Agreement| Delivery::of(&it.terms, &it.item.parameters);
+    let default = agreement(json!({}));
+    let area = of(&default).unwrap();
+    // A sleep ends up to 6,200 m from the center, which is 0.05576 degrees to the north and 0.09163 to the east.
+    let outcomes = [(557_000, 0), (560_000, 0), (0, 916_000), (0, 920_000)].map(|(north, east)| {
+        let woken = position(525_200_000 + north, 134_050_000 + east);
+        let track = asleep(|n| if n <= 36 { unloading(n) } else { (n == 49).then_some(woken) });
+        (default.bills(&[track, messages(cold)])[0].bill.completed_at.is_some(), area.may_be(woken))
+    });
+    assert_eq!(outcomes, [(true, true), (false, false), (true, true), (false, false)]);
+
+    let date_line = agreement(json!({"destination": {"latitude": "80", "longitude": "180"}}));
+    assert!(of(&date_line).unwrap().may_be(position(800_000_000, -1_799_000_000)));
+    assert_eq!(of(&agreement(json!({"handover": "load 7"}))), Some(Delivery::Value(text("load 7"))));
+    assert_eq!(of(&Agreement::example("availability", |_| ())), None);
+
+    // The code need not be a template.
+    let custom = Terms::new([&default.terms.code()[..], &[0]].concat().into());
+    assert_eq!(Delivery::of(&custom, &default.item.parameters), Some(area));
+}
+
 /// See <https://github.com/traccar/traccar/issues/3609>.
 #[test]
 fn one_false_fix_does_not_end_the_trip() {
@@ -110,8 +281,9 @@ fn zeros_at_a_covered_dock_hold_the_freight() {
     let unloaded = || spell(40..=76, 18);
     let covered = |fix: Option<i128>| move |n| if n < 36 { east(n - 36) } else { fix };
     assert_eq!(pay(covered(east(0)), unloaded()), PAID);
-    // If nobody rules, the carrier bears the gap.
-    assert_eq!([Some(position(0, 0)), None].map(|fix| pay(covered(fix), unloaded())), [(0, FREIGHT); 2]);
+    for fix in [Some(position(0, 0)), None] {
+        assert_eq!(outcome(&agreement(json!({})), &[messages(covered(fix)), messages(unloaded())]), (0..=FREIGHT, 0));
+    }
 }
 
 #[test]
@@ -151,10 +323,10 @@ fn a_truck_that_starts_at_the_destination_has_delivered_nothing() {
 
 #[test]
 fn temperatures_count_from_the_pickup() {
-    let agreement = agreement(json!({"origin": {"latitude": "52.52", "longitude": "11.605"}}));
+    let agreement = from_origin(json!({}));
     let none = |_| false;
-    // The empty truck is warm. It stops at the origin, 30 steps west, from reading 10 to 20, and delivers with reading 50.
-    let track = |n: i64| east((n - 10).min(0) - 30 + (n - 20).clamp(0, 30));
+    // The empty truck is warm.
+    let track = loading;
     let empty = || spell(0..=18, 20);
     assert_eq!(pay_without(&agreement, none, track, empty()), PAID);
     assert_eq!(pay_without(&agreement, none, track, spell(20..=25, 12)), (FREIGHT - 20_000, 0));
@@ -199,16 +371,16 @@ fn dropping_the_readings_of_open_doors_in_every_hour_gains_nothing() {
     // 100.00 per hour, and 500.00 for the mean.
     let agreement = Agreement::example("cold-chain", |_| ());
     let is_open = |n: u64| n < 240 && (3..8).contains(&(n % 12));
-    let pay = |drops: bool| {
+    let trip = |drops: bool| {
         let series = |value: &dyn Fn(u64) -> i128| {
             (0..=292).filter(|n| !(drops && is_open(*n))).map(|n| message(n, START + 300 * n, value(n))).collect()
         };
         let track = series(&|n| arriving(250)(n as i64).unwrap());
-        agreement.pay(&[track, series(&|n| if is_open(n) { 1_400 } else { 500 })])
+        [track, series(&|n| if is_open(n) { 1_400 } else { 500 })]
     };
-    assert_eq!(pay(false), (71_667, 0));
-    // One stop is forgiven. The other 19 leave half an hour each open. If nobody rules, the carrier gets 1,300.00.
-    assert_eq!(pay(true), (60_000, 140_000));
+    assert_eq!(agreement.pay(&trip(false)), (71_667, 0));
+    // One stop is forgiven. The other 19 leave half an hour each open. If nobody rules, the carrier bears them.
+    assert_eq!(outcome(&agreement, &trip(true)), (60_000..=FREIGHT, 60_000));
 }
 
 #[test]

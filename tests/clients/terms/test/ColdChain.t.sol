@@ -22,6 +22,7 @@ contract ColdChainTest is Fixture {
         (p.destination, p.maxMetersPerSecond) = (Geofence(52.52e7, 13.405e7, 200), 35);
         p.staySeconds = 10 minutes;
         p.forgivenSeconds = 45 minutes;
+        p.sleepMeters = 6_000;
         p.maxWarmingPerHour = 24_000;
         p.probe = Sensor(450, 1 hours, 1_200, -3_000, 5_000);
     }
@@ -105,7 +106,7 @@ contract ColdChainTest is Fixture {
         _expect(_pay(late), PRICE);
         vm.assertEq(_largestGain(terms, late, 0, 12), 0, "gain");
         late.end--;
-        _expect(_pay(late), PRICE - 20_000);
+        _expect(_pay(late), 0, 0, PRICE - 20_000);
     }
 
     /// @dev A cold trip with an origin. Each character of `route` is 25 minutes, or five readings. Its digit is the truck's place:
@@ -161,6 +162,19 @@ contract ColdChainTest is Fixture {
         _expect(_pay(_set(_route("01110012", false), 30, 35, -100)), 0);
         _expect(_pay(_set(_route("01111112", false), 6, 18, -100)), 0);
         _expect(_pay(_set(_route("00000012", false), 6, 18, -100)), PRICE);
+    }
+
+    function test_ThreePossibleStartsFitTheGasLimit() external view {
+        // The truck returns to the origin, and a later gap can hide another stop there.
+        Input memory input = _route("00100111111111111111111111111111111111111111111112", false);
+        input.series[0] = _without(input.series[0], START + 150 minutes, START + 180 minutes);
+        // Half of the limit leaves room for any number of probes.
+        _expect(terms.evaluate{gas: 15_000 * 3 * 289}(input).amount, PRICE);
+    }
+
+    function test_LosingOnePercentOfTheReadingsHoldsNothing() external view {
+        _requireLittleHeld(terms, _trip(0));
+        _requireLittleHeld(terms, _route("0011111111111111111111111111112", false));
     }
 
     function test_AReceiverGainsNothingByWithholdingTheHandover() external view {

@@ -40,7 +40,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
         checkpoint = Box::pin(recover(scene, &mut cluster)).await?;
         let kept = north.rpc.call("eth_getBlockByNumber", json!([last["number"], false])).await?;
         ensure!(kept == last, "the recovery has replaced a block of a lost node");
-        honest.publish(broker, [Reading::cold(shipment.slot(3)), Reading::cold(shipment.slot(4)).signed()]).await?;
+        honest.publish(broker, [Reading::cold(shipment.slot(3)), shipment.arrival().signed()]).await?;
         scene.wait_for_history(retailer, honest).await
     };
     under_load(scene, Box::pin(disaster)).await?;

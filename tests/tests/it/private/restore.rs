@@ -60,7 +60,7 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
             Ok(north.read("private status").await.unwrap_or_default().contains("1 of 1 applied"))
         })
         .await?;
-        honest.publish(broker, [Reading::cold(shipment.slot(4))]).await
+        honest.publish(broker, [shipment.arrival()]).await
     };
     under_load(scene, Box::pin(outage)).await?;
     steps.run("the owner and the reader have every reading", wait_for_all(scene, [honest, quiet])).await;

@@ -12,6 +12,9 @@ use serde_json::json;
 /// The index of the gateway account with which the test commits to a batch that no node has.
 pub const WITHHOLDING_GATEWAY: u32 = 3;
 
+/// The latitude of the shipment's destination, which is 111 km south of the other readings.
+const ARRIVAL_LATITUDE: u32 = 58;
+
 /// An agreement on five readings in the past, which are ten minutes apart.
 pub struct Shipment<'a>(Deal<'a>);
 
@@ -23,8 +26,9 @@ impl<'a> Shipment<'a> {
         let source =
             |property| json!({ "fleet": scene.north_fleet.stream, "device": scene.honest.id, "property": property });
         let parameters = json!({
-            "price": "100", "low": "2", "high": "8", "allowedSeconds": "5m", "penaltyPerHour": "60", "latePenalty": "0",
-            "destination": { "latitude": "0", "longitude": "0" }, "probe": { "maxStepSeconds": "15m" },
+            "price": "100", "low": "2", "high": "8", "allowedSeconds": "5m", "penaltyPerHour": "60",
+            "destination": { "latitude": ARRIVAL_LATITUDE.to_string(), "longitude": "10" },
+            "staySeconds": "0s", "maxMetersPerSecond": "200", "probe": { "maxStepSeconds": "15m" },
         });
         let file = json!({
             "terms": "cold-chain", "arbiter": auditor.address(), "currency": "EUR", "parameters": parameters,
@@ -40,6 +44,11 @@ impl<'a> Shipment<'a> {
         self.0.offer.timing.boundaries[0] + slot * 600
     }
 
+    /// Returns the last reading, which delivers the load.
+    pub fn arrival(&self) -> Reading {
+        Reading { latitude: ARRIVAL_LATITUDE, ..Reading::cold(self.slot(4)) }
+    }
+
     /// Checks the pay for exactly one warm reading, which is five minutes beyond the allowance.
     pub async fn settle(&self) -> eyre::Result<()> {
         self.0.act(self.0.customer, json!({ "kind": "setAgent" })).await?;
@@ -49,7 +58,8 @@ impl<'a> Shipment<'a> {
 
 pub async fn start_honest(scene: &Scene) -> eyre::Result<Shipment<'_>> {
     let shipment = Shipment::agree(scene).await?;
-    let [first, second, third, fourth, fifth] = [0, 1, 2, 3, 4].map(|slot| Reading::cold(shipment.slot(slot)));
+    let [first, second, third, fourth] = [0, 1, 2, 3].map(|slot| Reading::cold(shipment.slot(slot)));
+    let fifth = shipment.arrival();
     scene.honest.publish(&scene.broker, [first, second, Reading::warm(third.time), fourth, fifth.signed()]).await?;
     Ok(shipment)
 }

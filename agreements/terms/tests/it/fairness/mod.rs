@@ -9,7 +9,7 @@
 mod trucks;
 mod truth;
 
-use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, total};
+use crate::support::{Agreement, DAY, HOUR, START, approaching, device, message, paid_by_default, total};
 use pervade_terms::{Evidence, series::Message};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
@@ -119,7 +119,10 @@ fn check(name: &str, periods: usize) {
             let perfect = |source| {
                 truth.times.iter().zip(0..).map(|(time, n)| message(n, *time, (truth.value)(source, *time))).collect()
             };
-            assert_eq!(agreement.pay(&Vec::from_iter((0..truth.sources).map(perfect))), (truth.owed, 0), "seed {seed}");
+            // No reading of the period tells a load that is still on its way from a lost one.
+            let is_overdue = name == "cold-chain" && (truth.value)(0, START + DAY + 10) != approaching(0);
+            let expected = if is_overdue { (0, truth.owed) } else { (truth.owed, 0) };
+            assert_eq!(agreement.pay(&Vec::from_iter((0..truth.sources).map(perfect))), expected, "seed {seed}");
         }
         for (faults, tally) in FAULTS.into_iter().zip(&mut tallies) {
             let sent = Vec::from_iter((0..truth.sources).map(|source| transmit(&truth, source, faults, &mut rng)));

@@ -1,8 +1,9 @@
-//! Trucks with stray and stale fixes, doors, tunnels and late starts, under the default terms.
-use super::truth::shipment_with_doors;
+//! Trucks with stray and stale fixes, doors, tunnels, late starts, sleeping trackers and covered docks, under the default terms.
+use super::truth::{DRIVE_SECONDS, Route, shipment_with_doors};
 use crate::support::{Agreement, DAY, HOUR, START, approaching, message, paid_by_default, total};
 use pervade_terms::series::{Message, position};
 use rand::{Rng, SeedableRng, rngs::StdRng};
+use serde_json::json;
 use std::{ops::Range, sync::Mutex, thread};
 
 /// The default of `forgivenSeconds`, in readings.
@@ -38,6 +39,24 @@ impl Tracker {
     }
 }
 
+/// What a tracker sends at a stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AtRest {
+    Reports,
+    /// After its first fix, it sends no positions. If `is_logger_too`, it sends nothing.
+    Sleeps {
+        is_logger_too: bool,
+    },
+    /// It sends 0, 0. At the destination, it has one fix in the yard first.
+    Covered,
+}
+
+impl AtRest {
+    fn new(rng: &mut StdRng) -> Self {
+        [Self::Reports, Self::Sleeps { is_logger_too: rng.random_bool(0.5) }, Self::Covered][rng.random_range(0..3)]
+    }
+}
+
 /// Returns a time of five minutes up to `longest` that begins within some seconds after the start.
 fn span(rng: &mut StdRng, within: u64, longest: u64) -> Range<u64> {
     let from = START + rng.random_range(0..within);
@@ -49,6 +68,9 @@ struct Tally {
     /// The harmless trips whose gaps fit the budget, and those of them that settle within 0.5%.
     promised: usize,
     kept: usize,
+    /// The same for trips that have also lost the evidence of a stop, which no budget replaces.
+    unproved: usize,
+    unproved_kept: usize,
     /// The trips whose range misses the true amount by more than the tolerance, and the largest such distance.
     missed: usize,
     largest_miss: i128,
@@ -59,30 +81,56 @@ struct Tally {
     largest_gain: i128,
 }
 
-fn drive(agreement: &Agreement, seed: u64, tally: &Mutex<Tally>) {
+fn drive(agreements: &[Agreement; 2], seed: u64, tally: &Mutex<Tally>) {
     let rng = &mut StdRng::seed_from_u64(seed);
     // One carrier in five opens the doors in up to every hour, and drops those readings.
     let cheats = seed.is_multiple_of(5);
     let (stops, longest) = if cheats { (rng.random_range(1..=24), 1_500) } else { (rng.random_range(0..=2), 300) };
     let doors = Vec::from_iter((0..stops).map(|_| (span(rng, DAY, longest), rng.random_range(4.0..15.0))));
-    let truth = shipment_with_doors(rng, &agreement.boundaries, doors.clone());
+    // Every other trip has an origin. Its trailer is warm while it is empty, and its truck drives on after the delivery.
+    let agreement = &agreements[seed as usize % 2];
+    let stays = (seed % 2 == 1).then(|| [(); 2].map(|()| rng.random_range(1_800..=3_000)));
+    let route = Route { arrival: START + rng.random_range(15 * HOUR..25 * HOUR), stops: stays };
+    let at_rest = if stays.is_some() { AtRest::new(rng) } else { AtRest::Reports };
+    let fences = route.in_fences();
+    let truth = shipment_with_doors(rng, &agreement.boundaries, route, doors.clone());
     let tracker = Tracker::new(rng);
     let tunnel = if rng.random_bool(0.5) { span(rng, DAY, 1_800) } else { 0..0 };
     let switched_on = if rng.random_bool(0.3) { START + rng.random_range(0..=1_800) } else { 0 };
 
     let mut sources: [Vec<Message>; 2] = Default::default();
+    let mut sequences = [0, 0];
     let mut missing = 0;
-    for (planned, sequence) in truth.times.iter().copied().zip(0..) {
+    let mut faults = Vec::new();
+    for planned in truth.times.iter().copied() {
+        let stop = fences.iter().position(|it| it.contains(&planned));
+        let is_settled = stop.is_some_and(|it| planned - fences[it].start >= 300);
+        let is_sent = match at_rest {
+            AtRest::Sleeps { is_logger_too } if is_settled => [false, !is_logger_too],
+            _ => [true, true],
+        };
+        let fix = tracker.fix(planned, |time| (truth.value)(0, time));
+        let has_roof = at_rest == AtRest::Covered && (is_settled || stop == Some(0));
+        let values = [if has_roof { position(0, 0) } else { fix }, (truth.value)(1, planned)];
+
         let is_hidden = cheats && doors.iter().any(|(times, _)| times.contains(&planned));
-        if is_hidden || planned < switched_on || tunnel.contains(&planned) || rng.random_ratio(1, 100) {
-            let is_on_the_way = (truth.value)(0, planned) != approaching(0);
-            missing += usize::from(planned >= START && is_on_the_way);
-            continue;
-        }
+        let is_lost = is_hidden || planned < switched_on || tunnel.contains(&planned) || rng.random_ratio(1, 100);
+        let is_on_the_way = planned >= START && planned < fences[1].start;
+        missing += usize::from(is_lost && is_sent[1] && is_on_the_way);
+        faults.extend((is_lost || fix != (truth.value)(0, planned)).then_some(planned));
         let clock = planned.saturating_add_signed(rng.random_range(-3..=3));
-        sources[0].push(message(sequence, clock, tracker.fix(planned, |time| (truth.value)(0, time))));
-        sources[1].push(message(sequence, clock, (truth.value)(1, planned)));
+        for source in (0..2).filter(|it| is_sent[*it]) {
+            sources[source].extend((!is_lost).then(|| message(sequences[source], clock, values[source])));
+            sequences[source] += 1;
+        }
     }
+    // A short stop is proved by its few fixes, and a silent one by the two around it.
+    let lacks_evidence = stays.is_some()
+        && fences.iter().any(|fence| {
+            let near = Vec::from_iter(faults.iter().filter(|it| (fence.start - 300..fence.end + 300).contains(it)));
+            let is_edge = |time: &&u64| !(fence.start + 300..fence.end).contains(time);
+            near.len() > 1 || (at_rest != AtRest::Reports && near.iter().any(is_edge))
+        });
 
     let bills = agreement.bills(&sources);
     let (due, held) = total(&bills);
@@ -90,7 +138,8 @@ fn drive(agreement: &Agreement, seed: u64, tally: &Mutex<Tally>) {
     let owed = truth.owed;
     let miss = (due - owed).max(owed - due - held) - agreement.limits.tolerance;
     assert!(miss <= agreement.most_hidden, "seed {seed}: {owed} is owed, {due} due and {held} held");
-    assert!(miss <= 0 || missing > 0, "seed {seed}: without a gap, {owed} is owed, {due} due and {held} held");
+    let is_complete = missing == 0 && at_rest == AtRest::Reports;
+    assert!(miss <= 0 || !is_complete, "seed {seed}: without a gap, {owed} is owed, {due} due and {held} held");
     let mut tally = tally.lock().unwrap();
     tally.missed += usize::from(miss > 0);
     tally.largest_miss = tally.largest_miss.max(miss);
@@ -102,24 +151,35 @@ fn drive(agreement: &Agreement, seed: u64, tally: &Mutex<Tally>) {
     tally.held.push(held);
     if truth.is_well_within && missing <= BUDGET_READINGS {
         let settles = held == 0 && (due - owed).abs() * 200 <= owed;
+        if lacks_evidence {
+            tally.unproved += 1;
+            tally.unproved_kept += usize::from(settles);
+            return;
+        }
         tally.promised += 1;
         tally.kept += usize::from(settles);
         if !settles {
-            println!("seed {seed}: {missing} readings are missing, {due} is due and {held} held");
+            println!("seed {seed}, {at_rest:?}: {missing} readings are missing, {due} is due and {held} held");
         }
     }
 }
 
 fn check(trips: u64) {
-    let agreement = Agreement::example("cold-chain", |_| ());
+    let latitude = (approaching(DRIVE_SECONDS) >> 64) as f64 / 1e7;
+    let origin = json!({"latitude": latitude.to_string(), "longitude": "13.405"});
+    let agreements = [
+        Agreement::example("cold-chain", |_| ()),
+        Agreement::example("cold-chain", |file| file["parameters"]["origin"] = origin),
+    ];
+    let agreement = &agreements[0];
     let tally = Mutex::default();
-    let drive_from = |first: u64| (first..trips).step_by(THREADS).for_each(|seed| drive(&agreement, seed, &tally));
+    let drive_from = |first: u64| (first..trips).step_by(THREADS).for_each(|seed| drive(&agreements, seed, &tally));
     thread::scope(|scope| {
         for first in 0..THREADS as u64 {
             scope.spawn(move || drive_from(first));
         }
     });
-    let Tally { promised, kept, missed, largest_miss, mut held, honest_loss, largest_gain } =
+    let Tally { promised, kept, unproved, unproved_kept, missed, largest_miss, mut held, honest_loss, largest_gain } =
         tally.into_inner().unwrap();
     held.sort_unstable();
     let median = held[held.len() / 2];
@@ -127,6 +187,7 @@ fn check(trips: u64) {
     println!(
         "{kept} of {promised} harmless trips settle; honest trips hold {median} cents in the median, {mean} in the mean"
     );
+    println!("{unproved_kept} of {unproved} further harmless trips settle, which have lost the evidence of a stop");
     println!("{missed} ranges miss, by up to {largest_miss} cents; the review shows {}", agreement.most_hidden);
     let mean_loss = honest_loss / held.len() as i128;
     println!(

@@ -1,6 +1,6 @@
 //! What really happens, and what the example offers owe for it. The calculations share no code with the terms.
 use crate::support::{DAY, HOUR, START, WINTER, approaching};
-use pervade_terms::series::text;
+use pervade_terms::series::{position, text};
 use rand::{Rng, rngs::StdRng};
 
 /// The time for which devices report before and after an agreement.
@@ -42,22 +42,66 @@ fn counter(times: &[u64], increase: &mut dyn FnMut(u64) -> u64) -> Box<dyn Fn(u6
 
 /// A compressor cycles. On half of the trips, the load also warms or freezes by 9 °C per hour. One in ten is late.
 pub fn shipment(rng: &mut StdRng, boundaries: &[u64]) -> Truth {
-    shipment_with_doors(rng, boundaries, Vec::new())
+    let route = Route { arrival: START + rng.random_range(15 * HOUR..25 * HOUR), stops: None };
+    shipment_with_doors(rng, boundaries, route, Vec::new())
+}
+
+/// The seconds from the origin to the destination.
+pub const DRIVE_SECONDS: u64 = 14 * HOUR;
+
+/// The way of a truck that drives north at 20 m/s.
+#[derive(Clone, Copy)]
+pub struct Route {
+    pub arrival: u64,
+    /// The seconds at the origin and at the destination. Without them, the truck is loaded from the start, and stays.
+    pub stops: Option<[u64; 2]>,
+}
+
+impl Route {
+    /// Returns the times in the fences, which the truck enters ten seconds before it stops.
+    pub fn in_fences(&self) -> [std::ops::Range<u64>; 2] {
+        let Some([loading, unloading]) = self.stops else { return [0..0, self.arrival - 10..u64::MAX] };
+        let departure = self.arrival - DRIVE_SECONDS;
+        [departure - loading - 10..departure + 11, self.arrival - 10..self.arrival + unloading + 11]
+    }
+
+    fn position(&self, time: u64) -> i128 {
+        let left = self.arrival.saturating_sub(time);
+        let Some([loading, unloading]) = self.stops else { return approaching(left) };
+        let beyond = time.saturating_sub(self.arrival + unloading);
+        if beyond > 0 {
+            return position(525_200_000 + 1_800 * beyond.cast_signed(), 134_050_000);
+        }
+        approaching(left - left.saturating_sub(DRIVE_SECONDS).min(loading))
+    }
+
+    /// Returns whether the trailer is empty and not cooled. It is cold 20 minutes before it leaves, and after it arrives.
+    fn is_empty(&self, time: u64) -> bool {
+        self.stops.is_some() && !(self.arrival - DRIVE_SECONDS - 1_200..self.arrival + 1_200).contains(&time)
+    }
 }
 
 /// While a door is open, the probe is warmer by its degrees at once.
-pub fn shipment_with_doors(rng: &mut StdRng, boundaries: &[u64], doors: Vec<(std::ops::Range<u64>, f64)>) -> Truth {
+pub fn shipment_with_doors(
+    rng: &mut StdRng,
+    boundaries: &[u64],
+    route: Route,
+    doors: Vec<(std::ops::Range<u64>, f64)>,
+) -> Truth {
     let base = rng.random_range(4.0..6.0f64);
-    let arrival = START + rng.random_range(15 * HOUR..25 * HOUR);
+    let arrival = route.arrival;
     let peak = if rng.random_bool(0.5) { rng.random_range(-8.0..20.0f64) } else { 0.0 };
     let middle = START + rng.random_range(0..DAY);
     let temperature = move |time: u64| {
         let spell = (peak.abs() - 9.0 * time.abs_diff(middle) as f64 / 3_600.0).max(0.0).copysign(peak);
         let door = doors.iter().find(|(times, _)| times.contains(&time)).map_or(0.0, |(_, degrees)| *degrees);
-        (100.0 * (base + 0.4 * (time as f64 / 600.0).sin() + spell + door)).round() as i128
+        let ambient = if route.is_empty(time) { 12.0 } else { 0.0 };
+        (100.0 * (base + 0.4 * (time as f64 / 600.0).sin() + spell + door + ambient)).round() as i128
     };
-    // The truck enters the fence ten seconds before it stops.
-    let trip = Vec::from_iter((START..(arrival - 10).min(START + DAY)).step_by(300).map(&temperature));
+    // The trip lasts from the last reading at the origin to the first at the destination.
+    let [origin, destination] = route.in_fences();
+    let pickup = START + origin.end.saturating_sub(START + 1) / 300 * 300;
+    let trip = Vec::from_iter((pickup..destination.start.min(START + DAY)).step_by(300).map(&temperature));
     let minutes = |counts: fn(i128) -> bool| 5.0 * trip.iter().filter(|it| counts(**it)).count() as f64;
     let rates = trip.iter().map(|it| (-10_000.0 / (273.15 + *it as f64 / 100.0)).exp());
     let mean = -10_000.0 / (rates.sum::<f64>() / trip.len() as f64).ln() - 273.15;
@@ -67,9 +111,7 @@ pub fn shipment_with_doors(rng: &mut StdRng, boundaries: &[u64], doors: Vec<(std
         + i128::from(arrival - 10 > START + DAY) * 20_000;
     Truth {
         sources: 2,
-        value: Box::new(
-            move |source, time| if source == 0 { approaching(arrival.saturating_sub(time)) } else { temperature(time) },
-        ),
+        value: Box::new(move |source, time| if source == 0 { route.position(time) } else { temperature(time) }),
         times: schedule(boundaries, 300),
         changes: Vec::new(),
         owed: (200_000 - penalty).max(0),
