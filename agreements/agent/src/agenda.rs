@@ -270,7 +270,7 @@ impl Agenda {
         }
     }
 
-    /// Searches each new private batch once for all shipments. If that fails, any of them may have been delivered.
+    /// Searches each new private batch once for all agreements. If that fails, any of them may be complete.
     fn search_batches(&mut self) {
         let context = self.context.clone();
         let deadline = Instant::now() + SEARCH_TIME_MAX;

@@ -136,7 +136,7 @@ pub(crate) struct Plan {
     /// The things and streams whose readings matter, and the earliest time of a turn for them.
     pub(crate) watched: BTreeSet<B256>,
     pub(crate) watch_from: u64,
-    /// The only device and readings that matter while a shipment is under way.
+    /// The only device and readings that can complete the bill early, if the terms declare them.
     pub(crate) delivery: Option<(B256, Delivery)>,
     /// Whether the plan leaves out readings that had arrived before the turn.
     pub(crate) has_unread: bool,
@@ -748,7 +748,7 @@ impl Case<'_> {
                 && own.is_zero()
             {
                 let device = device_of(source);
-                self.plan.delivery = Delivery::of(offer.termsHash, &item.parameters).map(|it| (device, it));
+                self.plan.delivery = Delivery::of(&agreements.terms(offer)?, &item.parameters).map(|it| (device, it));
             }
 
             // A node can speak for both parties, but the amount is held only once.
