@@ -206,10 +206,10 @@ export async function testAgreements(binary) {
     await fill(carrier, { Title: 'Fish to Berlin', Start: localTime(start), 'Length of a period': '160m', Currency: 'ether', 'Freight (ether)': '10', ...DEADLINES });
     for (const source of ['1. Delivery', '2. Probe']) await fill(group(carrier, source), { Device: truck.id });
     await click(carrier, 'Review the offer');
-    await sign(carrier, 'Sign and send', 'short-deadlines');
+    await sign(carrier, 'Sign and send', 'unusual-timing');
     await openWaiting(retailer, 'Fish');
     await shows(retailer, 'Set “Wait for late readings” to at least 3 days.');
-    await sign(retailer, 'Sign and accept', 'short-deadlines');
+    await sign(retailer, 'Sign and accept', 'unusual-timing');
     const auditor = await visit(AUDITOR, `thing/${truck.thing}`);
     await auditor.getByRole('link', { name: 'Fish to Berlin' }).click();
     await click(auditor, 'Consent');

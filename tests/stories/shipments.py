@@ -59,7 +59,7 @@ def an_outage_of_two_hours_costs_nothing_if_the_logger_resends(world):
     review = forgetful.reviews[SUPPLIER]
     rehearsed = next(it["amounts"] for it in review["rehearsals"] if it["name"] == "outage")
     assert 0 < loss <= FREIGHT - Decimal(rehearsed["byDefault"]), (loss, rehearsed)
-    assert any("resend" in it["message"] for it in review["findings"]), review["findings"]
+    assert "resends" in forgetful.summary(SUPPLIER), review["summary"]
 
 
 def a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed(world):

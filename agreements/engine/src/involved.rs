@@ -2,7 +2,7 @@
 use crate::{
     Agreements,
     error::{Deadline, Result},
-    logs::{decode, receipts},
+    logs::{PAGE_BLOCKS, decode, receipts},
 };
 use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
@@ -28,23 +28,39 @@ pub(crate) fn involving(
     blocks_max: usize,
     deadline: Deadline,
 ) -> Result<BTreeSet<u64>> {
+    let mut all = BTreeSet::new();
+    visit_involving(engine, names, blocks_max, deadline, &mut |ids| {
+        all.extend(ids);
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+/// Visits the same agreements as [`involving`] block by block, newest first, so that a timeout loses only the oldest.
+pub(crate) fn visit_involving(
+    engine: &Agreements,
+    names: &[B256],
+    blocks_max: usize,
+    deadline: Deadline,
+    visit: &mut dyn FnMut(Vec<u64>) -> Result<()>,
+) -> Result<()> {
     let storage = engine.storage();
     let topics = vec![vec![Involved::SIGNATURE_HASH], Vec::new(), names.to_vec()];
     let filter = LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics };
-    let mut ids = BTreeSet::new();
     let mut blocks_left = blocks_max;
     let mut next = Some(storage.latest_view().number());
     while let Some(last) = next.filter(|_| blocks_left > 0) {
         deadline.check()?;
-        let (blocks, rest) = storage.newest_blocks_with_logs(&filter, storage.first_block(), last, blocks_left)?;
+        let page = blocks_left.min(PAGE_BLOCKS);
+        let (blocks, rest) = storage.newest_blocks_with_logs(&filter, storage.first_block(), last, page)?;
         blocks_left = blocks_left.saturating_sub(blocks.len());
-        next = rest;
+        next = rest.or_else(|| blocks.get(page - 1)?.checked_sub(1)).filter(|it| *it >= storage.first_block());
         for number in blocks {
             deadline.check()?;
             let all = receipts(storage, number)?;
             let events = all.iter().flat_map(|receipt| &receipt.logs).filter_map(decode::<Involved>);
-            ids.extend(events.filter(|event| names.contains(&event.name)).map(|event| event.id));
+            visit(events.filter(|event| names.contains(&event.name)).map(|event| event.id).collect())?;
         }
     }
-    Ok(ids)
+    Ok(())
 }

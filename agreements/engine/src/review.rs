@@ -4,7 +4,7 @@ use crate::{
     amendments::{backdates_vat, check_stand_in, rebilled_time},
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
-    involved::involving,
+    involved::visit_involving,
     logs::header,
     mandates::Signer,
     names::{currency_of, named},
@@ -34,8 +34,6 @@ use std::{collections::BTreeSet, time::Instant};
 
 /// The most bytes of the items of other agreements that a review compares.
 const CONCURRENT_BYTES_MAX: usize = 128 << 20;
-/// The most recent blocks with offers on the same devices, in which a review looks for the supplier's other customers.
-const SUPPLIER_BLOCKS_MAX: usize = 1_024;
 
 pub(crate) fn sections(
     engine: &Agreements,
@@ -176,7 +174,9 @@ pub(crate) fn examine(
 
     registry.learn_devices(offer, annex);
     let mut search = Search::new(registry, offer, agreement);
-    let is_search_complete = search.run(protected)?;
+    let is_search_complete = protected != offer.customer || search.add_customers()?;
+    let is_party = [offer.supplier, offer.customer].contains(&protected);
+    let is_supplier_search_complete = !is_party || search.add_suppliers()?;
     let proposal = Proposal {
         offer,
         annex,
@@ -190,6 +190,8 @@ pub(crate) fn examine(
         validators: &validators(engine)?,
         concurrent: &search.found,
         is_search_complete,
+        is_supplier_search_complete,
+        call_seconds: engine.stores.call_time_max.as_secs(),
     };
     let mut review = registry
         .deadline
@@ -204,15 +206,15 @@ pub(crate) fn examine(
     if backdates_vat(engine, proposal, registry.has_private_role)? {
         let message = "The period's invoice would be replaced by one with today's VAT, which changes its total. To keep \
                        its VAT, state that in the correction's `invoice`, and restore today's in a further amendment.";
-        add_finding(&mut review, "backdated-vat", message.into(), overrides);
+        add_finding(&mut review, "wrong-invoice", message.into(), overrides);
     }
     match rebilled_time(engine, proposal, registry.has_private_role)? {
         Some((severity @ FindingSeverity::Error, message)) => {
-            let finding = ReviewFinding { code: "billed-time".into(), severity, message, ..ReviewFinding::default() };
+            let finding = ReviewFinding { code: "wrong-time".into(), severity, message, ..ReviewFinding::default() };
             review.findings.insert(0, finding);
             review.is_approved = false;
         }
-        Some((_, message)) => add_finding(&mut review, "billed-time", message, overrides),
+        Some((_, message)) => add_finding(&mut review, "wrong-time", message, overrides),
         None => {}
     }
 
@@ -262,7 +264,7 @@ fn add_own_findings(
     review.findings.extend(invoicing.finding());
     let in_force = replaced.map(|it| Invoicing::of(it.offer, it.annex).false_decimals(engine)).transpose()?.flatten();
     if let Some(message) = invoicing.false_decimals(engine)?.filter(|it| Some(it) != in_force.as_ref()) {
-        add_finding(review, "invoice-decimals", message, overrides);
+        add_finding(review, "wrong-invoice", message, overrides);
     }
 
     let pruned = if replaced.is_none() { retention::pruned_warning(engine, offer)? } else { None };
@@ -320,6 +322,14 @@ fn has_same_subject(offer: &Offer, other: &Offer) -> bool {
         && offer.streams == other.streams
 }
 
+/// Returns whether a search has had the time and the blocks that it needs.
+fn has_finished(search: Result<()>) -> Result<bool> {
+    match search {
+        Err(AgreementError::Timeout | AgreementError::NoHistory { .. }) => Ok(false),
+        other => other.map(|()| true),
+    }
+}
+
 /// A search for the other agreements that can bill the same devices as an offer.
 struct Search<'a> {
     registry: &'a Registry<'a>,
@@ -345,32 +355,31 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Finds all agreements of the customer if that is the `party`, and for both parties the supplier's latest ones on
-    /// the same devices. Returns false if some of the customer's may be missing.
-    fn run(&mut self, party: Address) -> Result<bool> {
+    /// Finds the agreements of the customer. Returns false if some may be missing.
+    fn add_customers(&mut self) -> Result<bool> {
+        let head = Head::new(self.registry.engine)?;
+        let deadline = self.part_of_call(2);
+        has_finished(overlapping_ids(&head, self.offer, deadline).and_then(|ids| self.add_all(&head, ids, deadline)))
+    }
+
+    /// Finds the agreements of the supplier on the same devices, newest first. Returns false if some may be missing.
+    fn add_suppliers(&mut self) -> Result<bool> {
         let engine = self.registry.engine;
         let offer = self.offer;
-        let head = Head::new(engine)?;
-        // The rehearsal needs the rest of the call's time.
-        let after = |part: u32| Deadline(Instant::now().checked_add(engine.stores.call_time_max / part));
-        let has_finished = |result: Result<()>| match result {
-            Err(AgreementError::Timeout | AgreementError::NoHistory { .. }) => Ok(false),
-            other => other.map(|()| true),
-        };
-
-        let mut is_complete = true;
-        if party == offer.customer {
-            let deadline = after(2);
-            let ids = overlapping_ids(&head, offer, deadline);
-            is_complete = has_finished(ids.and_then(|ids| self.add_all(&head, ids, deadline)))?;
-        }
         let names = Vec::from_iter(offer.things.iter().copied().chain(offer.streams.iter().map(|it| it.stream)));
-        if [offer.supplier, offer.customer].contains(&party) && !names.is_empty() {
-            let deadline = after(8);
-            let ids = involving(engine, &names, SUPPLIER_BLOCKS_MAX, deadline);
-            has_finished(ids.and_then(|ids| self.add_all(&head, ids.into_iter().rev().collect(), deadline)))?;
+        if names.is_empty() {
+            return Ok(true);
         }
-        Ok(is_complete)
+        let head = Head::new(engine)?;
+        let deadline = self.part_of_call(4);
+        has_finished(visit_involving(engine, &names, usize::MAX, deadline, &mut |ids| {
+            self.add_all(&head, ids, deadline)
+        }))
+    }
+
+    /// Returns the end of one in some parts of a call's time. The rehearsal needs the rest.
+    fn part_of_call(&self, parts: u32) -> Deadline {
+        Deadline(Instant::now().checked_add(self.registry.engine.stores.call_time_max / parts))
     }
 
     /// Keeps those of some agreements that share a party and some time with the offer, and that their customer has signed.

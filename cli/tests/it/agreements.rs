@@ -10,7 +10,8 @@ use std::{
 };
 
 const ROLES: [&str; 3] = ["supplier", "customer", "referee"];
-const RISKS: &str = "--override past-start,short-deadlines,unknown-mapping,unsigned-source,related-arbiter,related-referee,narrow-range";
+const RISKS: &str =
+    "--override past-start,unusual-timing,unknown-mapping,unsigned-source,related-arbiter,related-referee,wrong-range";
 const MAPPING: &str = r#"{"model": "urn:pervade:model:smart-meter:1", "format": "Json", "observations": [{
     "property": "http://qudt.org/vocab/quantitykind/ActiveEnergy",
     "each": "$.rows", "value": "@[1]", "time": {"path": "@[0]", "format": "unix-s"}}]}"#;
@@ -149,6 +150,8 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
     let unpaid = "agreement bills --role supplier --payment unpaid";
     market.prints("supplier", &format!("{unpaid} --csv"), ",EUR,8.50,0.00,");
+    market.prints("supplier", "agreement bills --mine", "receivable 8.50 EUR billed, of which 8.50 unpaid");
+    market.prints("customer", "agreement list --mine", "payable    8.50 EUR billed");
     market.prints("supplier", "agreement paid 1 --yes", "done");
     market.prints("supplier", unpaid, "no bills");
     market.prints("customer", "agreement show 1", "recorded the payment of period 1");

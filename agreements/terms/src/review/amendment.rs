@@ -124,7 +124,7 @@ fn effective_time(review: &mut Review<'_>, replaced: Replaced<'_>) {
     let time = format_time(earliest, review.zone);
     if earliest + SIGNING_SECONDS < offered_at {
         let message = format!("The amendment changes bills back to {time}, so a party may know what it gains.");
-        review.findings.add("backdated", Risk::Nobody, message);
+        review.findings.add("past-start", Risk::Nobody, message);
     }
 
     let period_of = |time: u64| offer.timing.boundaries.partition_point(|it| *it <= time);

@@ -53,7 +53,7 @@ pub(super) fn check(
     if !(least..=most).contains(&margin) {
         let [margin, least, most] = [margin, least, most].map(format_duration);
         let message = format!("Readings count within {margin} around a period. Use a margin of {least} to {most}.");
-        add("unusual-margin", Risk::Parties, message);
+        add("unusual-timing", Risk::Parties, message);
     }
 
     let mut per_period = 0;
@@ -62,14 +62,14 @@ pub(super) fn check(
         per_period += cases.longest_period() * readings.len() as u64 / seconds;
     }
     let fewest = (0..sources.len()).filter_map(|it| cases.max_step(it)).map(|it| cases.longest_period() / it).max();
-    if let Some(fewest) = fewest.filter(|it| *it > LIMITS.readings_max as u64) {
+    let readings = per_period.max(fewest.unwrap_or(0));
+    if readings > LIMITS.readings_max as u64 {
         let message = format!(
-            "A period has at least {fewest} readings, but terms fail beyond {}. Shorten it.",
-            LIMITS.readings_max
+            "At the devices' rate, a period has {readings} readings, but terms fail beyond {}. Use periods of at most \
+             {}, or let the devices report less often.",
+            LIMITS.readings_max,
+            cases.fitting_period(readings)
         );
-        add("failing-terms", Risk::Parties, message);
-    } else if per_period > LIMITS.readings_max as u64 {
-        let message = format!("At the recent rate, a period has {per_period} readings, on which the terms fail.");
         add("failing-terms", Risk::Parties, message);
     }
 
@@ -152,7 +152,7 @@ pub(super) fn check(
         if !(is_seen || (is_plain && mapping.can_yield(property, awaited))) {
             let message =
                 format!("The terms look for \"{}\", which the device may never report.", awaited.escape_default());
-            add("unknown-text", Risk::Parties, message);
+            add("silent-source", Risk::Parties, message);
         }
     }
     Ok(())

@@ -19,7 +19,7 @@ fn schedules(review: &mut Review<'_>) {
              review does not show all of that. Ask for an offer without changes, and agree on them in an amendment.",
             index + 1
         );
-        review.findings.add("scheduled-change", Risk::Parties, message);
+        review.findings.add("partial-review", Risk::Parties, message);
     }
 }
 

@@ -141,7 +141,7 @@ pub(super) fn invent(cases: &Cases<'_>, recent: &[Vec<Reading>], schedule: Sched
     let (Some((_, bad)), Some((_, perfect))) = (tried.first().cloned(), tried.pop()) else {
         return Err(invalid("terms", failure.unwrap_or_default()));
     };
-    let schedule = Schedule { period: perfect.input.period, ..schedule };
+    let schedule = schedule.until(perfect.input.period.end);
     let most = perfect.bill.amount.estimate.saturating_abs().max(bad.bill.amount.estimate.saturating_abs());
     Ok(Invented { price: schedule.per_period(most), perfect, bad, schedule, failure })
 }

@@ -54,7 +54,7 @@ pub(super) fn invent(
             let hot = int(&raw["high"]) + 1_700;
             let delivery = delivery(raw, &schedule);
             let trip = |peak: i128, how: String| {
-                run(format!("The load {how}, and is delivered at the end."), &|source| match source {
+                run(format!("The load {how}, and is delivered just in time."), &|source| match source {
                     0 => delivery.clone(),
                     _ if cases.is_accuracy(source) => Vec::new(),
                     _ => with_spell(source, usual, peak),
@@ -203,22 +203,23 @@ fn counter(cases: &Cases<'_>, schedule: &Schedule, source: usize, total: &dyn Fn
     })
 }
 
-/// Returns a scan at the end, or the positions of a truck that drives evenly to the destination, and stays there.
+/// Returns a scan just in time, or the positions of a truck that drives evenly to the destination, and stays there.
 fn delivery(raw: &Value, schedule: &Schedule) -> Vec<Reading> {
     let period = schedule.period;
+    let arrival = period.start + schedule.active_seconds();
     let handover = text(&raw["handover"]);
     if !handover.is_empty() {
         let scan = |(time, content)| Reading { time, value: series::text(content), flags: 0 };
-        return [(period.start, ""), (period.end, handover)].map(scan).into();
+        return [(period.start, ""), (arrival, handover)].map(scan).into();
     }
 
-    let length = i128::from(schedule.length());
+    let length = i128::from(schedule.active_seconds());
     let [north, east] = place(raw, "destination").unwrap_or_default();
     // Without an origin, it comes from the south. A meter is almost 90 units, so this stays below the highest speed.
     let way = int(&raw["maxMetersPerSecond"]).saturating_mul(80 * length).min(20_000_000);
     let [from_north, from_east] = place(raw, "origin").unwrap_or([north - way, east]);
     let position = |time: u64| {
-        let left = i128::from(period.end.saturating_sub(time));
+        let left = i128::from(arrival.saturating_sub(time));
         let latitude = north + (from_north - north) * left / length;
         let longitude = wrapped(east + wrapped(from_east - east) * left / length);
         series::position(latitude as i64, longitude as i64)

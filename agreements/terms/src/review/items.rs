@@ -4,8 +4,8 @@ use super::{
     cases::{Case, Cases, Invented, fraction, within},
     custom::carry_fault,
     invented::measured_rate,
-    losses::{HonestLoss, Outcome, Withholding, loser},
-    schedule::READINGS_MAX,
+    losses::{HonestLoss, Outcome, Withholding},
+    schedule::{READINGS_MAX, READINGS_PER_SECOND, Schedule},
     sources,
     summary::Figures,
     timeline::{all_sources, latest_sources, parameters_from},
@@ -16,7 +16,6 @@ use crate::{
     offer::{
         At, Chain, OfferError,
         calendar::{DAY, format_duration, format_time, utc_offsets},
-        gap_bearer,
         gaps::bearing_party,
         invalid, properties_of,
     },
@@ -25,7 +24,7 @@ use crate::{
 };
 use alloy_primitives::Bytes;
 use pervade_contracts::agreements::{Item, Offer, Source};
-use pervade_rpc_types::{GapBearer, Rehearsal};
+use pervade_rpc_types::Rehearsal;
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// The most different terms of an offer's items that a review rehearses and shows.
@@ -147,7 +146,7 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
     let offsets = utc_offsets(zone, &offer.timing.boundaries);
     if annex.items.iter().any(|it| it.utcOffsets != offsets) {
         let message = "The offsets from UTC are not those of the time zone, which shifts local times and prices.";
-        review.findings.add("wrong-time-zone", Risk::Parties, message);
+        review.findings.add("wrong-time", Risk::Parties, message);
     }
 
     let variants = Variant::all(review, scope);
@@ -167,7 +166,11 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         let recent = recent(review, &cases, variant, &sources)?;
         // All further variants together get as many readings as the first.
         let share = if position == 0 { 1 } else { variants.len().min(VARIANTS_MAX) as u64 - 1 };
-        let invented = cases.invent(&recent, READINGS_MAX / share)?;
+        let readings_max = review.proposal.call_seconds.saturating_mul(READINGS_PER_SECOND).max(READINGS_MAX);
+        let invented = cases.invent(&recent, readings_max / share)?;
+        if invented.schedule.is_cut() {
+            note_cut(review, variant, &invented.schedule, share);
+        }
         let price = within(invented.price, variant.limits.lowest, variant.limits.highest);
         let silent =
             Outcome::run(&cases, variant.limits, "No reading arrives.".into(), &cases.silent(cases.first_period()))?;
@@ -195,7 +198,9 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         if position == 0 && review.is_shown {
             let outage_loss = rehearse(review, variant, &cases, &invented, &recent, &silent)?;
             review.result.rehearsals.extend(withheld.map(|it| it.show("withheld", &cases)));
-            review.figures = Some(Figures { silent: silent.paid(), outage_loss, ..Figures::of(&cases, price) });
+            let cut_seconds = invented.schedule.is_cut().then(|| invented.schedule.length());
+            let figures = Figures::of(&cases, price);
+            review.figures = Some(Figures { silent: silent.paid(), outage_loss, cut_seconds, ..figures });
         }
         readings = readings.saturating_add(cases.expected_readings().saturating_mul(variant.count as u64));
     }
@@ -207,9 +212,24 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
     if offer.maxReadings < readings / 2 {
         let message =
             format!("The arbiter is paid for {} readings, but a period has about {readings}.", offer.maxReadings);
-        review.findings.add("low-deposit", Risk::Account(offer.arbiter), message);
+        review.findings.add("wrong-deposit", Risk::Account(offer.arbiter), message);
     }
     Ok(())
+}
+
+/// Says that the cases cover only a part of a period, and how to get them for all of it.
+fn note_cut(review: &mut Review<'_>, variant: &Variant<'_>, schedule: &Schedule, share: u64) {
+    let needed = schedule.readings.saturating_mul(share).div_ceil(READINGS_PER_SECOND);
+    let mut message = format!(
+        "The cases cover only the first {} of {}.",
+        format_duration(schedule.length()),
+        format_duration(schedule.period.seconds)
+    );
+    // Otherwise the terms have failed on the whole period, which is a finding of its own.
+    if needed > review.proposal.call_seconds {
+        message += &format!(" To rehearse the whole period, start your node with --rpc.evmtimeout {needed}s.");
+    }
+    variant.add(review, "partial-review", Risk::Nobody, &message);
 }
 
 /// Returns the latest readings of each source, up to the end of the agreement.
@@ -272,11 +292,11 @@ fn check_cut_off(
     let [lowest, highest, from, to] = [limits.lowest, limits.highest, least, most].map(|it| currency.show(it));
     if limits.lowest > least {
         let message = format!("The terms can bill {from}, but the offer raises a bill to {lowest}.");
-        variant.add_about(review, "narrow-range", customer, &format!("from {lowest}"), &message);
+        variant.add_about(review, "wrong-range", customer, &format!("from {lowest}"), &message);
     }
     if limits.highest < most {
         let message = format!("The terms can bill {to}, but the offer cuts a bill to {highest}.");
-        variant.add_about(review, "narrow-range", supplier, &format!("to {highest}"), &message);
+        variant.add_about(review, "wrong-range", supplier, &format!("to {highest}"), &message);
     }
     if limits.lowest == 0 && limits.highest == 0 {
         variant.add(review, "cannot-pay", supplier, "The offer limits every bill to zero.");
@@ -303,11 +323,11 @@ fn check_stake(review: &mut Review<'_>, billable: &[(&Variant<'_>, Option<RangeI
     let [lowest, highest, from, to] = [limits.lowest, limits.highest, least, most].map(|it| currency.show(it));
     if limits.lowest < least {
         let message = format!("A failure of the terms puts {lowest} at stake, but they bill at least {from}.");
-        variant.add(review, "wide-range", Risk::Account(offer.supplier), &message);
+        variant.add(review, "wrong-range", Risk::Account(offer.supplier), &message);
     }
     if limits.highest > most {
         let message = format!("A failure of the terms puts {highest} at stake, but they bill at most {to}.");
-        variant.add(review, "wide-range", Risk::Account(offer.customer), &message);
+        variant.add(review, "wrong-range", Risk::Account(offer.customer), &message);
     }
 }
 
@@ -361,25 +381,16 @@ fn check_cases(
     if kind == Some(TemplateKind::ColdChain) && offer.period_count() > 1 {
         variant.add(
             review,
-            "repeated-freight",
+            "double-charge",
             customer,
-            "A late load earns its freight again in each period. Use one period.",
+            "A load that is not delivered can earn its freight again in each period. Use one period.",
         );
     }
 
-    if schedule.is_cut() {
-        let message = format!(
-            "A period has more readings than a review runs, so its cases cover only the first {} of {}. Bill a whole \
-             period with `pervade agreement try`.",
-            format_duration(schedule.length()),
-            format_duration(schedule.period.seconds)
-        );
-        variant.add(review, "partial-rehearsal", Risk::Nobody, &message);
-    }
     if kind.is_none() && invented.price == 0 {
         let message = "None of the invented readings makes the terms bill anything, so the cases say nothing about \
                        their price. Bill real readings with `pervade agreement try`.";
-        variant.add(review, "partial-rehearsal", Risk::Nobody, message);
+        variant.add(review, "partial-review", Risk::Nobody, message);
     }
     if let Some(failure) = &invented.failure {
         variant.add(review, "failing-terms", Risk::Parties, &format!("On some readings, {failure}"));
@@ -414,7 +425,7 @@ fn check_silence(
     if bearing_party(offer) == Some(payer) && silent.split.held > 0 {
         if exceeds(if limits.gap_cap == 0 { price } else { price.saturating_mul(SILENT_PRICES_MAX) }) {
             let message = format!("{cost} Set a lower gapCap, or set gapsBorneBy to neither.");
-            variant.add_about(review, "uncapped-gaps", Risk::Account(payer), &limits.gap_cap.to_string(), &message);
+            variant.add_about(review, "costly-silence", Risk::Account(payer), &limits.gap_cap.to_string(), &message);
         }
     } else if cases.schema.kind == Some(TemplateKind::Metered) {
         // Without recent readings, the price is only a guess, so the estimate is compared with the rating.
@@ -426,7 +437,7 @@ fn check_silence(
             let message = format!("{cost} Lower assumedPerDay in the offer.");
             variant.add_about(
                 review,
-                "high-estimate",
+                "costly-silence",
                 Risk::Account(payer),
                 &format!("{:?}", cases.numbers("assumedPerDay")),
                 &message,
@@ -568,7 +579,6 @@ fn rehearse(
     recent: &[Vec<Reading>],
     silent: &Outcome,
 ) -> Result<i128, OfferError> {
-    let Proposal { offer, currency, .. } = review.proposal;
     let limits = variant.limits;
     let mut absent = Vec::new();
     for (index, (source, readings)) in latest_sources(variant.item).iter().zip(recent).enumerate() {
@@ -593,7 +603,7 @@ fn rehearse(
     let (perfect, input) = real(&invented.perfect)?;
     let (bad, _) = real(&invented.bad)?;
     let lossy = HonestLoss::of_messages(cases, limits, &perfect, &input)?;
-    let outage = HonestLoss::of_outage(cases, limits, &perfect, &input)?;
+    let outage = HonestLoss::of_outage(cases, limits, &perfect, &input, &invented.schedule)?;
 
     for (name, outcome) in [
         ("perfect", &perfect),
@@ -603,15 +613,6 @@ fn rehearse(
         ("outage", &outage.outcome),
     ] {
         review.result.rehearsals.push(outcome.show(name, cases));
-    }
-    if gap_bearer(offer.money.gapBearer) != GapBearer::Neither && outage.loss.saturating_abs() > limits.tolerance {
-        let message = format!(
-            "Unless the device stores and resends its readings, an outage of {} costs the {} {}. Check that it does.",
-            format_duration(HonestLoss::outage_seconds(&input)),
-            loser(outage.loss),
-            currency.show(outage.loss.saturating_abs())
-        );
-        variant.add(review, "outage", Risk::Nobody, &message);
     }
     Ok(outage.loss)
 }

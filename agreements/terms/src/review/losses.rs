@@ -2,6 +2,7 @@
 use super::{
     cases::{Case, Cases, Invented},
     invented::SPELL_PARTS,
+    schedule::Schedule,
 };
 use crate::{
     Bill, Carry, Input, Limits, Range, Split,
@@ -124,18 +125,14 @@ impl HonestLoss {
         limits: Limits,
         perfect: &Outcome,
         complete: &Input,
+        schedule: &Schedule,
     ) -> Result<Self, OfferError> {
-        let period = complete.period;
-        let seconds = Self::outage_seconds(complete);
-        let start = period.start.midpoint(period.end) - seconds / 2;
+        let seconds = OUTAGE_SECONDS.min(schedule.active_seconds().div_ceil(2));
+        let start = schedule.period.start + schedule.active_seconds() / 2 - seconds / 2;
         let lost = start..start + seconds;
         let input = without(complete, |source, _, it| lost.contains(&it.time) && !cases.is_published(source));
         let what = format!("the readings of an outage of {} are not resent", format_duration(seconds));
         Self::new(cases, limits, perfect, &what, &input)
-    }
-
-    pub(super) fn outage_seconds(input: &Input) -> u64 {
-        OUTAGE_SECONDS.min((input.period.end - input.period.start).div_ceil(2))
     }
 
     fn new(

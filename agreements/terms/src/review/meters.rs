@@ -46,7 +46,7 @@ impl Meter<'_> {
                 "Source {number} is dated by its arrival, so old messages that are sent in place of current ones can \
                  be billed again. Give the mapping the meter's time, or compare the bills with its display."
             );
-            add("repeated-messages", Risk::Nobody, message);
+            add("arrival-time", Risk::Nobody, message);
         }
         if varies(self.register) && self.is_dated_by_arrival() {
             let message = format!(
@@ -56,12 +56,33 @@ impl Meter<'_> {
             add("arrival-time", Risk::Parties, message);
         }
 
+        self.check_estimate(add);
+
         let is_negative = list(&self.register["prices"]).iter().all(|it| int(&it["value"]) < 0);
         if self.register["isCredit"] == true && is_negative && int(&self.register["spotFactor"]) == 0 {
             let message = format!(
                 "Source {number} is a credit with a negative price, so the customer pays for it. Remove the minus sign."
             );
             add("cannot-pay", self.paid, message);
+        }
+    }
+
+    /// Points out where a silence would be estimated without a basis, which the parties can still give it.
+    fn check_estimate(&self, add: &mut impl FnMut(&'static str, Risk, String)) {
+        if self.register["isSessions"] == true || self.register["isIdleWhenSilent"] == true {
+            return;
+        }
+        let number = self.number;
+        if self.mapping.is_some_and(MappingDocument::is_charger) {
+            let message = format!(
+                "Source {number} is a charger. Until its readings show an idle time, a silence is estimated as use. \
+                 Let it report while it is idle, or set isIdleWhenSilent in the offer."
+            );
+            add("costly-silence", Risk::Nobody, message);
+        } else if int(&self.register["assumedPerDay"]) == 0 {
+            let message =
+                format!("If source {number} never reports, it is estimated at zero. Set assumedPerDay in the offer.");
+            add("costly-silence", Risk::Nobody, message);
         }
     }
 

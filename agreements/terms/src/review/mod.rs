@@ -71,6 +71,10 @@ pub struct Proposal<'a> {
     pub concurrent: &'a [Concurrent],
     /// Whether the node has found all of the customer's.
     pub is_search_complete: bool,
+    /// Whether the node has found all of the supplier's on the same devices.
+    pub is_supplier_search_complete: bool,
+    /// The seconds that the node allows a call. With more, the review rehearses periods with more readings in full.
+    pub call_seconds: u64,
 }
 
 impl Proposal<'_> {
@@ -311,7 +315,7 @@ pub fn review(
             "The items have more than {} different terms, and the others are not reviewed.",
             items::VARIANTS_MAX
         );
-        review.findings.add("mixed-items", review.acceptor(), message);
+        review.findings.add("partial-review", review.acceptor(), message);
     }
 
     let findings = review.findings.finish(overrides);

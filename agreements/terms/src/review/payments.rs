@@ -108,6 +108,11 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
         let message = "The node could not search all other agreements. Try again, or raise --rpc.evmtimeout.";
         review.findings.add("already-paid", customer, message);
     }
+    if !review.proposal.is_supplier_search_complete && bills_counter(review, &billed)? {
+        let message = "The node could not search all offers on the same devices, so the supplier may bill a meter to \
+                       another customer too. Try again, or raise --rpc.evmtimeout.";
+        review.findings.add("partial-review", Risk::Parties, message);
+    }
     for other in concurrent {
         review.chain.check_time()?;
         if other.offer.boundary(0) < agreed.end && agreed.start < other.end {
@@ -115,6 +120,22 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
         }
     }
     Ok(())
+}
+
+/// Returns whether an offer bills units that can be used only once.
+fn bills_counter(review: &Review<'_>, billed: &Billed<'_>) -> Result<bool, OfferError> {
+    for billing in billed.values().flatten() {
+        if is_counted(review, billing.source)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn is_counted(review: &Review<'_>, source: &Source) -> Result<bool, OfferError> {
+    let is_metered = TemplateKind::of_code(review.proposal.offer.termsHash) == Some(TemplateKind::Metered);
+    let properties = properties_of(review.chain, slice::from_ref(source))?.unwrap_or_default();
+    Ok(is_metered || properties.iter().any(|it| it.is_counter))
 }
 
 /// Compares what an offer bills with another agreement of its customer or its supplier.
@@ -161,8 +182,7 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
     } else if other.offer.supplier == offer.supplier {
         // One truck can carry the loads of several shippers, but a counted unit is used only once.
         for source in shared {
-            let properties = properties_of(chain, slice::from_ref(source))?.unwrap_or_default();
-            if kind == Some(TemplateKind::Metered) || properties.iter().any(|it| it.is_counter) {
+            if is_counted(review, source)? {
                 let verb = if is_certain { "bills" } else { "may bill" };
                 let message = format!(
                     "In agreement {id}, the supplier {verb} the same meter and time to another customer. End that \

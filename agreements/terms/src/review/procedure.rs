@@ -110,18 +110,18 @@ fn times(review: &mut Review<'_>) {
         if u64::from(seconds) < least {
             let message =
                 format!("With {value} {purpose}, an outage can cost money. Set {name} to at least {shortest}.");
-            review.findings.add("short-deadlines", Risk::Parties, message);
+            review.findings.add("unusual-timing", Risk::Parties, message);
         } else if u64::from(seconds) > most {
             let message =
                 format!("With {value} {purpose}, silence delays a payment for long. Set {name} to at most {longest}.");
-            review.findings.add("long-deadlines", Risk::Parties, message);
+            review.findings.add("unusual-timing", Risk::Parties, message);
         }
     }
 
     if !offer.is_on_account() && timing.boundaries[1] > offered_at + FIRST_PERIOD_END_MAX {
         let end = format_time(timing.boundaries[1], review.zone);
         let message = format!("The escrow keeps the funds of the first period until {end}. Let it end within a year.");
-        review.findings.add("long-deadlines", Risk::Parties, message);
+        review.findings.add("unusual-timing", Risk::Parties, message);
     }
 
     let start = timing.boundaries[0];
@@ -150,7 +150,7 @@ fn times(review: &mut Review<'_>) {
     if shortest * 8 < longest * 7 {
         let [shortest, longest] = [shortest, longest].map(format_duration);
         let message = format!("The periods last from {shortest} to {longest}, but only the first one is rehearsed.");
-        review.findings.add("uneven-periods", Risk::Parties, message);
+        review.findings.add("partial-review", Risk::Parties, message);
     }
 }
 
@@ -163,7 +163,7 @@ fn money(review: &mut Review<'_>) -> Result<(), OfferError> {
             .trust
             .push("The amount is guaranteed, but its payment is not: each side trusts the other to pay.".into());
         if str::from_utf8(money.currency.as_slice()).ok().and_then(Currency::iso).is_none() {
-            review.findings.add("unknown-currency", Risk::Fatal, "The currency is no ISO 4217 code.");
+            review.findings.add("invalid-terms", Risk::Fatal, "The currency is no ISO 4217 code.");
         }
     } else if !money.token.is_zero() {
         let token = money.token;
@@ -177,7 +177,7 @@ fn money(review: &mut Review<'_>) -> Result<(), OfferError> {
     if money.arbitrationDeposit / DEPOSIT_FACTOR_MAX > plausible.least_deposit(base_fee.max(GWEI), validators.len()) {
         let deposit = Currency::ether().show(0i128.saturating_add_unsigned(money.arbitrationDeposit));
         let message = format!("A dispute costs each party {deposit}, which is far more than the arbiter needs.");
-        review.findings.add("high-deposit", Risk::Parties, message);
+        review.findings.add("wrong-deposit", Risk::Parties, message);
     }
     Ok(())
 }

@@ -3,13 +3,16 @@ use super::cases::Cases;
 use crate::{
     Period,
     offer::calendar::{DAY, HOUR, format_duration},
+    parameters::{TemplateKind, int},
     series::Reading,
 };
 use pervade_semantics::ValueKind;
 use std::ops::Range;
 
-/// The most readings of one invented period, which bounds the work of a review. A month has 2,976 quarter hours.
+/// The readings of one invented period beyond which the devices report more rarely. A month has 2,976 quarter hours.
 pub(crate) const READINGS_MAX: u64 = 3_000;
+/// The readings per case that a review can run for each second that its node allows a call.
+pub(super) const READINGS_PER_SECOND: u64 = 600;
 /// The number of readings that a position counts as, because it takes that much more gas.
 const POSITION_WEIGHT: u64 = 6;
 /// The number of steps of a source whose interval is unknown.
@@ -32,13 +35,17 @@ pub(crate) struct Schedule {
     pub(super) period: Period,
     /// The seconds between the readings of each source.
     pub(super) steps: Vec<u64>,
+    /// The readings that the whole period would take.
+    pub(super) readings: u64,
+    /// The last part of the period, in which nothing happens, because a punctual shipment has arrived.
+    idle_seconds: u64,
 }
 
 impl Schedule {
     /// Takes each interval from the `recent` readings, or else from the parameters.
     ///
-    /// If that makes more than `readings_max`, the devices report as rarely as the parameters allow. If that is still
-    /// too often, the period ends early. The parameters never change.
+    /// If that makes more than [`READINGS_MAX`], the devices report as rarely as the parameters allow. If that still
+    /// makes more than `readings_max`, the period ends early. The parameters never change.
     pub(super) fn new(cases: &Cases<'_>, recent: &[Vec<Reading>], readings_max: u64) -> Self {
         let whole = cases.first_period();
         let sources = 0..cases.scales.sources.len();
@@ -59,8 +66,9 @@ impl Schedule {
         let count = |steps: &[u64]| sources.clone().map(|it| weight(it) * (whole.seconds / steps[it])).sum::<u64>();
 
         let mut steps = Vec::from_iter(sources.clone().map(real));
-        if count(&steps) > readings_max {
-            let fitting = (whole.seconds * sources.clone().map(weight).sum::<u64>()).div_ceil(readings_max);
+        let enough = readings_max.min(READINGS_MAX);
+        if count(&steps) > enough {
+            let fitting = (whole.seconds * sources.clone().map(weight).sum::<u64>()).div_ceil(enough);
             for (source, step) in steps.iter_mut().enumerate() {
                 *step = fitting.min(longest(source)).max(*step);
             }
@@ -72,17 +80,31 @@ impl Schedule {
             // Whole days have each price of a tariff equally often.
             length -= [DAY, HOUR].into_iter().find(|unit| length >= *unit).map_or(0, |unit| length % unit);
         }
-        Self { period: Period { end: whole.start + length, ..whole }, steps }
+        let is_shipment = cases.schema.kind == Some(TemplateKind::ColdChain);
+        let late = if is_shipment { int(&cases.raw["lateSeconds"]).clamp(0, length.into()) as u64 } else { 0 };
+        let idle_seconds = if late == 0 { 0 } else { late + (length - late) % steps[0] };
+        Self { period: Period { end: whole.start + length, ..whole }, readings: count(&steps), steps, idle_seconds }
     }
 
     /// Returns the whole first period with few readings, which is enough for the estimate of a steady counter.
     pub(super) fn sparse(cases: &Cases<'_>) -> Self {
         let period = cases.first_period();
-        Self { period, steps: vec![period.seconds.div_ceil(STEPS); cases.scales.sources.len()] }
+        let steps = vec![period.seconds.div_ceil(STEPS); cases.scales.sources.len()];
+        Self { period, readings: STEPS * steps.len() as u64, steps, idle_seconds: 0 }
+    }
+
+    /// Returns the same schedule with another end.
+    pub(super) fn until(self, end: u64) -> Self {
+        Self { period: Period { end, ..self.period }, ..self }
     }
 
     pub(super) const fn length(&self) -> u64 {
         self.period.end - self.period.start
+    }
+
+    /// Returns the seconds from the start in which readings matter.
+    pub(super) fn active_seconds(&self) -> u64 {
+        self.length().saturating_sub(self.idle_seconds).max(1)
     }
 
     /// Returns whether the schedule covers only the start of a period.
@@ -95,10 +117,10 @@ impl Schedule {
         amount.saturating_mul(self.period.seconds.into()) / i128::from(self.length())
     }
 
-    /// Returns the times of a spell that starts after a quarter of the period, and lasts for one in `parts` of it.
-    pub(super) const fn spell(&self, parts: u64) -> Range<u64> {
-        let start = self.period.start + self.length() / 4;
-        start..start + self.length().div_ceil(parts)
+    /// Returns the times of a spell that starts after a quarter of the active time, and lasts for one in `parts` of it.
+    pub(super) fn spell(&self, parts: u64) -> Range<u64> {
+        let start = self.period.start + self.active_seconds() / 4;
+        start..start + self.active_seconds().div_ceil(parts)
     }
 
     /// Returns the readings of a source, with one at each end of the period. `value` takes the Unix second.

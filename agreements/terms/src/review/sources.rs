@@ -299,7 +299,7 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
     }
     if source.subject.is_zero() && subjects.len() > 1 {
         let message = format!("{name} reports on several subjects, whose readings would mix. Name the subject.");
-        review.findings.add("mixed-subjects", Risk::Parties, message);
+        review.findings.add("silent-source", Risk::Parties, message);
     }
     Ok(())
 }
@@ -370,7 +370,7 @@ fn custody(review: &mut Review<'_>, device: &Device, is_counter: bool) -> Result
                 "The {role} can withhold the readings of {name}, but does not bear their gaps. Set gapsBorneBy to \
                  {role}, or use a third member's device and gateway."
             );
-            review.findings.add("unborne-gaps", side.other, message);
+            review.findings.add("withholding-gain", side.other, message);
         } else if offer.referee.is_zero() {
             let message = format!(
                 "The {role} can withhold the last readings of {name}, and no one could rule on what is then held. \

@@ -5,7 +5,7 @@ use super::{
     cases::Cases,
     facts::{exposure, lowest_and_highest},
     losses::loser,
-    trips::most_hidden,
+    trips::{assumes_sleep, most_hidden},
 };
 use crate::{
     money::{format_decimal, unit_label},
@@ -38,8 +38,10 @@ pub(super) struct Figures {
     pub silent: i128,
     /// What an outage takes from the supplier, or if it is negative from the customer.
     pub outage_loss: i128,
-    /// The most that forgiven gaps can hide.
-    pub hidden: i128,
+    /// The time that the cases cover, if that is only the start of a period.
+    pub cut_seconds: Option<u64>,
+    /// Why the terms pay for some missing readings, as the end of a sentence.
+    pub leniency: &'static str,
 }
 
 impl Figures {
@@ -53,7 +55,7 @@ impl Figures {
                 format!("a freight of {} for a load at {} to {}", shown("price"), shown("low"), shown("high")),
                 Some(format!(
                     "Deductions: {} per hour outside that band beyond {}, {} for a mean above {}, {} for a late \
-                     delivery, and everything for freezing.",
+                     delivery, and everything for freezing. Without a delivery in the period, the freight is held.",
                     shown("penaltyPerHour"),
                     shown("allowedSeconds"),
                     shown("meanPenalty"),
@@ -82,8 +84,14 @@ impl Figures {
             }
             None => ("what custom terms compute".to_owned(), None),
         };
-        let hidden = if cases.schema.kind == Some(TemplateKind::ColdChain) { most_hidden(raw) } else { 0 };
-        Self { charge, deductions, hidden, ..Self::default() }
+        let leniency = match cases.schema.kind {
+            Some(TemplateKind::ColdChain) if assumes_sleep(raw) => {
+                ", because short gaps are forgiven and a silent tracker can count as parked"
+            }
+            Some(TemplateKind::ColdChain) if most_hidden(raw) > 0 => ", because short gaps are forgiven",
+            _ => "",
+        };
+        Self { charge, deductions, leniency, ..Self::default() }
     }
 }
 
@@ -162,18 +170,21 @@ pub(super) fn of_offer(review: &Review<'_>) -> Result<Vec<String>, OfferError> {
     sentences
         .extend((!conditions.is_empty()).then(|| format!("A party can end it alone {}.", conditions.join(", and "))));
 
-    sentences.push(gaps(review, figures.hidden));
+    sentences.push(gaps(review, figures.leniency));
     let mut examples = format!("Without any reading, {} is paid.", currency.show(figures.silent));
     if figures.outage_loss != 0 {
         let loss = currency.show(figures.outage_loss.saturating_abs());
         examples += &format!(" An outage costs the {} {loss}, unless the device resends.", loser(figures.outage_loss));
+    }
+    if let Some(seconds) = figures.cut_seconds {
+        examples += &format!(" The rehearsal covers only the first {} of a period.", format_duration(seconds));
     }
     sentences.push(if annex.items.len() > 1 { format!("For the first item: {examples}") } else { examples });
     Ok(sentences.iter().map(|it| visible(it)).collect())
 }
 
 /// Says who bears missing readings, and the most that they can cost each side.
-fn gaps(review: &Review<'_>, hidden: i128) -> String {
+fn gaps(review: &Review<'_>, leniency: &str) -> String {
     let Proposal { offer, annex, currency, .. } = review.proposal;
     let rule = match gap_bearer(offer.money.gapBearer) {
         GapBearer::Supplier => "The supplier bears missing readings",
@@ -184,10 +195,9 @@ fn gaps(review: &Review<'_>, hidden: i128) -> String {
     let cap = annex.items.iter().map(|it| it.gapCap).fold(0, i128::saturating_add_unsigned);
     let is_capped = bearing_party(offer).is_some() && annex.items.iter().all(|it| it.gapCap > 0);
     let cap = if is_capped { format!(", up to {} beyond the estimate", currency.show(cap)) } else { String::new() };
-    let forgiven = if hidden > 0 { ", because short gaps are forgiven" } else { "" };
     format!(
         "{rule}{cap}. If no one decides, they can cost the supplier up to {supplier} per period, and the customer up to \
-         {customer}{forgiven}."
+         {customer}{leniency}."
     )
 }
 
@@ -214,7 +224,7 @@ pub(super) fn of_amendment(review: &Review<'_>, replaced: Replaced<'_>) -> Resul
     let earliest = earliest_change(replaced, &annex.items);
     sentences.extend(earliest.map(|time| format!("Bills change from {}.", format_time(time, review.zone))));
     if exposure(offer, annex) != exposure(replaced.offer, replaced.annex) {
-        sentences.push(gaps(review, review.figures.as_ref().map_or(0, |it| it.hidden)));
+        sentences.push(gaps(review, review.figures.as_ref().map_or("", |it| it.leniency)));
     }
     Ok(sentences.iter().map(|it| visible(it)).collect())
 }

@@ -18,6 +18,9 @@ const STAY_SECONDS: [i128; 2] = [180, 1_800];
 const METERS_PER_UNIT: f64 = 0.011_119_5;
 /// The error of two good fixes together, as in `Trips.sol`.
 const NOISE_METERS: f64 = 100.0;
+/// The number of regular steps beyond which a silence can be a sleep, and the mean speed below which it is one.
+const SLEEP_STEPS_MIN: u64 = 3;
+const PARKED_METERS_PER_SECOND: f64 = 2.0;
 const HALF_TURN: i128 = 1_800_000_000;
 
 /// Returns the most by which forgiven gaps can change the freight of raw parameters, or zero for other terms.
@@ -28,6 +31,11 @@ pub(crate) fn most_hidden(raw: &Value) -> i128 {
     let seconds = int(&raw["forgivenSeconds"]).saturating_add(int(&raw["probe"]["maxStepSeconds"]).saturating_mul(2));
     let excursions = seconds.saturating_mul(int(&raw["penaltyPerHour"])).saturating_add(3_599) / 3_600;
     excursions.saturating_add(int(&raw["meanPenalty"])).min(int(&raw["price"]))
+}
+
+/// Returns whether raw parameters take a tracker's silence for a stop.
+pub(super) fn assumes_sleep(raw: &Value) -> bool {
+    int(&raw["sleepMeters"]) > 0 && text(&raw["handover"]).is_empty()
 }
 
 /// Returns the latitude and the longitude of `origin` or `destination`, unless they are 0, 0.
@@ -67,7 +75,7 @@ pub(super) fn check(
                     degrees(rate),
                     degrees(limit)
                 );
-                add("contradicted-assumption", Risk::Nobody, message);
+                add("false-assumption", Risk::Nobody, message);
             }
         }
     }
@@ -81,7 +89,7 @@ pub(super) fn check(
             "{jumps} of the recent positions are further from the previous one than the highest speed allows. Such \
              positions prove nothing, and can hold the freight."
         );
-        add("contradicted-assumption", Risk::Nobody, message);
+        add("false-assumption", Risk::Nobody, message);
     }
 
     let supplier = Risk::Account(offer.supplier);
@@ -102,17 +110,40 @@ pub(super) fn check(
         add("false-delivery", risk, format!("With this shortest stop, {effect}. Set staySeconds to 3m to 30m."));
     }
 
+    let (silence, risk) = match (assumes_sleep(raw), sources[0].key.is_empty()) {
+        (false, _) if sleeps(&recent[0], step) => (
+            "The tracker has lately been silent while it was parked, but the offer takes no silence for a stop. That \
+             can hold the whole freight. Raise sleepMeters.",
+            supplier,
+        ),
+        (false, _) => ("Each stop needs regular fixes. A tracker that sleeps holds the whole freight.", Risk::Nobody),
+        (true, is_unsigned) => {
+            let message = if is_unsigned {
+                "A silence that begins at the destination, or near the origin, counts as a stop there. An outage of \
+                 this unsigned tracker can look the same. If the tracker never sleeps, set sleepMeters to 0."
+            } else {
+                "A silence that begins at the destination, or near the origin, counts as a stop there unless messages \
+                 are lost. A jammed tracker looks the same. If the tracker never sleeps, set sleepMeters to 0."
+            };
+            (message, Risk::Nobody)
+        }
+    };
+    add("false-delivery", risk, silence.into());
+    let message = "The freight is held unless the tracker has a fix inside the destination, and reports again by the \
+                   end of the period. For a covered dock, let the radius include the road to it.";
+    add("false-delivery", Risk::Nobody, message.into());
+
     if place(raw, "origin").is_none() {
         let message = "The offer has no origin. Temperatures count from the start of the period, and nothing shows \
                        that the load was picked up.";
-        add("no-origin", Risk::Nobody, message.into());
+        add("false-delivery", Risk::Nobody, message.into());
     }
     let reads_accuracy =
         mapping.is_some_and(|it| it.properties.iter().any(|own| last_segment(own) == "accuracy" && it.reads(own)));
     if reads_accuracy && raw["hasAccuracy"] != true {
         let message = "If the tracker reports an accuracy, name that property as the last source. Otherwise a position \
                        from a cell tower counts like any other.";
-        add("unused-accuracy", Risk::Nobody, message.into());
+        add("false-delivery", Risk::Nobody, message.into());
     }
     Ok(())
 }
@@ -130,15 +161,32 @@ fn fastest_change(raw: &Value, readings: &[Reading], max_step: u64, ceiling: i12
     readings.windows(2).filter(counts).map(rate).max().unwrap_or(0)
 }
 
-/// Returns the number of positions that are too far from the previous one. It ignores 0, 0, which stands for no fix.
+/// Returns the positions without 0, 0, which stands for no fix.
+fn fixes(positions: &[Reading]) -> Vec<&Reading> {
+    positions.iter().filter(|it| it.value != 0).collect()
+}
+
+fn meters_between(first: &Reading, second: &Reading) -> f64 {
+    let latitude = (first.value >> 64) as f64;
+    let north = (second.value >> 64) as f64 - latitude;
+    let east = wrapped(i128::from(second.value as i64) - i128::from(first.value as i64)) as f64;
+    north.hypot(east * (latitude / 1e7).to_radians().cos()) * METERS_PER_UNIT
+}
+
+/// Returns the number of positions that are too far from the previous one.
 fn jumps(positions: &[Reading], meters_per_second: i128) -> usize {
-    let fixes = Vec::from_iter(positions.iter().filter(|it| it.value != 0));
     let is_jump = |pair: &&[&Reading]| {
-        let latitude = (pair[0].value >> 64) as f64;
-        let north = (pair[1].value >> 64) as f64 - latitude;
-        let east = wrapped(i128::from(pair[1].value as i64) - i128::from(pair[0].value as i64)) as f64;
-        let meters = north.hypot(east * (latitude / 1e7).to_radians().cos()) * METERS_PER_UNIT;
-        meters > meters_per_second as f64 * (pair[1].time - pair[0].time + 1) as f64 + NOISE_METERS
+        let reach = meters_per_second as f64 * (pair[1].time - pair[0].time + 1) as f64;
+        meters_between(pair[0], pair[1]) > reach + NOISE_METERS
     };
-    fixes.windows(2).filter(is_jump).count()
+    fixes(positions).windows(2).filter(is_jump).count()
+}
+
+/// Returns whether a tracker has been silent for several steps in which it has hardly moved and lost no message.
+fn sleeps(positions: &[Reading], max_step: u64) -> bool {
+    fixes(positions).windows(2).any(|pair| {
+        let seconds = pair[1].time - pair[0].time;
+        let is_parked = meters_between(pair[0], pair[1]) < PARKED_METERS_PER_SECOND * seconds as f64;
+        seconds > SLEEP_STEPS_MIN * max_step && is_parked && !pair[1].has(Reading::AFTER_GAP)
+    })
 }

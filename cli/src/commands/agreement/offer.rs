@@ -24,7 +24,7 @@ use std::path::PathBuf;
 /// How much of a review to print, and which of its findings the account accepts.
 #[derive(Debug, Args)]
 pub struct ReviewOptions {
-    /// Risks to accept, by the codes that the review prints, such as unknown-mapping,short-deadlines
+    /// Risks to accept, by the codes that the review prints, such as unknown-mapping,unusual-timing
     #[arg(long = "override", value_name = "CODES", value_delimiter = ',')]
     pub overrides: Vec<String>,
     /// Also print all terms, sources and mappings, example bills, and whom you must trust

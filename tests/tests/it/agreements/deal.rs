@@ -43,7 +43,7 @@ pub fn invoiced(file: Value) -> Value {
 
 /// Returns the transactions of a draft or a review, whatever overrides they need.
 async fn approved(member: &Member, method: &str, request: Value) -> eyre::Result<Vec<PreparedTransaction>> {
-    let usual = ["past-start", "short-deadlines", "unknown-mapping", "already-paid", "no-referee"];
+    let usual = ["past-start", "unusual-timing", "unknown-mapping", "already-paid", "no-referee"];
     let mut overrides = Vec::from(usual.map(String::from));
     loop {
         let request = json!([with(request.clone(), json!({ "account": member.address(), "overrides": overrides }))]);

@@ -98,7 +98,7 @@ fn an_honest_change_needs_no_override_even_if_the_offer_did() {
     deal.decided = 1;
     assert_eq!(
         objections(&deal.world.review(&deal.current, &[])),
-        "past-start related-referee short-deadlines unsigned-source"
+        "past-start related-referee unusual-timing unsigned-source"
     );
 
     let to = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy", "trust": "gateway"});
@@ -139,7 +139,7 @@ fn what_an_amendment_makes_worse_needs_an_override() {
         (json!({"replace": [{"to": unsigned, "lastValue": "0", "firstValue": "0"}]}), "unsigned-source"),
         (json!({"referee": "seller.2"}), "related-referee"),
         (json!({"tolerance": "5.00"}), "high-tolerance"),
-        (json!({"gapsBorneBy": "customer"}), "uncapped-gaps"),
+        (json!({"gapsBorneBy": "customer"}), "costly-silence"),
         (json!({"parameters": {"registers": [{"counter": {"maxPerHour": "43000"}}]}}), "high-rating"),
         (json!({"add": [{"device": "urn:example:meter-1"}]}), "already-paid"),
     ] {
@@ -216,13 +216,13 @@ fn a_change_back_in_time_shows_its_real_date() {
     let mut deal = Deal::new(household().with(json!({"start": "-36h"})));
     deal.decided = 1;
     let mut draft = deal.amend(json!({"parameters": price("0.35"), "from": "+12h", "reason": "From tomorrow on"}));
-    assert_eq!(messages(&deal.review(&draft), "backdated"), "");
+    assert_eq!(messages(&deal.review(&draft), "past-start"), "");
 
     // The change claims to be history, so it applies to the whole running period.
     draft.annex.items[0].parameterChanges[0].time = NOW - 30 * HOUR;
     let review = deal.review(&draft);
     assert!(rows(&review).contains("from 2026-09-21 02:13:20+00:00: 0.3 EUR per kWh => 0.35"), "{}", rows(&review));
-    assert!(messages(&review, "backdated").contains("2026-09-21 02:13:20"));
+    assert!(messages(&review, "past-start").contains("2026-09-21 02:13:20"));
     assert_eq!(objections(&review), "wrong-time");
     assert!(review.summary.concat().contains("Bills change from 2026-09-21 02:13:20"));
 }
@@ -361,7 +361,7 @@ fn a_first_offer_cannot_hide_a_change() {
     ] {
         let mut draft = deal.current.clone();
         draft.annex.items[0] = changed;
-        assert_eq!(objections(&deal.world.review(&draft, &[])), "scheduled-change");
+        assert_eq!(objections(&deal.world.review(&draft, &[])), "partial-review");
     }
 }
 

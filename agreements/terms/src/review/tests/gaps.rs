@@ -16,9 +16,7 @@ fn a_carrier_sees_what_lost_messages_and_an_outage_cost() {
     assert!(case(&review, "lossy").description.contains("6 of the 582 readings are lost"));
     assert_eq!(["lossy", "outage", "silent"].map(|it| paid(&review, it)), ["2000.00", "0.00", "0.00"]);
     // A load at 5 °C can freeze in two hours.
-    assert!(
-        messages(&review, "outage").contains("resends its readings, an outage of 2h costs the supplier 2000.00 EUR")
-    );
+    assert!(review.summary.join(" ").contains("An outage costs the supplier 2000.00 EUR, unless the device resends"));
     // A spell of 45 minutes is forgiven, although 15 of its minutes are beyond the allowance.
     assert_eq!(review.largest_gain.as_deref(), Some("25.00"), "{review:#?}");
     assert_eq!(paid(&review, "withheld"), "2000.00");
@@ -42,15 +40,17 @@ fn a_cap_moves_the_cost_of_gaps_to_the_other_party() {
 fn a_counter_needs_no_warning_of_an_outage() {
     let review = meter().offered_by("seller");
     assert_eq!(["perfect", "lossy", "outage", "silent"].map(|it| paid(&review, it)), ["16.62"; 4]);
-    assert_eq!(messages(&review, "outage"), "");
+    assert!(!review.summary.join(" ").contains("outage"));
     assert!(review.summary.join(" ").contains("Without any reading, 16.62 EUR is paid"));
 }
 
 #[test]
 fn a_party_that_can_withhold_must_bear_the_gaps() {
-    for (template, gateway, expected) in
-        [("cold-chain", "vendor", ""), ("cold-chain", "buyer.2", "unborne-gaps"), ("index-insurance", "buyer.2", "")]
-    {
+    for (template, gateway, expected) in [
+        ("cold-chain", "vendor", ""),
+        ("cold-chain", "buyer.2", "withholding-gain"),
+        ("index-insurance", "buyer.2", ""),
+    ] {
         let mut world = World::brief(template);
         world.device.gateways.push(account(gateway));
         assert_eq!(objections(&world.offered_by("buyer")), expected, "{template} {gateway}");
@@ -58,7 +58,7 @@ fn a_party_that_can_withhold_must_bear_the_gaps() {
 
     let mut world = World::brief("availability");
     world.device.owner = account(".2");
-    assert_eq!(objections(&world.offered_by("seller")), "unborne-gaps");
+    assert_eq!(objections(&world.offered_by("seller")), "withholding-gain");
     // Only a referee can rule against the estimate for a meter that never returns.
     assert_eq!(objections(&meter().with(json!({"referee": null})).offered_by("seller")), "no-referee");
 }
@@ -67,11 +67,11 @@ fn a_party_that_can_withhold_must_bear_the_gaps() {
 fn a_customer_does_not_pay_for_a_fuse_unawares() {
     // A usual day costs 16.62, and one at the rating 360.38.
     for (changes, expected) in [
-        (json!({"gapsBorneBy": "customer"}), "uncapped-gaps"),
+        (json!({"gapsBorneBy": "customer"}), "costly-silence"),
         (json!({"gapsBorneBy": "customer", "gapCap": "33.65"}), ""),
-        (json!({"gapsBorneBy": "customer", "gapCap": "33.66"}), "uncapped-gaps"),
+        (json!({"gapsBorneBy": "customer", "gapCap": "33.66"}), "costly-silence"),
         (json!({"parameters.registers.0.assumedPerDay": "130"}), ""),
-        (json!({"parameters.registers.0.assumedPerDay": "140"}), "high-estimate"),
+        (json!({"parameters.registers.0.assumedPerDay": "140"}), "costly-silence"),
         (json!({"parameters.registers.0.counter.maxPerHour": "1000", "tolerance": "0"}), ""),
         (json!({"parameters.registers.0.counter.maxPerHour": "1001", "tolerance": "0"}), "high-rating"),
     ] {
@@ -81,7 +81,7 @@ fn a_customer_does_not_pay_for_a_fuse_unawares() {
     // Without recent readings, the rating is the only measure.
     for (changes, expected) in [
         (json!({"parameters.registers.0.assumedPerDay": "516"}), ""),
-        (json!({"parameters.registers.0.assumedPerDay": "700"}), "high-estimate"),
+        (json!({"parameters.registers.0.assumedPerDay": "700"}), "costly-silence"),
         (json!({"parameters.registers.0.counter.maxPerHour": "43000", "tolerance": "0"}), "high-rating"),
     ] {
         assert_eq!(
@@ -117,7 +117,20 @@ fn long_a_period_with_too_many_readings_is_cut_and_says_so() {
         let review =
             World::new("availability").with(json!({"period": format!("{}s", steps * 90)})).offered_by("seller");
         assert_eq!(objections(&review), "");
-        assert_eq!(messages(&review, "partial-rehearsal").contains("only the first 3d of"), expected);
+        assert_eq!(messages(&review, "partial-review").contains("only the first 3d of"), expected);
         assert_eq!(case(&review, "perfect").description.contains("only the first 3d"), expected);
+        assert_eq!(review.summary.join(" ").contains("only the first 3d"), expected);
     }
+}
+
+#[test]
+fn long_a_node_with_the_time_that_the_review_names_rehearses_the_whole_period() {
+    // A week has 6,720 steps of 90 seconds.
+    let review = |call_seconds| {
+        World { call_seconds, ..World::new("availability") }.with(json!({"period": "7d"})).offered_by("seller")
+    };
+    assert!(messages(&review(11), "partial-review").contains("--rpc.evmtimeout 12s"));
+    let whole = review(12);
+    assert_eq!(messages(&whole, "partial-review"), "");
+    assert_eq!(["perfect", "bad", "lossy"].map(|it| paid(&whole, it)), ["5000.00", "3750.00", "5000.00"]);
 }

@@ -1,5 +1,5 @@
 //! The defaults and findings that depend on the kind of meter and on its load.
-use super::{NOW, World, bundled, document, objections};
+use super::{NOW, World, bundled, document, messages, objections};
 use crate::{offer::Report, series::Reading};
 use alloy_primitives::B256;
 use serde_json::json;
@@ -58,7 +58,8 @@ fn a_varying_price_needs_the_meters_own_time() {
         let mapping = document(&bundled(&format!("smart-meter/{name}.mapping")), &bundled("smart-meter/model"));
         let unread = World { mapping, ..World::brief("metered") }.with(json!({"sources.0.trust": "gateway"}));
         assert_eq!(objections(&unread.offered_by("seller")).contains("arrival-time"), is_refused);
-        assert!(!notes(&unread.with(json!({"parameters.registers.0.prices": [{"value": "0.30"}]})), "arrival-time"));
+        let fixed = unread.with(json!({"parameters.registers.0.prices": [{"value": "0.30"}]}));
+        assert!(!objections(&fixed.offered_by("seller")).contains("arrival-time"));
     }
 }
 
@@ -68,7 +69,7 @@ fn a_meter_without_a_clock_has_its_warnings_at_a_fixed_price_too() {
         let mapping = document(&bundled(&format!("smart-meter/{name}.mapping")), &bundled("smart-meter/model"));
         let changes = json!({"sources.0.trust": "gateway", "parameters.registers.0.prices": [{"value": "0.30"}]});
         let world = World { mapping, ..World::brief("metered") }.with(changes);
-        assert_eq!(["repeated-messages", "volatile-counter"].map(|code| notes(&world, code)), [is_warned; 2]);
+        assert_eq!(["arrival-time", "volatile-counter"].map(|code| notes(&world, code)), [is_warned; 2]);
     }
 }
 
@@ -90,4 +91,40 @@ fn the_supplier_must_accept_that_a_silent_charger_is_idle() {
         // The customer gains by cutting the link before the end, which only the search shows.
         assert_eq!(objections(&world.offered_by("buyer")).contains("withholding-gain"), is_idle);
     }
+}
+
+#[test]
+fn an_estimate_without_a_basis_is_pointed_out() {
+    let note = |world: World| messages(&world.offered_by("seller"), "costly-silence");
+    assert_eq!(note(brief(0)), "");
+    assert!(note(World::brief("metered")).contains("estimated at zero"));
+    let mapping = document(&bundled("smart-meter/ocmf.mapping"), &bundled("smart-meter/model"));
+    let charger = World { mapping, ..brief(0) };
+    // Its recent session is not assumed to go on, so a silent day costs nothing.
+    let review = charger.offered_by("seller");
+    assert!(messages(&review, "costly-silence").contains("is a charger"));
+    assert_eq!(super::case(&review, "silent").amounts.as_ref().unwrap().by_default, "0.00");
+}
+
+#[test]
+fn a_period_with_more_readings_than_a_bill_can_have_is_refused_before_it_is_signed() {
+    let sources = ["ActiveEnergy", "ExportedEnergy"].map(|it| json!({"device": "meter", "property": it}));
+    let register = json!({"counter": {"maxPerHour": "43", "maxStepSeconds": "15s"}, "prices": [{"value": "0.30"}]});
+    let draft = |seconds: usize| {
+        let registers = [&register; 2];
+        let changes = json!({"sources": sources, "parameters.registers": registers, "period": format!("{seconds}s")});
+        World::brief("metered").with(changes).draft("seller")
+    };
+    // Each register has a reading at the start, and one every ten seconds.
+    let too_long = crate::LIMITS.readings_max / 2 * 10;
+    assert!(draft(too_long - 1).is_ok());
+    let error = draft(too_long).unwrap_err().to_string();
+    assert!(error.starts_with("period: ") && error.contains("use periods of at most 18d"), "{error}");
+
+    // The offer expects a reading every 15 minutes, but the meter sends one every five seconds.
+    let reading = |n: u64| Reading { time: NOW - 5_000 + 5 * n, value: n.into(), flags: 0 };
+    let world = World { readings: (0..1_000).map(reading).collect(), ..meter(0, 0) };
+    let review = world.offered_by("seller");
+    assert!(objections(&review).contains("failing-terms"));
+    assert!(messages(&review, "failing-terms").contains("Use periods of at most 18d"), "{review:#?}");
 }

@@ -34,9 +34,7 @@ fn the_limits_cover_every_period() {
         assert_eq!((item.lowest, item.highest), expected);
     }
     assert_eq!(objections(&rent(Quirk::None).offered_by("buyer")), "unknown-terms");
-    assert!(
-        objections(&rent(Quirk::None).with(json!({"highest": "280"})).offered_by("buyer")).contains("narrow-range")
-    );
+    assert!(objections(&rent(Quirk::None).with(json!({"highest": "280"})).offered_by("buyer")).contains("wrong-range"));
 }
 
 #[test]
@@ -50,7 +48,7 @@ fn the_review_finds_what_fails_only_later() {
         // March has 334,800 steps of 8 seconds. A review runs 3,000 steps of 9 seconds, in whole hours.
         (every("8s"), "at least 334800 readings"),
         (every("9s"), "cover only the first 7h of 28d"),
-        (World { readings, ..rent(Quirk::None) }, "At the recent rate"),
+        (World { readings, ..rent(Quirk::None) }, "At the devices' rate"),
     ] {
         let findings = world.offered_by("seller").findings;
         assert!(findings.iter().any(|it| it.message.contains(expected)), "{expected}: {findings:?}");
@@ -66,7 +64,7 @@ fn terms_that_bill_nothing_in_any_rehearsal_need_a_highest_amount() {
     for proposer in ["seller", "buyer"] {
         let review = free().with(json!({"highest": "2200"})).offered_by(proposer);
         assert_eq!(objections(&review), "unknown-terms");
-        assert!(messages(&review, "partial-rehearsal").contains("say nothing about their price"));
+        assert!(messages(&review, "partial-review").contains("say nothing about their price"));
         assert!(review.findings.iter().all(|it| !it.message.contains(" 0.00")), "{review:#?}");
     }
 }

@@ -101,26 +101,26 @@ fn long_an_unfair_procedure_needs_an_override() {
         ("buyer", json!({"arbiter": "auditor.gateway"}), "related-arbiter"),
         ("seller", json!({"referee": "auditor.gateway"}), "related-referee"),
         ("seller", json!({"currency": "ether", "start": "+9599h"}), ""),
-        ("seller", json!({"currency": "ether", "start": "+9600h"}), "long-deadlines"),
+        ("seller", json!({"currency": "ether", "start": "+9600h"}), "unusual-timing"),
         ("buyer", json!({"parameters.downStates": vec!["off"; 32]}), ""),
         ("buyer", json!({"parameters.downStates": vec!["off"; 33]}), "failing-terms"),
         (".2", json!({"supplier": ".2", "arbiter": "seller"}), "unknown-party"),
         ("buyer", json!({"items": [{"payee": "buyer.2"}]}), "other-payee"),
         ("seller", json!({"sources.0.trust": "gateway"}), "unsigned-source"),
-        ("seller", json!({"gapsBorneBy": "neither"}), "unborne-gaps"),
-        ("seller", json!({"gapsBorneBy": "customer"}), "unborne-gaps"),
-        ("buyer", json!({"waitingTime": "71h"}), "short-deadlines"),
-        ("seller", json!({"rulingTime": "1s"}), "short-deadlines"),
-        ("buyer", json!({"responseTime": "300d"}), "long-deadlines"),
+        ("seller", json!({"gapsBorneBy": "neither"}), "withholding-gain"),
+        ("seller", json!({"gapsBorneBy": "customer"}), "withholding-gain"),
+        ("buyer", json!({"waitingTime": "71h"}), "unusual-timing"),
+        ("seller", json!({"rulingTime": "1s"}), "unusual-timing"),
+        ("buyer", json!({"responseTime": "300d"}), "unusual-timing"),
         ("seller", json!({"start": "-901s"}), "past-start"),
         ("seller", json!({"expiry": "+40d"}), "late-expiry"),
-        ("buyer", json!({"margin": "1s"}), "unusual-margin"),
+        ("buyer", json!({"margin": "1s"}), "unusual-timing"),
         ("buyer", json!({"currency": account("token")}), "unknown-token"),
         ("seller", json!({"tolerance": "250.01"}), "high-tolerance"),
-        ("seller", json!({"lowest": "3750.01"}), "narrow-range"),
-        ("buyer", json!({"highest": "4999.99"}), "narrow-range"),
-        ("seller", json!({"highest": "5000.01"}), "wide-range"),
-        ("buyer", json!({"lowest": "-0.01"}), "wide-range"),
+        ("seller", json!({"lowest": "3750.01"}), "wrong-range"),
+        ("buyer", json!({"highest": "4999.99"}), "wrong-range"),
+        ("seller", json!({"highest": "5000.01"}), "wrong-range"),
+        ("buyer", json!({"lowest": "-0.01"}), "wrong-range"),
         ("seller", json!({"items": [{}, {}]}), "already-paid"),
     ];
     expect("availability", &tricks);
@@ -157,7 +157,7 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
     expect("cold-chain", &tricks);
     let tricks = [
         weak(json!({"parameters.shortestStateSeconds": "1d"})),
-        ("seller", json!({"parameters.downStates": ["f\u{430}ult"]}), "unknown-text"),
+        ("seller", json!({"parameters.downStates": ["f\u{430}ult"]}), "silent-source"),
         ("seller", json!({"parameters.tiers": [{"target": "0.98", "credit": "500"}]}), "no-penalty"),
     ];
     expect("availability", &tricks);
@@ -166,7 +166,7 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
         ("buyer", json!({"sources.1.device": "urn:example:gauge-1"}), "already-paid"),
     ];
     expect("index-insurance", &tricks);
-    for (state, expected) in [("aborted", ""), ("Aborted", "unknown-text")] {
+    for (state, expected) in [("aborted", ""), ("Aborted", "silent-source")] {
         let mut world = World::brief("availability").with(json!({"parameters.downStates": [state]}));
         world.mapping = document(&bundled("machine-state/opcua-pubsub.mapping"), &bundled("machine-state/model"));
         assert_eq!(objections(&world.offered_by("seller")), expected);
@@ -181,7 +181,7 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
     let world = World::brief("metered");
     let mut shifted = world.draft("seller").unwrap();
     shifted.annex.items[0].utcOffsets[0].offset = 43_200;
-    assert_eq!(objections(&world.review(&shifted, &[])), "wrong-time-zone");
+    assert_eq!(objections(&world.review(&shifted, &[])), "wrong-time");
     for (name, value, expected) in [
         ("maxPerHour", "0.9", "false-assumption"),
         ("maxStepSeconds", "14m", "false-assumption"),
@@ -206,9 +206,9 @@ fn an_offer_that_no_file_can_express_is_refused() {
             "invalid-terms",
         ),
         (|it| it.annex.items[0].sources[1].key = B256::ZERO.into(), "silent-source"),
-        (|it| it.offer.timing.boundaries.push(NOW + 14_460), "repeated-freight uneven-periods"),
-        (|it| it.offer.money.currency = b"EUX".into(), "unknown-currency"),
-        (|it| (it.offer.maxReadings, it.offer.money.arbitrationDeposit) = (u64::MAX, 1 << 64), "high-deposit"),
+        (|it| it.offer.timing.boundaries.push(NOW + 14_460), "double-charge partial-review"),
+        (|it| it.offer.money.currency = b"EUX".into(), "invalid-terms"),
+        (|it| (it.offer.maxReadings, it.offer.money.arbitrationDeposit) = (u64::MAX, 1 << 64), "wrong-deposit"),
         (
             |it| it.offer.streams.push(SharedStream { stream: B256::ZERO, device: B256::ZERO, from: 0, until: 0 }),
             "wide-access",
@@ -321,7 +321,7 @@ fn no_item_of_a_fleet_escapes_the_review() {
     );
     assert_eq!(objections(&fleet(VARIANTS_MAX, &|it| json!({"fee": 5_000 + it}))), "");
     let review = fleet(VARIANTS_MAX + 1, &|it| json!({"shortestStateSeconds": 5_000 + it}));
-    assert_eq!(objections(&review), "mixed-items weak-assumption");
+    assert_eq!(objections(&review), "partial-review weak-assumption");
     assert_eq!(review.findings.iter().filter(|it| it.code == "weak-assumption").count(), FINDINGS_PER_CODE_MAX + 1);
 }
 

@@ -65,6 +65,16 @@ fn the_next_tenant_does_not_pay_for_the_days_of_the_last() {
 }
 
 #[test]
+fn an_unfinished_search_for_other_customers_needs_an_override_for_a_meter() {
+    for (template, is_complete, expected) in
+        [("metered", false, "partial-review"), ("metered", true, ""), ("cold-chain", false, "")]
+    {
+        let world = World { is_supplier_search_complete: is_complete, ..World::brief(template) };
+        assert_eq!(objections(&world.offered_by("seller")), expected, "{template}");
+    }
+}
+
+#[test]
 fn a_private_meter_is_free_once_the_last_tenant_no_longer_reads_it() {
     let tenancy = |customer: &str| {
         let mut world = World::brief("metered").with(json!({"customer": customer, "arbiter": "auditor"}));

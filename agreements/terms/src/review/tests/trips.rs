@@ -34,11 +34,36 @@ fn the_review_shows_the_most_that_forgiven_gaps_can_hide() {
 }
 
 #[test]
+fn an_unsigned_tracker_that_may_sleep_puts_the_whole_freight_at_stake() {
+    for (meters, expected) in [("6000", "2000.00"), ("0", "610.00")] {
+        let changes = json!({"sources.0.trust": "gateway", "parameters.sleepMeters": meters});
+        let summary = shipment(changes).offered_by("seller").summary.join(" ");
+        assert!(summary.contains(&format!("the customer up to {expected} EUR")), "{summary}");
+    }
+}
+
+#[test]
+fn a_carrier_whose_tracker_sleeps_must_accept_terms_that_assume_otherwise() {
+    for (meters, flags, is_refused) in [("0", 0, true), ("0", Reading::AFTER_GAP, false), ("6000", 0, false)] {
+        let readings = [3_600, 0].map(|age| Reading { time: NOW - age, value: position(520_000_000, 0), flags }).into();
+        let world = World { readings, ..shipment(json!({"parameters.sleepMeters": meters})) };
+        assert_eq!(objections(&world.offered_by("buyer")).contains("false-delivery"), is_refused, "{meters} {flags}");
+    }
+}
+
+#[test]
+fn a_trip_with_time_for_a_late_delivery_is_rehearsed_as_punctual() {
+    let review = shipment(json!({"period": "12h", "parameters.lateSeconds": "481m"})).offered_by("buyer");
+    assert_eq!((objections(&review).as_str(), amounts(&review)[0].as_str()), ("", "2000.00 + 0.00"));
+    assert!(review.summary.join(" ").contains("Without a delivery in the period, the freight is held."));
+}
+
+#[test]
 fn recent_readings_that_contradict_an_assumption_are_shown() {
     let found = |values: [i128; 2]| {
         let reading = |(value, age): (i128, u64)| Reading { time: NOW - age, value, flags: 0 };
         let readings = values.into_iter().zip([300, 0]).map(reading).collect();
-        notes(&World { readings, ..shipment(json!({})) }, "contradicted-assumption")
+        notes(&World { readings, ..shipment(json!({})) }, "false-assumption")
     };
     // Five minutes allow 20 °C with open doors, 1 °C below the band, and 10.6 km.
     assert_eq!(found([500, 2_500]), "");
@@ -71,7 +96,10 @@ fn a_trip_from_an_origin_is_rehearsed_from_there() {
     let from = |latitude: &str| shipment(json!({"parameters.origin": {"latitude": latitude, "longitude": "9.99"}}));
     let hamburg = from("53.55");
     assert_eq!(amounts(&hamburg.offered_by("seller"))[0], "2000.00 + 0.00");
-    assert_eq!([&hamburg, &shipment(json!({}))].map(|it| notes(it, "no-origin").is_empty()), [true, false]);
+    assert_eq!(
+        [&hamburg, &shipment(json!({}))].map(|it| notes(it, "false-delivery").contains("no origin")),
+        [false, true]
+    );
     // From the equator, four hours are too short at the highest speed.
     assert_eq!([hamburg, from("0")].map(|it| objections(&it.offered_by("buyer"))), ["", "cannot-pay"]);
 }
@@ -87,8 +115,8 @@ fn the_accuracy_must_come_from_the_tracker_and_is_no_probe() {
         ]}))
     };
     assert_eq!(
-        [with(truck, truck), shipment(json!({}))].map(|it| notes(&it, "unused-accuracy").is_empty()),
-        [true, false]
+        [with(truck, truck), shipment(json!({}))].map(|it| notes(&it, "false-delivery").contains("accuracy")),
+        [false, true]
     );
     for (probe, accuracy, expected) in
         [(truck, truck, ""), (truck, "urn:other", "false-delivery"), ("urn:other", truck, "false-delivery")]

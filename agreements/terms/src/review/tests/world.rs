@@ -36,6 +36,8 @@ pub(crate) struct World {
     pub reports: Vec<Report>,
     pub validators: Vec<(Address, u64)>,
     pub concurrent: Vec<Concurrent>,
+    pub is_supplier_search_complete: bool,
+    pub call_seconds: u64,
     /// The accounts, each with a token, a code hash or a mapping that it trusts.
     pub trusted: Vec<(Address, B256)>,
 }
@@ -80,6 +82,8 @@ impl World {
             reports: Vec::new(),
             validators,
             concurrent: Vec::new(),
+            is_supplier_search_complete: true,
+            call_seconds: 5,
             trusted: Vec::new(),
         }
     }
@@ -159,6 +163,8 @@ impl World {
             validators: &self.validators,
             concurrent: &self.concurrent,
             is_search_complete: true,
+            is_supplier_search_complete: self.is_supplier_search_complete,
+            call_seconds: self.call_seconds,
         };
         review(self, proposal, reviewer, overrides).unwrap()
     }

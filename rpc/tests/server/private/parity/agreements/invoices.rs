@@ -71,7 +71,7 @@ async fn long_amendments_and_corrections_add_documents_and_change_none() {
         market.wait_until(2 * 24 * 60);
         for (period, is_backdated) in [(1, false), (0, true)] {
             let review = market.propose(&signer(), id, json!({"corrects": period, "invoice": settings})).await;
-            assert_eq!(review.findings.iter().any(|it| it.code == "backdated-vat"), is_backdated);
+            assert_eq!(review.findings.iter().any(|it| it.code == "wrong-invoice"), is_backdated);
         }
         market.countersign(&reader_key(), id).await;
         let all = documents(&market, id).await;

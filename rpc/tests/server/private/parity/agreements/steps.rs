@@ -249,7 +249,7 @@ async fn a_source_changes_in_a_decided_period_only_after_what_its_own_item_is_bi
         let amendment = json!({"from": "2100-01-01T00:45:00Z", "replace": [{"item": 0, "to": to}]});
         let request = json!({"agreement": id, "account": signer().address(), "amendment": amendment});
         let review: AgreementReview = market.call("pervade_draftAmendment", request).await;
-        let finding = review.findings.iter().find(|it| it.code == "billed-time");
+        let finding = review.findings.iter().find(|it| it.code == "wrong-time");
         assert_eq!(finding.map(|it| it.severity), expected, "{:#?}", review.findings);
     }
 }
