@@ -1,7 +1,7 @@
 //! Sentences that explain a held amount and a provisional estimate.
 use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{Bearer, Decider};
-use pervade_rpc_types::BillSeries;
+use pervade_rpc_types::{BillSeries, SeriesGap};
 use pervade_terms::{
     Evidence, Split,
     money::Currency,
@@ -14,6 +14,8 @@ use std::cmp::Reverse;
 pub(crate) const IF_NO_ONE_DECIDES: &str = "If no one decides";
 /// The most lines that a note names. They are those that can change the most.
 const OPEN_LINES_MAX: usize = 4;
+/// The most gaps that a note names.
+const NAMED_GAPS_MAX: usize = 3;
 
 /// What the notes of one bill are made from.
 pub(crate) struct Notes<'a> {
@@ -39,24 +41,29 @@ impl Notes<'_> {
         notes
     }
 
-    /// Names the longest gap. The terms do not say which gap matters, but the longest one can hide the most.
+    /// Names the longest gap of each source. The terms do not say which gap matters, and a long gap in the positions
+    /// must not hide a short one in the temperatures.
     fn cause(&self) -> String {
-        let gaps = || self.series.iter().flat_map(|series| series.gaps.iter().map(move |gap| (series, gap)));
-        let Some((series, gap)) = gaps().min_by_key(|(_, gap)| Reverse(gap.to.saturating_sub(gap.from))) else {
+        let length = |gap: &SeriesGap| gap.to.saturating_sub(gap.from);
+        let mut longest = Vec::new();
+        for series in self.series {
+            longest.extend(series.gaps.iter().min_by_key(|gap| Reverse(length(gap))).map(|gap| (&series.label, gap)));
+        }
+        if longest.is_empty() {
             return "An amount is held, because some readings are implausible, or missing just outside this period."
                 .to_owned();
-        };
-        let others = match gaps().count() - 1 {
-            0 => String::new(),
-            count => format!(" That is the longest of {} gaps.", count + 1),
-        };
-        format!(
-            "An amount is held, because {} has no readings for {}, from {} to {}.{others}",
-            series.label,
-            format_duration(gap.to.saturating_sub(gap.from)),
-            format_time(gap.from, self.zone),
-            format_time(gap.to, self.zone),
-        )
+        }
+        longest.sort_by_key(|(_, gap)| Reverse(length(gap)));
+        longest.truncate(NAMED_GAPS_MAX);
+
+        let count: usize = self.series.iter().map(|series| series.gaps.len()).sum();
+        let others = if count > longest.len() { format!(" There are {count} gaps in all.") } else { String::new() };
+        let named = longest.into_iter().map(|(label, gap)| {
+            let from = format_time(gap.from, self.zone);
+            let to = format_time(gap.to, self.zone);
+            format!("{label} has no readings for {}, from {from} to {to}", format_duration(length(gap)))
+        });
+        format!("An amount is held, because {}.{others}", Vec::from_iter(named).join(", and "))
     }
 
     fn open_lines(&self) -> Option<String> {
@@ -133,7 +140,6 @@ pub(crate) fn settlement(split: Split, amount: i128, decider: Decider, currency:
 mod tests {
     use super::*;
     use alloy_primitives::{B256, I256};
-    use pervade_rpc_types::SeriesGap;
     use pervade_terms::{Bill, Input, Limits, Line, Period, Range};
 
     fn notes(bill: Bill, limits: Limits, gaps: &[(u64, u64)]) -> Vec<String> {
@@ -141,7 +147,12 @@ mod tests {
         let evidence =
             Evidence { code_hash: B256::ZERO, item: B256::ZERO, limits, input, bill, failure: None, is_refused: false };
         let gaps = gaps.iter().map(|&(from, to)| SeriesGap { from, to }).collect();
-        let series = [BillSeries { label: "Temperature of truck-7".into(), gaps, ..BillSeries::default() }];
+        let tracker = vec![SeriesGap { from: 0, to: 36_000 }];
+        let series = [("Temperature of truck-7", gaps), ("geo of truck-7", tracker)].map(|(label, gaps)| BillSeries {
+            label: label.into(),
+            gaps,
+            ..BillSeries::default()
+        });
         let currency = Currency::iso("EUR").unwrap();
         Notes { evidence: &evidence, series: &series, currency: &currency, zone: &TimeZone::UTC }.all()
     }
@@ -164,7 +175,9 @@ mod tests {
         let gaps = [(60, 660), (3_600, 10_800)];
 
         let [cause, open, outcome] = <[String; 3]>::try_from(notes(bill.clone(), limits, &gaps)).unwrap();
-        assert!(cause.contains("truck-7 has no readings for 2h") && cause.contains("longest of 2 gaps"), "{cause}");
+        let parts =
+            ["geo of truck-7 has no readings for 10h", "Temperature of truck-7 has no readings for 2h", "3 gaps"];
+        assert!(parts.iter().all(|part| cause.contains(part)), "{cause}");
         assert_eq!(
             open,
             r#"Complete readings could change "Mean" by up to 500.00 EUR, "Excursions" by up to 100.00 EUR."#
