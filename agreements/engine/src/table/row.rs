@@ -78,7 +78,7 @@ pub(crate) struct View {
     pub(super) title: String,
     pub(super) order_reference: Option<String>,
     pub(super) time_zone: String,
-    /// The title, the order reference and the parties' names in lowercase, each on a line.
+    /// The title, the order reference and the parties' member and legal names in lowercase, each on a line.
     pub(super) text: String,
     /// The devices that the items read at any time, in ascending order.
     pub(super) devices: Vec<B256>,
@@ -271,7 +271,10 @@ impl View {
         let annex = if_known(agreement.annex(engine, has_private_role))?;
         let description = annex.as_ref().map(|annex| Description::parse(annex.details.as_bytes())).unwrap_or_default();
         let title = title_of(&description, agreement.id);
-        let names = parties.into_iter().filter_map(|party| party.member.as_deref());
+        // A bank statement has a company's legal name.
+        let companies = description.invoice.iter().flat_map(|it| it.seller.iter().chain(&it.buyer));
+        let members = parties.into_iter().filter_map(|party| party.member.as_deref());
+        let names = members.chain(companies.map(|company| company.name.as_str()));
         let texts = [title.as_str()].into_iter().chain(description.order_reference.as_deref()).chain(names);
         let text = Vec::from_iter(texts).join("\n").to_lowercase();
 

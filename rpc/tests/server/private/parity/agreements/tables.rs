@@ -92,6 +92,7 @@ async fn long_tables_are_searched_filtered_sorted_and_summed_as_bills_are_settle
         (json!({"search": "#3"}), vec![3]),
         (json!({"search": format!("reader {customer}")}), vec![4, 3, 2, 1]),
         (json!({"search": "arbiter"}), vec![]),
+        (json!({"search": "bakery apples"}), vec![2]),
         (json!({"status": "offered"}), vec![4]),
         (json!({"status": "ended"}), vec![1]),
         (json!({"account": customer, "role": "customer"}), vec![4, 3, 2, 1]),
