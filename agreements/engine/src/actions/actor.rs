@@ -193,10 +193,17 @@ impl<'a> Actor<'a> {
         if let Some(Err(error)) = signer.map(|signer| signer.check(self.engine, Stake::of(&agreement.offer))) {
             return error;
         }
+        let offer = &agreement.offer;
+        let can_record = offer.payees.iter().chain([&offer.supplier]).any(|it| self.invoicing.contains(it));
         let is_party_in_force = self.party().is_some() && agreement.state.phase == Phase::Active;
         let end = self.time(agreement.offer.boundary(agreement.state.maxPeriods));
         invalid(match (request.kind, request.offer_hash) {
             (ActionKind::Withdraw, _) => format!("{account} has nothing to withdraw"),
+            (ActionKind::RecordPayment, _) if !can_record => format!(
+                "{account} may not record payments in agreement {}; use the account of a payee or of the supplier, or \
+                 of a colleague who handles their invoices",
+                agreement.id
+            ),
             (ActionKind::GiveNotice, _) if is_party_in_force => format!(
                 "a notice cannot end agreement {} before {end}; propose an earlier end to the other party instead",
                 agreement.id

@@ -98,6 +98,8 @@ async fn a_colleague_acts_within_its_rights_until_they_are_taken_back() {
     assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::Amend]);
     assert!(market.list(json!({"account": clerk.address(), "waiting": true})).await.is_empty());
 
+    let payment = json!({"kind": "recordPayment", "agreement": id, "period": 0});
+    assert!(market.refused_step(&clerk, payment).await.contains("a colleague who handles their invoices"));
     market.take(&signer(), mandate(json!({"canInvoice": true}))).await;
     assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::RecordPayment; 2]);
     let payment = json!({"kind": "recordPayment", "agreement": id, "version": 1});
