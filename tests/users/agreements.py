@@ -64,7 +64,8 @@ class Agreements:
                 [(to, data, deposit)] = self.draft(customer, offer)
                 proposals.append((to, data, deposit))
                 # `accept` takes the first two arguments of `propose`.
-                encoded = data[100:4 + int.from_bytes(data[68:100], "big")]
+                start, end = (4 + int.from_bytes(data[at:at + 32], "big") for at in (4, 68))
+                encoded = data[start:end]
                 accept = self.accept_selector + word(64) + data[36:68] + encoded
                 acceptances.setdefault(customer, []).append((to, accept, deposit))
                 self.expect(amount)

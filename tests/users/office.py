@@ -35,7 +35,7 @@ ACCEPTED, SETTLED, PAID = 9, 7, 4
 
 
 def call(name, *values, wei=0):
-    return AGREEMENTS, calldata(name, get_abi_input_types(FUNCTIONS[name]), *values), wei
+    return AGREEMENTS, calldata(name, get_abi_input_types(FUNCTIONS[name])[:len(values)], *values), wei
 
 
 def variant(offer, number):
@@ -72,15 +72,17 @@ def fill(network, count):
         *setup, (_, data, deposit) = drafts.draft(CUSTOMER, file | details)
         # This deploys the terms, but names no agent, which would state other bills.
         network.send(0, [it for it in setup if (it[0] or "").lower() != AGREEMENTS])
-        proposals.append((*decode(get_abi_input_types(FUNCTIONS["propose"]), data[4:]), deposit))
+        # An older binary's `propose` has fewer arguments. Their number follows from the offset of the first one.
+        types = get_abi_input_types(FUNCTIONS["propose"])[:int.from_bytes(data[4:36], "big") // 32]
+        proposals.append((*decode(types, data[4:]), deposit))
 
     for numbers in chunks(range(1, count + 1), 500):
         offers, acceptances, statements, payments = [], [], {SUPPLIER: [], CUSTOMER: []}, []
         for number in numbers:
-            offer, periods, annex, reviewed, deposit = proposals[number % len(proposals)]
+            offer, periods, *rest, deposit = proposals[number % len(proposals)]
             offer = variant(offer, number)
             statement = (bytes(31) + b"\1", end, False, True, 0, 0, [(cents_of(number), 0, 0, 0)])
-            offers.append(call("propose", offer, periods, annex, reviewed, wei=deposit))
+            offers.append(call("propose", offer, periods, *rest, wei=deposit))
             if number % 10 < ACCEPTED:
                 acceptances.append(call("accept", offer, periods, wei=deposit))
             if number % 10 < SETTLED:
