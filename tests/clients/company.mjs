@@ -56,9 +56,11 @@ export async function testCompanies(net) {
     await grant(carrier, request, 'May offer', '2,500.00');
     await grant(carrier, await requestOf(accountant, 'nordfrost'), 'May handle invoices');
     await grant(retailer, await requestOf(buyer, 'freshmart'), 'May offer');
-    await shows(employee, '(you)\nSigns agreements up to 2,500 EUR.');
+    await shows(employee, '(you)\nSigns agreements up to 2,500 EUR each.');
     await shows(carrier, 'Handles invoices.');
     await audit(carrier, 'colleagues');
+    await employee.setViewportSize(SIZES.phone.viewport);
+    await audit(employee, 'colleagues');
     await Promise.all([employee, carrier, retailer].map(done));
   }, STEP_MS_MAX);
 
@@ -85,7 +87,7 @@ export async function testCompanies(net) {
     await click(seller, 'Review the offer');
     await seller.locator('.summary-list, main [role=alert]').first().waitFor({ timeout: STEP_MS_MAX });
     for (const risk of await seller.getByRole('checkbox').all()) await risk.click();
-    await seller.getByRole('alert').filter({ hasText: 'may sign up to 2500.00' }).waitFor({ timeout: STEP_MS_MAX });
+    await seller.getByRole('alert').filter({ hasText: 'You may sign up to 2,500.00' }).waitFor({ timeout: STEP_MS_MAX });
     await click(seller, 'Back to the form');
     await fill(seller, { 'Freight (EUR)': '2,000.00' });
     await click(seller, 'Review the offer');
@@ -100,7 +102,7 @@ export async function testCompanies(net) {
     await audit(customer, 'summary');
     const [summary, menu] = await Promise.all([customer.locator('.summary-list'), customer.getByRole('navigation', { name: 'Sections' })].map((part) => part.boundingBox()));
     assert.ok(summary.y + summary.height <= menu.y, `the summary ends ${summary.y + summary.height - menu.y} pixels below the screen`);
-    assert.doesNotMatch(await customer.locator('main').evaluate((main) => main.textContent), /\b(waitingTime|responseTime|rulingTime|gapsBorneBy|gapCap|max[A-Z]\w+|\w+Seconds)\b/);
+    assert.doesNotMatch(await customer.locator('main').evaluate((main) => main.textContent), /\b(waitingTime|responseTime|rulingTime|gapsBorneBy|gapCap|max[A-Z]\w+|\w+Seconds)\b|geo from|""|Latitude0 °/);
     await sign(customer, 'Sign and accept');
 
     async function propose(price) {
@@ -140,6 +142,20 @@ export async function testCompanies(net) {
     await Promise.all([seller, customer].map(done));
   }, STEP_MS_MAX);
 
+  await step('an employee learns why a change is beyond the own limit', async () => {
+    // The freight has been up to 2,200.00, so a further 300.01 exceed the dispatcher's 2,500.00.
+    const customer = await visit(RETAILER, buyer, 'change/1');
+    await click(customer, 'Correct a bill');
+    await fill(customer, { 'Difference (EUR)': '300.01' });
+    await click(customer, 'Review the change');
+    await sign(customer, 'Sign and propose');
+    const seller = await visit(CARRIER, dispatcher, 'agreement/1');
+    await seller.getByRole('link', { name: 'Show the change' }).click();
+    await shows(seller, 'You may sign only up to 2,500 EUR per agreement');
+    await shows(seller, 'Summary');
+    await Promise.all([customer, seller].map(done));
+  }, STEP_MS_MAX);
+
   await step('a revoked employee can do nothing, even with a review that is already open', async () => {
     const page = await visit(CARRIER, dispatcher, 'change/1');
     await click(page, 'Correct a bill');
@@ -168,6 +184,7 @@ export async function testCompanies(net) {
     await click(customer, 'Review the change');
     await sign(customer, 'Sign and propose');
     const admin = await visit(CARRIER, net.admins[CARRIER], 'agreement/1');
+    await shows(admin, 'A damaged pallet');
     await admin.getByRole('link', { name: 'Review the change' }).click();
     await sign(admin, 'Sign and accept');
     await Promise.all([customer, admin].map(done));
@@ -200,7 +217,11 @@ export async function testCompanies(net) {
     await rows(page).getByRole('link').click();
     await shows(page, 'Due on');
     assert.doesNotMatch(await text(page), /Correct a bill/);
-    await page.locator('summary', { hasText: 'Record' }).first().click();
+    await shows(page, 'Record the refund of credit note');
+    const heading = await page.getByRole('rowheader', { name: 'Correction for' }).boundingBox();
+    assert.ok(heading.width > 120, 'the table breaks its words');
+    await expand(page, `Record the payment of invoice ${number}`);
+    await shows(page, 'The total is 2,558.50 EUR');
     await click(page, 'The money has arrived');
     await shows(page, `the colleague nordfrost ${tail(accountant)}`);
     await page.goto(`${net.url}/#/bills`);

@@ -11,6 +11,7 @@ import { type User, useUser } from "../wallet";
 import { Bill, Stage } from "./bill";
 import { Invoices } from "./bills";
 import { type AgreementDetails, type AgreementPeriod, day, isInsurance, isNonzero, money, sdk, useSpelling } from "./client";
+import { BeyondRights } from "./colleagues";
 import { History, Proposals } from "./history";
 import { Status } from "./list";
 import { Review, Sections } from "./review";
@@ -84,10 +85,11 @@ function Progress({ details, user, device }: { details: AgreementDetails; user?:
         <Proposals details={details} />
         <Panel title="What happens next">
           <p>{spell(nextStep)}{deadline < Infinity && ` The next deadline is ${clock.show(deadline)}.`}</p>
+          {user && (status === "offered" || status === "active") && !actions.some(({ kind }) => kind === "amend" || kind === "decline") && <BeyondRights summary={details.summary} user={user} />}
           {user && <Steps details={details} user={user} actions={steps} />}
         </Panel>
-        {status !== "offered" && <Invoices details={details} />}
       </div>
+      {status !== "offered" && <Invoices details={details} />}
       {period && started.length > 1 && <Periods periods={started} currency={currency} selected={period.index} onSelect={choose} />}
       {period && <Bill request={{ agreement: id, period: period.index, device: items > 1 ? device : undefined }} stage={period.stage} version={details.summary.version} items={items} />}
     </>

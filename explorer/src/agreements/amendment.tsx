@@ -10,6 +10,7 @@ import type { Hex } from "../types";
 import { type User, useUser } from "../wallet";
 import { useAgreement } from "./agreement";
 import { type AgreementDetails, type AmendmentFile, type TermsInForce, isInsurance, money, nameOf, sdk } from "./client";
+import { BeyondRights } from "./colleagues";
 import { difference } from "./difference";
 import { Input, NumberInput, Parameter, type Place, Select, at, unfold, withUnits } from "./fields";
 import { InvoiceFields } from "./invoice";
@@ -17,7 +18,7 @@ import { LABELS, withLabels } from "./labels";
 import { AccountField, BearerFields, SourceFields, isMain, sourceLabel } from "./offer";
 import { Review } from "./review";
 import { Steps } from "./steps";
-import { UserChoice } from "./user";
+import { UserChoice, useCompany } from "./user";
 
 /** What the form holds. It has whole parameters, and values that `toFile` turns into those of an amendment file. */
 type Entries = Omit<AmendmentFile, "corrects" | "items" | "remove" | "replace"> & {
@@ -119,16 +120,20 @@ function Proposal({ details, user, offerHash }: { details: AgreementDetails; use
   const amendment = details.amendments.find((one) => one.offerHash === offerHash);
   const actions = details.actions.filter((action) => action.offerHash === offerHash);
   const step = actions.find(({ kind, transactions }) => (kind === "accept" || kind === "consent") && transactions.length === 0);
+  // The node refuses to prepare a signature beyond a colleague's limit, but the colleague may read the company's review.
+  const company = useCompany();
+  const reader = user && company && actions.length === 0 ? { ...user, account: company } : user;
   return (
     <>
       <Heading details={details} title={amendment ? `Change proposed by ${nameOf(amendment.proposer)}` : "Proposed change"} />
       {!amendment?.isPending ? <p class="notice" role="status">{amendment ? "This change is in force." : "This proposal was declined, withdrawn or replaced, or it has expired."}</p> : !user ? <Empty>Choose a wallet to review the change.</Empty> : (
         <Review
-          key={step?.kind}
+          key={`${step?.kind} ${reader?.account}`}
           label={step && (step.kind === "accept" ? "Sign and accept" : "Sign and consent")}
-          load={(overrides) => sdk(user).reviewAgreement({ agreement: id, offerHash, overrides })}
+          load={(overrides) => sdk(reader).reviewAgreement({ agreement: id, offerHash, overrides })}
           sign={(review, report) => sdk(user, report).acceptAgreement(review).then(() => go(link("agreement", id)))}
         >
+          {actions.length === 0 && <BeyondRights summary={details.summary} user={user} />}
           <Steps details={details} user={user} actions={actions.filter((action) => action !== step)} />
         </Review>
       )}

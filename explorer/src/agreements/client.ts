@@ -46,7 +46,9 @@ export const namesOf = (accounts: NamedAccount[]): string => [...new Set(account
 /** Formats a day such as `2027-03-31`, which is the same in every time zone. */
 export const day = (date: string): string => Clock.of("UTC").show(Date.parse(date) / 1000, "day");
 
-const AMOUNT = /(?<![\w.,])(-?\d+(?:\.\d{1,20})?) (\w+)/g;
+const AMOUNT = /(?<![\w.,])(-?\d+(?:\.\d{1,20})?) (°C|\w+)/g;
+/** Currencies and common units. In a German browser, `1.234 kWh` would read as more than a thousand. */
+const UNIT = /^([A-Z]{3}|ether|°C|[kM]?Wh?|m3|k?m|mm)$/;
 const TIME = /\d{4}-\d\d-\d\d \d\d:\d\d:(\d\d)[+-]\d\d:\d\d/g;
 const DURATION = /(?<=^|\s)(\d+)([dhms])(?=[\s.,]|$)/g;
 const TIME_UNITS = { d: "day", h: "hour", m: "minute", s: "second" };
@@ -54,9 +56,9 @@ const TIME_UNITS = { d: "day", h: "hour", m: "minute", s: "second" };
 /** Returns a function that spells the amounts, times and durations in one of the node's sentences as the rest of the page does. */
 export function useSpelling(currency: string): (text: string) => string {
   const clock = useClock();
-  const amount = (found: string, number: string, unit: string) => (unit === currency ? money(number, unit) : found);
+  const amount = (found: string, number: string, unit: string) => (unit === currency || (number.includes(".") && UNIT.test(unit)) ? money(number, unit) : found);
   const time = (found: string, seconds: string) => clock.show(Date.parse(found.replace(" ", "T")) / 1000, seconds === "00" ? "minute" : "second");
   const duration = (_: string, number: string, unit: keyof typeof TIME_UNITS) => plural(Number(number), TIME_UNITS[unit]);
   // The property of positions is called geo.
-  return (text) => text.replace(AMOUNT, amount).replace(TIME, time).replace(DURATION, duration).replace(" geo of ", " the position of ");
+  return (text) => text.replace(AMOUNT, amount).replace(TIME, time).replace(DURATION, duration).replace(/ geo of /g, " the position of ").replace(/^geo from /, "Position from ");
 }

@@ -11,7 +11,7 @@ import { useQuery } from "../live";
 import { call } from "../rpc";
 import type { Hex } from "../types";
 import { type User, connectWallet, send, useUser } from "../wallet";
-import { type ColleagueMandate, money, nameOf, sdk } from "./client";
+import { type AgreementSummary, type ColleagueMandate, money, nameOf, sdk } from "./client";
 import { Check, Input, NumberInput, Select, at } from "./fields";
 import { AgreementsHeader } from "./header";
 
@@ -41,7 +41,7 @@ function Company({ user }: { user: User }) {
   const revoke = (colleague: Hex) =>
     run(async (report) => {
       await sdk(user, report).actOnAgreement({ kind: "setMandate", mandate: { colleague, canSign: false, canInvoice: false } });
-      return "The colleague can no longer act for the company. What the colleague has signed stays valid.";
+      return "The colleague can no longer act for the company. What the colleague has signed stays valid, so withdraw any open offer that you no longer want.";
     });
   return (
     <QueryView query={query}>
@@ -80,8 +80,16 @@ function Company({ user }: { user: User }) {
 }
 
 function describeRights({ canSign, canInvoice, limit, currency }: ColleagueMandate): string {
-  const signing = limit ? `Signs agreements up to ${money(limit, currency ?? "")}.` : "Signs agreements of any amount.";
+  const signing = limit ? `Signs agreements up to ${money(limit, currency ?? "")} each.` : "Signs agreements of any amount.";
   return [canSign && signing, canInvoice && "Handles invoices."].filter(Boolean).join(" ");
+}
+
+/** Tells a party's colleague with a limit why there is nothing to sign. */
+export function BeyondRights({ summary: { supplier, customer }, user }: { summary: AgreementSummary; user: User }) {
+  const { value } = useQuery(`mandates ${user.account}`, () => sdk(user).getMandates(), false, REFRESH_MS);
+  const own = value?.granted.find(({ colleague }) => colleague.toLowerCase() === user.account);
+  if (!value || !own?.limit || ![supplier.address, customer.address].includes(value.company.address)) return null;
+  return <p class="notice">You may sign only up to {money(own.limit, own.currency ?? "")} per agreement, and no confidential prices. Ask the admin of {nameOf(value.company)} to sign this, or for more rights.</p>;
 }
 
 function Balance({ account }: { account: Hex }) {
@@ -130,7 +138,7 @@ function Grant({ user, member, entry, onChange }: { user: User; member: Member; 
             <Input place={field("colleague")} label="Colleague" required help={`Paste the request that the colleague gets on this page. For an account or a Safe that already belongs to ${member.name}, its address is enough.`} />
           </div>
           <Check place={field("canSign")} label="May offer, accept, change and end agreements" />
-          {entry.canSign && <NumberInput place={field("limit")} label="Up to" placeholder="any amount" help="The most that one agreement can cost in all of its periods. A limit excludes confidential prices." />}
+          {entry.canSign && <NumberInput place={field("limit")} label="Up to" placeholder="any amount" help="The most that one agreement can cost, with all periods, fees and corrections. The number of agreements is not limited. A limit excludes confidential prices." />}
           {entry.canSign && entry.limit && <Input place={field("currency")} label="Currency" placeholder="EUR" help="With a limit, the colleague can sign only in this currency." />}
           <Check place={field("canInvoice")} label="May handle invoices, and record their payment" />
           <NumberInput place={field("fees")} label="Ether to send for fees" placeholder="0" help="A colleague’s own account pays the network’s fees and the deposits of offers." />

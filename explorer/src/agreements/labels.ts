@@ -28,6 +28,7 @@ export function withLabels(error: Error, form: TermsForm): Error {
   const invoiceLabels = new Map(Object.entries(INVOICE_LABELS));
   const message = error.message
     .replace(/parameters\.[\w.[\]]+/, (path) => parameters.get(path.replace(/\[\d+\]/g, ""))?.label ?? path)
+    .replace(/\bsources\[(\d+)\](\.\w+)?/, (_, index: string) => `Device ${Number(index) + 1}`)
     .replace(/\binvoice\.([\w.]+)/, (_, path: string) => path.split(".").map((field) => invoiceLabels.get(field) ?? field).join(", "));
   return Object.assign(error, { message: labeled(message, [form]) });
 }

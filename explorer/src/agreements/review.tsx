@@ -31,7 +31,12 @@ function Facts({ facts, currency }: { facts: ReviewSection["facts"]; currency: s
   const groups = new Map<string, ReviewSection["facts"]>([["", []]]);
   for (const { label, value } of facts) {
     const [, path = "", name = label] = /^(.+) \/ (.+)$/.exec(label) ?? [];
-    groups.set(path, [...(groups.get(path) ?? []), { label: name, value }]);
+    groups.set(path, [...(groups.get(path) ?? []), { label: name, value: value === '""' ? "none" : value }]);
+  }
+  // A trip without an origin has the coordinates zero, which would read as a place.
+  if (groups.get("Origin")?.filter(({ value }) => value === "0 °").length === 2) {
+    groups.delete("Origin");
+    groups.get("")?.push({ label: "Origin", value: "none" });
   }
   return <>{[...groups].map(([path, own]) => <div key={path}>{path && <h3 class="group">{path}</h3>}<DetailList items={own.map(({ label, value }) => [label, readable(value, spell)])} /></div>)}</>;
 }
@@ -66,7 +71,7 @@ export function Review({ load, sign, label, children }: ReviewProps) {
   useEffect(() => void reload([]), []);
   const again = <p><button type="button" disabled={isBusy} onClick={() => reload(accepted)}>Review again</button></p>;
   if (needsKey(error)) return <PriceKeyForm />;
-  if (error) return <><p class="problem" role="alert">{error.message}</p>{again}{children}</>;
+  if (error) return <><p class="problem" role="alert">{spell(error.message.replace(/^account: 0x\w+ may /, "You may "))}</p>{again}{children}</>;
   if (!review) return <div class="loading" role="status" aria-label="Rehearsing the offer" />;
 
   const findings = (severity: string) => review.findings.filter((finding) => finding.severity === severity).map((finding) => ({ ...finding, message: labeled(finding.message, forms) }));
@@ -125,7 +130,7 @@ export function Review({ load, sign, label, children }: ReviewProps) {
         )}
       </Panel>
       {label ? <Panel title="Your decision">{decision}{outcome}{children}</Panel> : children}
-      <Details review={review} notes={findings("note").map(({ message }) => message)} />
+      <Details review={label ? review : { ...review, transactions: [] }} notes={findings("note").map(({ message }) => message)} />
     </>
   );
 }

@@ -3,21 +3,31 @@ import { useState } from "preact/hooks";
 import { formatUnits, parseUnits } from "viem/utils";
 import { useClock } from "../clock";
 import { useAction } from "../components/action";
+import { useQuery } from "../live";
 import { link } from "../router";
 import type { User } from "../wallet";
-import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, type Hex, money, nameOf, namesOf, sdk, useSpelling } from "./client";
+import { type ActionRequest, type AgreementAction, type AgreementDetails, type Amount, type BillSummary, type Hex, money, nameOf, namesOf, sdk, useSpelling } from "./client";
 import { Input, Labeled } from "./fields";
 import { useCompany } from "./user";
+
+/** The most rows that the node returns at once. */
+const BILLS_MAX = 1_000;
 
 interface StepProps {
   details: AgreementDetails;
   action: AgreementAction;
   user: User;
+  /** The agreement's unpaid bills, if a step records a payment. */
+  bills: BillSummary[];
   take(step: ActionRequest | AgreementAction): void;
 }
 
 export function Steps({ details, user, actions }: { details: AgreementDetails; user: User; actions: AgreementAction[] }) {
   const { isRunning, run, outcome } = useAction();
+  const { id, version } = details.summary;
+  const payments = actions.filter(({ kind }) => kind === "recordPayment").map(({ label }) => label);
+  const load = async () => (payments.length > 0 ? (await sdk().getBills({ agreement: id, payment: "unpaid", limit: BILLS_MAX })).bills : []);
+  const { value: bills = [] } = useQuery(`unpaid bills ${id} ${version} ${payments}`, load);
   const take: StepProps["take"] = (step) =>
     run(async (report) => {
       const { waitsFor } = await sdk(user, report).actOnAgreement(step);
@@ -25,7 +35,7 @@ export function Steps({ details, user, actions }: { details: AgreementDetails; u
     });
   // Nodes proceed by themselves, and the only credit from an agreement on account is a small deposit.
   const isMinor = ({ kind, isAwaited }: AgreementAction) => !isAwaited && (kind === "proceed" || (kind === "withdraw" && details.summary.isOnAccount));
-  const steps = (minor: boolean) => actions.filter((action) => isMinor(action) === minor).map((action) => <Step key={[action.kind, action.period, action.version, action.offerHash].join()} {...{ details, action, user, take }} />);
+  const steps = (minor: boolean) => actions.filter((action) => isMinor(action) === minor).map((action) => <Step key={[action.kind, action.period, action.version, action.offerHash].join()} {...{ details, action, user, bills, take }} />);
   return (
     <>
       <fieldset class="stack" disabled={isRunning}>
@@ -96,14 +106,24 @@ function Share({ details: { summary, periods, referee, payees }, action, user, t
   );
 }
 
-function Payment({ details, action, take }: StepProps) {
+/** A bank statement has an invoice's number and its total with VAT, so the step names both. */
+function Payment({ details: { summary }, action, bills, take }: StepProps) {
   const [reference, set] = useState<string>();
+  const [isOpen, setOpen] = useState(false);
+  const own = bills.filter(({ period, version }) => version === action.version && (version !== null || period === action.period));
+  const bill = own.length === 1 ? own[0] : undefined;
+  const number = bill?.invoiceNumber;
+  const isRefund = !!bill?.amount?.startsWith("-");
+  // An escrow has paid a part of the total.
+  const showsTotal = isOpen && summary.isOnAccount;
+  const { value: invoice } = useQuery(`total of ${number} ${showsTotal}`, async () => (showsTotal && number ? sdk().getInvoice({ agreement: summary.id, number }) : null));
   return (
-    <details>
-      <summary>{action.label}</summary>
-      <form class="fields" onSubmit={(event) => { event.preventDefault(); take({ kind: "recordPayment", agreement: details.summary.id, period: action.period ?? undefined, version: action.version ?? undefined, reference }); }}>
+    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{number ? `Record the ${isRefund ? "refund of credit note" : "payment of invoice"} ${number}` : action.label}</summary>
+      <form class="fields" onSubmit={(event) => { event.preventDefault(); take({ kind: "recordPayment", agreement: summary.id, period: action.period ?? undefined, version: action.version ?? undefined, reference }); }}>
+        {invoice && <p>The total is {money(invoice.gross, invoice.currency)}, including {money(invoice.vat, invoice.currency)} VAT.</p>}
         <div class="grid"><Input place={{ value: reference, set }} label="Bank reference" help="Every member can read it." /></div>
-        <button type="submit" class="primary">The money has arrived</button>
+        <button type="submit" class="primary">{isRefund ? "The money has been refunded" : "The money has arrived"}</button>
       </form>
     </details>
   );
