@@ -93,7 +93,7 @@ export const Bills = () => (
   <>
     <AgreementsHeader view="bills" />
     <FilteredTable ledger={BILLS} />
-    <p class="note">Amounts are those of the agreement. An invoice can add VAT.</p>
+    <p class="note">Amounts are those of the agreement. An invoice can add VAT, which stays payable even if an escrow has paid the bill.</p>
   </>
 );
 
