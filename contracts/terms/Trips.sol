@@ -19,10 +19,12 @@ struct Tracker {
 /// @param arrival The time of the first fix in the fence.
 /// @param departure The time of the last one.
 /// @param provedAt The time of the fix that proves the stop, which can be after the period, or zero if none does.
+/// @param enteredAt The earliest time at which the speed allows that stop to have begun, or zero if none is proved.
 struct Stay {
     Range arrival;
     Range departure;
     int256 provedAt;
+    int256 enteredAt;
 }
 
 using Trips for Tracker global;
@@ -39,6 +41,9 @@ library Trips {
     int256 private constant AWAY_METERS = 500;
     /// @dev The number of readings after a period that a series has at most.
     uint256 private constant NEIGHBORS_MAX = 4;
+    /// @dev The distance from a fence within which a position that sticks can hide a stop. From further away, the track would rarely
+    /// continue without a jump.
+    int256 private constant STUCK_METERS_MAX = 50_000;
     /// @dev The flag of a fix that ends a silent stop in the fence.
     uint256 private constant PARKED = 64;
 
@@ -129,13 +134,13 @@ library Trips {
     }
 
     /// @notice Returns the first stop that begins after an uncertain time. A gap can hide a stop if it leaves time for the detour and the stay.
-    /// A gap within a stop can hide a drive, and so an earlier departure.
+    /// A gap within a stop can hide a drive, and so an earlier departure. If no stop is proved, a position that sticks outside can hide one too.
     /// If the first regular fix after the period is inside, and the speed allows an arrival by the end, the end is the time of the arrival.
     /// The phase of the reports thus makes no one late.
     function firstStay(Tracker memory tracker, Reading[] memory meters, Range memory from, int256 end) internal pure returns (Stay memory stay) {
         stay = _scan(tracker, meters, from.most, end);
-        if (from.least == from.most) return stay;
-        Stay memory early = _scan(tracker, meters, from.least, end);
+        if (stay.provedAt != 0 && from.least == from.most) return stay;
+        Stay memory early = _scan(tracker, stay.provedAt == 0 ? _withoutRepeats(meters) : meters, from.least, end);
         stay.arrival.least = Math.min(stay.arrival.least, early.arrival.least);
         stay.departure.least = Math.min(stay.departure.least, early.departure.least);
     }
@@ -275,9 +280,20 @@ library Trips {
         Readings.truncate(meters, count);
     }
 
+    /// @dev Returns the fixes without those that repeat a position around the fence, as a tracker without a fix may do.
+    function _withoutRepeats(Reading[] memory meters) private pure returns (Reading[] memory kept) {
+        kept = new Reading[](meters.length);
+        uint256 count;
+        for (uint256 i = 0; i < meters.length; i++) {
+            Reading fix = meters[i];
+            if (!fix.has(Readings.REPEATED) || fix.value() == 0 || fix.value() > STUCK_METERS_MAX) kept[count++] = fix;
+        }
+        Readings.truncate(kept, count);
+    }
+
     /// @dev Returns the first stop after a known time.
     function _scan(Tracker memory tracker, Reading[] memory meters, int256 from, int256 end) private pure returns (Stay memory stay) {
-        stay = Stay(exactly(end + 1), exactly(end + 1), 0);
+        stay = Stay(exactly(end + 1), exactly(end + 1), 0, 0);
         if (from > end) return stay;
         Visit memory visit;
         // Without an earlier fix, the vehicle can be anywhere.
@@ -335,6 +351,7 @@ library Trips {
 
     function _prove(Stay memory stay, Visit memory visit, Reading fix, int256 end) private pure {
         stay.provedAt = fix.time();
+        stay.enteredAt = visit.since;
         stay.arrival.most = Math.min(visit.latest, end + 1);
         stay.arrival.estimate = Math.min(visit.first, stay.arrival.most);
         stay.arrival.least = Math.min(stay.arrival.least, Math.min(visit.earliest, end));

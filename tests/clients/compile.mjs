@@ -61,8 +61,8 @@ const outputs = {
 };
 // The node embeds the templates, and recognizes them by the hash of their code.
 for (const name of ['ColdChainTerms', 'MeteredTerms', 'AvailabilityTerms', 'IndexInsuranceTerms']) {
-  // Only the slower pipeline fits the metered template into the limit on code size.
-  const terms = compile(library, `terms/templates/${name}.sol`, name === 'MeteredTerms' ? { viaIR: true } : {});
+  // The two larger templates fit the limit on code size only with these options.
+  const terms = compile(library, `terms/templates/${name}.sol`, { ColdChainTerms: { runs: 100 }, MeteredTerms: { viaIR: true } }[name]);
   outputs[`../../contracts/terms/compiled/${name}.abi.json`] = JSON.stringify(terms.abi) + '\n';
   outputs[`../../contracts/terms/compiled/${name}.hex`] = hex(terms.bytecode);
 }

@@ -23,7 +23,7 @@ function sources(name, found = {}) {
 
 /// Compiles the contract that has the same name as `file`. `directory` is a URL. Compiler warnings are errors unless
 /// their codes are in `allowed`.
-export function compile(directory, file, { evmVersion = 'cancun', viaIR, allowed = [] } = {}) {
+export function compile(directory, file, { evmVersion = 'cancun', viaIR, runs = 200, allowed = [] } = {}) {
   const name = path.relative(root.pathname, new URL(file, directory).pathname);
   const contract = path.basename(file, '.sol');
   const contents = sources(name);
@@ -31,7 +31,7 @@ export function compile(directory, file, { evmVersion = 'cancun', viaIR, allowed
     language: 'Solidity',
     sources: { [name]: { content: contents[name] } },
     settings: {
-      optimizer: { enabled: true, runs: 200 },
+      optimizer: { enabled: true, runs },
       evmVersion,
       viaIR,
       metadata: { bytecodeHash: 'none', appendCBOR: false },

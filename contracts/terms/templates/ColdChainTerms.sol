@@ -55,11 +55,13 @@ contract ColdChainTerms is ITerms {
     /// @dev Times that are not in the period are its end plus one.
     /// @param start The time from which temperatures count.
     /// @param provedAt The time at which the delivery became certain, or zero.
+    /// @param enteredAt The earliest time at which a tracker can have begun that stop, or zero.
     struct Trip {
         Range start;
         Range pickup;
         Range delivery;
         int256 provedAt;
+        int256 enteredAt;
     }
 
     /// @dev What the worst probes show.
@@ -117,7 +119,7 @@ contract ColdChainTerms is ITerms {
         bill.add("Excursions beyond the allowance", outside.estimate * 1e18 / 1 minutes, "min", outside.times(-p.penaltyPerHour).over(1 hours));
         bill.add("Mean kinetic temperature", worst.mean.estimate * 1e16, "Cel", worst.mean.exceeds(p.meanLimit).times(-p.meanPenalty));
         bill.add("Freezing", frozen.estimate * 1e18 / 1 minutes, "min", frozen.exceeds(p.frozenSeconds).times(-p.price));
-        bill.add("Late delivery", trip.delivery.exceeds(input.end - p.lateSeconds).times(-p.latePenalty));
+        bill.add("Late delivery", trip.delivery.exceeds(_due(p, input, trip)).times(-p.latePenalty));
         if (trip.delivery.most > input.end) {
             // No reading of the period shows whether the load arrives later. It is estimated as lost if it has certainly not arrived.
             Range memory isLost = Range(0, trip.delivery.exceeds(input.end).least, 1);
@@ -147,6 +149,13 @@ contract ColdChainTerms is ITerms {
         Stay memory unloading = tracker.firstStay(remaining, trip.pickup, input.end);
         trip.delivery = unloading.arrival;
         trip.provedAt = unloading.provedAt;
+        trip.enteredAt = unloading.enteredAt;
+    }
+
+    /// @dev Returns the time after which a delivery is late. The next regular fix is in time if the speed allows a punctual arrival.
+    function _due(Parameters memory p, Input memory input, Trip memory trip) private pure returns (int256 due) {
+        due = input.end - p.lateSeconds;
+        if (trip.enteredAt != 0 && trip.enteredAt <= due) due = Math.min(due + p.probe.maxStepSeconds, input.end);
     }
 
     /// @dev Returns the trip that ends with the first delivery after the truck was at the origin.
@@ -160,7 +169,7 @@ contract ColdChainTerms is ITerms {
             && (loading.provedAt == 0 || Trips.isSeenOutside(driven, input.start, loading.arrival.estimate));
         Range memory first = isUnderWay ? exactly(input.start) : loaded;
         Stay memory unloading = tracker.firstStay(remaining, first, input.end);
-        trip = Trip(first, first, unloading.arrival, unloading.provedAt);
+        trip = Trip(first, first, unloading.arrival, unloading.provedAt, unloading.enteredAt);
 
         if (isUnderWay && loading.provedAt != 0) {
             // A truck that comes back for good without a delivery has picked up nothing.

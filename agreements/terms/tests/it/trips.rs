@@ -106,6 +106,9 @@ fn a_load_that_has_not_arrived_by_the_end_is_held_and_a_late_one_is_paid() {
     // The load is due with reading 48.
     let lenient = agreement(json!({"lateSeconds": "2h"}));
     assert_eq!([48, 49, 72, 73].map(|it| lenient.pay(&trip(it))), [PAID, (180_000, 0), (180_000, 0), (0, 180_000)]);
+    // The last fix outside is 3,860 m away, which takes 111 seconds. The phase of the reports makes no one late.
+    let pay = |seconds: u64| agreement(json!({"lateSeconds": format!("{}s", 7_200 - seconds)})).pay(&trip(49));
+    assert_eq!([111, 110].map(pay), [PAID, (180_000, 0)]);
 }
 
 #[test]
@@ -160,6 +163,18 @@ fn a_silent_stop_at_the_origin_proves_the_pickup() {
     }
     // A silence that begins 8 km away proves nothing.
     assert_eq!(default.pay(&[asleep(except(9..=20, loading)), messages(cold)]), (0, FREIGHT));
+}
+
+#[test]
+fn a_position_that_sticks_just_outside_can_hide_a_stop() {
+    // The tracker repeats its last fix before the dock, and has the next one behind it.
+    let before_origin = |n| loading(if (10..=20).contains(&n) { 9 } else { n });
+    let before_destination = |n| unloading(if (36..=48).contains(&n) { 35 } else { n });
+    let open = (0..=FREIGHT, 0);
+    assert_eq!(outcome(&from_origin(json!({})), &[messages(before_origin), messages(cold)]), open);
+    assert_eq!(outcome(&agreement(json!({})), &[messages(before_destination), messages(spell(38..=76, 18))]), open);
+    // This truck drives past without a halt.
+    assert_eq!(pay(|n| east(n - 36), spell(38..=76, 18)), (0, 0));
 }
 
 #[test]
@@ -334,7 +349,7 @@ fn temperatures_count_from_the_pickup() {
 
     // A truck that drives past the origin, or never comes near it, has no load.
     assert_eq!(pay_without(&agreement, none, arriving(50), cold), (0, 0));
-    assert_eq!(pay_without(&agreement, none, |n| arriving(50)(n.max(25)), cold), (0, 0));
+    assert_eq!(pay_without(&agreement, none, arriving(20), cold), (0, 0));
     // If a gap hides the stop, the pickup is open. If it hides the departure, so are the warm readings before it.
     assert_eq!(pay_without(&agreement, |n| (10..=20).contains(&n), track, cold), (0, FREIGHT));
     let unseen = [messages(|n| track(n).filter(|_| !(14..=20).contains(&n))), messages(spell(0..=16, 9))];

@@ -98,7 +98,7 @@ fn an_honest_change_needs_no_override_even_if_the_offer_did() {
     deal.decided = 1;
     assert_eq!(
         objections(&deal.world.review(&deal.current, &[])),
-        "past-start related-referee unusual-timing unsigned-source"
+        "past-start related-referee unsigned-source unusual-timing"
     );
 
     let to = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy", "trust": "gateway"});

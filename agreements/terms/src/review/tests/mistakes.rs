@@ -46,7 +46,7 @@ fn the_review_finds_what_fails_only_later() {
         (rent(Quirk::NeedsCarry), "Without a carry"),
         (rent(Quirk::Quadratic), "On some readings, the terms need more"),
         // March has 334,800 steps of 8 seconds. A review runs 3,000 steps of 9 seconds, in whole hours.
-        (every("8s"), "at least 334800 readings"),
+        (every("8s"), "has 334800 readings"),
         (every("9s"), "cover only the first 7h of 28d"),
         (World { readings, ..rent(Quirk::None) }, "At the devices' rate"),
     ] {

@@ -9,7 +9,7 @@
 mod trucks;
 mod truth;
 
-use crate::support::{Agreement, DAY, HOUR, START, approaching, device, message, paid_by_default, total};
+use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, total};
 use pervade_terms::{Evidence, series::Message};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
@@ -94,7 +94,7 @@ struct Tally {
 
 fn check(name: &str, periods: usize) {
     let (simulate, period, count): (fn(&mut StdRng, &[u64]) -> Truth, _, usize) = match name {
-        "cold-chain" => (truth::shipment, "24h", 1),
+        "cold-chain" => (truth::shipment, "26h", 1),
         "household" => (truth::household, "7 days", 4),
         "metered" => (truth::bakery, "7 days", 4),
         "availability" => (truth::press, "24h", 1),
@@ -103,6 +103,9 @@ fn check(name: &str, periods: usize) {
     let agreement = Agreement::example(if name == "household" { "metered" } else { name }, |file| {
         file["period"] = json!(period);
         file["periods"] = json!(count);
+        if name == "cold-chain" {
+            file["parameters"]["lateSeconds"] = json!("2h");
+        }
         for gauge in file["sources"].as_array_mut().unwrap().iter_mut().filter(|_| name == "index-insurance") {
             gauge["unit"] = json!("mm");
             gauge["decimals"] = json!(2);
@@ -119,10 +122,7 @@ fn check(name: &str, periods: usize) {
             let perfect = |source| {
                 truth.times.iter().zip(0..).map(|(time, n)| message(n, *time, (truth.value)(source, *time))).collect()
             };
-            // No reading of the period tells a load that is still on its way from a lost one.
-            let is_overdue = name == "cold-chain" && (truth.value)(0, START + DAY + 10) != approaching(0);
-            let expected = if is_overdue { (0, truth.owed) } else { (truth.owed, 0) };
-            assert_eq!(agreement.pay(&Vec::from_iter((0..truth.sources).map(perfect))), expected, "seed {seed}");
+            assert_eq!(agreement.pay(&Vec::from_iter((0..truth.sources).map(perfect))), (truth.owed, 0), "seed {seed}");
         }
         for (faults, tally) in FAULTS.into_iter().zip(&mut tallies) {
             let sent = Vec::from_iter((0..truth.sources).map(|source| transmit(&truth, source, faults, &mut rng)));

@@ -101,7 +101,7 @@ pub fn shipment_with_doors(
     // The trip lasts from the last reading at the origin to the first at the destination.
     let [origin, destination] = route.in_fences();
     let pickup = START + origin.end.saturating_sub(START + 1) / 300 * 300;
-    let trip = Vec::from_iter((pickup..destination.start.min(START + DAY)).step_by(300).map(&temperature));
+    let trip = Vec::from_iter((pickup..destination.start.min(boundaries[1])).step_by(300).map(&temperature));
     let minutes = |counts: fn(i128) -> bool| 5.0 * trip.iter().filter(|it| counts(**it)).count() as f64;
     let rates = trip.iter().map(|it| (-10_000.0 / (273.15 + *it as f64 / 100.0)).exp());
     let mean = -10_000.0 / (rates.sum::<f64>() / trip.len() as f64).ln() - 273.15;
