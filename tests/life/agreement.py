@@ -1,0 +1,78 @@
+"""An agreement on a meter, and the checker's own calculation of its bills."""
+import json
+import re
+from datetime import datetime, timezone
+from decimal import Decimal
+
+from commands import field
+from meter import STEP_SECONDS
+from waiting import Refused, until
+
+PERIOD_SECONDS = 120
+PERIODS_MAX = 120
+# An agent states a period once four readings have followed it.
+NEIGHBOR_SECONDS = 4 * STEP_SECONDS
+# At this price, a Wh costs a cent, so no bill is rounded.
+PRICE_PER_KWH = Decimal("10.00")
+ADDRESS = {"street": "Kai 1", "postalCode": "20457", "city": "Hamburg", "country": "DE"}
+INVOICE = {"vatPercent": "19", "seller": ADDRESS | {"name": "Supplier", "vatId": "DE123456789"}, "buyer": ADDRESS | {"name": "Customer"}}
+# The review rightly objects to these offers: the supplier owns the meters, and bills each of them several times.
+accepted_risks = {"unknown-mapping"}
+
+
+def sign(node, line):
+    """Runs `pervade agreement`, and accepts the risks that its review names."""
+    def run():
+        return node.cli(f"agreement {line} --yes --override {','.join(accepted_risks)}")
+
+    try:
+        return run()
+    except Refused as refusal:
+        if not (risks := re.search(r"pass --override ([a-z,-]+)", str(refusal))):
+            raise
+        accepted_risks.update(risks[1].split(","))
+        return run()
+
+
+class Agreement:
+    def __init__(self, consortium, meter, start, periods, outsider=None, **changes):
+        """Offers and accepts an agreement. Its customer is the member of that name, or an outsider's key."""
+        self.meter = meter
+        self.start = start
+        self.periods = periods
+        supplier = consortium.supplier
+        customer = consortium.customer
+        self.parties = [supplier] if outsider else [supplier, customer]
+
+        register = {"counter": {"maxPerHour": "43", "maxStepSeconds": "15s"}, "prices": [{"value": str(PRICE_PER_KWH)}]}
+        offer = {
+            "terms": "metered", "currency": "EUR", "invoice": INVOICE,
+            "supplier": supplier.name, "customer": outsider.address if outsider else customer.name,
+            "arbiter": consortium.auditor.name if meter.is_private else "validators",
+            "start": datetime.fromtimestamp(start, timezone.utc).isoformat(), "period": f"{PERIOD_SECONDS}s", "periods": periods,
+            # With the default of four days, every agreement would keep all blocks of a run from being pruned.
+            "margin": "1m",
+            "sources": [{"device": meter.id, "property": "ActiveEnergy"}], "parameters": {"registers": [register]}, **changes,
+        }
+        file = supplier.workstation / "offer.json"
+        file.write_text(json.dumps(offer))
+        self.id = int(field(sign(supplier.node, f"offer {file} {supplier.admin}"), "agreement"))
+
+        signers = [(consortium.bystander.node, outsider) if outsider else (customer.node, customer.admin)]
+        if meter.is_private:
+            signers += [(consortium.auditor.node, consortium.auditor.admin), (supplier.node, consortium.site.owner)]
+        for node, key in signers:
+            # The node may still be fetching the offer.
+            until(f"agreement {self.id} can be accepted", lambda: sign(node, f"accept {self.id} {key}"))
+
+    def end_of(self, period):
+        """Periods count from 1, as on the command line."""
+        return self.start + period * PERIOD_SECONDS
+
+    def due_periods(self, time):
+        """Returns the periods that the readings up to a time can settle."""
+        return [period for period in range(1, self.periods + 1) if self.end_of(period) + NEIGHBOR_SECONDS <= time]
+
+    def amount(self, period):
+        registers = self.meter.registers
+        return PRICE_PER_KWH * (registers[self.end_of(period)] - registers[self.end_of(period - 1)]) / 1_000

@@ -1,0 +1,143 @@
+"""What must hold once a procedure is over. Each `find_` function returns the first violation, or nothing."""
+import shutil
+import time
+from decimal import Decimal
+
+from agreement import NEIGHBOR_SECONDS, PERIOD_SECONDS
+from commands import field
+from meter import REGISTER
+from waiting import Refused, eventually, until
+
+READINGS = "every acknowledged reading is in each entitled member's queries and sinks, or a gap is reported"
+BILLS = "every period settles at the right amount, and both parties can invoice and prove it"
+SAYS_SO = "a node that cannot do its duty says so, and names the remedy"
+QUIET = "a healthy node raises no alert"
+
+
+def check(consortium):
+    for node in consortium.nodes():
+        node.await_ready()
+    now = time.time()
+    # Only a new reading shows that the whole path still works.
+    until("the meters report", lambda: consortium.site.acknowledged_until() > now)
+    last = check_readings(consortium)
+    eventually(BILLS, lambda: find_wrong_bill(consortium, last))
+    until("Prometheus reaches every program", lambda: consortium.prometheus.has_evaluated_after(now))
+    eventually(QUIET, lambda: consortium.alerts() or [it for node in consortium.nodes() for it in node.problems()])
+
+
+def check_at_the_end(consortium):
+    """Waits for the bills of the period in which the last event has happened, and asks for all bills again."""
+    end = time.time() + (consortium.supply_start - time.time()) % PERIOD_SECONDS
+    until("the last period ends", lambda: consortium.site.acknowledged_until() >= end + NEIGHBOR_SECONDS)
+    for node in consortium.nodes():
+        node.checked_periods.clear()
+    check(consortium)
+
+
+def check_readings(consortium):
+    """Checks the readings that are acknowledged by now, and returns the time of the last."""
+    last = consortium.site.acknowledged_until()
+    for member in consortium.members.values():
+        for meter in consortium.site.meters:
+            eventually(READINGS, lambda: find_lost_reading(consortium, member, meter, last))
+    return last
+
+
+def find_lost_reading(consortium, member, meter, last):
+    first = 0
+    if meter.is_private and member is consortium.customer:
+        first = consortium.supply_start
+    elif meter.is_private and member is not consortium.supplier:
+        return find_leak(member.node, meter)
+
+    copies = {f"a query on {node.name}": query(node, meter) for node in member.nodes()}
+    if member.sink:
+        copies[f"the sink of {member.name}"] = (member.sink.readings(meter), member.sink.gaps(meter))
+    for place, (readings, gaps) in copies.items():
+        if false := [it for it in readings if meter.registers.get(it[0]) != it[1]]:
+            return f"{place} has readings that {meter.id} has not sent: {false}"
+        expected = [it for it in meter.times(first, last) if not any(it in gap for gap in gaps)]
+        if lost := sorted(set(expected) - {it for it, _ in readings}):
+            return f"{place} lacks {len(lost)} of {len(expected)} readings of {meter.id}, from {lost[0]} to {lost[-1]}"
+
+    if member is consortium.supplier:
+        missed = {it for it in meter.excursions if it <= last} - member.sink.alarms(meter)
+        return missed and f"the sink of {member.name} lacks the alarms of {meter.id} at {sorted(missed)}"
+
+
+def find_leak(node, meter):
+    try:
+        return query(node, meter)[0] and f"{node.name} can read {meter.id}"
+    except Refused as refusal:
+        return "not a reader" not in str(refusal) and refusal
+
+
+def query(node, meter):
+    """Returns a node's readings as pairs of a time and a value, and the times that it reports as pruned or lost."""
+    readings = set()
+    gaps = []
+    criteria = {"source": meter.thing, "fromBlock": "earliest"}
+    while True:
+        page = node.rpc("pervade_getObservations", criteria)
+        values = [it["observation"] for it in page["observations"]]
+        readings |= {(seconds(it["timeMs"]), int(it["value"])) for it in values if it["iri"] == REGISTER}
+        # The other reasons are temporary, or deny that the member is entitled.
+        lost = [it for it in page.get("gaps") or [] if it["reason"] == "disputed"]
+        gaps += [range(seconds(it["fromTimeMs"]), seconds(it["toTimeMs"]) + 1) for it in lost]
+        if page.get("retained"):
+            gaps.append(range(seconds(page["retained"]["fromTimeMs"]) + 1))
+        if not page.get("next"):
+            return readings, gaps
+        criteria |= {"cursor": page["next"], "toBlock": page["toBlock"]}
+
+
+def seconds(milliseconds):
+    return int(milliseconds, 16) // 1_000
+
+
+def find_wrong_bill(consortium, last):
+    for agreement in consortium.agreements:
+        for node in [node for party in agreement.parties for node in party.nodes()]:
+            for period in agreement.due_periods(last):
+                if (agreement.id, period) in node.checked_periods:
+                    continue
+                if problem := find_wrong_amount(node, agreement, period):
+                    return f"period {period} of agreement {agreement.id} on {node.name}: {problem}"
+                node.checked_periods.add((agreement.id, period))
+
+
+def find_wrong_amount(node, agreement, period):
+    details = node.rpc("pervade_getAgreement", {"agreement": agreement.id})
+    shown = details["periods"][period - 1]
+    if shown["stage"] != "settled":
+        return f"it is {shown['stage']}. {details['nextStep']}"
+
+    documents = node.scope.path / "documents"
+    shutil.rmtree(documents, ignore_errors=True)
+    invoice = node.cli(f"agreement invoice {agreement.id} --period {period} --dir {documents}")
+    node.cli(f"agreement prove {agreement.id} {documents}/proof.json --period {period}")
+    proof = node.cli(f"verify {documents}/proof.json --from-genesis genesis.json")
+    amounts = {"settled": shown["due"], "invoiced": field(invoice, "net"), "proved": field(proof, "due")}
+    if any(Decimal(it) != agreement.amount(period) for it in amounts.values()):
+        return f"{amounts} instead of {agreement.amount(period)}"
+
+
+def check_says_so(consortium, node, alert, remedy):
+    """Checks that a node raises an alert, and that its status has the words of a remedy."""
+    def find_silence():
+        status = node.cli("status")
+        if remedy not in status:
+            return f"the status of {node.name} lacks `{remedy}`:\n{status}"
+        if not any(it["alertname"] == alert and it.get("instance", node.name) == node.name for it in consortium.alerts()):
+            return f"{node.name} does not raise {alert}"
+
+    eventually(SAYS_SO, find_silence)
+
+
+def check_explains(node, agreement, remedy):
+    def find_silence():
+        explanation = node.cli(f"explain --agreement {agreement.id}")
+        return remedy not in explanation and f"`explain` on {node.name} lacks `{remedy}`:\n{explanation}"
+
+    eventually(SAYS_SO, find_silence)

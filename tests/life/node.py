@@ -1,0 +1,83 @@
+"""A node's directory and process."""
+import signal
+
+from commands import fetch_json, pervade
+from testkit import Process, binary, free_port
+from waiting import Broken, Refused, eventually
+
+
+class Node:
+    def __init__(self, scope, name):
+        self.scope = scope
+        self.name = name
+        self.directory = scope.path / name
+        self.peer_port = free_port()
+        self.rpc_port = free_port()
+        self.metrics_port = free_port()
+        self.process = None
+        # The bills that this process has shown. A new process may have lost them.
+        self.checked_periods = set()
+
+    def start(self, flags=""):
+        # All nodes share one host. Reviews can exceed the default time for a call in a development build.
+        line = (f"node --config node.toml --addr 127.0.0.1 --http.port {self.rpc_port} --ws.port {self.rpc_port} "
+                f"--metrics 127.0.0.1:{self.metrics_port} --rpc.evmtimeout 120s {flags}")
+        self.process = Process(self.scope, self.name, [binary(), *line.split()], cwd=self.directory)
+        self.checked_periods.clear()
+
+    def stop(self):
+        if code := self.process.kill(signal.SIGTERM):
+            raise Broken(f"{self.name} has stopped with the exit code {code}")
+
+    def kill(self):
+        self.process.kill()
+
+    def restart(self):
+        self.stop()
+        self.start()
+
+    def await_ready(self):
+        def find_problem():
+            if self.process.child.poll() is not None:
+                raise Broken(f"{self.name} has exited: {self.process.log()[-1_000:]}")
+            self.cli("status --wait 1ms")
+
+        eventually(f"{self.name} becomes ready", find_problem)
+
+    def url(self):
+        return f"http://127.0.0.1:{self.rpc_port}/{(self.directory / 'api-keys.txt').read_text().split()[0]}"
+
+    def cli(self, line):
+        return pervade(self.directory, line, self.url())
+
+    def rpc(self, method, *params):
+        response = fetch_json(self.url(), {"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+        if "error" in response:
+            raise Refused(f"{method} on {self.name}: {response['error']['message']}")
+        return response["result"]
+
+    def head(self):
+        return int(self.rpc("eth_blockNumber"), 16)
+
+    def address(self):
+        return pervade(self.directory, f"keys node nodekey --host 127.0.0.1 --port {self.peer_port}").strip()
+
+    def edit_settings(self, edit):
+        file = self.directory / "node.toml"
+        file.write_text(edit(file.read_text()))
+
+    def distrust(self, address):
+        self.edit_settings(lambda text: text.replace(f'"{address}",', "").replace(f'"{address}"', ""))
+
+    def problems(self):
+        """Returns what the node's status reports as wrong."""
+        status = self.rpc("pervade_nodeStatus")
+        cluster = status.get("cluster", {})
+        found = [
+            *status.get("agentProblems", []),
+            *[f"sink {sink['name']}: {sink['problem']}" for sink in status.get("sinks", []) if sink.get("problem")],
+            cluster.get("notSigningReason"),
+            cluster.get("stall", {}).get("advice"),
+            self.rpc("pervade_privateStatus").get("agentProblem"),
+        ]
+        return [f"{self.name}: {problem}" for problem in found if problem]

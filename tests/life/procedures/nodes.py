@@ -1,0 +1,112 @@
+"""What happens to one member's nodes. See run-a-node.md, backups.md, sync-a-node.md and second-node.md in docs/operate."""
+import re
+import shutil
+
+import invariants
+from commands import pervade
+from consortium import NAMES
+from node import Node
+from waiting import Refused, until
+
+from .registry import PARTIES, PRUNERS, procedure
+
+KEPT_BLOCKS = 16
+# A node never deletes the 256 ancestors of a block whose state it keeps.
+PRUNABLE_HEAD = KEPT_BLOCKS + 256 + 32
+# This is what the default does on a chain with more than 50,000 blocks.
+SNAPSHOT = "--syncmode snap"
+
+
+def miss_a_reading(consortium):
+    before = consortium.site.acknowledged_until()
+    until("the meters report", lambda: consortium.site.acknowledged_until() > before)
+
+
+@procedure(of=NAMES)
+def restart(consortium, member):
+    member.node.stop()
+    miss_a_reading(consortium)
+    member.node.start()
+
+
+@procedure(of=NAMES)
+def kill(consortium, member):
+    member.node.kill()
+    miss_a_reading(consortium)
+    member.node.start()
+
+
+@procedure(of=PARTIES)
+def back_up(consortium, member):
+    member.back_up()
+
+
+@procedure(of=NAMES)
+def restore(consortium, member):
+    """Loses the machine, and restores the last backup."""
+    node = member.node
+    # A private batch that no other node has fetched yet would be lost, as the book says.
+    with consortium.site.uplink:
+        invariants.check_readings(consortium)
+        node.kill()
+    shutil.rmtree(node.directory)
+    pervade(consortium.scope.path, f"restore {member.backup} --dir {node.directory} --yes")
+    node.start(SNAPSHOT if member.name in PRUNERS else "")
+
+
+@procedure(of=PRUNERS)
+def sync_from_snapshot(consortium, member):
+    """Replaces the database, as after a corruption."""
+    member.node.stop()
+    shutil.rmtree(member.node.directory / "data/db")
+    member.node.start(SNAPSHOT)
+
+
+@procedure(of=PRUNERS)
+def prune(consortium, member):
+    """Deletes as many blocks as the command allows, and lets the node go on pruning."""
+    node = member.node
+    while node.head() < PRUNABLE_HEAD:
+        node.cli(f"fund 1wei {member.voter.address} {member.treasury}")
+    node.stop()
+    line = f"datadir prune --datadir data --keep {KEPT_BLOCKS} --keep-blocks"
+    try:
+        node.cli(f"{line} {KEPT_BLOCKS}")
+    except Refused as refusal:
+        if not (needed := re.search(r"need the latest (\d+) blocks", str(refusal))):
+            raise
+        node.cli(f"{line} {needed[1]}")
+    history = f"\n[history]\nblocks = {KEPT_BLOCKS}\nchain = {KEPT_BLOCKS}\n"
+    node.edit_settings(lambda text: text if history in text else text + history)
+    node.start()
+
+
+@procedure(of=PARTIES, only_if=lambda member: not member.second_node)
+def add_second_node(consortium, member):
+    second = Node(consortium.scope, f"{member.name}-second")
+    member.node.cli(f"member second-node {second.directory} --host 127.0.0.1 --port {second.peer_port} --dir . {member.admin}")
+    member.node.cli("admin reload")
+    second.start(SNAPSHOT)
+    member.second_node = second
+    second.await_ready()
+    until("the second node has all batches", lambda: not any(it["missing"] for it in second.rpc("pervade_privateStatus")["streams"]))
+    announce_nodes(consortium, member)
+
+
+@procedure(of=PARTIES, only_if=lambda member: member.second_node)
+def lose_second_node(consortium, member):
+    second = member.second_node
+    second.kill()
+    member.second_node = None
+    member.node.cli(f"member remove-node {second.address()} {member.admin}")
+    member.node.distrust(second.address())
+    member.node.cli("admin reload")
+    shutil.rmtree(second.directory)
+    announce_nodes(consortium, member)
+
+
+def announce_nodes(consortium, member):
+    if member is consortium.supplier:
+        consortium.site.gateway.restart()
+    consortium.watch()
+    member.back_up()

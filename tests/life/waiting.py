@@ -1,0 +1,34 @@
+"""Waiting for what must eventually hold."""
+import http.client
+import time
+
+# Development builds on a busy machine are slow, and polling slows them further.
+WAIT_SECONDS_MAX = 300
+POLL_SECONDS = 2
+
+
+class Broken(Exception):
+    """An invariant does not hold, or a step of a procedure does not work as the book says."""
+
+
+class Refused(Broken):
+    """A command has failed, or a node has answered with an error."""
+
+
+def eventually(claim, find_problem):
+    """Polls until `find_problem` returns nothing, or else raises the claim with its last problem."""
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while True:
+        try:
+            problem = find_problem()
+        except (Refused, OSError, http.client.HTTPException) as error:
+            problem = repr(error)
+        if not problem:
+            return
+        if time.monotonic() > deadline:
+            raise Broken(f"{claim}: {problem}")
+        time.sleep(POLL_SECONDS)
+
+
+def until(claim, test):
+    eventually(claim, lambda: None if test() else f"not within {WAIT_SECONDS_MAX} s")
