@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import Safe from '@safe-global/protocol-kit';
 import { ContractFactory, HDNodeWallet, Interface, JsonRpcProvider, Mnemonic, parseEther } from 'ethers';
-import { MNEMONIC, assert, endpoints, finish, step } from './report.mjs';
+import { MNEMONIC, assert, endpoints, finish, step, until } from './report.mjs';
 import { compile } from './solidity.mjs';
 import { World, library } from './world.mjs';
 
@@ -16,6 +16,9 @@ const [first, second, third] = owners;
 const friend = '0x000000000000000000000000000000000005afe0';
 const contracts = {};
 let address;
+
+/// Polls for a receipt. `waitForTransaction` can miss its block, and an idle development node makes no further one.
+const receiptOf = (hash) => until('the receipt', () => provider.getTransactionReceipt(hash));
 
 /// Returns the Protocol Kit with `owner` as its signer.
 const kit = (owner, options) =>
@@ -60,7 +63,7 @@ await step('pays with two signatures but not with one', async () => {
   await assert.rejects(safe.executeTransaction(once), /1 signature missing/);
   const twice = await (await kit(second, { safeAddress: address })).signTransaction(once);
   const { hash } = await safe.executeTransaction(twice);
-  assert.equal((await provider.waitForTransaction(hash)).status, 1);
+  assert.equal((await receiptOf(hash)).status, 1);
   assert.equal(await provider.getBalance(friend), 12345n);
 });
 
@@ -100,7 +103,7 @@ await step('signs an agreement as a colleague, but not beyond its limit or after
   const safe = await kit(first, { safeAddress: address });
   const batch = await safe.createTransaction({ transactions: transactions.map(({ to, data, value }) => ({ to, data, value: BigInt(value).toString() })) });
   const { hash } = await safe.executeTransaction(await (await kit(second, { safeAddress: address })).signTransaction(batch));
-  assert.equal((await provider.waitForTransaction(hash)).status, 1);
+  assert.equal((await receiptOf(hash)).status, 1);
   const { summary, history, actions } = await call('getAgreement', { account: address, agreement });
   assert.equal(summary.status, 'active');
   assert.equal(history.find(({ text }) => text.includes('accepted')).by.toLowerCase(), address.toLowerCase());
