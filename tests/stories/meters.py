@@ -125,6 +125,25 @@ def a_charger_that_is_idle_in_the_first_and_last_hours_pays_for_its_sessions(wor
         deal.expect((yield from deal.settled()), "36.00")
 
 
+def a_minimum_charge_applies_to_each_period_and_a_query_agrees_with_the_bills(world):
+    """At 50 W, 15 days cost 5.40, so each period costs its minimum of 10.00. The meters are silent from day 13 until day 20."""
+    for_days = [row for row in rows(-1, 31, watts=50) if not day(13) < row[0] < day(20)]
+    meters = [world.add("meter", for_days, is_private=is_private) for is_private in [False, True]]
+    unbilled = world.add("meter", for_days)
+    deals = [Deal(world, supply(meter, START, "15d", periods=2, lowest="10.00"), risks=["wrong-range"]) for meter in meters]
+    for deal in deals:
+        assert (yield from deal.settled(0)) == 10
+    for deal in deals:
+        yield from deal.settled(1)
+        assert deal.total() == 20, deal.total()
+
+    for meter, without_limits in zip(meters + [unbilled], [0, 0, 1]):
+        query = {"source": meter.thing, "interval": "day", "fromDate": text_of(START)[:10], "toDate": text_of(day(30))[:10]}
+        [series] = world.rpc("pervade_getConsumption", query)["series"]
+        assert [int(it["quantity"], 16) for it in series["values"]] == [1_200] * 30, series
+        assert series["withoutLimits"] == without_limits and not any(it["doubtful"] for it in series["values"]), series
+
+
 def a_corrected_replacement_cannot_be_undone_by_one_party(world):
     """The old meter stops on day 14, and is replaced on day 15. The first declaration overstates it by 720 kWh, or 216.00."""
     new = world.add("meter", rows(15, 31, first_value=0)[1:])
@@ -199,6 +218,7 @@ STORIES = [
     an_escrow_pays_for_a_silent_meter_once_it_reports_again,
     a_meter_that_never_returns_is_estimated_and_the_referee_can_correct_that,
     a_charger_that_is_idle_in_the_first_and_last_hours_pays_for_its_sessions,
+    a_minimum_charge_applies_to_each_period_and_a_query_agrees_with_the_bills,
     a_corrected_replacement_cannot_be_undone_by_one_party,
     the_command_line_says_that_a_private_replacement_waits_for_the_owner,
     one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
