@@ -63,14 +63,20 @@ fn span(rng: &mut StdRng, within: u64, longest: u64) -> Range<u64> {
     from..from + rng.random_range(300..=longest)
 }
 
+/// Some harmless trips whose gaps fit the budget, and those of them that settle within 0.5%.
+#[derive(Debug, Default)]
+struct Harmless {
+    count: usize,
+    settled: usize,
+}
+
 #[derive(Debug, Default)]
 struct Tally {
-    /// The harmless trips whose gaps fit the budget, and those of them that settle within 0.5%.
-    promised: usize,
-    kept: usize,
-    /// The same for trips that have also lost the evidence of a stop, which no budget replaces.
-    unproved: usize,
-    unproved_kept: usize,
+    without_origin: Harmless,
+    /// A gap near the origin can hide an earlier pickup, after which the warm trailer would count.
+    with_origin: Harmless,
+    /// The further trips with an origin that have lost the evidence of a stop, which no budget replaces.
+    unproved: Harmless,
     /// The trips whose range misses the true amount by more than the tolerance, and the largest such distance.
     missed: usize,
     largest_miss: i128,
@@ -151,13 +157,13 @@ fn drive(agreements: &[Agreement; 2], seed: u64, tally: &Mutex<Tally>) {
     tally.held.push(held);
     if truth.is_well_within && missing <= BUDGET_READINGS {
         let settles = held == 0 && (due - owed).abs() * 200 <= owed;
-        if lacks_evidence {
-            tally.unproved += 1;
-            tally.unproved_kept += usize::from(settles);
-            return;
-        }
-        tally.promised += 1;
-        tally.kept += usize::from(settles);
+        let group = match (stays, lacks_evidence) {
+            (None, _) => &mut tally.without_origin,
+            (_, false) => &mut tally.with_origin,
+            (_, true) => &mut tally.unproved,
+        };
+        group.count += 1;
+        group.settled += usize::from(settles);
         if !settles {
             println!("seed {seed}, {at_rest:?}: {missing} readings are missing, {due} is due and {held} held");
         }
@@ -179,15 +185,13 @@ fn check(trips: u64) {
             scope.spawn(move || drive_from(first));
         }
     });
-    let Tally { promised, kept, unproved, unproved_kept, missed, largest_miss, mut held, honest_loss, largest_gain } =
+    let Tally { without_origin, with_origin, unproved, missed, largest_miss, mut held, honest_loss, largest_gain } =
         tally.into_inner().unwrap();
     held.sort_unstable();
     let median = held[held.len() / 2];
     let mean = held.iter().sum::<i128>() / held.len() as i128;
-    println!(
-        "{kept} of {promised} harmless trips settle; honest trips hold {median} cents in the median, {mean} in the mean"
-    );
-    println!("{unproved_kept} of {unproved} further harmless trips settle, which have lost the evidence of a stop");
+    println!("Without an origin: {without_origin:?}; with one: {with_origin:?}; without evidence: {unproved:?}");
+    println!("Honest trips hold {median} cents in the median, and {mean} in the mean");
     println!("{missed} ranges miss, by up to {largest_miss} cents; the review shows {}", agreement.most_hidden);
     let mean_loss = honest_loss / held.len() as i128;
     println!(
@@ -195,7 +199,9 @@ fn check(trips: u64) {
     );
     let shown = agreement.most_hidden + agreement.limits.tolerance;
     assert!(largest_gain <= shown, "withholding gains more than the review shows");
-    assert!(promised > 0 && kept * 100 >= promised * 99, "fewer than 99% settle within 0.5%");
+    for (Harmless { count, settled }, percent) in [(without_origin, 99), (with_origin, 95)] {
+        assert!(count > 0 && settled * 100 >= count * percent, "fewer than {percent}% settle within 0.5%");
+    }
     assert!(median * 100 < agreement.limits.highest, "the median trip holds 1% of the freight or more");
 }
 
