@@ -140,7 +140,8 @@ fn install(
     set_limits(found.entry(old).or_default());
     for (time, change) in changes {
         let new = (device_of(&change.next), change.next.property);
-        let exchange = change.isCounter.then_some((time, Exchange { last: change.lastValue, first: change.firstValue }));
+        let exchange =
+            change.isCounter.then_some((time, Exchange { last: change.lastValue, first: change.firstValue }));
         for key in [old, new] {
             let it = found.entry(key).or_default();
             set_limits(it);

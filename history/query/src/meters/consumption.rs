@@ -97,8 +97,7 @@ pub fn consumption(
     };
     let page = ConsumptionPage { periods, ..ConsumptionPage::default() };
     let property = query.property;
-    let installations =
-        rules.installations(has_private_role, name, &devices[..limit.min(devices.len())], &times)?;
+    let installations = rules.installations(has_private_role, name, &devices[..limit.min(devices.len())], &times)?;
     let mut run = Run { installations, rules, stores, has_private_role, started, property, boundaries, times, page };
     for (device, count) in devices.iter().zip(1..) {
         run.add(*device)?;
@@ -163,7 +162,8 @@ impl Register {
             flags,
         });
         // A reading in the very second of an exchange could be from either meter.
-        let counts = |it: &Reading| installation.service.contains(&it.time) && !installation.exchanges.contains_key(&it.time);
+        let counts =
+            |it: &Reading| installation.service.contains(&it.time) && !installation.exchanges.contains_key(&it.time);
         let mut series = Vec::from_iter(all.filter(counts));
         series.extend(installation.exchanges.iter().flat_map(|(time, exchange)| exchange.readings(*time)));
         series.sort_by_key(|it| it.time);
