@@ -41,7 +41,7 @@ pervade: deps ## Build the node, and link it as target/bin/pervade
 	@mkdir -p target/bin && ln -sf $(RUN_BIN)/pervade target/bin/pervade
 
 ##@ Testing
-.PHONY: test test-long test-slow test-upgrade test-agreements test-stories test-delivery test-commands test-sinks test-sink-kills test-archive test-triggers test-fresh test-abuse sim mutants fuzz fuzz-costs clients clients-more browser screenshots conformance conformance-iot
+.PHONY: test test-long test-slow test-upgrade test-agreements test-stories test-life test-delivery test-commands test-sinks test-sink-kills test-archive test-triggers test-fresh test-abuse sim mutants fuzz fuzz-costs clients clients-more browser screenshots conformance conformance-iot
 # A substring of the names of the tests to run.
 ONLY ?=
 # Many tests wait for nodes and servers, so more of them run at once than there are cores.
@@ -87,6 +87,10 @@ test-commands: test-deps ## Check the order, repetitions, deadlines and outcomes
 
 test-stories: build ## Take agreements through moves, outages and corrections, on a development node that skips time
 	python3 tests/stories/main.py $(DEBUG_BIN)/pervade $(ONLY)
+
+EVENTS ?= 30
+test-life: test-deps build ## Take a founded consortium through random restarts, restores and rotations: SEED=N EVENTS=N, or EVENTS='halt kill:customer'
+	python3 tests/life/main.py $(DEBUG_BIN)/pervade --events '$(EVENTS)' $(SEED:%=--seed %)
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
 	tests/sinks/run.sh $(DEBUG_BIN)/pervade

@@ -43,12 +43,14 @@ class Agreement:
         supplier = consortium.supplier
         customer = consortium.customer
         self.parties = [supplier] if outsider else [supplier, customer]
+        # Validators keep the blocks of the open agreements that they arbitrate, and then could prune nothing.
+        has_default_arbiter = periods == 1 and not meter.is_private
 
         register = {"counter": {"maxPerHour": "43", "maxStepSeconds": "15s"}, "prices": [{"value": str(PRICE_PER_KWH)}]}
         offer = {
             "terms": "metered", "currency": "EUR", "invoice": INVOICE,
             "supplier": supplier.name, "customer": outsider.address if outsider else customer.name,
-            "arbiter": consortium.auditor.name if meter.is_private else "validators",
+            "arbiter": "validators" if has_default_arbiter else consortium.auditor.name,
             "start": datetime.fromtimestamp(start, timezone.utc).isoformat(), "period": f"{PERIOD_SECONDS}s", "periods": periods,
             # With the default of four days, every agreement would keep all blocks of a run from being pruned.
             "margin": "1m",

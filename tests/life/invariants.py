@@ -28,7 +28,8 @@ def check(consortium):
 
 def check_at_the_end(consortium):
     """Waits for the bills of the period in which the last event has happened, and asks for all bills again."""
-    end = time.time() + (consortium.supply_start - time.time()) % PERIOD_SECONDS
+    now = int(time.time())
+    end = now + (consortium.supply_start - now) % PERIOD_SECONDS
     until("the last period ends", lambda: consortium.site.acknowledged_until() >= end + NEIGHBOR_SECONDS)
     for node in consortium.nodes():
         node.checked_periods.clear()
@@ -115,9 +116,12 @@ def find_wrong_amount(node, agreement, period):
 
     documents = node.scope.path / "documents"
     shutil.rmtree(documents, ignore_errors=True)
-    invoice = node.cli(f"agreement invoice {agreement.id} --period {period} --dir {documents}")
-    node.cli(f"agreement prove {agreement.id} {documents}/proof.json --period {period}")
-    proof = node.cli(f"verify {documents}/proof.json --from-genesis genesis.json")
+    try:
+        invoice = node.cli(f"agreement invoice {agreement.id} --period {period} --dir {documents}")
+        node.cli(f"agreement prove {agreement.id} {documents}/proof.json --period {period}")
+        proof = node.cli(f"verify {documents}/proof.json --from-genesis genesis.json")
+    except Refused as refusal:
+        return refusal
     amounts = {"settled": shown["due"], "invoiced": field(invoice, "net"), "proved": field(proof, "due")}
     if any(Decimal(it) != agreement.amount(period) for it in amounts.values()):
         return f"{amounts} instead of {agreement.amount(period)}"

@@ -24,5 +24,5 @@ def dispute(consortium):
 @procedure(of=PARTIES)
 def break_sink(consortium, member):
     member.sink.is_accepting = False
-    invariants.check_says_so(consortium, member.node, "PervadeSinkFailing", "reject")
+    invariants.check_says_so(consortium, member.node, "PervadeSinkFailing", "FAILING: the target")
     member.sink.is_accepting = True

@@ -25,8 +25,7 @@ def expel(consortium, member):
     remove_validator(consortium, member)
     consortium.decide(others, f"member --expel {member.name}")
     consortium.await_effect(others[-1].node)
-    if member is consortium.customer:
-        invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", "expelled")
+    invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
     miss_a_reading(consortium)
 
     consortium.decide(others, f"member {member.name} {member.admin.address}")
