@@ -133,6 +133,12 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
         Some(cluster) => lines.extend(cluster_lines(cluster)),
         None => lines.push(("network", "none".to_owned())),
     }
+    if let Some(member) = cluster.and_then(|cluster| expelled_owner(cluster, members)) {
+        // Its peers have disconnected the node, which it cannot tell from a stall of the network.
+        lines.retain(|(label, _)| !["stalled", "next"].contains(label));
+        lines.push(("expelled", format!("the validators have expelled {}, so peers refuse this node", member.name)));
+        lines.push(("next", "ask the other members to vote for its reinstatement".to_owned()));
+    }
     let mut out = align(&lines);
 
     let power: u64 = status.validator_set.iter().map(|validator| validator.power).sum();
@@ -174,6 +180,12 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
         let _ = writeln!(out, "  {}  block {}{ping}{ready}{name}", peer.peer_id, peer.head);
     }
     out
+}
+
+/// Returns the member that runs this node, if it is expelled.
+fn expelled_owner<'a>(cluster: &ClusterStatus, members: &'a [Member]) -> Option<&'a Member> {
+    let node = cluster.peer_id.parse::<NodeId>().ok()?;
+    members.iter().find(|member| member.expelled && member.nodes.contains(&node.0))
 }
 
 /// Returns the names of the matching members in parentheses, or an empty string.
@@ -342,6 +354,28 @@ mod tests {
             "  12D4  block 18, 5 ms",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing from\n{text}");
+        }
+    }
+
+    #[test]
+    fn node_of_an_expelled_member_names_the_expulsion_instead_of_a_stall() {
+        let directory = tempfile::tempdir().unwrap();
+        let key = pervade_p2p::load_or_create_node_key(&directory.path().join("nodekey")).unwrap();
+        let peer = key.public().to_peer_id().to_string();
+        let status = parse(json!({ "cluster": { "peerId": peer, "stall": StallStatus::default() } }));
+        for expelled in [false, true] {
+            let member = Member {
+                id: 1,
+                name: "carrier".to_owned(),
+                admin: Address::ZERO,
+                permissions: 0,
+                expelled,
+                accounts: Vec::new(),
+                nodes: vec![peer.parse::<NodeId>().unwrap().0],
+            };
+            let text = describe(&status, &[], &[member], 0);
+            assert_eq!(text.contains("expelled   the validators have expelled carrier"), expelled, "{text}");
+            assert_eq!(text.contains("stalled"), !expelled, "{text}");
         }
     }
 
