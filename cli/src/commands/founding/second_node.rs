@@ -55,6 +55,7 @@ pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(),
     let mut settings: Table =
         toml::from_str(&String::from_utf8_lossy(&read(CONFIG_FILE)?)).map_err(|error| invalid(error.to_string()))?;
     let has_gateway = settings.contains_key("gateway");
+    let first_address = with_current_key(own.address(), &first)?;
     let admin = Account::open(&admin).await?;
 
     second.create_dir(&second.dir)?;
@@ -72,7 +73,7 @@ pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(),
         [("chain", GENESIS_FILE.to_owned()), ("nodekey", NODE_KEY_FILE.to_owned()), ("checkpoint", block.to_string())];
     settings.extend(files.map(|(name, value)| (name.to_owned(), Value::String(value))));
     settings.insert("port".into(), Value::Integer(port.into()));
-    append(settings.get_mut("trusted-peers"), own.address());
+    append(settings.get_mut("trusted-peers"), &first_address);
     append(settings.get_mut("http").and_then(|http| http.get_mut("vhosts")), &host);
     second.write(CONFIG_FILE, settings.to_string().as_bytes())?;
     trust(&TrustArgs { peer: multiaddress(&host, port, &peer), node: first })?;
@@ -86,8 +87,33 @@ pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(),
     Ok(())
 }
 
+/// Returns a multiaddress with the peer ID of the node's present key. The member file keeps that of the first key.
+fn with_current_key(address: &str, node: &NodeDir) -> Result<String, CliError> {
+    let file = node.dir.join(NODE_KEY_FILE);
+    fs::metadata(&file).map_err(CliError::file("read", &file))?;
+    let peer = load_or_create_node_key(&file)?.public().to_peer_id();
+    let transport = address.rsplit_once("/p2p/").map_or(address, |(transport, _)| transport);
+    Ok(format!("{transport}/p2p/{peer}"))
+}
+
 fn append(list: Option<&mut Value>, entry: &str) {
     if let Some(Value::Array(entries)) = list {
         entries.push(entry.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn second_node_trusts_the_present_key_of_the_first() {
+        let directory = tempfile::tempdir().unwrap();
+        let first = NodeDir { dir: directory.path().to_owned() };
+        let founded = "/dns/a.example.org/tcp/30303/p2p/12D3KooWRemoved";
+        assert!(with_current_key(founded, &first).is_err());
+
+        let peer = load_or_create_node_key(&first.dir.join(NODE_KEY_FILE)).unwrap().public().to_peer_id();
+        assert_eq!(with_current_key(founded, &first).unwrap(), format!("/dns/a.example.org/tcp/30303/p2p/{peer}"));
     }
 }
