@@ -89,7 +89,8 @@ contract ColdChainTerms is ITerms {
         Arrivals.check(p.origin);
         int256 center = Readings.position(p.origin.latitude, p.origin.longitude);
         int256 apart = Arrivals.distance(center, p.destination, Arrivals.cosine(p.destination.latitude));
-        require(apart > p.origin.radiusMeters, "origin and destination must not overlap");
+        // A truck that is any closer has not left the destination.
+        require(apart > p.origin.radiusMeters + 500, "origin and destination must be over 500 m apart");
     }
 
     /// @notice Returns the scan or the place that can prove the delivery, as `ITerms` describes.
@@ -163,13 +164,24 @@ contract ColdChainTerms is ITerms {
         Tracker memory tracker = _tracker(p);
         Reading[] memory driven = _metersTo(p, input, p.origin, input.start);
         Stay memory loading = tracker.firstStay(driven, exactly(input.start), input.end);
+        if (loading.provedAt == 0 && p.sleepMeters > 0) {
+            // A fix at the origin is enough if a gap next to it leaves time for the stop. Like a silence, that gains little at a pickup.
+            Stay memory seen = Tracker(tracker.maxStepSeconds, tracker.maxMetersPerSecond, 0).firstStay(driven, exactly(input.start), input.end);
+            if (seen.provedAt != 0 && seen.departure.most - seen.enteredAt >= p.staySeconds) {
+                seen.departure.least = Math.min(loading.departure.least, seen.departure.estimate);
+                loading.departure = seen.departure;
+            }
+        }
         Range memory loaded = loading.departure.max(exactly(input.start));
         // The period can start as the truck leaves, and its logger can be switched on after that.
         bool isUnderWay = tracker.startsInside(driven, input.start, p.forgivenSeconds + p.probe.maxStepSeconds)
             && (loading.provedAt == 0 || Trips.isSeenOutside(driven, input.start, loading.arrival.estimate));
         Range memory first = isUnderWay ? exactly(input.start) : loaded;
-        Stay memory unloading = tracker.firstStay(remaining, first, input.end);
-        trip = Trip(first, first, unloading.arrival, unloading.provedAt, unloading.enteredAt);
+        // A silence or a late start near the origin is no pickup if the truck has only stood at a destination close by.
+        Range memory pickup = first.max(tracker.firstAbsence(remaining, input.start, input.end));
+        pickup.least = first.least;
+        Stay memory unloading = tracker.firstStay(remaining, pickup, input.end);
+        trip = Trip(first, pickup, unloading.arrival, unloading.provedAt, unloading.enteredAt);
 
         if (isUnderWay && loading.provedAt != 0) {
             // A truck that comes back for good without a delivery has picked up nothing.

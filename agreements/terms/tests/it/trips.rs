@@ -166,6 +166,31 @@ fn a_silent_stop_at_the_origin_proves_the_pickup() {
 }
 
 #[test]
+fn a_fix_at_the_origin_and_time_for_a_stop_prove_the_pickup() {
+    // Under the roof, the tracker repeats its first fix. It has the next one 20 km down the road.
+    let stuck = || messages(|n| loading(if (10..=24).contains(&n) { 10 } else { n }));
+    let default = from_origin(json!({}));
+    assert_eq!(default.pay(&[stuck(), messages(cold)]), PAID);
+    assert_eq!(from_origin(json!({"sleepMeters": "0"})).pay(&[stuck(), messages(cold)]), (0, FREIGHT));
+    // The time of the departure is still open, so frost at that time can have hit the load.
+    assert_eq!(outcome(&default, &[stuck(), messages(spell(12..=17, -5))]), (0..=FREIGHT, 0));
+    // This truck drives through the origin, and loses its fixes elsewhere.
+    assert_eq!(default.pay(&[messages(except(30..=35, arriving(50))), messages(cold)]).0, 0);
+}
+
+#[test]
+fn a_truck_that_stands_at_a_destination_near_the_origin_has_picked_up_nothing() {
+    let local = agreement(json!({"origin": {"latitude": "52.52", "longitude": "13.345"}}));
+    // The tracker sleeps at first, or is switched on late.
+    for last_silent in [20, 0] {
+        let standing = asleep(except(0..=last_silent, |_| east(0)));
+        assert_eq!(outcome(&local, &[standing, messages(cold)]), (0..=FREIGHT, 0));
+    }
+    let driving = asleep(except(1..=20, |n| east(if n <= 21 { -1 } else { 0 })));
+    assert_eq!(local.pay(&[driving, messages(cold)]), PAID);
+}
+
+#[test]
 fn a_position_that_sticks_just_outside_can_hide_a_stop() {
     // The tracker repeats its last fix before the dock, and has the next one behind it.
     let before_origin = |n| loading(if (10..=20).contains(&n) { 9 } else { n });
@@ -227,8 +252,8 @@ fn terms_declare_every_value_that_can_complete_their_bill() {
     let of = |it: &Agreement| Delivery::of(&it.terms, &it.item.parameters);
     let default = agreement(json!({}));
     let area = of(&default).unwrap();
-    // A sleep ends up to 6,200 m from the center, which is 0.05576 degrees to the north and 0.09163 to the east.
-    let outcomes = [(557_000, 0), (560_000, 0), (0, 916_000), (0, 920_000)].map(|(north, east)| {
+    // A sleep ends up to 7,700 m from the center, which is 0.06925 degrees to the north and 0.11380 to the east.
+    let outcomes = [(692_000, 0), (696_000, 0), (0, 1_137_000), (0, 1_143_000)].map(|(north, east)| {
         let woken = position(525_200_000 + north, 134_050_000 + east);
         let track = asleep(|n| if n <= 36 { unloading(n) } else { (n == 49).then_some(woken) });
         (default.bills(&[track, messages(cold)])[0].bill.completed_at.is_some(), area.may_be(woken))
