@@ -2,7 +2,7 @@
 import re
 from decimal import Decimal
 
-from deal import CUSTOMER, NEXT_TENANT, OWNER, REFEREE, SETUP_RISKS, SUPPLIER, Deal, codes, supply
+from deal import ARBITER, CUSTOMER, NEXT_TENANT, OWNER, REFEREE, SETUP_RISKS, SUPPLIER, Deal, codes, supply
 from world import DAY, HOUR, START, Refused, text_of
 
 # An exchange is declared on the day after it.
@@ -211,6 +211,26 @@ def one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice(world)
         assert deal.total() == periods * Decimal("28.80"), (deal.id, deal.total())
 
 
+def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(world):
+    """The supplier answers the proposal with an offer for the same days, and could then accept the proposal too."""
+    for is_private in [False, True]:
+        meter = world.add("meter", [], is_private=is_private)
+        deal = Deal(world, supply(meter, START, "10d"))
+        parties = {"supplier": world.accounts[SUPPLIER], "customer": world.accounts[CUSTOMER], "arbiter": world.accounts[ARBITER]}
+        renewal = supply(meter, day(10), "10d", currency="EUR", **parties)
+
+        def is_warned():
+            return "already-paid" in codes(deal.review(CUSTOMER, "pervade_draftAgreement", offer=renewal))
+
+        deal.propose({"periods": 2}, CUSTOMER)
+        assert is_warned()
+        deal.act(CUSTOMER, "decline")
+        deal.propose({"periods": 2})
+        assert not is_warned(), "the customer has not signed the supplier's proposal"
+        deal.amend({"cancel": True})
+    yield START
+
+
 STORIES = [
     a_tenant_who_moves_out_pays_only_for_its_own_days,
     a_utility_gains_nothing_by_cutting_the_link_of_its_meter,
@@ -222,4 +242,5 @@ STORIES = [
     a_corrected_replacement_cannot_be_undone_by_one_party,
     the_command_line_says_that_a_private_replacement_waits_for_the_owner,
     one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
+    a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer,
 ]

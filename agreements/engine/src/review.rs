@@ -2,6 +2,7 @@
 use crate::{
     Agreement, Agreements, Membership, Viewer,
     amendments::{backdates_vat, check_stand_in, rebilled_time},
+    details::if_known,
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
     involved::visit_involving,
@@ -409,6 +410,9 @@ impl<'a> Search<'a> {
             if is_unanswered && start < end.min(offer.end()) && has_same_subject(offer, &other.offer) {
                 self.twin = Some(id);
             }
+            if other.offer.customer == offer.customer && other.state.phase == Phase::Active {
+                self.add_signed_amendments(&other, end)?;
+            }
             if !is_related || !is_signed || end <= start {
                 continue;
             }
@@ -420,12 +424,36 @@ impl<'a> Search<'a> {
                 end = decided.map(|block| other.time_of(engine, block)).transpose()?.map_or(end, |time| time.min(end));
             }
             let annex = other.annex_by(engine, self.registry.has_private_role, deadline).ok();
-            self.bytes += annex.as_ref().map_or(0, |it| it.items.abi_encoded_size());
-            if self.bytes > CONCURRENT_BYTES_MAX {
-                return Err(AgreementError::Timeout);
-            }
-            self.found.push(Concurrent { id, offer: other.offer, annex, end });
+            self.keep(Concurrent { id, offer: other.offer, is_pending: false, annex, end })?;
         }
+        Ok(())
+    }
+
+    /// Keeps the pending amendments with which the customer has consented to more time or other items, in an agreement
+    /// that now ends at `end`. The supplier can still accept one after the customer has signed a new offer.
+    fn add_signed_amendments(&mut self, other: &Agreement, end: u64) -> Result<()> {
+        let engine = self.registry.engine;
+        for pending in other.pending.iter().filter(|it| !it.has_expired(other.now()) && it.applies_to(other)) {
+            let offer = pending.offer.clone();
+            let new_end = if offer.end() == other.offer.end() { end } else { offer.end() };
+            if new_end <= end && offer.annexRoot == other.offer.annexRoot {
+                continue;
+            }
+            let awaited = if_known(other.awaited_by(engine, &offer))?.unwrap_or_default();
+            if !awaited.contains(&offer.customer) {
+                let annex = other.annex_of(engine, pending.hash, self.registry.has_private_role).ok();
+                self.keep(Concurrent { id: other.id, offer, is_pending: true, annex, end: new_end })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn keep(&mut self, concurrent: Concurrent) -> Result<()> {
+        self.bytes += concurrent.annex.as_ref().map_or(0, |it| it.items.abi_encoded_size());
+        if self.bytes > CONCURRENT_BYTES_MAX {
+            return Err(AgreementError::Timeout);
+        }
+        self.found.push(concurrent);
         Ok(())
     }
 }

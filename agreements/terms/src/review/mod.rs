@@ -118,8 +118,10 @@ impl Replaced<'_> {
 pub struct Concurrent {
     /// The ID.
     pub id: u64,
-    /// The offer in force.
+    /// The offer in force, or a pending amendment that the customer has signed.
     pub offer: Arc<Offer>,
+    /// Whether the offer is such an amendment, which can come into force without the customer.
+    pub is_pending: bool,
     /// The items, if the client may read them.
     pub annex: Option<Arc<Annex>>,
     /// The Unix second at which it ends, by its offer, a notice or a delivery.

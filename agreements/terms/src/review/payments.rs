@@ -177,7 +177,14 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
             && beneficiaries(chain, offer)?.is_disjoint(&beneficiaries(chain, &other.offer)?);
         let risk = if is_other_risk { Risk::Nobody } else { Risk::Account(offer.customer) };
         let verb = if is_certain { "already pays" } else { "may already pay" };
-        let message = format!("In agreement {id}, the customer {verb} for the same device and time.");
+        let message = if other.is_pending {
+            format!(
+                "With an amendment of agreement {id} that the customer has signed, it {verb} for the same device and \
+                 time. Withdraw that amendment first, with `pervade agreement decline {id}`."
+            )
+        } else {
+            format!("In agreement {id}, the customer {verb} for the same device and time.")
+        };
         review.findings.add("already-paid", risk, message);
     } else if other.offer.supplier == offer.supplier {
         // One truck can carry the loads of several shippers, but a counted unit is used only once.

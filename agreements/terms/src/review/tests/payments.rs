@@ -9,7 +9,7 @@ use pervade_contracts::agreements::SourceChange;
 use serde_json::json;
 
 fn in_force(Draft { offer, annex }: Draft) -> Concurrent {
-    Concurrent { id: 1, end: offer.end(), offer: offer.into(), annex: Some(annex.into()) }
+    Concurrent { id: 1, end: offer.end(), offer: offer.into(), is_pending: false, annex: Some(annex.into()) }
 }
 
 fn beside(other: Concurrent, world: World) -> World {
