@@ -3,6 +3,7 @@ import re
 from decimal import Decimal
 
 from deal import ARBITER, CUSTOMER, NEXT_TENANT, OWNER, REFEREE, SETUP_RISKS, SUPPLIER, Deal, codes, supply
+from testkit import until
 from world import DAY, HOUR, START, Refused, text_of
 
 # An exchange is declared on the day after it.
@@ -231,6 +232,18 @@ def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(w
     yield START
 
 
+def a_notice_voids_a_proposed_end_which_then_delays_no_bill(world):
+    """An agent leaves a period open while its party's proposal would change it. Five days cost 14.40."""
+    deal = Deal(world, supply(world.add("meter", rows(-1, 6)), START, "5d", periods=3))
+    yield day(1)
+    deal.propose({"end": text_of(day(9))})
+    deal.act(CUSTOMER, "giveNotice")
+    assert "is void, because a party has given notice" in deal.details()["nextStep"], deal.details()["nextStep"]
+    yield day(5) + 2 * HOUR
+    until("the last bill", lambda: deal.details()["summary"]["status"] == "ended")
+    assert deal.total() == Decimal("14.40")
+
+
 STORIES = [
     a_tenant_who_moves_out_pays_only_for_its_own_days,
     a_utility_gains_nothing_by_cutting_the_link_of_its_meter,
@@ -243,4 +256,5 @@ STORIES = [
     the_command_line_says_that_a_private_replacement_waits_for_the_owner,
     one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
     a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer,
+    a_notice_voids_a_proposed_end_which_then_delays_no_bill,
 ]

@@ -145,7 +145,9 @@ impl NextStep<'_> {
             let proposer = self.names([offer.proposer])?;
             let awaited = if_known(agreement.awaited_by(engine, offer))?.unwrap_or_default();
             let other = if offer.proposer == offer.supplier { offer.customer } else { offer.supplier };
-            let state = if !pending.applies_to(agreement) {
+            let state = if pending.is_outdated {
+                "is void, because a party has given notice since".to_owned()
+            } else if !pending.applies_to(agreement) {
                 "is void, because a period that it changes has been decided".to_owned()
             } else if !pending.is_published {
                 format!("is waiting for {proposer} to publish the rest of it")

@@ -1,5 +1,7 @@
 //! [`Agreement`]: the offers and the periods of an agreement as of one block.
-use super::{Annexes, DatedLog, Head, Journal, Pending, PeriodRecord, Version, annexes, contract};
+use super::{
+    Annexes, DatedLog, Head, Journal, Pending, PeriodRecord, Version, annexes, contract, pending::is_outdated,
+};
 use crate::{
     AgreementRecord, Agreements,
     decided::bills,
@@ -87,13 +89,19 @@ impl Agreement {
         let mut pending = Vec::new();
         for found in [proposed.bySupplier, proposed.byCustomer].into_iter().filter(|it| !it.offerHash.is_zero()) {
             let PendingAmendment { offerHash: hash, proposedBlock: proposed_block, .. } = found;
-            let offer = match journal.offer(engine, hash, proposed_block) {
+            let proposed = match journal.offer(engine, hash, proposed_block) {
                 // A proposal can outlast its block, and must not make the agreement unreadable.
                 Err(AgreementError::NoHistory { .. }) => continue,
-                offer => offer?,
+                proposed => proposed?,
             };
-            let is_published = found.publishedBytes == offer.annexBytes;
-            pending.push(Pending { hash, offer, proposed_block, referee_can_sign: found.refereeCanSign, is_published });
+            pending.push(Pending {
+                hash,
+                proposed_block,
+                referee_can_sign: found.refereeCanSign,
+                is_published: found.publishedBytes == proposed.annexBytes,
+                is_outdated: is_outdated(head, &proposed, &offer, &state)?,
+                offer: proposed,
+            });
         }
 
         let block = head.header.number;

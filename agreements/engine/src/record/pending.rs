@@ -1,8 +1,14 @@
 //! The amendments that wait for signatures.
-use super::Agreement;
+use super::{Agreement, Head};
+use crate::error::Result;
 use alloy_primitives::B256;
-use pervade_contracts::agreements::{AgreementState, Offer};
+use alloy_sol_types::SolError;
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, AgreementState, IAgreements, Offer};
+use pervade_evm_ext::CallOutcome;
 use std::sync::Arc;
+
+/// The gas of a trial of an amendment. The contract looks for a notice before it does anything else.
+const TRIAL_GAS_MAX: u64 = 2_000_000;
 
 /// The amendment that a party has proposed last. It may have expired.
 #[derive(Debug, Clone)]
@@ -17,6 +23,8 @@ pub struct Pending {
     pub referee_can_sign: bool,
     /// Whether the proposer has published all `annexBytes`, so that others can sign.
     pub is_published: bool,
+    /// Whether it moves the end, and a party has given notice since.
+    pub is_outdated: bool,
 }
 
 impl Pending {
@@ -25,9 +33,9 @@ impl Pending {
         now > self.offer.timing.expiry
     }
 
-    /// Returns whether no period that it changes has been decided. Otherwise it can never come into force.
+    /// Returns whether neither a notice nor the decision of a period that it changes keeps it out of force for good.
     pub fn applies_to(&self, agreement: &Agreement) -> bool {
-        applies(&self.offer, &agreement.offer, &agreement.state, agreement.state.decided)
+        !self.is_outdated && applies(&self.offer, &agreement.offer, &agreement.state, agreement.state.decided)
     }
 
     /// Returns whether it applies now, but would be void once the first undecided period is decided.
@@ -35,6 +43,17 @@ impl Pending {
         let next = agreement.state.decided.saturating_add(1);
         self.applies_to(agreement) && !applies(&self.offer, &agreement.offer, &agreement.state, next)
     }
+}
+
+/// Returns whether a notice has made a pending amendment void. No view says which came first, so this tries the amendment.
+pub(super) fn is_outdated(head: &Head<'_>, offer: &Offer, current: &Offer, state: &AgreementState) -> Result<bool> {
+    if state.maxPeriods >= current.period_count() {
+        return Ok(false);
+    }
+    let call = IAgreements::proceedCall { offer: offer.clone(), period: 0 };
+    let error = IAgreements::InvalidAmendment { fault: IAgreements::AmendmentFault::Outdated }.abi_encode();
+    let outcome = head.outcome(AGREEMENTS_ADDRESS, &call, TRIAL_GAS_MAX)?;
+    Ok(matches!(outcome, CallOutcome::Revert { output, .. } if output.starts_with(&error)))
 }
 
 /// Returns whether `_checkApplies` in `Amendments.sol` admits an amendment after a number of decided periods.
