@@ -244,6 +244,22 @@ def a_notice_voids_a_proposed_end_which_then_delays_no_bill(world):
     assert deal.total() == Decimal("14.40")
 
 
+def a_correction_shows_the_new_amount_and_is_not_signed_twice_unnoticed(world):
+    """Five days cost 14.40."""
+    deals = [Deal(world, supply(world.add("meter", rows(-1, 6)), START, "5d", confidential=it)) for it in [False, True]]
+    correction = {"corrects": 0, "amount": "-4.00"}
+    for deal in deals:
+        yield from deal.settled()
+        assert "Period 1 then costs 10.40 EUR instead of 14.40 EUR." in deal.amend(correction)["summary"]
+        assert not deal.review(SUPPLIER, "pervade_draftAmendment", agreement=deal.id, amendment=correction)["isApproved"]
+        deal.propose(correction, CUSTOMER, risks=["already-paid"])
+        for role in [SUPPLIER, REFEREE]:
+            review = deal.review(role, "pervade_reviewAgreement", agreement=deal.id)
+            assert "already-paid" in codes(review) and not review["transactions"], review["findings"]
+            assert "Period 1 then costs 6.40 EUR instead of 10.40 EUR." in review["summary"], review["summary"]
+        deal.act(CUSTOMER, "decline")
+
+
 STORIES = [
     a_tenant_who_moves_out_pays_only_for_its_own_days,
     a_utility_gains_nothing_by_cutting_the_link_of_its_meter,
@@ -257,4 +273,5 @@ STORIES = [
     one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
     a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer,
     a_notice_voids_a_proposed_end_which_then_delays_no_bill,
+    a_correction_shows_the_new_amount_and_is_not_signed_twice_unnoticed,
 ]

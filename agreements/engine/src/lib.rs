@@ -26,6 +26,7 @@ mod basis;
 mod bill;
 mod blooms;
 mod choice;
+mod corrections;
 mod decided;
 mod details;
 mod documents;

@@ -2,6 +2,7 @@
 use crate::{
     Agreement, Agreements, Membership, Viewer,
     amendments::{backdates_vat, check_stand_in, rebilled_time},
+    corrections,
     details::if_known,
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
@@ -204,6 +205,9 @@ pub(crate) fn examine(
         let code = "already-paid".into();
         review.findings.push(ReviewFinding { code, severity, message, ..ReviewFinding::default() });
     }
+    if let Some(agreement) = amended {
+        corrections::check(engine, agreement, proposal, registry.has_private_role, &mut review, overrides)?;
+    }
     if backdates_vat(engine, proposal, registry.has_private_role)? {
         let message = "The period's invoice would be replaced by one with today's VAT, which changes its total. To keep \
                        its VAT, state that in the correction's `invoice`, and restore today's in a further amendment.";
@@ -307,7 +311,7 @@ fn can_read_streams(engine: &Agreements, offer: &Offer, party: Address) -> Resul
 }
 
 /// Adds a finding that needs an override to a review.
-fn add_finding(review: &mut AgreementReview, code: &str, message: String, overrides: &[String]) {
+pub(crate) fn add_finding(review: &mut AgreementReview, code: &str, message: String, overrides: &[String]) {
     let is_overridden = overrides.iter().any(|it| it == code);
     let index = review.findings.partition_point(|it| it.severity == FindingSeverity::Error);
     let severity = FindingSeverity::Override;

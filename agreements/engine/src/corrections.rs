@@ -1,0 +1,62 @@
+//! Sets a correction against what its period has cost so far, which the list of an amendment's changes cannot show.
+use crate::{Agreement, Agreements, details::if_known, error::Result, review::add_finding};
+use pervade_rpc_types::AgreementReview;
+use pervade_terms::review::Proposal;
+
+/// Adds the period's amount to the summary of a correction, and objects if the period is already corrected.
+///
+/// A command that is repeated, or a claim that is taken to the referee again, would otherwise be paid twice.
+pub(crate) fn check(
+    engine: &Agreements,
+    agreement: &Agreement,
+    proposal: Proposal<'_>,
+    has_private_role: bool,
+    review: &mut AgreementReview,
+    overrides: &[String],
+) -> Result<()> {
+    let Proposal { offer, currency, .. } = proposal;
+    let sums = proposal.lump_sums();
+    if !offer.amendment.isCorrection || is_nothing(&sums) {
+        return Ok(());
+    }
+    let period = offer.amendment.period;
+    let number = period.saturating_add(1);
+    let hash = offer.offer_hash();
+
+    // A referee's node need not have the period's logs, or the confidential amounts.
+    let settled =
+        Agreement::load(engine, agreement.id).and_then(|it| it.final_amounts(engine, period, has_private_role));
+    let mut so_far = if_known(settled)?.flatten().as_deref().map(total);
+    let mut objection = None;
+    let earlier = agreement.versions.iter().take_while(|it| it.hash != hash);
+    for version in earlier.filter(|it| it.offer.amendment.isCorrection && it.offer.amendment.period == period) {
+        let known = if_known(agreement.lump_sums(engine, version.number, has_private_role))?;
+        if known.as_deref().is_some_and(is_nothing) {
+            continue;
+        }
+        let amount = known.as_deref().map(total);
+        so_far = so_far.zip(amount).map(|(sum, amount)| sum.saturating_add(amount));
+        let by = amount.map(|it| format!(" by {}", currency.show(it))).unwrap_or_default();
+        objection = Some(format!(
+            "Amendment {} has already corrected period {number}{by}. This correction is paid in addition.",
+            version.number
+        ));
+    }
+
+    if let Some(before) = so_far {
+        let after = currency.show(before.saturating_add(total(&sums)));
+        review.summary.push(format!("Period {number} then costs {after} instead of {}.", currency.show(before)));
+    }
+    if let Some(message) = objection {
+        add_finding(review, "already-paid", message, overrides);
+    }
+    Ok(())
+}
+
+fn is_nothing(amounts: &[i128]) -> bool {
+    amounts.iter().all(|amount| *amount == 0)
+}
+
+fn total(amounts: &[i128]) -> i128 {
+    amounts.iter().copied().fold(0, i128::saturating_add)
+}
