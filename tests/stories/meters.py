@@ -160,6 +160,8 @@ def a_corrected_replacement_cannot_be_undone_by_one_party(world):
     first = corrected.propose(exchange(new, 720_000), risks=EXCHANGE_RISKS)
     ruling = corrected.review(REFEREE, "pervade_reviewAgreement", EXCHANGE_RISKS, agreement=corrected.id)
     acceptance = corrected.accept(CUSTOMER, EXCHANGE_RISKS)
+    # The old meter has also counted 9.6 kWh on its silent day.
+    assert any("adds 729600 Wh" in it["message"] for it in acceptance["findings"]), acceptance["findings"]
     corrected.amend(exchange(new, 0), EXCHANGE_RISKS)
 
     for role, review in [(SUPPLIER, first), (CUSTOMER, acceptance), (REFEREE, ruling)]:

@@ -12,6 +12,7 @@ pub(crate) mod cases;
 mod changes;
 mod coverage;
 mod custom;
+mod exchanges;
 mod facts;
 mod findings;
 mod invented;
@@ -306,6 +307,7 @@ pub fn review(
             review.findings.excuse(&findings_in_force(chain, proposal, replaced, &scope, account)?);
         }
         amendment::check(&mut review, replaced, schema.as_ref())?;
+        exchanges::check(&mut review, replaced)?;
         review.result.changes = changes::list(&mut review, replaced, schema.as_ref())?;
         review.result.summary = summary::of_amendment(&review, replaced)?;
     } else {

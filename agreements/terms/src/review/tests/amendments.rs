@@ -390,6 +390,24 @@ fn the_lump_sum_of_a_confidential_amendment_is_not_shown_again() {
 }
 
 #[test]
+fn the_values_of_an_exchange_are_compared_with_the_readings() {
+    // Both meters read 22,000 Wh two hours ago, and 22,250 Wh a quarter of an hour later.
+    let deal = Deal::new(household().with(json!({"start": "-3h"})));
+    let to = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy"});
+    let review = |last: &str, first: &str| {
+        deal.review(
+            &deal.amend(json!({"from": "-2h", "replace": [{"to": to, "lastValue": last, "firstValue": first}]})),
+        )
+    };
+    let overstated = messages(&review("742000", "22200"), "unverified-assumption");
+    assert!(overstated.contains("adds 720000 Wh") && overstated.contains("adds 50 Wh"), "{overstated}");
+    for (last, first, is_contradicted) in [("22000", "22250", false), ("22", "22250", true), ("22000", "22251", true)] {
+        let notes = messages(&review(last, first), "false-assumption");
+        assert_eq!(notes.contains("contradicts its declared value"), is_contradicted, "{last} {first}");
+    }
+}
+
+#[test]
 fn the_author_of_an_end_is_told_that_it_can_be_accepted_afterward() {
     let deal = Deal::new(household());
     for (end, expiry, is_told) in [("+30h", "+30h", false), ("+30h", "+31h", true), ("+5m", "+6m", true)] {

@@ -1,0 +1,74 @@
+//! Compares the values that the exchange of a meter declares with the readings on each side of it.
+use super::{Proposal, Replaced, Review, Risk, timeline::source_after};
+use crate::{
+    money::{format_decimal, unit_label},
+    offer::{OfferError, calendar::format_time, properties_of},
+    series::{Reading, Window},
+};
+use alloy_primitives::I256;
+use pervade_contracts::agreements::{Source, SourceChange};
+use std::slice;
+
+/// The most exchanges of one amendment whose readings a review reads.
+const EXCHANGES_MAX: usize = 4;
+
+/// Points out the consumption that only the declared values show, and a value that contradicts a reading.
+pub(super) fn check(review: &mut Review<'_>, replaced: Replaced<'_>) -> Result<(), OfferError> {
+    let Proposal { annex, .. } = review.proposal;
+    let pairs = replaced.annex.items.iter().zip(&annex.items).enumerate();
+    let declared = pairs.flat_map(|(index, (old, new))| {
+        let added = new.sourceChanges.iter().filter(move |it| it.isCounter && !old.sourceChanges.contains(it));
+        added.map(move |change| (index, new, change))
+    });
+    for (index, item, change) in declared.take(EXCHANGES_MAX) {
+        review.chain.check_time()?;
+        let Some(previous) = source_after(item, usize::from(change.source), change.time.saturating_sub(1)) else {
+            continue;
+        };
+        let scope = if annex.items.len() > 1 { format!("Item {}: ", index + 1) } else { String::new() };
+        if let Some(last) = readings_near(review, previous, change).into_iter().rfind(|it| it.time <= change.time) {
+            let unread = change.lastValue.saturating_sub(last.value);
+            point_out(review, &format!("{scope}The old"), previous, last, unread)?;
+        }
+        if let Some(first) = readings_near(review, &change.next, change).into_iter().find(|it| it.time > change.time) {
+            let unread = first.value.saturating_sub(change.firstValue);
+            point_out(review, &format!("{scope}The new"), &change.next, first, unread)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the readings next to an exchange. A node that cannot read a device yet must still review the amendment.
+fn readings_near(review: &Review<'_>, source: &Source, change: &SourceChange) -> Vec<Reading> {
+    let offer = review.proposal.offer;
+    let margin = u64::from(offer.timing.marginSeconds);
+    let window = Window { start: change.time.saturating_sub(1), end: change.time, margin };
+    let series = review.chain.history(offer, slice::from_ref(source), window).unwrap_or_default();
+    series.into_iter().flat_map(|it| it.readings).collect()
+}
+
+/// Adds a note on the increase between a reading and a declared value. `which` is the start of a sentence.
+fn point_out(
+    review: &mut Review<'_>,
+    which: &str,
+    source: &Source,
+    reading: Reading,
+    unread: i128,
+) -> Result<(), OfferError> {
+    if unread == 0 {
+        return Ok(());
+    }
+    let property = properties_of(review.chain, slice::from_ref(source))?.and_then(|mut it| it.pop());
+    let decimals = property.as_ref().map_or(0, |it| -i32::from(it.exponent));
+    let unit = property.map(|it| format!(" {}", unit_label(&it.unit))).unwrap_or_default();
+    let show = |value: i128| format!("{}{unit}", format_decimal(I256::unchecked_from(value), decimals));
+    let fact = format!("{which} counter read {} at {}", show(reading.value), format_time(reading.time, review.zone));
+    if unread < 0 {
+        let message = format!("{fact}, which contradicts its declared value. Check that value and its unit.");
+        review.findings.add("false-assumption", Risk::Nobody, message);
+    } else {
+        let message = format!("{fact}. Its declared value adds {} to the bill. Check that value.", show(unread));
+        review.findings.add("unverified-assumption", Risk::Nobody, message);
+    }
+    Ok(())
+}
