@@ -11,6 +11,8 @@ use crate::{
 
 /// How long after its start an offer can stay open.
 const LATE_ACCEPTANCE_MAX: u64 = 2 * DAY;
+/// The time to sign below which the author of a proposal is told of its expiry.
+const SHORT_EXPIRY_SECONDS: u64 = SIGNING_SECONDS / 3 * 2;
 /// How long after an offer the first period of an escrow can end. Neither party can leave before that.
 const FIRST_PERIOD_END_MAX: u64 = 400 * DAY;
 /// The highest plausible arbitration deposit, as a multiple of the least one.
@@ -141,6 +143,11 @@ fn times(review: &mut Review<'_>) {
             "The offer is open until {until}, so the last to sign may know some of the readings. A later start avoids that."
         );
         review.findings.add("late-expiry", if is_far { Risk::Parties } else { Risk::Nobody }, message);
+    }
+    if is_author && timing.expiry < offered_at + SHORT_EXPIRY_SECONDS {
+        let until = format_time(timing.expiry, review.zone);
+        let message = format!("The others can sign only until {until}. If they need longer, set `expiry`.");
+        review.findings.add("unusual-timing", Risk::Nobody, message);
     }
 
     let lengths = || timing.boundaries.windows(2).map(|pair| pair[1] - pair[0]);

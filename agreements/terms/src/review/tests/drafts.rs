@@ -41,6 +41,11 @@ fn an_offer_expires_at_its_start_and_can_bind_for_a_term() {
         let review = world.review_for(&world.draft("seller").unwrap(), None, false, account("seller"), &[]);
         assert_eq!(messages(&review, "late-expiry").contains("A later start"), is_told, "{start}");
     }
+    for (start, is_told) in [("+599s", true), ("+10m", false)] {
+        let world = World::brief("metered").with(json!({"start": start}));
+        let review = world.review_for(&world.draft("seller").unwrap(), None, false, account("seller"), &[]);
+        assert_eq!(messages(&review, "unusual-timing").contains("can sign only until"), is_told, "{start}");
+    }
 
     let timing = |changes| {
         draft(changes).map(|it| it.offer.timing).map(|it| (it.minimumEnd, it.noticeSeconds, it.correctionSeconds))
