@@ -58,7 +58,8 @@ impl Meter<'_> {
 
         self.check_estimate(add);
 
-        let is_negative = list(&self.register["prices"]).iter().all(|it| int(&it["value"]) < 0);
+        // One minute at a positive price must not excuse the rest of the day.
+        let is_negative = list(&self.register["prices"]).iter().any(|it| int(&it["value"]) < 0);
         if self.register["isCredit"] == true && is_negative && int(&self.register["spotFactor"]) == 0 {
             let message = format!(
                 "Source {number} is a credit with a negative price, so the customer pays for it. Remove the minus sign."

@@ -366,6 +366,10 @@ fn a_credit_with_a_negative_price_needs_the_customers_override() {
     let credit = |price: &str| json!({"parameters.registers.0.isCredit": true, "parameters.registers.0.prices": [{"value": price}]});
     let found = ["0.08", "-0.08"].map(|it| objections(&meter().with(credit(it)).offered_by("seller")));
     assert_eq!(found, ["unverified-assumption", "cannot-pay unverified-assumption"]);
+
+    let prices = json!([{"from": "00:00", "value": "0.08"}, {"from": "00:01", "value": "-0.08"}]);
+    let mixed = meter().with(credit("0.08")).with(json!({"parameters.registers.0.prices": prices}));
+    assert!(messages(&mixed.offered_by("seller"), "cannot-pay").contains("a credit with a negative price"));
 }
 
 #[test]
