@@ -196,8 +196,7 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
             rehearse_recent(review, variant, &cases, &recent)?;
         }
         if position == 0 && review.is_shown {
-            let outage_loss = rehearse(review, variant, &cases, &invented, &recent, &silent)?;
-            review.result.rehearsals.extend(withheld.map(|it| it.show("withheld", &cases)));
+            let outage_loss = rehearse(review, variant, &cases, &invented, &recent, &silent, withheld)?;
             let cut_seconds = invented.schedule.is_cut().then(|| invented.schedule.length());
             let figures = Figures::of(&cases, price);
             review.figures = Some(Figures { silent: silent.paid(), outage_loss, cut_seconds, ..figures });
@@ -578,6 +577,7 @@ fn rehearse(
     invented: &Invented,
     recent: &[Vec<Reading>],
     silent: &Outcome,
+    withheld: Option<Outcome>,
 ) -> Result<i128, OfferError> {
     let limits = variant.limits;
     let mut absent = Vec::new();
@@ -614,5 +614,6 @@ fn rehearse(
     ] {
         review.result.rehearsals.push(outcome.show(name, cases));
     }
+    review.result.rehearsals.extend(withheld.filter(|_| absent.is_empty()).map(|it| it.show("withheld", cases)));
     Ok(outage.loss)
 }

@@ -79,6 +79,11 @@ pub(super) fn check(
             }
         }
     }
+    if int(&raw["lateSeconds"]) == 0 {
+        let message = "The period leaves no time for a late delivery, so even a short delay holds the freight. To pay \
+                       a late load less its penalty, lengthen the period and set lateSeconds.";
+        add("false-delivery", Risk::Nobody, message.into());
+    }
     if !text(&raw["handover"]).is_empty() {
         return Ok(());
     }

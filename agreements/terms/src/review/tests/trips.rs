@@ -59,6 +59,12 @@ fn a_trip_with_time_for_a_late_delivery_is_rehearsed_as_punctual() {
 }
 
 #[test]
+fn the_review_says_if_a_late_load_needs_a_decision() {
+    let found = ["0s", "1h"].map(|it| notes(&shipment(json!({"parameters.lateSeconds": it})), "false-delivery"));
+    assert_eq!(found.map(|it| it.contains("set lateSeconds")), [true, false]);
+}
+
+#[test]
 fn recent_readings_that_contradict_an_assumption_are_shown() {
     let found = |values: [i128; 2]| {
         let reading = |(value, age): (i128, u64)| Reading { time: NOW - age, value, flags: 0 };
@@ -76,19 +82,21 @@ fn recent_readings_that_contradict_an_assumption_are_shown() {
 
 #[test]
 fn an_absent_probe_has_no_perfect_trip() {
-    let perfect = |properties: &[&str]| {
+    let review = |properties: &[&str]| {
         let report = |iri: &&str| Report {
             mapping: B256::ZERO,
             subject: B256::ZERO,
             property: keccak256(iri),
             delay_seconds: 0,
         };
-        amounts(&World { reports: properties.iter().map(report).collect(), ..shipment(json!({})) }.offered_by("seller"))
-            .remove(0)
+        World { reports: properties.iter().map(report).collect(), ..shipment(json!({})) }.offered_by("seller")
     };
     let place = "https://gs1.org/voc/geo";
-    assert_eq!(perfect(&[place, "http://qudt.org/vocab/quantitykind/Temperature"]), "2000.00 + 0.00");
-    assert_eq!(perfect(&[place]), "0.00 + 2000.00");
+    assert_eq!(amounts(&review(&[place, "http://qudt.org/vocab/quantitykind/Temperature"]))[0], "2000.00 + 0.00");
+    let absent = review(&[place]);
+    assert_eq!(amounts(&absent)[0], "0.00 + 2000.00");
+    let mut due = absent.rehearsals.iter().filter_map(|it| it.amounts.as_ref()).map(|it| it.due.as_str());
+    assert!(due.all(|it| it == "0.00"), "a case pays without the probe");
 }
 
 #[test]
