@@ -47,7 +47,8 @@ impl Pending {
 
 /// Returns whether a notice has made a pending amendment void. No view says which came first, so this tries the amendment.
 pub(super) fn is_outdated(head: &Head<'_>, offer: &Offer, current: &Offer, state: &AgreementState) -> Result<bool> {
-    if state.maxPeriods >= current.period_count() {
+    // The last decision shortens an agreement too, but voids the amendment anyway.
+    if state.maxPeriods >= current.period_count() || state.decided >= state.maxPeriods {
         return Ok(false);
     }
     let call = IAgreements::proceedCall { offer: offer.clone(), period: 0 };
