@@ -36,19 +36,10 @@ const TIMES: [&str; 23] = [
     "receivedat",
 ];
 /// The names of members that tell which of a device's sensors a message or a record is from.
-const PARTS: [&str; 11] = [
-    "connectorid",
-    "connector",
-    "evseid",
-    "channel",
-    "channelid",
-    "probeid",
-    "sensorid",
-    "outletid",
-    "socketid",
-    "circuit",
-    "compartment",
-];
+const PARTS: [&str; 4] = ["connector", "channel", "circuit", "compartment"];
+/// The further names that do so with one of the [`NUMBER_SUFFIXES`], as in `probe_no`.
+const NUMBERED_PARTS: [&str; 5] = ["evse", "probe", "sensor", "outlet", "socket"];
+const NUMBER_SUFFIXES: [&str; 7] = ["id", "no", "nr", "num", "number", "idx", "index"];
 /// The names that do so if their values are not numbers, which would be the measurements themselves.
 const TEXT_PARTS: [&str; 5] = ["probe", "sensor", "register", "obis", "phase"];
 /// The prefix and suffix of LwM2M record names, with their meaning.
@@ -162,7 +153,9 @@ impl Field {
         let is_word = |value: &DocumentValue| value.as_text().is_some_and(|text| Decimal::parse(text).is_err());
         let is_code =
             |value: &DocumentValue| is_word(value) || number(value).is_some_and(|it| !it.to_string().contains('.'));
-        let is_part = PARTS.contains(&name.as_str()) && self.values.iter().all(is_code)
+        let mut stems = NUMBER_SUFFIXES.iter().filter_map(|suffix| name.strip_suffix(*suffix));
+        let is_numbered = stems.any(|stem| PARTS.contains(&stem) || NUMBERED_PARTS.contains(&stem));
+        let is_part = (is_numbered || PARTS.contains(&name.as_str())) && self.values.iter().all(is_code)
             || TEXT_PARTS.contains(&name.as_str()) && self.values.iter().all(is_word);
         is_part && !self.values.is_empty()
     }

@@ -303,6 +303,10 @@ fn each_connector_and_probe_has_a_series_of_its_own() {
         Vec::from_iter(found.iter().filter(|it| it.1 != "0").map(|it| it.0))
     };
     assert_eq!(subjects(r#"{"connectorId":1,"energy_wh":5}"#, r#"{"connectorId":2,"energy_wh":7}"#), [part("2")]);
+    for name in ["probe_no", "probeIndex", "sensorNumber", "channel_nr"] {
+        let message = |number: u8| format!(r#"{{"{name}":{number},"temperature":5}}"#);
+        assert_eq!(subjects(&message(1), &message(2)), [part("2")], "{name}");
+    }
     let log = r#"[{"ts":1796115600,"probe":"load","t":4},{"ts":1796115660,"probe":"door","t":9}]"#;
     assert_eq!(subjects(log, log), [part("load"), part("door")]);
     let listed = proposed(r#"[{"connectorId":1,"v":5},{"connectorId":2,"v":6}]"#);
