@@ -1,10 +1,11 @@
 //! The steps on a first offer, and on a pending amendment.
 use super::{Actor, action, name_agent, unprepared};
-use crate::{Pending, error::Result};
+use crate::{Pending, error::Result, registry::Registry};
 use alloy_primitives::Address;
-use pervade_contracts::agreements::{IAgreements, Offer, Phase};
+use pervade_contracts::agreements::{IAgreements, Offer, Phase, SharedStream};
 use pervade_history::private::latest_state;
 use pervade_rpc_types::{ActionKind, AgreementAction, AgreementStatus};
+use pervade_terms::{offer::Chain, view::visible};
 
 pub(super) fn on_offer(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
     let agreement = actor.agreement;
@@ -77,15 +78,27 @@ fn signature(actor: &Actor<'_>, offer: &Offer, awaited: &[Address], name: &str) 
     Ok(Some(AgreementAction { waits_for, ..step }))
 }
 
-/// Returns the consent to all of the account's roles. The label names them, because the node of a neutral member
-/// cannot review the items of a private offer.
+/// Names a shared device or a whole stream, by its ID if the client may read that.
+fn shared_name(actor: &Actor<'_>, shared: &SharedStream) -> String {
+    let is_whole = shared.device.is_zero();
+    let identifier = if is_whole { shared.stream.to_string() } else { shared.device.to_string() };
+    let device = Registry::new(actor.engine, actor.has_private_role).find(&identifier, None).ok().flatten();
+    let name = device.and_then(|it| it.id).map_or(identifier, |id| visible(&id));
+    if is_whole { format!("all of {name}") } else { name }
+}
+
+/// Returns the consent to all of the account's roles. The label names them and what is shared, because the node of a
+/// neutral member cannot review the items of a private offer.
 fn consent(actor: &Actor<'_>, offer: &Offer, name: &str) -> Result<AgreementAction> {
     let account = actor.account;
     let mut state = latest_state(&actor.engine.stores);
-    let mut is_owner = false;
+    let mut owned = Vec::new();
     for shared in &offer.streams {
-        is_owner |= state.stream(shared.stream)?.is_some_and(|stream| stream.owner == account);
+        if state.stream(shared.stream)?.is_some_and(|stream| stream.owner == account) {
+            owned.push(shared_name(actor, shared));
+        }
     }
+    let is_owner = !owned.is_empty();
     let roles = [
         (account == offer.arbiter).then_some("be the arbiter"),
         (account == offer.referee).then_some("be the referee"),
@@ -94,6 +107,10 @@ fn consent(actor: &Actor<'_>, offer: &Offer, name: &str) -> Result<AgreementActi
     let mut label = format!("Consent to {}", Vec::from_iter(roles.into_iter().flatten()).join(" and to "));
     if offer.is_amendment() {
         label = format!("{label} until {}, under {name}", actor.time(offer.end()));
+    }
+    if is_owner {
+        let arbiter = actor.name(offer.arbiter)?;
+        label = format!("{label}. The parties, and in a dispute the arbiter {arbiter}, can read {}", owned.join(", "));
     }
     let agent = if account == offer.arbiter { name_agent(actor.engine, account)? } else { None };
     let mut consent = action(ActionKind::Consent, label, &IAgreements::consentCall { offer: offer.clone() });

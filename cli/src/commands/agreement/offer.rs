@@ -130,6 +130,9 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), CliError> {
         Err(error) if !action.transactions.is_empty() => {
             let mut report = Report::default();
             report.field("offer", &details.summary.title).field("hash", &hash.to_string());
+            if is_amendment {
+                report.field("in force", "the terms below, which the amendment would change");
+            }
             report.sections(&details.sections).line("").field("no review", &error.to_string()).print();
             action.transactions.clone()
         }
@@ -153,7 +156,7 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), CliError> {
 fn nothing_to_accept(account: &Account, details: &AgreementDetails, hash: Option<B256>) -> CliError {
     let address = account.address();
     let problem = match hash {
-        Some(hash) => format!("{hash} is not pending, or does not wait for {address}"),
+        Some(hash) => format!("{hash} does not wait for {address}, or has expired or is no longer pending"),
         None => format!("agreement {} needs no acceptance from {address}", details.summary.id),
     };
     let is_party = [&details.summary.supplier, &details.summary.customer].iter().any(|it| it.address == address);
