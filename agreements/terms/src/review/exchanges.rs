@@ -2,11 +2,15 @@
 use super::{Proposal, Replaced, Review, Risk, timeline::source_after};
 use crate::{
     money::{format_decimal, unit_label},
-    offer::{OfferError, calendar::format_time, properties_of},
+    offer::{
+        OfferError,
+        calendar::{HOUR, format_time},
+        properties_of,
+    },
     series::{Reading, Window},
 };
 use alloy_primitives::I256;
-use pervade_contracts::agreements::{Source, SourceChange};
+use pervade_contracts::agreements::Source;
 use std::slice;
 
 /// The most exchanges of one amendment whose readings a review reads.
@@ -26,11 +30,11 @@ pub(super) fn check(review: &mut Review<'_>, replaced: Replaced<'_>) -> Result<(
             continue;
         };
         let scope = if annex.items.len() > 1 { format!("Item {}: ", index + 1) } else { String::new() };
-        if let Some(last) = readings_near(review, previous, change).into_iter().rfind(|it| it.time <= change.time) {
+        if let Some(last) = nearest(review, previous, change.time, |it| it.time <= change.time) {
             let unread = change.lastValue.saturating_sub(last.value);
             point_out(review, &format!("{scope}The old"), previous, last, unread)?;
         }
-        if let Some(first) = readings_near(review, &change.next, change).into_iter().find(|it| it.time > change.time) {
+        if let Some(first) = nearest(review, &change.next, change.time, |it| it.time > change.time) {
             let unread = first.value.saturating_sub(change.firstValue);
             point_out(review, &format!("{scope}The new"), &change.next, first, unread)?;
         }
@@ -38,13 +42,17 @@ pub(super) fn check(review: &mut Review<'_>, replaced: Replaced<'_>) -> Result<(
     Ok(())
 }
 
-/// Returns the readings next to an exchange. A node that cannot read a device yet must still review the amendment.
-fn readings_near(review: &Review<'_>, source: &Source, change: &SourceChange) -> Vec<Reading> {
+/// Returns the nearest reading on one side of an exchange. A node that cannot read a device must still review it.
+fn nearest(review: &Review<'_>, source: &Source, time: u64, is_on_side: impl Fn(&Reading) -> bool) -> Option<Reading> {
     let offer = review.proposal.offer;
-    let margin = u64::from(offer.timing.marginSeconds);
-    let window = Window { start: change.time.saturating_sub(1), end: change.time, margin };
-    let series = review.chain.history(offer, slice::from_ref(source), window).unwrap_or_default();
-    series.into_iter().flat_map(|it| it.readings).collect()
+    let margin_max = u64::from(offer.timing.marginSeconds);
+    // The whole margin of a meter that reports every few seconds would take too long to read.
+    [HOUR, 12 * HOUR, margin_max].into_iter().find_map(|margin| {
+        let window = Window { start: time.saturating_sub(1), end: time, margin: margin.min(margin_max) };
+        let series = review.chain.history(offer, slice::from_ref(source), window).unwrap_or_default();
+        let readings = series.into_iter().flat_map(|it| it.readings).filter(&is_on_side);
+        readings.min_by_key(|it| it.time.abs_diff(time))
+    })
 }
 
 /// Adds a note on the increase between a reading and a declared value. `which` is the start of a sentence.
