@@ -118,8 +118,10 @@ contract Agreements is Amendments {
         }
         bool isKnown = version <= self.version && payee < offer.payees.length;
         require(isKnown && bytes(note).length <= NOTE_BYTES_MAX, InvalidPaymentRecord());
-        require(_invoicesFor(self.id, offer.payees[payee]) || _invoicesFor(self.id, offer.supplier), WrongRole(msg.sender));
-        emit PaymentRecorded(self.id, period, version, payee, note);
+        // The sign of a confidential amount is not known here, so those who read the note check that it is the creditor's.
+        bool isRefund = !_invoicesFor(self.id, offer.payees[payee]) && !_invoicesFor(self.id, offer.supplier);
+        require(!isRefund || _invoicesFor(self.id, offer.customer), WrongRole(msg.sender));
+        emit PaymentRecorded(self.id, period, version, payee, isRefund, note);
     }
 
     function periodOf(uint64 id, uint16 period) external view returns (PeriodState memory) {

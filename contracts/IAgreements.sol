@@ -335,7 +335,8 @@ interface IAgreements {
     /// @notice The escrow could not pay this much of what `creditor` is owed.
     event Shortfall(uint64 indexed id, address indexed creditor, uint256 amount);
     /// @param version The amendment whose lump sum was paid, or zero for the bill of the period.
-    event PaymentRecorded(uint64 indexed id, uint16 indexed period, uint16 version, uint16 payee, string note);
+    /// @param isRefund Whether the note is the customer's, which counts only for a negative amount. Any other counts only for a positive one.
+    event PaymentRecorded(uint64 indexed id, uint16 indexed period, uint16 version, uint16 payee, bool isRefund, string note);
     event CreditWithdrawn(address indexed account, address indexed token, address to, uint256 amount);
 
     /// @notice The offer is invalid. {fault}.
@@ -459,7 +460,8 @@ interface IAgreements {
     /// @notice Settles a held amount as the offer says for gaps on which no one decides, after the ruling time. Anyone can call this.
     function settleByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external;
 
-    /// @notice Lets a payee or the supplier note the payment of a bill on account, or of what an escrow could not pay. All members see the note.
+    /// @notice Lets the creditor note the payment of a bill on account, or of what an escrow could not pay. All members see the note.
+    /// The creditor is the payee or the supplier, or the customer if the amount is negative.
     /// @param version The amendment whose lump sum was paid, or zero for the bill of the settled period.
     function recordPayment(Offer calldata offer, uint16 period, uint16 version, uint16 payee, string calldata note) external;
     /// @notice Pays out an account's credit from all agreements, in a token or, for zero, in ether. Anyone can have it paid to that account.

@@ -83,9 +83,11 @@ impl Step {
             let due = amounts.into_iter().reduce(i128::saturating_add);
             return Some(Self { due, ..Self::new(id, "settled", Some(period)) });
         }
-        let paid =
-            decode::<PaymentRecorded>(log).map(|it| Self::new(it.id, "paid", (it.version == 0).then_some(it.period)));
-        paid.or_else(|| decode::<Offered>(log).map(|it| Self::new(it.id, "offered", None)))
+        if let Some(PaymentRecorded { id, period, version, isRefund: is_refund, .. }) = decode(log) {
+            let step = if is_refund { "refunded" } else { "paid" };
+            return Some(Self::new(id, step, (version == 0).then_some(period)));
+        }
+        decode::<Offered>(log).map(|it| Self::new(it.id, "offered", None))
     }
 }
 

@@ -196,11 +196,14 @@ impl Teller<'_> {
         if let Some(settled) = decode(log) {
             return Some(self.settlement(settled));
         }
-        let PaymentRecorded { period, version, note, .. } = decode(log)?;
+        let PaymentRecorded { period, version, isRefund: is_refund, note, .. } = decode(log)?;
         let bill = if version == 0 { format!("period {}", number(period)) } else { format!("amendment {version}") };
         let note = if note.is_empty() { note } else { format!(", with the note \"{}\"", visible(&note)) };
-        // The log does not say whether the payee or the supplier has recorded it.
         let offer = &self.agreement.offer;
+        if is_refund {
+            return Some(Told::step(offer.customer, &format!("recorded the refund of {bill}{note}")));
+        }
+        // The log does not say whether the payee or the supplier has recorded it.
         let told = Told::step(offer.supplier, &format!("recorded the payment of {bill}{note}"));
         Some(Told { account: told.account.filter(|_| offer.payees == [offer.supplier]), ..told })
     }

@@ -128,7 +128,8 @@ impl Reader<'_> {
         let settled_at = record.settled.as_ref().map(|it| agreement.time_of(engine, it.block)).transpose()?;
         self.deadline.check()?;
         let amounts = if_known(agreement.amounts(engine, period, self.has_private_role))?.flatten().unwrap_or_default();
-        let unrecorded = if self.has_debts() { agreement.unpaid(engine, period)? } else { BTreeSet::new() };
+        let dues = Vec::from_iter(amounts.iter().map(|amount| amount.due));
+        let unrecorded = if self.has_debts() { agreement.unpaid(engine, period, &dues)? } else { BTreeSet::new() };
 
         let mut all = Vec::new();
         for payee in 0..agreement.offer_of(period).payees.len() as u16 {
@@ -154,7 +155,8 @@ impl Reader<'_> {
         let charged = Charged::LumpSum(version);
         let time = self.documents.amended_at(version)?;
         let period = self.documents.period_of(charged)?;
-        let unrecorded = if self.has_debts() { agreement.unpaid_lump_sums(engine, version)? } else { BTreeSet::new() };
+        let unrecorded =
+            if self.has_debts() { agreement.unpaid_lump_sums(engine, version, &sums)? } else { BTreeSet::new() };
 
         let owed = sums.into_iter().zip(0..).filter(|(amount, _)| *amount != 0);
         let bills = owed.map(|(amount, payee)| Receivable::new(BillId { charged, payee }, period, Some(amount), time));

@@ -200,8 +200,8 @@ impl<'a> Actor<'a> {
         invalid(match (request.kind, request.offer_hash) {
             (ActionKind::Withdraw, _) => format!("{account} has nothing to withdraw"),
             (ActionKind::RecordPayment, _) if !can_record => format!(
-                "{account} may not record payments in agreement {}; use the account of a payee or of the supplier, or \
-                 of a colleague who handles their invoices",
+                "{account} has no payment to record in agreement {}; use the account of a payee or of the supplier, or \
+                 of a colleague who handles their invoices. The customer records only refunds",
                 agreement.id
             ),
             (ActionKind::GiveNotice, _) if is_party_in_force => format!(

@@ -20,27 +20,41 @@ const PAYOUT_GAS_MAX: u64 = 2_000_000;
 /// The longest reason of a token that is shown.
 const REASON_CHARS_MAX: usize = 200;
 
-/// Returns the payees whose payment the account would record: its own, or else all of them if it acts for the supplier.
+/// Returns the payees whose payment the account would record as the creditor. For a negative amount, that is the
+/// customer. Otherwise a payee records its own, and a supplier that is no payee all of them.
 ///
 /// A `version` other than zero stands for that amendment's lump sums.
 fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>> {
     let Actor { engine, agreement, .. } = *actor;
     let offer = &agreement.offer;
     let is_payee = offer.payees.iter().any(|payee| actor.invoicing.contains(payee));
+    let is_supplier = actor.invoicing.contains(&offer.supplier);
+    let is_customer = actor.invoicing.contains(&offer.customer);
     let has_debts = offer.is_on_account() || !actor.shortfalls.is_empty();
-    if !has_debts || (!is_payee && !actor.invoicing.contains(&offer.supplier)) {
+    let is_open = version == 0 && agreement.record(period)?.settled.is_none();
+    if !has_debts || is_open || !(is_payee || is_supplier || is_customer) {
         return Ok(BTreeSet::new());
     }
-    let mut unpaid =
-        if version == 0 { agreement.unpaid(engine, period)? } else { agreement.unpaid_lump_sums(engine, version)? };
-    if version != 0 && !unpaid.is_empty() {
-        // Only the annex shows whether a confidential amendment has lump sums.
-        let sums = if_known(agreement.lump_sums(engine, version, actor.has_private_role))?.unwrap_or_default();
-        unpaid.retain(|payee| sums.get(usize::from(*payee)).is_some_and(|sum| *sum != 0));
-    }
+
+    let dues = if version == 0 {
+        let amounts = if_known(agreement.amounts(engine, period, actor.has_private_role))?.flatten();
+        amounts.unwrap_or_default().iter().map(|amount| amount.due).collect()
+    } else {
+        if_known(agreement.lump_sums(engine, version, actor.has_private_role))?.unwrap_or_default()
+    };
+    let mut unpaid = match version {
+        0 => agreement.unpaid(engine, period, &dues)?,
+        _ => agreement.unpaid_lump_sums(engine, version, &dues)?,
+    };
     let charged = if version == 0 { Charged::Period(period) } else { Charged::LumpSum(version) };
     unpaid.retain(|&payee| offer.is_on_account() || actor.shortfalls.of(BillId { charged, payee }) != 0);
-    unpaid.retain(|payee| !is_payee || actor.invoicing.contains(&offer.payees[usize::from(*payee)]));
+    unpaid.retain(|&payee| match dues.get(usize::from(payee)) {
+        Some(..0) => is_customer,
+        // Only the annex shows whether a confidential amendment has lump sums.
+        None | Some(0) if version != 0 => false,
+        _ if is_payee => actor.invoicing.contains(&offer.payees[usize::from(payee)]),
+        _ => is_supplier,
+    });
     Ok(unpaid)
 }
 

@@ -442,21 +442,22 @@ impl Agreement {
         Ok(latest)
     }
 
-    /// Returns the payees for which no payment of a settled period is recorded. An escrow needs none for what it has paid.
-    pub(crate) fn unpaid(&self, engine: &Agreements, period: u16) -> Result<BTreeSet<u16>> {
+    /// Returns the payees for which the creditor has recorded no payment of a settled period. An escrow needs none for
+    /// what it has paid. `dues` has each payee's amount, or is empty if they are not known.
+    pub(crate) fn unpaid(&self, engine: &Agreements, period: u16, dues: &[i128]) -> Result<BTreeSet<u16>> {
         let Some(settled) = self.record(period)?.settled.as_ref() else {
             return Ok(BTreeSet::new());
         };
         let mut unpaid = owed(self.offer_of(period), &settled.event.amounts);
-        for paid in self.recent::<PaymentRecorded>(engine, Some(period))? {
+        for paid in self.creditors_notes(engine, Some(period), dues)? {
             unpaid.retain(|payee| (period, 0, *payee) != (paid.period, paid.version, paid.payee));
         }
         Ok(unpaid)
     }
 
-    /// Returns the payees for which no payment of a version's lump sum is recorded. It does not know whether
-    /// a confidential amendment that changes the annex has any.
-    pub(crate) fn unpaid_lump_sums(&self, engine: &Agreements, version: u16) -> Result<BTreeSet<u16>> {
+    /// Like [`Self::unpaid`], for the lump sums of a version. It does not know whether a confidential amendment that
+    /// changes the annex has any.
+    pub(crate) fn unpaid_lump_sums(&self, engine: &Agreements, version: u16, sums: &[i128]) -> Result<BTreeSet<u16>> {
         let has_lump_sums = |it: &&Version| match it.offer.isConfidential {
             true => it.number > 0 && self.items_key(it.hash) == Some(it.hash),
             false => !it.offer.amendment.lumpSums.is_empty(),
@@ -465,10 +466,17 @@ impl Agreement {
             return Ok(BTreeSet::new());
         };
         let mut unpaid = owed(&found.offer, &found.offer.amendment.lumpSums);
-        for paid in self.recent::<PaymentRecorded>(engine, None)? {
+        for paid in self.creditors_notes(engine, None, sums)? {
             unpaid.retain(|payee| (version, *payee) != (paid.version, paid.payee));
         }
         Ok(unpaid)
+    }
+
+    /// Returns the recent notes of payments, except for those that a debtor of `dues` has made on its own debt.
+    fn creditors_notes(&self, engine: &Agreements, period: Option<u16>, dues: &[i128]) -> Result<Vec<PaymentRecorded>> {
+        let mut notes = self.recent::<PaymentRecorded>(engine, period)?;
+        notes.retain(|note| note.isRefund == dues.get(usize::from(note.payee)).is_some_and(|due| *due < 0));
+        Ok(notes)
     }
 }
 

@@ -217,8 +217,8 @@ pub struct EscrowBalances {
 pub struct AgreementEvent {
     /// The agreement's number.
     pub agreement: u64,
-    /// `offered`, `started`, `canceled`, `waiting`, `closed`, `disputed`, `held`, `settled`, `paid`, `proposed`, `amended`,
-    /// `corrected` or `ended`.
+    /// `offered`, `started`, `canceled`, `waiting`, `closed`, `disputed`, `held`, `settled`, `paid`, `refunded`,
+    /// `proposed`, `amended`, `corrected` or `ended`.
     pub kind: String,
     /// The period that the step concerns.
     pub period: Option<u32>,

@@ -68,9 +68,12 @@ fn an_agreement_on_account_moves_no_money_and_its_payee_records_the_payment() {
     deal.agree_at(1, Stage::Open, &[(-8, 0), (50, 0)]);
     assert_eq!((deal.outcome(0), deal.outcome(1)), (Some(i128::MAX), Some(42)));
     assert_eq!(deal.credits([SUPPLIER, CUSTOMER, PAYEE]), [2 * DEPOSIT, 2 * DEPOSIT, 0]);
-    fails(deal.send(CUSTOMER, &record(1)), &abi::WrongRole { account: CUSTOMER });
+    fails(deal.send(REFEREE, &record(1)), &abi::WrongRole { account: REFEREE });
     fails(deal.send(PAYEE, &record(141)), &abi::InvalidPaymentRecord {});
-    deal.send(PAYEE, &record(140)).unwrap();
+    for (account, is_refund) in [(PAYEE, false), (SUPPLIER, false), (CUSTOMER, true)] {
+        deal.send(account, &record(140)).unwrap();
+        assert_eq!(deal.events::<abi::PaymentRecorded>()[0].isRefund, is_refund);
+    }
 }
 
 #[test]

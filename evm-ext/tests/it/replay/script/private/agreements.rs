@@ -158,7 +158,9 @@ fn amend(chain: &mut Recorder) {
     corrected.amendment.lumpSums = vec![-50];
     send(chain, OWNER, proposal(&moved, &corrected));
     send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1 });
-    send(chain, OWNER, abi::recordPaymentCall { offer: corrected, period: 0, version: 2, payee: 0, note: filler(1) });
+    let record = abi::recordPaymentCall { offer: corrected, period: 0, version: 2, payee: 0, note: filler(1) };
+    send(chain, OWNER, record.clone());
+    send(chain, OTHER, record);
     send(chain, OUTSIDER, abi::withdrawCall { account: OTHER.address(), token: Address::ZERO, to: OTHER.address() });
 }
 

@@ -115,6 +115,34 @@ async fn a_colleague_acts_within_its_rights_until_they_are_taken_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_the_creditor_can_mark_a_debt_as_paid() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(PUBLIC, &[SIGNING], |_| ()).await;
+    market.settle_first_period(id).await;
+    market.propose(&signer(), id, json!({"corrects": 0, "amount": "-0.50"})).await;
+    market.countersign(&reader_key(), id).await;
+    let unrecorded = async |key: PrivateKeySigner| {
+        let steps = market.details(id, &key).await.actions;
+        Vec::from_iter(steps.iter().filter(|it| it.kind == ActionKind::RecordPayment).map(|it| it.version))
+    };
+
+    // The customer owes the bill and the supplier the refund. Each notes that it has paid.
+    let offer = market.get(id).offer.as_ref().clone();
+    for (debtor, version) in [(reader_key(), 0), (signer(), 1)] {
+        let offer = offer.clone();
+        let note = IAgreements::recordPaymentCall { offer, period: 0, version, payee: 0, note: String::new() };
+        market.send(&debtor, &note).await;
+    }
+    assert_eq!((unrecorded(signer()).await, unrecorded(reader_key()).await), (vec![None], vec![Some(1)]));
+    assert_eq!(market.list(json!({"payment": "unpaid"})).await.len(), 1);
+
+    market.take(&signer(), json!({"kind": "recordPayment", "agreement": id, "period": 0})).await;
+    market.take(&reader_key(), json!({"kind": "recordPayment", "agreement": id, "version": 1})).await;
+    assert_eq!((unrecorded(signer()).await, unrecorded(reader_key()).await), (vec![], vec![]));
+    assert_eq!(market.list(json!({"payment": "paid"})).await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_policy_for_arbitration_keeps_the_consent_as_an_owner() {
     let market = Market::new(OWNER, FUTURE).await;
     let key = arbiter_key();
