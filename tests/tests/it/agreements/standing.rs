@@ -12,7 +12,7 @@ use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::{
     IGovernance::revokeAccountCall,
     agreements::{
-        Decider,
+        AGREEMENTS_ADDRESS, Decider,
         IAgreements::{acceptCall, setAgentCall},
         Stage,
     },
@@ -66,7 +66,10 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
             deal.expect(&[FREIGHT], Decider::Parties).await?;
         }
 
-        // A revoked contract can still name the agent and accept, but the node does not state for it.
+        // A revoked contract can still name the agent and accept, but the node does not state for it. The validator
+        // rules instead, for which it needs the node's key as its agent.
+        let mut validator = AccountClient::new(north.rpc.url(), dev::validator()?).await?;
+        validator.call(AGREEMENTS_ADDRESS, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
         let deposit = of_disowned.offer.funding(disowned, 0, 1).value;
         north.send(disowned, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
         north.send(disowned, &acceptCall { offer: of_disowned.offer.clone(), periods: 1 }, deposit).await?;
