@@ -217,7 +217,9 @@ export async function testCompanies(net) {
     await rows(page).getByRole('link').click();
     await shows(page, 'Due on');
     assert.doesNotMatch(await text(page), /Correct a bill/);
-    await shows(page, 'Record the refund of credit note');
+    // The refund is the supplier's own debt, so only the customer can record it.
+    await shows(page, `Record the payment of invoice ${number}`);
+    assert.doesNotMatch(await text(page), /Record the refund/);
     const heading = await page.getByRole('rowheader', { name: 'Correction for' }).boundingBox();
     assert.ok(heading.width > 120, 'the table breaks its words');
     await expand(page, `Record the payment of invoice ${number}`);
