@@ -103,7 +103,6 @@ interface IContractDatabase is IPrecompile {
     function setEvents(bytes32 database, Events events) external;
     /// @notice Grants or revokes write access to the table and the series named `table`. The owner can always write.
     function setWriter(bytes32 database, bytes32 table, address account, bool allowed) external;
-    function canWrite(bytes32 database, bytes32 table, address account) external view returns (bool);
     function writers(bytes32 database, uint256 cursor, uint256 limit) external view returns (address[] memory accounts, bytes32[] memory tables, uint256 next);
 
     // Tables. In paginated functions, `cursor` is 0 for the first page and otherwise the `next` of the previous page. A `next` of 0

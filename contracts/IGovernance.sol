@@ -108,8 +108,6 @@ interface IGovernance is IPrecompile {
     error AlreadyVoted(address account);
     /// @notice The parameter {name} does not exist.
     error UnknownParameter(bytes32 name);
-    /// @notice The validator set of that block is not decided yet. It is known up to block {lastKnown}.
-    error ValidatorSetUndecided(uint256 lastKnown);
     /// @notice Member {memberId} does not exist, or its admission has not taken effect yet.
     error UnknownMember(uint32 memberId);
     /// @notice The consent is not a signature by {account} of this member's name on this network.
@@ -125,8 +123,6 @@ interface IGovernance is IPrecompile {
 
     /// @return The validator set of the current block.
     function validators() external view returns (Validator[] memory);
-    /// @return The validator set of the given block, which can be at most one block ahead.
-    function validatorsAt(uint256 blockNumber) external view returns (Validator[] memory);
     /// @return The chain's gateways, which serve every thing that has no gateways of its own.
     function gateways() external view returns (address[] memory);
     /// @notice Returns the current value of a parameter and the range that a proposal may set.

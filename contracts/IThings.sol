@@ -319,6 +319,8 @@ interface IThings is IPrecompile {
     error InvalidProof();
     /// @notice A message with sequence number {sequence} has already been published.
     error Replayed(uint64 sequence);
+    /// @notice Another message has used sequence number {sequence}; make the device count from a higher boot number.
+    error SequenceReused(uint64 sequence);
     /// @notice Mapping {mappingId} does not exist, cannot decode the payload, or decodes only times in the future from it.
     error PayloadRejected(bytes32 mappingId);
     /// @notice The operation is not allowed while the request's status is {status}.
@@ -441,11 +443,9 @@ interface IThings is IPrecompile {
     function queue(uint256 requestId, bytes calldata signature) external;
     /// @notice Settles a request with a result or a failure code. Any account can submit the proof.
     function report(uint256 requestId, uint16 code, bytes calldata result, bytes calldata proof) external;
-    /// @notice Retries a failed callback. Only the requester can call this, and it pays for the callback again.
-    function retryCallback(uint256 requestId) external;
-    /// @notice Retries a failed callback with more gas. A caller other than the requester must send the maximum cost of the callback as
-    /// value. Unused funds are credited to the requester. If gas is free, the caller must share the requester's quota.
-    function retryCallbackWithGas(uint256 requestId, uint32 callbackGas) external payable;
+    /// @notice Retries a failed callback with the same gas or more. A caller other than the requester must send the maximum cost of the
+    /// callback as value. Unused funds are credited to the requester. If gas is free, the caller must share the requester's quota.
+    function retryCallback(uint256 requestId, uint32 callbackGas) external payable;
     function requestOf(uint256 requestId) external view returns (address requester, Request memory request_, uint64 created);
     /// @notice Returns the values that bind signatures to a request. They exist once the block that created the request is complete.
     /// @return challenge keccak256(abi.encode(requestId, the hash of that block)).
@@ -475,9 +475,7 @@ interface IThings is IPrecompile {
     /// minimum trust level is Quorum, they and the caller must be more than two thirds of the gateways.
     /// @return accepted A bitmap in which bit i is set if entry i was published.
     function ingest(bytes calldata batch, bytes calldata confirmations) external returns (uint256 accepted);
-    /// @return stream keccak256(abi.encode(owner, gateways, minimum == Quorum)) for a thing or fleet, or zero if its minimum trust level
-    /// does not allow unsigned messages.
-    function streamOf(bytes32 thing) external view returns (bytes32 stream);
+    /// @param stream keccak256(abi.encode(owner, gateways, minimum == Quorum)) for the things and fleets with these settings.
     /// @return head The keccak256 hash of the stream's last batch, or zero if it has none.
     /// @return position The number of its batches.
     /// @return blockNumber The block that contains the last batch.
@@ -486,8 +484,9 @@ interface IThings is IPrecompile {
     /// of an offline thing are stale.
     function isOffline(bytes32 thing) external view returns (bool);
     function isPublished(bytes32 thing, uint64 sequence) external view returns (bool);
-    /// @notice Returns isPublished(things[i], sequences[i]) for up to one batch of messages. Unknown things yield false.
-    function arePublished(bytes32[] calldata things, uint64[] calldata sequences) external view returns (bool[] memory);
+    /// @notice Returns the fingerprints of up to one batch of published messages. A fingerprint is a hash from 1 to 15 of the payload
+    /// and the time. Unused sequence numbers and unknown things yield zero.
+    function fingerprintsOf(bytes32[] calldata things, uint64[] calldata sequences) external view returns (uint8[] memory);
 
     /// @return value The amount in wei that createTrigger reserves to pay for the Suspended and Ended notices.
     function triggerDeposit(Trigger calldata trigger) external view returns (uint256 value);

@@ -36,7 +36,7 @@ contract TrustedData is FileClient, DatabaseClient {
         IThings.Request memory request =
             _buildRequest(thing, IThings.Operation.ReadProperty, "file", "", IThings.Aggregation.Gateway, 0);
         request.maxResultBytes = length == 0 ? FILE_BYTES_MAX : length;
-        // Enough gas to store the result. If the callback still runs out of gas, `retryCallbackWithGas` can repeat it.
+        // Enough gas to store the result. If the callback still runs out of gas, `retryCallback` can repeat it.
         request.callbackGas = 250_000 + 70 * request.maxResultBytes;
         requestId = _readFile(cid, offset, length, request);
         _files[requestId] = keccak256(abi.encode(cid, offset, length));

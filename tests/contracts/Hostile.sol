@@ -56,7 +56,7 @@ contract Hostile {
         _tryCall(6, address(GOVERNANCE), abi.encodeCall(IGovernance.permissionsOf, (address(this))));
         // Each of the following calls reverts, for a different reason.
         _tryCall(7, address(GOVERNANCE), abi.encodeCall(IGovernance.vote, (1, true)));
-        _tryCall(8, address(THINGS), abi.encodeCall(IThings.retryCallback, (1)));
+        _tryCall(8, address(THINGS), abi.encodeCall(IThings.retryCallback, (1, 0)));
         _tryCall(9, address(THINGS), abi.encodeCall(IThings.withdraw, (address(this), type(uint256).max)));
         // Imitates the calldata of a system transaction.
         _tryCall(10, address(THINGS), abi.encode(triggerId | 1 << 248));

@@ -106,7 +106,7 @@ pub(super) const LAYOUTS: &[Layout] = &[
             ("Without member files", "validator member"),
             ("Blocks", "block-period-ms empty-block-period-ms timestamp"),
             ("Gas and fees", "gas-limit transaction-gas-limit base-fee system-gas-share beneficiary"),
-            ("Features", "permissions precompile create2-deployer"),
+            ("Features", "permissions"),
         ],
         ..PLAIN
     },

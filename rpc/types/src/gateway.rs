@@ -162,7 +162,7 @@ pub struct JournalStatus {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamStatus {
-    /// The stream's ID, as returned by `IThings.streamOf`.
+    /// The stream's ID, which `IThings.streamHead` takes.
     pub id: B256,
     /// The owner of the stream's things.
     pub owner: Address,

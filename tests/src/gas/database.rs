@@ -112,13 +112,11 @@ fn permission_cases(writer: &DatabaseCalls) -> Vec<GasCase> {
     let account = |n: u64| Address::from_word(keccak256(n.to_be_bytes()));
     let set = (0..600)
         .map(|n| abi::setWriterCall { database, table, account: account(n), allowed: true }.abi_encode().into());
-    let can_write = (0..2_000).map(|n| abi::canWriteCall { database, table, account: account(n) }.abi_encode().into());
     let open = (0..600u64).map(|n| abi::openCall { salt: keccak256(n.to_be_bytes()) }.abi_encode().into());
     let list = abi::writersCall { database, cursor: U256::ZERO, limit: U256::ZERO }.abi_encode();
     vec![
         GasCase::new("database.open", "", StorageLoop::Fill, TO).calls(100, open),
         GasCase::new("database.setWriter", "", StorageLoop::Fill, TO).calls(50, set),
-        GasCase::new("database.canWrite", "", StorageLoop::Load, TO).calls(500, can_write),
         GasCase::new("database.writers", "256 writers", StorageLoop::Load, TO).calls(1, vec![Bytes::from(list); 8]),
     ]
 }

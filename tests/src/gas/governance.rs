@@ -117,8 +117,6 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         case("governance.parameter", StorageLoop::Load).calls(1, repeated(parameter)),
         case("governance.validators", StorageLoop::Load)
             .calls(1, repeated(IGovernance::validatorsCall {}.abi_encode())),
-        case("governance.validatorsAt", StorageLoop::Load)
-            .calls(1, repeated(IGovernance::validatorsAtCall { blockNumber: U256::ONE }.abi_encode())),
         case("governance.gateways", StorageLoop::Load).calls(1, repeated(IGovernance::gatewaysCall {}.abi_encode())),
     ];
     cases.extend(member_cases(bench)?);

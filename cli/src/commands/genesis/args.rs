@@ -3,8 +3,8 @@ use crate::commands::founding::{MEMBER_FILE_SUFFIX, MemberFile};
 use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::{
-    Activation, BaseFeeRule, BeneficiaryRule, MemberConfig, NetworkParams, PermissionRule, PrecompileActivations,
-    ValidatorConfig, params,
+    BaseFeeRule, BeneficiaryRule, MemberConfig, NetworkParams, PermissionRule, PrecompileActivations, ValidatorConfig,
+    params,
 };
 use std::path::PathBuf;
 
@@ -56,14 +56,6 @@ pub struct NewArgs {
     /// Recipient of transaction fees: proposer or an address
     #[arg(long, value_name = "RECIPIENT", default_value = "proposer", value_parser = beneficiary)]
     pub beneficiary: BeneficiaryRule,
-    /// Activate a precompile later than genesis, or never: NAME=block:N, NAME=time:N (Unix seconds) or NAME=never;
-    /// repeat for each precompile
-    #[arg(long = "precompile", value_name = "NAME=WHEN", value_parser = precompile)]
-    pub precompiles: Vec<(Precompile, Activation)>,
-    /// Include the CREATE2 deployer at 0x4e59b44847b379578588920cA78FbF26c0B4956C, which tools use to deploy to the
-    /// same address on every chain
-    #[arg(long, value_enum, value_name = "SWITCH", num_args = 0..=1, default_value_t = Switch::On, default_missing_value = "on")]
-    pub create2_deployer: Switch,
     /// Timestamp of the genesis block in Unix seconds [default: now]
     #[arg(long, value_name = "SECONDS")]
     pub timestamp: Option<u64>,
@@ -89,19 +81,6 @@ pub enum Switch {
     On,
 }
 
-/// A Pervade precompile, as named in the genesis file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Precompile {
-    /// The Things precompile.
-    Things,
-    /// The Contract Database precompile.
-    ContractDatabase,
-    /// The Semantics precompile.
-    Semantics,
-    /// The Governance precompile.
-    Governance,
-}
-
 impl NewArgs {
     /// Converts the arguments into network parameters. `now` is the default genesis timestamp.
     pub fn into_network(self, now: u64) -> NetworkParams {
@@ -125,17 +104,8 @@ impl NewArgs {
             Switch::On => PermissionRule::On,
         };
         network.beneficiary = self.beneficiary;
-        network.create2_deployer = self.create2_deployer == Switch::On;
+        network.create2_deployer = true;
         network.precompiles = PrecompileActivations::all_from_genesis();
-        for (precompile, activation) in self.precompiles {
-            let target = match precompile {
-                Precompile::Things => &mut network.precompiles.things,
-                Precompile::ContractDatabase => &mut network.precompiles.contract_database,
-                Precompile::Semantics => &mut network.precompiles.semantics,
-                Precompile::Governance => &mut network.precompiles.governance,
-            };
-            *target = activation;
-        }
         network
     }
 }
@@ -212,32 +182,6 @@ fn beneficiary(text: &str) -> Result<BeneficiaryRule, String> {
             Ok(address) => Ok(BeneficiaryRule::Fixed { address }),
             Err(_) => Err("expected proposer or an address".to_owned()),
         },
-    }
-}
-
-fn precompile(text: &str) -> Result<(Precompile, Activation), String> {
-    const USAGE: &str = "expected NAME=block:N, NAME=time:N or NAME=never";
-    let (name, when) = text.split_once('=').ok_or(USAGE)?;
-    let precompile = match name {
-        "things" => Precompile::Things,
-        "contractDatabase" => Precompile::ContractDatabase,
-        "semantics" => Precompile::Semantics,
-        "governance" => Precompile::Governance,
-        _ => {
-            return Err(
-                "unknown precompile: expected one of things, contractDatabase, semantics, governance".to_owned()
-            );
-        }
-    };
-    if when == "never" {
-        return Ok((precompile, Activation::Never));
-    }
-    let (unit, number) = when.split_once(':').ok_or(USAGE)?;
-    let number = number.parse().map_err(|_| format!("`{number}` is not a number"))?;
-    match unit {
-        "block" => Ok((precompile, Activation::Block(number))),
-        "time" => Ok((precompile, Activation::Time(number))),
-        _ => Err(USAGE.to_owned()),
     }
 }
 

@@ -157,21 +157,12 @@ mod tests {
             "on",
             "--beneficiary",
             "0x00000000000000000000000000000000000000cc",
-            "--precompile",
-            "things=block:5",
-            "--precompile",
-            "semantics=time:2000",
-            "--precompile",
-            "contractDatabase=never",
         ]);
         let GenesisFile { spec, json, .. } = build(network, &[]).unwrap();
         let file: serde_json::Value = serde_json::from_slice(&json).unwrap();
         let pervade = &file["config"]["pervade"];
         assert_eq!(pervade["baseFee"], serde_json::json!({"kind": "fixed", "value": 9}));
-        assert_eq!(
-            pervade["precompiles"],
-            serde_json::json!({"things": {"block": 5}, "semantics": {"time": 2000}, "governance": {"block": 0}})
-        );
+        assert_eq!(pervade["precompiles"]["contractDatabase"], serde_json::json!({"block": 0}));
         assert_eq!(pervade["beneficiary"]["address"], "0x00000000000000000000000000000000000000cc");
         assert_eq!((&pervade["blockPeriodMs"], &pervade["emptyBlockPeriodMs"]), (&250.into(), &0.into()));
         assert_eq!((&pervade["systemGasSharePercent"], &pervade["permissions"]), (&30.into(), &"on".into()));
@@ -207,9 +198,6 @@ mod tests {
             ("--base-fee", "fixed", "dynamic, dynamic:MINIMUM, fixed:VALUE or zero"),
             ("--base-fee", "fixed:x", "not a number of wei"),
             ("--beneficiary", "me", "proposer or an address"),
-            ("--precompile", "things", "NAME=block:N, NAME=time:N or NAME=never"),
-            ("--precompile", "oracle=block:1", "things, contractDatabase, semantics, governance"),
-            ("--precompile", "things=block:x", "not a number"),
         ] {
             let error = parse(&[flag, value]).unwrap_err();
             assert!(error.contains(reason), "{flag} {value}: {error}");

@@ -50,11 +50,11 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
         RequestStatus::Parked => {
             let output = newest::<CallbackFailed>(stores, &[&[id.into()]], 1)?.pop();
             let end = output.map_or_else(|| "failed or could not run".into(), |(_, event)| failed_call(&event.output));
-            problem(format!("the callback {end}"), "remove the cause, and call retryCallback or retryCallbackWithGas")
+            problem(format!("the callback {end}"), "remove the cause, and call retryCallback")
         }
         RequestStatus::Settled => problem(
             "the callback is queued",
-            "wait, or call retryCallbackWithGas if the base fee has exceeded its maxFeePerGas",
+            "wait, or call retryCallback if the base fee has exceeded its maxFeePerGas",
         ),
         _ => None,
     };

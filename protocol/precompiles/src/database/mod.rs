@@ -78,7 +78,6 @@ impl Precompile for ContractDatabase {
             abi::acceptCall::SELECTOR => frame.dispatch(Write, owners::accept),
             abi::setEventsCall::SELECTOR => frame.dispatch(Write, owners::set_events),
             abi::setWriterCall::SELECTOR => frame.dispatch(Write, owners::set_writer),
-            abi::canWriteCall::SELECTOR => frame.dispatch(View, owners::can_write),
             abi::writersCall::SELECTOR => frame.dispatch(View, owners::writers),
             abi::declareCall::SELECTOR => frame.dispatch(Write, table_functions::declare),
             abi::columnsOfCall::SELECTOR => frame.dispatch(View, table_functions::columns_of),

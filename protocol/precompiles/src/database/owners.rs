@@ -198,14 +198,6 @@ pub(super) fn set_writer(
     Ok(IContractDatabase::setWriterReturn {})
 }
 
-/// Returns whether an account may write a table or series.
-pub(super) fn can_write(frame: &mut Frame<'_>, call: IContractDatabase::canWriteCall) -> Result<bool> {
-    match Database::find(frame, call.database)? {
-        Some(database) => database.can_write(frame, call.table, call.account),
-        None => Ok(false),
-    }
-}
-
 /// Returns a page of the accounts with write access, excluding the owner.
 pub(super) fn writers(
     frame: &mut Frame<'_>,

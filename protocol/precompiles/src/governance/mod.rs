@@ -64,10 +64,7 @@ pub use validators::set_at;
 use crate::{Access, Frame, Precompile, PrecompileError, PrecompileRevert};
 use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::SolCall;
-use pervade_chainspec::{
-    Announcement, ValidatorConfig,
-    params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS},
-};
+use pervade_chainspec::{Announcement, ValidatorConfig, params::GOVERNANCE_ADDRESS};
 use pervade_contracts::IGovernance::{self, ProposalFault};
 
 const PROPOSAL_COUNT: U256 = U256::ZERO;
@@ -126,14 +123,6 @@ impl Precompile for Governance {
         match frame.active_selector(GOVERNANCE_ADDRESS)? {
             abi::validatorsCall::SELECTOR => frame.dispatch(Access::View, |frame, _: abi::validatorsCall| {
                 Ok(to_abi_validators(set_at(frame, frame.call().block_number)?))
-            }),
-            abi::validatorsAtCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::validatorsAtCall| {
-                let known = frame.call().block_number.saturating_add(ENACTMENT_DELAY_BLOCKS.saturating_sub(1));
-                let number = u64::try_from(call.blockNumber).ok().filter(|number| *number <= known);
-                let Some(number) = number else {
-                    return Err(PrecompileError::custom(&abi::ValidatorSetUndecided { lastKnown: U256::from(known) }));
-                };
-                Ok(to_abi_validators(set_at(frame, number)?))
             }),
             abi::gatewaysCall::SELECTOR => frame
                 .dispatch(Access::View, |frame, _: abi::gatewaysCall| gateways_at(frame, frame.call().block_number)),

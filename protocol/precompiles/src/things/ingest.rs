@@ -98,10 +98,6 @@ fn publish_entries(frame: &mut Frame<'_>, batch: &Batch, refunds: &mut Refunds, 
     Ok(accepted)
 }
 
-pub(super) fn stream_of(frame: &mut Frame<'_>, call: IThings::streamOfCall) -> Result<B256> {
-    Thing::load_any(frame, call.thing)?.stream(frame)?.map_or(Ok(B256::ZERO), |stream| stream_id(frame, &stream))
-}
-
 pub(super) fn stream_head(frame: &mut Frame<'_>, call: IThings::streamHeadCall) -> Result<IThings::streamHeadReturn> {
     let slot = frame.mapping(STREAMS, call.stream)?;
     let head = frame.load(THINGS_ADDRESS, slot)?.into();

@@ -66,6 +66,7 @@ mod refunds;
 mod registry;
 mod requests;
 mod scheduler;
+mod sequences;
 mod settlement;
 mod shares;
 pub(crate) mod signatures;
@@ -77,7 +78,7 @@ mod uptime;
 mod wheel;
 
 pub use description::check as check_description;
-pub(crate) use options::check_stores_latest;
+pub(crate) use options::latest_generation;
 pub use queries::{
     KeyRecord, RequestRecord, ThingRecord, any_urgent, described_at, fleet_of, is_trigger_raised, key_of,
     next_due_time, request, requests, requests_of_gateway, stream, thing, trigger, with_id,
@@ -188,8 +189,7 @@ impl Precompile for Things {
             abi::cancelCall::SELECTOR => frame.dispatch(Write, requests::cancel),
             abi::queueCall::SELECTOR => frame.dispatch(Write, requests::queue),
             abi::reportCall::SELECTOR => triggers::dispatch(frame, requests::report),
-            abi::retryCallbackCall::SELECTOR => frame.dispatch(Write, requests::retry_callback),
-            abi::retryCallbackWithGasCall::SELECTOR => frame.dispatch(Payable, requests::retry_callback_with_gas),
+            abi::retryCallbackCall::SELECTOR => frame.dispatch(Payable, requests::retry_callback),
             abi::requestOfCall::SELECTOR => frame.dispatch(View, requests::request_of),
             abi::challengeOfCall::SELECTOR => frame.dispatch(View, requests::challenge_of),
             abi::statusOfCall::SELECTOR => frame.dispatch(View, requests::status_of),
@@ -202,12 +202,11 @@ impl Precompile for Things {
             abi::publishCall::SELECTOR => triggers::dispatch(frame, messages::publish),
             abi::publishBatchCall::SELECTOR => triggers::dispatch(frame, messages::publish_batch),
             abi::ingestCall::SELECTOR => triggers::dispatch(frame, ingest::ingest),
-            abi::streamOfCall::SELECTOR => frame.dispatch(View, ingest::stream_of),
             abi::streamHeadCall::SELECTOR => frame.dispatch(View, ingest::stream_head),
             abi::setAllowanceCall::SELECTOR => frame.dispatch(Payable, refunds::set_allowance),
             abi::allowanceOfCall::SELECTOR => frame.dispatch(View, refunds::allowance_of),
             abi::isPublishedCall::SELECTOR => frame.dispatch(View, messages::is_published),
-            abi::arePublishedCall::SELECTOR => frame.dispatch(View, messages::are_published),
+            abi::fingerprintsOfCall::SELECTOR => frame.dispatch(View, messages::fingerprints_of),
             abi::createTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::create_trigger),
             abi::triggerDepositCall::SELECTOR => frame.dispatch(View, triggers::trigger_deposit),
             abi::deleteTriggerCall::SELECTOR => frame.dispatch(Write, triggers::delete_trigger),

@@ -5,8 +5,6 @@ use alloy_primitives::address;
 pub(crate) const THINGS: Functions = Functions {
     precompile: address!("0000000000000000000000000000000000007101"),
     added: &[
-        (0x0138_c60d, "retryCallback(uint256)"),
-        (0x0316_7775, "arePublished(bytes32[],uint64[])"),
         (0x16ca_832d, "erase(bytes32,bytes32,uint32,uint32)"),
         (
             0x19e9_4b7e,
@@ -35,7 +33,6 @@ pub(crate) const THINGS: Functions = Functions {
         (0x40e5_8ee5, "cancel(uint256)"),
         (0x419b_b84d, "publish((bytes32,uint64,uint64,bytes32,bytes,bytes))"),
         (0x41fb_5a75, "boundUntil(bytes32,address)"),
-        (0x495c_e037, "updateDefinition(bytes32,bytes32)"),
         (0x4f47_a850, "minTrustLevelOf(bytes32)"),
         (0x50fc_c794, "assignGateways(bytes32,address[])"),
         (0x5219_9c3d, "grantOf(bytes32,address)"),
@@ -47,6 +44,7 @@ pub(crate) const THINGS: Functions = Functions {
         ),
         (0x61fc_b6cc, "streamHead(bytes32)"),
         (0x654d_2ad2, "instancesOf(bytes32[])"),
+        (0x68df_fdb5, "updateDefinition(bytes32,bytes32,bytes32)"),
         (
             0x6a0a_c509,
             "createTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,uint64,u\
@@ -78,9 +76,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0x9112_d131, "devicesOf(uint256)"),
         (0x940d_332d, "setRetention(bytes32,uint32)"),
         (0x95ec_5543, "commit(bytes32,uint64,bytes32,uint32,uint64,uint64)"),
-        (0x9785_b59a, "retryCallbackWithGas(uint256,uint32)"),
         (0x9862_dcf0, "grant(bytes32,address,uint8,uint64)"),
-        (0x9bc9_26b8, "streamOf(bytes32)"),
         (0x9cfb_2284, "enroll(bytes32,string[][])"),
         (0xa06c_5cca, "summaryOf(uint256)"),
         (0xa28a_2369, "challenge(bytes32,uint64,bytes32)"),
@@ -95,6 +91,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0xae32_e35f, "publishBatch((bytes32,uint64,uint64,bytes32,bytes,bytes)[])"),
         (0xbd76_c724, "setReader(bytes32,uint32,bytes32,uint64,uint64)"),
         (0xc644_1798, "expire(bytes32)"),
+        (0xc864_7275, "fingerprintsOf(bytes32[],uint64[])"),
         (0xc9c4_c06f, "sequenceOf(bytes32,address)"),
         (0xcaca_0c94, "queue(uint256,bytes)"),
         (0xcbe4_2672, "tombstoneOf(bytes32,uint64)"),
@@ -113,6 +110,7 @@ pub(crate) const THINGS: Functions = Functions {
         ),
         (0xd81c_f67e, "completeErasure(bytes32,uint64)"),
         (0xda9c_c96a, "isOffline(bytes32)"),
+        (0xdd11_c275, "retryCallback(uint256,uint32)"),
         (0xded6_e96e, "report(uint256,uint16,bytes,bytes)"),
         (0xe1b0_882c, "withdrawChallenge(bytes32,uint64)"),
         (0xe5d7_d8d5, "rotateKey(bytes32,uint8,bytes)"),
@@ -136,7 +134,6 @@ pub(crate) const DATABASE: Functions = Functions {
         (0x3174_4d23, "find(bytes32,bytes32,uint8,uint256,uint256,uint256,uint256,bool)"),
         (0x333a_5cb4, "setEvents(bytes32,uint8)"),
         (0x4007_3299, "column(bytes32,bytes32,uint256,uint256,uint256,uint256)"),
-        (0x4270_fe40, "canWrite(bytes32,bytes32,address)"),
         (0x4752_ccf5, "get(bytes32,bytes32,bytes32)"),
         (0x4f4a_077e, "latestEntry(bytes32,bytes32)"),
         (0x534e_95be, "offer(bytes32,address)"),
@@ -222,7 +219,6 @@ pub(crate) const GOVERNANCE: Functions = Functions {
         (0xc9d2_7afe, "vote(uint256,bool)"),
         (0xca1e_7819, "validators()"),
         (0xd64d_b8fc, "addAccount(address,bytes)"),
-        (0xdacb_0957, "validatorsAt(uint256)"),
         (0xe9d8_1470, "supportedVersion(address)"),
         (0xe9ed_466c, "memberNamed(string)"),
         (0xf2b0_f153, "scheduledUpgrade()"),

@@ -22,7 +22,7 @@ contract Thermostat is ThingClient {
     }
 
     function retry(uint256 requestId) external {
-        THINGS.retryCallback(requestId);
+        THINGS.retryCallback(requestId, _callbackGas());
     }
 
     function _onResult(uint256 requestId, bytes calldata) internal override {

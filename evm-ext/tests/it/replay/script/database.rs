@@ -248,5 +248,4 @@ fn ownership(chain: &mut Recorder) {
     chain.send(OWNER, offerCall { database, to: OTHER.address() });
     chain.send(OTHER, acceptCall { database });
     chain.send(OTHER, ownerOfCall { database });
-    chain.send(OTHER, canWriteCall { database, table, account: ADMIN.address() });
 }

@@ -196,11 +196,6 @@ fn validators(chain: &mut Recorder) {
     changes.into_iter().for_each(|id| support(chain, id));
     chain.blocks(4);
     chain.send(OTHER, validatorsCall {});
-    let next = chain.number() as usize + 1;
-    chain.limit(OTHER, "ValidatorSetUndecided", next, |number| validatorsAtCall { blockNumber: uint(number) });
-    for number in next - 20..next {
-        chain.send(OTHER, validatorsAtCall { blockNumber: uint(number) });
-    }
 }
 
 fn parameters(chain: &mut Recorder) {

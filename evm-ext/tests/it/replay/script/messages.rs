@@ -30,6 +30,14 @@ fn signed_messages(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry
             chain.send(OTHER, publishCall { message: numbered(chain, sequence) });
         }
         chain.send(OTHER, publishCall { message: numbered(chain, 256) }).gives("Replayed");
+        // Two messages can have the same fingerprint.
+        let fingerprint = |message: &Message| {
+            pervade_contracts::sequence::fingerprint(keccak256(&message.payload), message.observedAtMs)
+        };
+        let mut earlier = (1..).map(|ms| Message { observedAtMs: unsigned.observedAtMs - ms, ..unsigned.clone() });
+        let reused = earlier.find(|message| fingerprint(message) != fingerprint(&unsigned)).unwrap();
+        let reused = signed(chain, key, Message { sequence: 256, ..reused });
+        chain.send(OTHER, publishCall { message: reused }).gives("SequenceReused");
         chain.send(OTHER, publishCall { message: unsigned.clone() }).gives("InvalidProof");
         let wrapped = Message { sequence: 1, ..unsigned.clone() };
         let cose = key.cose_sign(message_digest(chain, &wrapped).as_slice());
@@ -53,13 +61,13 @@ fn signed_messages(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry
         chain.send(OTHER, ingest(chain, &batch, &GATEWAYS)).gives("BatchFault.MalformedConfirmations");
         chain.send(OTHER, ingest(chain, &batch, &[])).gives("MessagesSigned");
         chain.send(OTHER, isPublishedCall { thing, sequence: 255 });
-        chain.send(OTHER, arePublishedCall { things: vec![thing, thing, word(1)], sequences: vec![128, 129, 0] });
+        chain.send(OTHER, fingerprintsOfCall { things: vec![thing, thing, word(1)], sequences: vec![128, 129, 0] });
         let property = keccak256("urn:t");
         chain.send(OTHER, ISemantics::trustLevelOfCall { source: thing, subject: thing, model, property });
         chain.block();
     }
-    chain.send(OTHER, arePublishedCall { things: vec![word(1)], sequences: vec![] }).gives("LengthMismatch");
-    chain.limit(OTHER, "Limit.BatchItems", 256, |count| arePublishedCall {
+    chain.send(OTHER, fingerprintsOfCall { things: vec![word(1)], sequences: vec![] }).gives("LengthMismatch");
+    chain.limit(OTHER, "Limit.BatchItems", 256, |count| fingerprintsOfCall {
         things: vec![word(1); count],
         sequences: vec![0; count],
     });
@@ -200,7 +208,6 @@ fn batches(chain: &mut Recorder, mapping: B256) {
     chain.send(GATEWAYS[1], valid.clone()).gives("BatchStale");
     let second = Batch { parent: keccak256(&valid.batch), entries: vec![instance("1", &[])], ..first.clone() };
     chain.send(GATEWAYS[3], ingest(chain, &second, &GATEWAYS)).gives("BatchIngested");
-    chain.send(OTHER, streamOfCall { thing });
     chain.send(OTHER, streamHeadCall { stream: stream.id() });
     // One gateway suffices for the other thing.
     let lone = Stream { gateways: addresses(&[gateway]), is_quorum: false, ..stream.clone() };

@@ -153,7 +153,7 @@ fn quotas(chain: &mut Recorder) {
     chain.delegate(OWNER, ADMIN, unused_address(0));
     // The delegation has changed the admin's nonce.
     chain.block();
-    let retry = IThings::retryCallbackWithGasCall { requestId: request_id, callbackGas: 200_000 };
+    let retry = IThings::retryCallbackCall { requestId: request_id, callbackGas: 200_000 };
     chain.send(OWNER, retry.clone()).gives("NotAuthorized");
     chain.send(ADMIN, retry).gives("StatusChanged");
     chain.send(first, IThings::deleteTriggerCall { triggerId: id });

@@ -410,18 +410,17 @@ fn callbacks(chain: &mut Recorder, thing: B256) {
         id
     });
     chain.block();
-    let retry = |gas: usize| retryCallbackWithGasCall { requestId: failing[0], callbackGas: gas as u32 };
+    let retry = |gas: usize| retryCallbackCall { requestId: failing[0], callbackGas: gas as u32 };
     chain.send(REQUESTER, retry(99)).gives("RequestFault.LowerCallbackGas");
     chain.send(OTHER, retry(100)).gives("Underfunded");
     chain.send(OTHER, retry(100)).value(ETHER);
     chain.block();
     chain.limit(REQUESTER, "Limit.CallbackGas", 2_000_000, retry);
-    chain.send(OTHER, retryCallbackCall { requestId: failing[1] }).gives("NotAuthorized");
     // A parked result is kept for an hour.
     chain.wait(3_600);
-    chain.send(REQUESTER, retryCallbackCall { requestId: failing[1] });
+    chain.send(REQUESTER, retryCallbackCall { requestId: failing[1], callbackGas: 100_000 });
     chain.wait(1);
-    chain.send(REQUESTER, retryCallbackCall { requestId: failing[2] }).gives("Status.Expired");
+    chain.send(REQUESTER, retryCallbackCall { requestId: failing[2], callbackGas: 100_000 }).gives("Status.Expired");
     chain.block();
     chain.send(OTHER, resultOfCall { requestId: failing[2] });
 }
@@ -439,7 +438,7 @@ fn underpriced(chain: &mut Recorder) {
         chain.wait(10 << postponements);
     }
     chain.block();
-    chain.send(OTHER, retryCallbackWithGasCall { requestId: id, callbackGas: 100_000 }).value(ETHER);
+    chain.send(OTHER, retryCallbackCall { requestId: id, callbackGas: 100_000 }).value(ETHER);
     chain.block();
 }
 

@@ -133,26 +133,11 @@ pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<I
     Ok(IThings::queueReturn {})
 }
 
+/// Retries a callback with the same gas limit or a higher one, or lets a postponed one pay the base fee.
 pub(super) fn retry_callback(
     frame: &mut Frame<'_>,
     call: IThings::retryCallbackCall,
 ) -> Result<IThings::retryCallbackReturn> {
-    let request = Request::load(frame, call.requestId)?;
-    check_parked(frame, &request)?;
-    let caller = frame.call().caller;
-    // Every retry costs the requester gas, so only the requester may ask for one.
-    if caller != request.requester() {
-        return Err(not_authorized(caller));
-    }
-    repeat_callback(frame, request)?;
-    Ok(IThings::retryCallbackReturn {})
-}
-
-/// Retries a callback with a higher gas limit, or lets a postponed one pay the base fee.
-pub(super) fn retry_callback_with_gas(
-    frame: &mut Frame<'_>,
-    call: IThings::retryCallbackWithGasCall,
-) -> Result<IThings::retryCallbackWithGasReturn> {
     let request = Request::load(frame, call.requestId)?;
     // Planning clears the backoff, so a postponed callback has no system transaction in this block yet.
     if request.callback() != Callback::None && request.backoff(frame)?.count > 0 {
@@ -186,7 +171,7 @@ pub(super) fn retry_callback_with_gas(
 
     balances::fund(frame, request.requester(), value)?;
     repeat_callback(frame, request)?;
-    Ok(IThings::retryCallbackWithGasReturn {})
+    Ok(IThings::retryCallbackReturn {})
 }
 
 fn check_parked(frame: &mut Frame<'_>, request: &Request) -> Result<()> {

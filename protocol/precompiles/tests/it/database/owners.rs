@@ -107,8 +107,6 @@ fn ownership_transfer_needs_offer_and_accept_and_clears_writers() {
         let failure = expect_revert(&mut harness, former, &put(database, 1, &bytes(3)));
         assert!(failure.is(&IPrecompile::NotAuthorized { caller: former }));
     }
-    let may = abi::canWriteCall { database, table: TABLE, account: auditor };
-    assert!(!send(&mut harness, BOB, &may).unwrap());
     assert!(writers(&mut harness, database, 0, 0).accounts.is_empty());
     assert!(
         expect_revert(&mut harness, BOB, &accept).is(&IPrecompile::NotAuthorized { caller: BOB }),

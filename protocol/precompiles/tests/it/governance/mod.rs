@@ -94,10 +94,6 @@ fn change_applies_two_blocks_after_quorum() {
     let sets = [1, 2, 3, 1_000].map(|number| set(&mut harness, number));
     assert_eq!(sets, [before.clone(), before, sets[3].clone(), sets[3].clone()]);
     assert_eq!(sets[3], [0, 1, 2, 3].map(|number| validator(number, 1)));
-    let at = |number: u64| IGovernance::validatorsAtCall { blockNumber: U256::from(number) };
-    assert_eq!(harness.send(account(9), GOVERNANCE_ADDRESS, U256::ZERO, &at(2)).unwrap().len(), 3);
-    let early = harness.send(account(9), GOVERNANCE_ADDRESS, U256::ZERO, &at(3)).map(|_| ()).unwrap_err();
-    assert!(early.reason().contains("known up to block 2"), "a vote in this block may still change it");
 }
 
 #[test]

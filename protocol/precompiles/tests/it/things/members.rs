@@ -222,7 +222,7 @@ fn only_its_own_member_can_retry_a_callback_if_gas_is_free() {
     harness.run_scheduled_calls();
     assert_eq!(status(&mut harness, id).0, Status::Parked);
 
-    let retry = IThings::retryCallbackWithGasCall { requestId: id, callbackGas: Rules::LATEST.limits.callback_gas_max };
+    let retry = IThings::retryCallbackCall { requestId: id, callbackGas: Rules::LATEST.limits.callback_gas_max };
     for caller in [VALIDATOR, OTHER] {
         assert!(send(&mut harness, caller, &retry).map(drop).unwrap_err().is(&IPrecompile::NotAuthorized { caller }));
     }

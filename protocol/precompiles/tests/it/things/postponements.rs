@@ -57,7 +57,7 @@ fn anyone_can_pay_for_a_postponed_callback_which_then_runs_once() {
             report(&mut harness, id, code, b"", vec![response(&gateway(0), id, code, b"")]).unwrap();
         }
         assert_eq!(follow_timers(&mut harness, 20), [0; 20]);
-        let retry = IThings::retryCallbackWithGasCall { requestId: id, callbackGas: 100_000 };
+        let retry = IThings::retryCallbackCall { requestId: id, callbackGas: 100_000 };
         let mut retry_with = |wei| pay(&mut harness, OTHER, wei, &retry).map(drop);
         let needed = U256::from(624_000 * (cap + 1));
         assert!(retry_with(needed - U256::ONE).unwrap_err().is(&IThings::Underfunded { needed }));

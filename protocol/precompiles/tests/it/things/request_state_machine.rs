@@ -289,7 +289,7 @@ proptest! {
                     (done(found), model.cancel(request))
                 }
                 Step::Retry(request) if exists(&request) => {
-                    let found = send(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id(request) }).map(|_| ());
+                    let found = send(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id(request), callbackGas: 100_000 }).map(|_| ());
                     (done(found), model.retry(request))
                 }
                 Step::Block { seconds, outcomes } => {

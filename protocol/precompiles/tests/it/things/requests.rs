@@ -269,18 +269,13 @@ fn failed_callback_parks_result_until_retry_or_expiry() {
     report(&mut harness, id, 0, b"7", vec![response(&gateway(0), id, 0, b"7")]).unwrap();
     assert_eq!(run_scheduled(&mut harness, false).len(), 1);
     assert_eq!(status(&mut harness, id), (Status::Parked, 0));
-    let unauthorized = revert_of(&mut harness, OTHER, &IThings::retryCallbackCall { requestId: id });
-    assert!(
-        unauthorized.is(&IPrecompile::NotAuthorized { caller: OTHER }),
-        "only the requester may spend its balance on a retry"
-    );
-    send(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id }).unwrap();
+    send(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id, callbackGas: 100_000 }).unwrap();
     assert_eq!(run_scheduled(&mut harness, false).len(), 1);
     harness.next_block(7 * 86_400);
     assert!(run_scheduled(&mut harness, true).is_empty());
     assert_eq!(status(&mut harness, id), (Status::Parked, 0), "the last second of seven days");
     harness.next_block(1);
-    let late = revert_of(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id });
+    let late = revert_of(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id, callbackGas: 100_000 });
     assert!(
         late.is(&IThings::WrongStatus { status: Status::Expired }),
         "a parked request cannot be retried after its expiry time"
@@ -288,7 +283,7 @@ fn failed_callback_parks_result_until_retry_or_expiry() {
     run_scheduled(&mut harness, true);
     assert_eq!(status(&mut harness, id), (Status::Expired, 0));
     assert!(send(&mut harness, OTHER, &IThings::resultOfCall { requestId: id }).unwrap().is_empty());
-    let failure = revert_of(&mut harness, OTHER, &IThings::retryCallbackCall { requestId: id });
+    let failure = revert_of(&mut harness, OTHER, &IThings::retryCallbackCall { requestId: id, callbackGas: 100_000 });
     assert!(failure.is(&IThings::WrongStatus { status: Status::Expired }));
 }
 
@@ -300,7 +295,7 @@ fn anyone_can_fund_retry_with_more_gas() {
     let id = send(&mut harness, CONTRACT, &IThings::requestCall { request_: params }).unwrap();
     report(&mut harness, id, 0, b"7", vec![response(&gateway(0), id, 0, b"7")]).unwrap();
     run_scheduled(&mut harness, false);
-    let more = |gas| IThings::retryCallbackWithGasCall { requestId: id, callbackGas: gas };
+    let more = |gas| IThings::retryCallbackCall { requestId: id, callbackGas: gas };
     let price = U256::from((24_000 + 500_000 + Rules::LATEST.limits.callback_gas_max) * 5);
     assert!(
         revert_of(&mut harness, OTHER, &more(Rules::LATEST.limits.callback_gas_max))
@@ -449,6 +444,6 @@ fn requester_may_retry_with_the_same_gas_from_its_balance() {
     let id = pay(&mut harness, CONTRACT, U256::from(1 << 30), &IThings::requestCall { request_: params }).unwrap();
     report(&mut harness, id, 0, b"7", vec![response(&gateway(0), id, 0, b"7")]).unwrap();
     run_scheduled(&mut harness, false);
-    send(&mut harness, CONTRACT, &IThings::retryCallbackWithGasCall { requestId: id, callbackGas: 100_000 }).unwrap();
+    send(&mut harness, CONTRACT, &IThings::retryCallbackCall { requestId: id, callbackGas: 100_000 }).unwrap();
     assert_eq!(status(&mut harness, id), (Status::Settled, 0));
 }

@@ -129,8 +129,7 @@ fn invalid(fault: BatchFault) -> Result<U256, Failure> {
 #[test]
 fn batch_moves_the_head_once_and_emits_one_log_per_message() {
     let mut site = Site::new(2, TrustLevel::Gateway, 2);
-    let stream = send(&mut site.harness, OTHER, &IThings::streamOfCall { thing: site.fleet }).unwrap();
-    assert_eq!(stream, site.stream.id());
+    let stream = site.stream.id();
     let by_name = Entry { device: Device::Thing(site.reading(1, 0).device.thing()), ..site.reading(1, 21) };
     let opaque = Entry { mapping: B256::ZERO, possible_duplicate: true, ..site.entry(0, NOW_MS - 7, "open") };
     let entries = vec![Entry { possible_duplicate: true, ..site.reading(0, 20) }, by_name, opaque];

@@ -47,9 +47,12 @@ fn registers_a_stream_of_a_member_once() {
     assert_eq!(fleet.query(|frame, _| queries::streams(frame, 1)), [second]);
 
     let before = fleet.query(queries::stream);
-    let update = abi::updateDefinitionCall { stream, definitionHash: B256::repeat_byte(5) };
+    let update =
+        abi::updateDefinitionCall { stream, previousHash: before.definitionHash, definitionHash: B256::repeat_byte(5) };
     fleet.assert_reverts(OTHER, &update, &NotAuthorized { caller: OTHER });
     fleet.send(OWNER, &update);
+    let concurrent = abi::updateDefinitionCall { definitionHash: B256::repeat_byte(6), ..update.clone() };
+    fleet.assert_reverts(OWNER, &concurrent, &abi::DefinitionChanged {});
     let after = fleet.send(OTHER, &abi::privateStreamOfCall { stream });
     assert_eq!((after.owner, after.member, after.isFleet), (OWNER, CARRIER, true));
     assert!(after.definitionHash == update.definitionHash && after.revision > before.revision);
@@ -87,7 +90,6 @@ fn public_functions_reject_a_private_stream() {
     let message = fleet.temperatures(thing, thing, &[(1, 1)]);
     fleet.assert_reverts(RELAYER, &IThings::publishCall { message: message.clone() }, &error);
     assert_eq!(fleet.send(RELAYER, &IThings::publishBatchCall { messages: vec![message] }), [1]);
-    assert_eq!(fleet.send(RELAYER, &IThings::streamOfCall { thing }), B256::ZERO);
     let request = IThings::Request {
         thing,
         operation: IThings::Operation::ReadProperty,
