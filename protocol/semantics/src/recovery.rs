@@ -3,8 +3,9 @@
 //! A flaw never turns into a guess. A value that cannot be read becomes [`DocumentValue::Invalid`], which rejects the
 //! rules that select it and no others. If decoding stops early, each open array and object ends in a marker for its
 //! lost rest. A lookup that finds nothing in such a container selects the marker, so a unit, status or time that may
-//! have been lost is never mistaken for one that the device did not send.
-use crate::{error::Error, json::DocumentValue};
+//! have been lost is never mistaken for one that the device did not send. Formats with records get the same protection
+//! from [`Recovery::check_none_lost`].
+use crate::{error::Error, json::DocumentValue, meter::Work};
 use std::collections::{BTreeMap, btree_map::Entry};
 
 /// The name of the marker in an incomplete object. It is a Unicode noncharacter.
@@ -59,6 +60,8 @@ pub(crate) struct Recovery {
     pub(crate) loss: Option<Error>,
     /// The flaw at which decoding stopped.
     stop: Option<Flaw>,
+    /// How the name of each lost record ends. An empty ending stands for any records.
+    lost_endings: Vec<String>,
 }
 
 impl Recovery {
@@ -89,6 +92,27 @@ impl Recovery {
         self.note(error.clone())?;
         self.loss.get_or_insert(error);
         Ok(())
+    }
+
+    /// Records that a record is skipped, whose name ends with `ending`.
+    pub(crate) fn skip_record(&mut self, error: Error, ending: &str) -> Result<(), Error> {
+        self.lost_endings.push(ending.to_owned());
+        self.skip(error)
+    }
+
+    /// Records that whatever has been skipped may have included any records.
+    pub(crate) fn lose_any_records(&mut self) {
+        if self.loss.is_some() {
+            self.lost_endings.push(String::new());
+        }
+    }
+
+    /// Returns the flaw as an error if the name of a lost record may end with `ending`.
+    pub(crate) fn check_none_lost(&self, ending: &str, work: &mut Work<'_>) -> Result<(), Error> {
+        let Some(loss) = &self.loss else { return Ok(()) };
+        work.spend(work.prices.scan_entry, self.lost_endings.len())?;
+        let is_lost = self.lost_endings.iter().any(|lost| lost.ends_with(ending) || ending.ends_with(lost.as_str()));
+        if is_lost { Err(loss.clone()) } else { Ok(()) }
     }
 
     /// Adds a member to an object. A key that occurs again with a different value is ambiguous and becomes invalid.

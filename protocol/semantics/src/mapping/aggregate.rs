@@ -79,7 +79,8 @@ impl Aggregate {
                     values.push(operand.transform(RawValue::from_value(element)?, work)?);
                 }
             }
-            (None, OperandSource::Select(Selector::Record(selector)), Scope::Senml { pack, current }) => {
+            (None, OperandSource::Select(Selector::Record(selector)), Scope::Senml { pack, current, recovery }) => {
+                recovery.check_none_lost(selector.ending(), work)?;
                 let Some(records) = simultaneous(selector, pack, current, work)? else { return Ok(None) };
                 let mut names = BTreeSet::new();
                 for record in records {

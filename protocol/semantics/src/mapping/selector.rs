@@ -8,6 +8,7 @@ use crate::{
     mapping::Format,
     meter::Work,
     raw_value::RawValue,
+    recovery::Recovery,
     senml::{Measurement, Record},
     text::{Line, LinePatterns, Pattern, nearest_first},
 };
@@ -67,6 +68,17 @@ impl RecordSelector {
             && resource.starts_with('/')
             && current.name.starts_with(object.as_str());
         is_same_object && !current.name.strip_prefix(instance).is_some_and(|rest| rest.starts_with('/'))
+    }
+
+    /// Returns how the name of each matching record ends.
+    pub(super) fn ending(&self) -> &str {
+        self.name.as_deref().or(self.suffix.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns whether the matching record `other` belongs to `current`, so that no lost record could fit better.
+    fn is_own(&self, current: &Record, other: &Record) -> bool {
+        let stem = self.suffix.as_deref().and_then(|suffix| other.name.strip_suffix(suffix));
+        distance_ms(other, current) == Some(0) && stem.is_none_or(|stem| current.name.starts_with(stem))
     }
 
     fn matches_affixes(&self, name: &str) -> bool {
@@ -267,6 +279,8 @@ pub(crate) enum Scope<'a> {
     Senml {
         pack: &'a [Record],
         current: &'a Record,
+        /// What is missing from the pack because it could not be read.
+        recovery: &'a Recovery,
     },
     /// The lines of a text payload and the index of the current line.
     Text {
@@ -303,9 +317,9 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Returns the record that a selector selects.
+    /// Returns the record that a selector selects, or the payload's flaw if that record may have been lost.
     pub(super) fn record(&self, selector: &RecordSelector, work: &mut Work<'_>) -> Result<Option<&'a Record>, Error> {
-        let Self::Senml { pack, current } = *self else { return Ok(None) };
+        let Self::Senml { pack, current, recovery } = *self else { return Ok(None) };
         if selector.matches(current) {
             return Ok(Some(current));
         }
@@ -323,7 +337,12 @@ impl<'a> Scope<'a> {
             }
         }
         work.spend(work.prices.scan_byte, visited)?;
-        Ok(nearest.map(|(_, record)| record))
+
+        let found = nearest.map(|(_, record)| record);
+        if !found.is_some_and(|record| selector.is_own(current, record)) {
+            recovery.check_none_lost(selector.ending(), work)?;
+        }
+        Ok(found)
     }
 
     /// Returns the subtree that a path selects.

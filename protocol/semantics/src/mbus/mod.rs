@@ -61,7 +61,7 @@ pub(crate) fn parse(
                     Ok(record) => found.extend(record),
                     // The length of the record is unknown, so the following ones cannot be found.
                     Err(error) => {
-                        recovery.skip(error)?;
+                        recovery.skip_record(error, "")?;
                         break;
                     }
                 }

@@ -118,7 +118,11 @@ pub(crate) fn resolve_with(
     }
     let records = legacy.or(pack.as_array()).ok_or(Error::payload(0, "pack must be an array"))?;
     let mut resolved = Vec::new();
-    for (position, record) in records.iter().enumerate().filter(|(_, record)| lost_rest(record).is_none()) {
+    for (position, record) in records.iter().enumerate() {
+        if lost_rest(record).is_some() {
+            recovery.lose_any_records();
+            continue;
+        }
         let outcome = match record.as_object() {
             Some(fields) if legacy.is_some() => resolve_record(&renamed(fields), &mut base, now_ms, meter),
             Some(fields) => resolve_record(fields, &mut base, now_ms, meter),
@@ -128,10 +132,13 @@ pub(crate) fn resolve_with(
             Ok(record) => resolved.extend(record),
             Err(error @ RecordError::Pack(_)) => return Err(error.at(position)),
             Err(error @ RecordError::Base(_)) => {
-                recovery.skip(error.at(position))?;
+                recovery.skip_record(error.at(position), "")?;
                 break;
             }
-            Err(error) => recovery.skip(error.at(position))?,
+            Err(error) => {
+                let name = record.get("n").or_else(|| record.get("0")).and_then(DocumentValue::as_text);
+                recovery.skip_record(error.at(position), name.unwrap_or_default())?;
+            }
         }
     }
     Ok(resolved)

@@ -84,6 +84,7 @@ pub(crate) fn parse(
     };
     let mut records = Vec::new();
     collect(&payload, "", time, &mut records, recovery, work)?;
+    recovery.lose_any_records();
     Ok(records)
 }
 

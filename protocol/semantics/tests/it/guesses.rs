@@ -185,6 +185,43 @@ fn truncated_telegram_is_rejected_unless_the_mapping_opts_out() {
 }
 
 #[test]
+fn lost_record_is_not_taken_for_an_absent_one() {
+    let unit = json!({"value": "e", "unit": {"path": "unit", "default": "W.h"}});
+    let own_unit = json!({"value": "*/e", "unit": {"path": "*/unit"}});
+    let sum = json!({"value": "*/e", "aggregate": "sum"});
+    for (rule, payload, expected) in [
+        (&unit, r#"[{"n":"e","v":3}]"#, "3"),
+        (&unit, r#"[{"n":"e","v":3},{"n":"unit","vs":"kW"#, ""),
+        (&unit, r#"[{"n":"e","v":3},"#, ""),
+        (&unit, r#"[{"n":"e","v":3},{"n":"unit","vs":1}]"#, ""),
+        // The unit has arrived, or the lost record is another one.
+        (&unit, r#"[{"n":"e","v":3},{"n":"unit","vs":"kWh"},{"n":"x"#, "3000"),
+        (&unit, r#"[{"n":"e","v":3},{"n":"rssi","vs":1}]"#, "3"),
+        // The second meter must not borrow the unit of the first.
+        (&own_unit, r#"[{"n":"a/e","v":3},{"n":"a/unit","vs":"kWh"},{"n":"b/e","v":4},{"n":"b/u"#, "3000"),
+        (&sum, r#"[{"n":"a/e","v":3},{"n":"b/e","v":4}]"#, "7"),
+        (&sum, r#"[{"n":"a/e","v":3},{"n":"b/e","v"#, ""),
+    ] {
+        let found = values(&compile_rule(Format::SenmlJson, rule.clone()), payload.as_bytes());
+        assert_eq!(found.unwrap_or_default().join(" "), expected, "{payload}");
+    }
+
+    // An M-Bus telegram with 7 Wh, and then 5 Wh in tariff 1.
+    let with = json!({"a": "energy", "b": "energy tariff 1"});
+    let total = compile_rule(Format::MBus, json!({"compute": "a + default(b, 0)", "with": with}));
+    let telegram = [0x01, 0x03, 0x07, 0x81, 0x10, 0x03, 0x05];
+    assert_eq!(values(&total, &telegram).unwrap(), ["12"]);
+    assert_eq!(values(&total, &telegram[..3]).unwrap(), ["7"]);
+    assert_eq!(values(&total, &telegram[..6]), None);
+
+    // A Sparkplug payload with the metric e = 3, and then a metric whose name is a number.
+    let metric = b"\x12\x05\x0a\x01e\x50\x03".as_slice();
+    let sparkplug = compile_rule(Format::Sparkplug, unit);
+    assert_eq!(values(&sparkplug, metric).unwrap(), ["3"]);
+    assert_eq!(values(&sparkplug, &[metric, b"\x12\x02\x08\x01".as_slice()].concat()), None);
+}
+
+#[test]
 fn units_separators_and_variables_are_not_guessed() {
     let unit = json!({"value": "$.v", "unit": {"path": "$.u"}});
     let comma = json!({"value": "$.v", "point": ","});

@@ -157,7 +157,8 @@ impl MappingRun<'_> {
                 run.tree(&parse::tree(mapping.format, payload, recovery, work)?, defaults, work)
             }),
             Format::SenmlJson | Format::SenmlCbor | Format::MBus => self.recovering(|run, recovery| {
-                run.records(&parse::records(mapping.format, payload, now_ms, recovery, work)?, defaults, work)
+                let pack = parse::records(mapping.format, payload, now_ms, recovery, work)?;
+                run.records(&pack, recovery, defaults, work)
             }),
             Format::Epcis => epcis::parse(payload)?.iter().try_for_each(|event| {
                 work.step()?;
@@ -184,7 +185,8 @@ impl MappingRun<'_> {
                 self.lines(&lines, payload, defaults, work)
             }
             Format::Sparkplug => self.recovering(|run, recovery| {
-                run.records(&sparkplug::parse(payload, now_ms, recovery, work)?, defaults, work)
+                let pack = sparkplug::parse(payload, now_ms, recovery, work)?;
+                run.records(&pack, recovery, defaults, work)
             }),
             Format::Binary => {
                 let layout = mapping.layout.as_ref().ok_or(Error::NoValue)?;
@@ -279,12 +281,18 @@ impl MappingRun<'_> {
         self.decoded.observations.iter().any(|observation| Some(observation.property) == id)
     }
 
-    fn records(&mut self, pack: &[Record], defaults: &RuleDefaults, work: &mut Work<'_>) -> Result<(), Error> {
+    fn records(
+        &mut self,
+        pack: &[Record],
+        recovery: &Recovery,
+        defaults: &RuleDefaults,
+        work: &mut Work<'_>,
+    ) -> Result<(), Error> {
         if let Some(steps) = &mut self.steps {
             steps.applied.extend(RuleApplication::mixed_times(self.at, pack));
         }
         if let Some(current) = pack.first() {
-            self.read_sequence(Scope::Senml { pack, current }, work)?;
+            self.read_sequence(Scope::Senml { pack, current, recovery }, work)?;
         }
 
         let mapping = self.mapping;
@@ -309,7 +317,13 @@ impl MappingRun<'_> {
                     continue;
                 }
                 found = true;
-                self.apply(position, rule, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
+                self.apply(
+                    position,
+                    rule,
+                    Scope::Senml { pack, current, recovery },
+                    &defaults.for_record(current),
+                    work,
+                )?;
                 if main.is_none() {
                     break;
                 }
@@ -338,7 +352,7 @@ impl MappingRun<'_> {
         for current in pack.iter().filter(|record| selector.matches(record)) {
             work.step()?;
             found = true;
-            self.apply_content(content, Scope::Senml { pack, current }, &defaults.for_record(current), work)?;
+            self.apply_content(content, Scope::Senml { pack, current, recovery }, &defaults.for_record(current), work)?;
         }
         check_required(content.required, found)
     }
@@ -597,7 +611,8 @@ impl MappingRun<'_> {
             (NestedPayload::Tree(tree), Encoding::None, Format::SenmlJson) => {
                 work.spend(work.prices.parse_byte, count_nodes(tree))?;
                 run.recovering(|run, recovery| {
-                    run.records(&senml::resolve_with(tree, now.ms, recovery, work.meter())?, &defaults, work)
+                    let pack = senml::resolve_with(tree, now.ms, recovery, work.meter())?;
+                    run.records(&pack, recovery, &defaults, work)
                 })?;
             }
             _ => {
