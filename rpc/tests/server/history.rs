@@ -215,7 +215,7 @@ async fn pruned_postdated_reading_fails_only_the_queries_that_name_its_source() 
         let gaps = serde_json::from_value::<Option<Vec<HistoryGap>>>(page["gaps"].clone()).unwrap().unwrap_or_default();
         Vec::from_iter(gaps.iter().map(|gap| (gap.reason, gap.from_time_ms.to::<u64>(), gap.to_time_ms.to::<u64>())))
     };
-    let gap = vec![(GapReason::NotSearched, usual_ms, far_ms + 1)];
+    let gap = vec![(GapReason::NotSearched, far_ms, far_ms + 1)];
     for (filter, expected) in [
         (json!({"subject": DEVICE}), gap.clone()),
         (json!({"property": TEMPERATURE}), gap),
@@ -227,6 +227,14 @@ async fn pruned_postdated_reading_fails_only_the_queries_that_name_its_source() 
     }
     assert_eq!(query(json!({"subject": DEVICE}), usual_ms - 1).await["error"]["code"], 4444);
     assert_eq!(query(json!({"source": OTHER}), usual_ms).await["error"]["code"], 4444);
+
+    // A period that ends before the pruned reading is complete.
+    for (name, value) in [("subject", DEVICE), ("source", OTHER)] {
+        let page = &query(json!({name: value, "toTimeMs": U64::from(far_ms)}), usual_ms).await["result"];
+        assert!(page.is_object() && gaps(page).is_empty(), "{name}: {page}");
+    }
+    let including = json!({"source": OTHER, "toTimeMs": U64::from(far_ms + 1)});
+    assert_eq!(query(including, usual_ms).await["error"]["code"], 4444);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,7 +16,7 @@
 //! | `observed_backfill_start` | The be8 number of the first backfilled block that is indexed but not yet visible. |
 //! | `observed_backfill_end` | The be8 number of the next backfilled block to index. |
 //! | `rolled_up` | The be8 number of the first block that rollups do not cover yet. Absent if they cover none. |
-//! | `postdated`, scope | The first block, latest time and largest lead of postdated observations, as compact integers. |
+//! | `postdated`, scope | The first block, first and last time and largest lead of postdated observations, as compact integers. |
 //! | `content_mark` | The 32-byte blob hash at which the next scrub resumes. If absent, all blobs are scrubbed. |
 //! | `sought_content` | The 32-byte hash of a missing blob without a reference record; see [`crate::Restore`]. |
 use super::RecordCursor;

@@ -38,7 +38,7 @@ pub struct ObservationFilter {
     /// The event time at which the range ends, in Unix milliseconds. It is not included.
     pub to_time_ms: Option<u64>,
     /// Whether the event times may start at [`RetainedHistory::usual_time_ms`]. The caller must then report the times
-    /// from there to [`RetainedHistory::time_ms`] as a gap.
+    /// from [`RetainedHistory::postdated_from_ms`] to [`RetainedHistory::time_ms`] as a gap.
     pub allows_postdated_gap: bool,
 }
 

@@ -124,8 +124,9 @@ impl<'a> Search<'a> {
         if let (Some(retained), Some(from_block)) = (retained, self.filter.from_block)
             && from_block < retained.block
         {
-            let first_time_ms =
-                if self.filter.allows_postdated_gap { retained.usual_time_ms } else { retained.time_ms };
+            let is_postdated_relevant =
+                !self.filter.allows_postdated_gap && self.times_ms.end > retained.postdated_from_ms;
+            let first_time_ms = if is_postdated_relevant { retained.time_ms } else { retained.usual_time_ms };
             if self.times_ms.start < first_time_ms {
                 return Err(StorageError::ObservationsPruned { first: retained.block, first_time_ms });
             }

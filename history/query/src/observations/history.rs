@@ -104,7 +104,7 @@ impl PublicHistory<'_> {
     fn postdated(&self) -> Option<HistoryGap> {
         let filter = &self.filter;
         let retained = self.searched.retained?;
-        let from_ms = retained.usual_time_ms.max(filter.from_time_ms.unwrap_or(0));
+        let from_ms = retained.postdated_from_ms.max(filter.from_time_ms.unwrap_or(0));
         let to_ms = retained.time_ms.min(filter.to_time_ms.unwrap_or(u64::MAX));
         let [from_time_ms, to_time_ms] = [from_ms, to_ms].map(U64::from);
         let gap = HistoryGap { reason: GapReason::NotSearched, device: None, from_time_ms, to_time_ms };
