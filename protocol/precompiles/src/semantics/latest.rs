@@ -1,4 +1,5 @@
-//! Stores and reads the latest values of a source and subject.
+//! Stores and reads the latest values of a source and subject. Each generation of a thing has its own, so a new owner
+//! never sees the values that the previous one has published.
 //!
 //! ```text
 //! +16 p           the words of page p, which holds properties 8 p to 8 p + 7 of the model (see `page`)
@@ -16,7 +17,7 @@ use crate::{
     Frame, PrecompileError,
     error::no_value,
     slots::{INLINE_BYTES_MAX, offset},
-    things::check_stores_latest,
+    things::latest_generation,
 };
 use alloy_primitives::{B256, I256, U256};
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
@@ -24,6 +25,9 @@ use pervade_semantics::{Observation, Property, TimeSource, ValueKind, limits::PR
 
 /// The offset of the first data slot.
 const DATA: usize = PROPERTIES_MAX.div_ceil(PAGE_PROPERTIES) * PAGE_WORDS_MAX;
+
+/// The distance between the values of two generations, in slots.
+const GENERATION_SLOTS: u64 = 1 << 16;
 
 /// The latest values of one source, subject and model.
 pub(super) struct LatestValues<'a> {
@@ -35,6 +39,8 @@ pub(super) struct LatestValues<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct LatestKey {
     pub(crate) source: B256,
+    /// The generation of a thing, or zero if the source is a contract.
+    pub(crate) generation: u64,
     pub(crate) subject: B256,
     pub(crate) model: B256,
 }
@@ -50,14 +56,15 @@ impl<'a> LatestValues<'a> {
         key: LatestKey,
         properties: &'a [Property],
     ) -> Result<Self, PrecompileError> {
-        let key = frame.keccak([key.source.0, key.subject.0, key.model.0].as_flattened())?;
-        Ok(Self { slot: frame.mapping(LATEST, key)?, properties })
+        let hash = frame.keccak([key.source.0, key.subject.0, key.model.0].as_flattened())?;
+        let slot = offset(frame.mapping(LATEST, hash)?, key.generation.saturating_mul(GENERATION_SLOTS));
+        Ok(Self { slot, properties })
     }
 
     /// Stores the newest observation of each property, unless the stored value is newer still.
     ///
-    /// A stored value that is dated in the future is always replaced. Otherwise a wrong clock, or the previous owner of
-    /// a thing, could hide all readings until that time.
+    /// A stored value that is dated in the future is always replaced. Otherwise a wrong clock could hide all readings
+    /// until that time.
     ///
     /// Devices send their newest value first, so the first of several observations with the same time wins.
     pub(super) fn update(
@@ -214,9 +221,9 @@ pub(super) fn value(
     frame: &mut Frame<'_>,
     call: ISemantics::latestCall,
 ) -> Result<ISemantics::Observation, PrecompileError> {
-    check_stores_latest(frame, call.source)?;
+    let generation = latest_generation(frame, call.source)?;
     let properties = properties(frame, call.model)?;
-    let key = LatestKey { source: call.source, subject: call.subject, model: call.model };
+    let key = LatestKey { source: call.source, generation, subject: call.subject, model: call.model };
     let values = LatestValues::at(frame, key, &properties)?;
     let index = values.index_of(call.property).ok_or_else(no_value)?;
     let property = properties.get(index).ok_or_else(no_value)?;
@@ -244,9 +251,9 @@ pub(super) fn trust_level(
     frame: &mut Frame<'_>,
     call: ISemantics::trustLevelOfCall,
 ) -> Result<ISemantics::TrustLevel, PrecompileError> {
-    check_stores_latest(frame, call.source)?;
+    let generation = latest_generation(frame, call.source)?;
     let properties = properties(frame, call.model)?;
-    let key = LatestKey { source: call.source, subject: call.subject, model: call.model };
+    let key = LatestKey { source: call.source, generation, subject: call.subject, model: call.model };
     let values = LatestValues::at(frame, key, &properties)?;
     let entry = values.entry(frame, values.index_of(call.property).ok_or_else(no_value)?)?;
     ISemantics::TrustLevel::try_from(entry.stamp.trust_level).map_err(|_| no_value())

@@ -64,7 +64,7 @@ pub(crate) fn observe(
 ) -> Result<(B256, Vec<Observation>), PrecompileError> {
     let loaded = mappings::load(frame, mapping)?;
     let decoded = metered(frame, |meter| loaded.mapping.read(subject, payload, default_time_ms, meter))?;
-    store_latest(frame, source, &loaded, &decoded, TrustLevel::None)?;
+    store_latest(frame, source, 0, &loaded, &decoded, TrustLevel::None)?;
     emit_all(
         frame,
         source,
@@ -75,17 +75,18 @@ pub(crate) fn observe(
     Ok((loaded.model, decoded.observations))
 }
 
-/// Stores the latest values of `source`.
+/// Stores the latest values of a generation of `source`.
 pub(super) fn store_latest(
     frame: &mut Frame<'_>,
     source: B256,
+    generation: u64,
     loaded: &LoadedMapping,
     decoded: &DecodedPayload,
     trust_level: TrustLevel,
 ) -> Result<PreviousTimes, PrecompileError> {
     let mut previous = PreviousTimes::new();
     for (subject, observations) in group_by(&decoded.observations, |observation| observation.subject) {
-        let key = LatestKey { source, subject, model: loaded.model };
+        let key = LatestKey { source, generation, subject, model: loaded.model };
         let values = LatestValues::at(frame, key, loaded.mapping.model().properties())?;
         values.update(frame, &observations, trust_level as u8, &mut previous)?;
     }

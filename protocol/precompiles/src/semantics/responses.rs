@@ -117,10 +117,11 @@ impl PayloadDecoder {
         &self,
         frame: &mut Frame<'_>,
         thing: B256,
+        generation: u64,
         decoded: &DecodedPayload,
         trust_level: TrustLevel,
     ) -> Result<PreviousTimes, PrecompileError> {
-        store_latest(frame, thing, &self.0, decoded, trust_level)
+        store_latest(frame, thing, generation, &self.0, decoded, trust_level)
     }
 
     /// Emits `Observed` and `ValueRejected`.

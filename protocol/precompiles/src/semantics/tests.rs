@@ -110,7 +110,7 @@ fn time_in_the_future_reports_the_tolerance_in_milliseconds() {
 fn latest_text_occupies_the_slot_for_its_length_and_clears_the_other() {
     let mut host = CountingHost::new();
     let decoder = load_decoder(&mut host, PROGRAM);
-    let key = LatestKey { source: B256::ZERO, subject: B256::ZERO, model: B256::ZERO };
+    let key = LatestKey { source: B256::ZERO, generation: 0, subject: B256::ZERO, model: B256::ZERO };
     let properties = decoder.compiled().model().properties();
     let values = host.run(|frame| LatestValues::at(frame, key, properties));
     let base = host.run(|frame| frame.mapping(LATEST, keccak256([0u8; 96])));

@@ -47,7 +47,8 @@ impl ThingObservations {
         thing: &Thing,
         provenance: Provenance,
     ) -> Result<RecordedObservations<'_>> {
-        let store = || self.decoder.store_latest(frame, name, &self.payload, provenance.trust_level);
+        let store =
+            || self.decoder.store_latest(frame, name, thing.generation(), &self.payload, provenance.trust_level);
         let previous = thing.stores_latest().then(store).transpose()?;
         self.decoder.emit(frame, name, &self.payload, provenance)?;
         counts::add(frame, name, thing, &self.payload.observations)?;

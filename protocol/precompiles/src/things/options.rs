@@ -5,7 +5,7 @@ use super::{
     registry,
     triggers::changes,
 };
-use crate::Frame;
+use crate::{Frame, error::no_value};
 use alloy_primitives::B256;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{ISemantics, OPTION_NO_LATEST, OPTION_URGENT};
@@ -42,12 +42,20 @@ pub(super) fn get(frame: &mut Frame<'_>, call: IThings::optionsOfCall) -> Result
     Ok(Thing::load_any(frame, call.thing)?.options())
 }
 
-/// Reverts with `LatestNotStored` if `source` belongs to a fleet that stores no latest values.
-pub(crate) fn check_stores_latest(frame: &mut Frame<'_>, source: B256) -> Result<()> {
-    if !Thing::at(frame, source)?.stores_latest() {
+/// Returns the generation whose latest values `source` shows, which is zero for a contract.
+///
+/// # Errors
+/// Reverts if it belongs to a fleet that stores no latest values, or is retired.
+pub(crate) fn latest_generation(frame: &mut Frame<'_>, source: B256) -> Result<u64> {
+    let thing = Thing::at(frame, source)?;
+    if !thing.stores_latest() {
         return Err(custom(&ISemantics::LatestNotStored { source }));
     }
-    Ok(())
+    // An instance of a retired fleet no longer knows its last generation.
+    if thing.generation() > 0 && !thing.is_registered() {
+        return Err(no_value());
+    }
+    Ok(thing.generation())
 }
 
 #[cfg(test)]

@@ -157,7 +157,8 @@ fn latch(
         Some(time_ms) => time_ms,
         // The thing may have had latest values until now. They are hidden, but still stored.
         None => {
-            let key = LatestKey { source: thing, subject: reading.subject, model: config.model };
+            let generation = Thing::at(frame, thing)?.generation();
+            let key = LatestKey { source: thing, generation, subject: reading.subject, model: config.model };
             latest_time_ms(frame, key, config.property)?.filter(|it| *it <= latest_ms(frame)).unwrap_or_default()
         }
     };

@@ -1,5 +1,5 @@
 //! Tests of the packed latest values and of the `Observed` log.
-use super::{Device, OWNER, RELAYER, harness, send};
+use super::{Device, OTHER, OWNER, RELAYER, harness, send, transfer};
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
@@ -208,4 +208,28 @@ fn climate_values_share_one_slot() {
     sensor.publish(r#"{"v3":100,"v4":1000000}"#, NOW_MS - 86_400_000, TrustLevel::Device);
     sensor.publish(r#"{"v0":200,"v1":100,"v2":200000}"#, NOW_MS - 60_000, TrustLevel::Gateway);
     assert_eq!(sensor.slots(), before + 1);
+}
+
+#[test]
+fn new_owner_does_not_inherit_the_latest_values() {
+    let iri = "urn:level".to_owned();
+    let property = keccak256(&iri);
+    let kind = ValueKind::Number;
+    let unit = "1".into();
+    let level = ISemantics::Property { property, iri, kind, unit, exponent: 0, minimum: I256::MIN, maximum: I256::MAX };
+    let mut sensor = Sensor::new(&[level]);
+    let thing = sensor.device.thing();
+    sensor.publish(r#"{"v0":1}"#, NOW_MS, TrustLevel::Device);
+    transfer(&mut sensor.harness, thing, OWNER, OTHER);
+    assert!(sensor.latest(property).unwrap_err().is(&IPrecompile::NoValue {}));
+
+    // The previous owner's value does not hide an older reading either.
+    let minimum = IThings::TrustLevel::Gateway;
+    send(&mut sensor.harness, OTHER, &IThings::assignGatewaysCall { thing, gateways: vec![RELAYER] }).unwrap();
+    send(&mut sensor.harness, OTHER, &IThings::setMinTrustLevelCall { thing, minimum }).unwrap();
+    sensor.publish(r#"{"v0":2}"#, NOW_MS - 1_000, TrustLevel::Gateway);
+    assert_eq!(sensor.latest(property).unwrap().0.number, I256::unchecked_from(2));
+
+    send(&mut sensor.harness, OTHER, &IThings::retireCall { thing }).unwrap();
+    assert!(sensor.latest(property).unwrap_err().is(&IPrecompile::NoValue {}));
 }
