@@ -9,6 +9,10 @@
 //! assert_eq!(number(2, 7), 0x2_0000_0007);
 //! assert_eq!((boot(0x2_0000_0007), counter(0x2_0000_0007)), (2, 7));
 //! ```
+use alloy_primitives::B256;
+
+/// The largest [`fingerprint`], which is also the mask of its bits.
+pub const FINGERPRINT_MAX: u8 = 15;
 
 /// Returns the sequence number of a message.
 pub const fn number(boot: u32, counter: u32) -> u64 {
@@ -31,4 +35,16 @@ pub const fn counter(sequence: u64) -> u32 {
 /// second. It stays below 2^53 until the year 2248, so it survives JSON libraries that read numbers as doubles.
 pub const fn first_at(now_ms: u64) -> u64 {
     now_ms.saturating_mul(1_024)
+}
+
+/// Returns the value from 1 to [`FINGERPRINT_MAX`] that the chain stores for a used sequence number.
+///
+/// A copy of a message always has the same fingerprint. Of the new messages with that number, 14 in 15 have another
+/// one, which shows that the device has restarted its numbers.
+pub fn fingerprint(payload_hash: B256, observed_at_ms: u64) -> u8 {
+    /// 2^64 divided by the golden ratio. It spreads times that differ by a regular interval.
+    const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
+    let start = u64::from_be_bytes(payload_hash.first_chunk().copied().unwrap_or_default());
+    let mixed = (start ^ observed_at_ms).wrapping_mul(MIXER) >> 32;
+    (mixed % FINGERPRINT_MAX as u64).to_le_bytes()[0].saturating_add(1)
 }

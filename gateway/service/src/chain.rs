@@ -206,14 +206,13 @@ impl Chain {
         self.rpc("pervade_getResponses", json!([requests])).await
     }
 
-    /// Returns whether each message, identified by thing and sequence number, is on chain. The result is `false` for
-    /// unknown things.
-    pub(crate) async fn are_published(&self, messages: &[(B256, u64)]) -> Result<Vec<bool>, GatewayError> {
+    /// Returns the fingerprint that the chain has for each thing and sequence number, or zero if it has none.
+    pub(crate) async fn fingerprints(&self, messages: &[(B256, u64)]) -> Result<Vec<u8>, GatewayError> {
         if messages.is_empty() {
             return Ok(Vec::new());
         }
         let (things, sequences) = messages.iter().copied().unzip();
-        self.view(&IThings::arePublishedCall { things, sequences }).await
+        self.view(&IThings::fingerprintsOfCall { things, sequences }).await
     }
 
     /// Calls a view function of the Things precompile.

@@ -3,7 +3,7 @@
 use super::{chain::Chain, limits::KEYS_MAX};
 use alloy_primitives::{B256, keccak256};
 use pervade_attestation::{CountingMeter, KeyType, PublicKey};
-use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest};
+use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest, sequence::fingerprint};
 use pervade_link::ThingKey;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,15 +16,21 @@ struct DeviceKey {
     key: PublicKey,
     /// The highest sequence number that has been verified.
     newest: Option<u64>,
-    /// The latest time in a verified message, in Unix milliseconds.
-    latest_ms: u64,
+    /// Whether the device has signed a new message with a used number, and no message with an unused one since.
+    is_reusing_numbers: bool,
 }
 
 impl DeviceKey {
     /// Returns `None` if the thing has no key.
     fn new(registered: &ThingKey) -> Option<Self> {
         let key = PublicKey::from_raw(KeyType::from_index(registered.key_type)?, &registered.key).ok()?;
-        Some(Self { generation: registered.generation, fleet: registered.fleet, key, newest: None, latest_ms: 0 })
+        Some(Self {
+            generation: registered.generation,
+            fleet: registered.fleet,
+            key,
+            newest: None,
+            is_reusing_numbers: false,
+        })
     }
 
     fn has_signed(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
@@ -60,7 +66,7 @@ impl KeyCache {
         let signer = self.known.get_mut(&message.thing).and_then(Option::as_mut);
         let Some(signer) = signer.filter(|signer| signer.has_signed(message, domain)) else { return false };
         signer.newest = signer.newest.max(Some(message.sequence));
-        signer.latest_ms = signer.latest_ms.max(message.observedAtMs);
+        signer.is_reusing_numbers = false;
         true
     }
 
@@ -70,14 +76,17 @@ impl KeyCache {
         newest.is_some_and(|newest| message.sequence > newest)
     }
 
-    /// Returns whether a device has signed an earlier sequence number with a later time than all its verified messages.
-    /// A copy of one of those messages never has that.
-    pub(super) fn has_counted_back(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
-        self.known.get(&message.thing).and_then(Option::as_ref).is_some_and(|signer| {
-            Some(message.sequence) <= signer.newest
-                && message.observedAtMs > signer.latest_ms
-                && signer.has_signed(message, domain)
-        })
+    /// Returns whether a device has signed a new message with a number for which the chain has the fingerprint `known`.
+    ///
+    /// One in 15 new messages has the fingerprint of the old one. Once a device is known to have restarted its numbers,
+    /// all of its messages with used numbers therefore count as new.
+    pub(super) fn has_reused(&mut self, message: &IThings::Message, known: u8, domain: SigningDomain) -> bool {
+        let is_other = fingerprint(keccak256(&message.payload), message.observedAtMs) != known;
+        let Some(cached) = self.known.get_mut(&message.thing) else { return is_other };
+        let Some(signer) = cached else { return false };
+        let has_reused = (is_other || signer.is_reusing_numbers) && signer.has_signed(message, domain);
+        signer.is_reusing_numbers |= has_reused;
+        has_reused
     }
 
     /// Removes as few other keys as `things` need. It takes the lowest IDs, because devices report in turn: the key that

@@ -18,6 +18,7 @@ use crate::{
     limits::{UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
 };
 use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_sol_types::SolError;
 use pervade_bindings::Tenant;
 use pervade_contracts::{
     IThings, Rules,
@@ -76,7 +77,7 @@ pub(crate) enum Screening {
     Passed,
     /// The chain has a message with this sequence number.
     Published,
-    /// The chain has this sequence number, but the message's time shows that it is a new one.
+    /// The chain has this sequence number, but for another message.
     Reused,
     /// The signature does not match the thing's key.
     Mismatch,
@@ -158,6 +159,9 @@ impl SignedQueue {
             };
             let Some(SignedMember { number, .. }) = members.remove(&(thing, sequence)) else { continue };
             match code {
+                REPLAYED if reason.starts_with(&IThings::SequenceReused::SELECTOR) => {
+                    self.leaving.push((number, Some(DropCause::Gateway(REUSED.to_owned()))));
+                }
                 REPLAYED => {
                     cx.ledger.settled += 1;
                     self.leaving.push((number, None));

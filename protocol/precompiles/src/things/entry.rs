@@ -12,7 +12,7 @@
 //!   +3  the blob hash of the description
 //!   +4  address[] assigned gateways
 //!   +5  mapping(address => Grant) (grants.rs)
-//!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) bitmap of published sequence numbers
+//!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) used sequence numbers (sequences.rs)
 //!   +7  mapping(uint64 generation => list of open requests) (requests/list.rs)
 //!   +8  bits 0-31 length of the description, 32-95 number of times it has been set
 //!   +9  mapping(uint64 generation => mapping(address => uint256)) number of open requests of each requester

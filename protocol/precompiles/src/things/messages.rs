@@ -1,26 +1,21 @@
 //! Publishes messages. A signed message is accepted once per sequence number, in any order.
-//!
-//! Used sequence numbers are stored as a bitmap. Sequence number s of generation g is bit `s & 255` of the word at
-//! `keccak256((s >> 8) . keccak256(g . thing + 6))`. The sender pays for each new slot, which discourages filling the
-//! state with sparse words.
 use super::{
     IThings, Result,
-    entry::{SEQUENCES, Thing},
+    entry::Thing,
     meter_records,
     recorder::{Checked, Content, MessageIndex, NotAccepted, Origin, Recorder, RejectionCode},
     refunds::{Refunds, calldata_gas},
+    sequences::SequenceNumber,
     signatures::{digest_in, signed_by},
     triggers::Inbox,
 };
 use crate::{
     Frame, PrecompileError,
     error::{check_limit, check_same_length},
-    slots::offset,
 };
-use alloy_primitives::{Address, U256};
+use alloy_primitives::Address;
 use alloy_sol_types::SolValue;
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{DeviceMessage, IPrecompile::Limit};
+use pervade_contracts::{DeviceMessage, IPrecompile::Limit, sequence::fingerprint};
 
 pub(super) fn publish(
     frame: &mut Frame<'_>,
@@ -67,24 +62,20 @@ pub(super) fn publish_batch(
 
 pub(super) fn is_published(frame: &mut Frame<'_>, call: IThings::isPublishedCall) -> Result<bool> {
     let thing = Thing::load(frame, call.thing)?;
-    let (slot, bit) = sequence_bit(frame, &thing, call.sequence)?;
-    Ok(!(frame.load(THINGS_ADDRESS, slot)? & bit).is_zero())
+    Ok(SequenceNumber::load(frame, &thing, call.sequence)?.fingerprint() != 0)
 }
 
-pub(super) fn are_published(frame: &mut Frame<'_>, call: IThings::arePublishedCall) -> Result<Vec<bool>> {
+pub(super) fn fingerprints_of(frame: &mut Frame<'_>, call: IThings::fingerprintsOfCall) -> Result<Vec<u8>> {
     check_limit(Limit::BatchItems, call.things.len(), frame.rules().limits.batch_messages_max)?;
     check_same_length(call.things.len(), call.sequences.len())?;
-    let mut published = Vec::with_capacity(call.things.len());
+    let mut fingerprints = Vec::with_capacity(call.things.len());
     for (id, sequence) in call.things.into_iter().zip(call.sequences) {
-        published.push(match Thing::find(frame, id)? {
-            Some(thing) => {
-                let (slot, bit) = sequence_bit(frame, &thing, sequence)?;
-                !(frame.load(THINGS_ADDRESS, slot)? & bit).is_zero()
-            }
-            None => false,
+        fingerprints.push(match Thing::find(frame, id)? {
+            Some(thing) => SequenceNumber::load(frame, &thing, sequence)?.fingerprint(),
+            None => 0,
         });
     }
-    Ok(published)
+    Ok(fingerprints)
 }
 
 pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) -> Result<bool> {
@@ -124,11 +115,10 @@ pub(super) fn accept_signed(
 
     // A replay is rejected before the signature is verified, which costs more.
     let thing = recorder.find(frame, content.name)?;
-    let (slot, bit) = sequence_bit(frame, &thing, sequence)?;
-    let seen = frame.load(THINGS_ADDRESS, slot)?;
-    if !(seen & bit).is_zero() {
-        return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence }));
-    }
+    let number = SequenceNumber::load(frame, &thing, sequence)?;
+    let payload_hash = frame.keccak(content.payload)?;
+    let fingerprint = fingerprint(payload_hash, content.time_ms);
+    number.check_unused(fingerprint)?;
 
     let signed = DeviceMessage {
         thing: content.name,
@@ -136,7 +126,7 @@ pub(super) fn accept_signed(
         sequence,
         observedAtMs: content.time_ms,
         mappingId: content.mapping,
-        payloadHash: frame.keccak(content.payload)?,
+        payloadHash: payload_hash,
     };
     let key = recorder.key_of(frame, &thing)?.ok_or_else(invalid_proof)?;
     let digest = digest_in(frame, &signed)?;
@@ -147,7 +137,7 @@ pub(super) fn accept_signed(
 
     // The sequence number is used up only if the payload can be read.
     let decoded = recorder.read(frame, content)?;
-    frame.store(THINGS_ADDRESS, slot, seen | bit)?;
+    number.use_for(frame, fingerprint)?;
     recorder.record_signed(frame, thing, content, decoded.as_ref(), origin)?;
     Ok(thing.owner())
 }
@@ -169,21 +159,4 @@ fn accept_attested(
 
 pub(super) fn invalid_proof() -> NotAccepted {
     RejectionCode::Signature.because(&IThings::InvalidProof {})
-}
-
-fn sequence_bit(frame: &mut Frame<'_>, thing: &Thing, sequence: u64) -> Result<(U256, U256)> {
-    sequence_bit_in(frame, thing, U256::from(thing.generation()), sequence)
-}
-
-/// Returns the slot and the bit of a number in one of the thing's series of sequence numbers.
-pub(super) fn sequence_bit_in(
-    frame: &mut Frame<'_>,
-    thing: &Thing,
-    series: U256,
-    sequence: u64,
-) -> Result<(U256, U256)> {
-    let words = frame.mapping_of(offset(thing.slot, SEQUENCES), series)?;
-    let slot = frame.mapping_of(words, U256::from(sequence >> 8))?;
-    let position = usize::try_from(sequence & 0xff).unwrap_or_default();
-    Ok((slot, U256::ONE.wrapping_shl(position)))
 }

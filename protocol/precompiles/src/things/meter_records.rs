@@ -1,20 +1,23 @@
 //! Accepts the records that a meter signs in its own format, once per key and sequence number.
 //!
-//! The bitmap is that of `messages.rs`, with the hash of the key's point in place of the generation. A meter signs no
+//! The numbers are recorded as in `sequences.rs`, with the hash of the key's point in place of the generation. A meter signs no
 //! generation, so its records stay used after a new registration, while an exchanged meter starts over.
 use super::{
-    IThings, Result,
+    Result,
     entry::{StoredKey, Thing},
-    messages::{invalid_proof, sequence_bit_in},
+    messages::invalid_proof,
     observations::{latest_ms, message_time},
-    recorder::{Checked, Content, Origin, Recorder, RejectionCode},
+    recorder::{Checked, Content, Origin, Recorder},
+    sequences::SequenceNumber,
 };
 use crate::{
     Frame,
     meter::{GasMeter, verified},
     slots::word,
 };
-use pervade_chainspec::params::THINGS_ADDRESS;
+
+/// The fingerprint of every record. A meter cannot restart its numbers, and the text around its record may vary.
+const FINGERPRINT: u8 = 1;
 
 /// Returns the key that must have signed a message's payload, if the thing has a meter key and the message has values.
 pub(super) fn key_for(frame: &mut Frame<'_>, thing: &Thing, content: Content<'_>) -> Result<Option<StoredKey>> {
@@ -35,12 +38,9 @@ pub(super) fn accept(
         .ok_or_else(invalid_proof)?;
     let sequence = signed.sequence;
     let series = word(frame.keccak(&key.public.point())?);
-    let (slot, bit) = sequence_bit_in(frame, &thing, series, sequence)?;
-    let seen = frame.load(THINGS_ADDRESS, slot)?;
-    if !(seen & bit).is_zero() {
-        return Err(RejectionCode::Replayed.because(&IThings::Replayed { sequence }));
-    }
-    frame.store(THINGS_ADDRESS, slot, seen | bit)?;
+    let number = SequenceNumber::load_in(frame, &thing, series, sequence)?;
+    number.check_unused(FINGERPRINT)?;
+    number.use_for(frame, FINGERPRINT)?;
     // The sender chooses the time of the message, with which it could keep the record out of a trigger's period.
     let times = decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(|reading| reading.time_ms);
     let time_ms = times.max().unwrap_or_else(|| message_time(frame, content.time_ms).ms);

@@ -14,7 +14,7 @@ use crate::{
 use alloy_sol_types::SolEvent;
 use pervade_contracts::IThings;
 use pervade_journal::CLOCK_SKEW_MAX;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// The checker of signatures and sequence numbers.
 #[derive(Default)]
@@ -43,18 +43,18 @@ impl Screener {
         };
         let suspects: Vec<_> = members.iter().filter(is_suspect).map(SignedMember::key).collect();
         let things = members.iter().map(|member| member.message.thing).collect();
-        let (answers, ()) =
-            tokio::join!(context.chain.are_published(&suspects), self.keys.read(&context.chain, things));
-        let published: BTreeSet<_> = suspects.iter().zip(answers?).filter_map(|(key, is)| is.then_some(*key)).collect();
+        let (answers, ()) = tokio::join!(context.chain.fingerprints(&suspects), self.keys.read(&context.chain, things));
+        let published: BTreeMap<_, _> = suspects.into_iter().zip(answers?).filter(|(_, known)| *known != 0).collect();
         let mut results = Vec::new();
         for member in members {
-            let is_published = published.contains(&member.key());
-            results.push(if is_published && self.keys.has_counted_back(&member.message, context.chain.domain) {
+            let known = published.get(&member.key()).copied();
+            let domain = context.chain.domain;
+            results.push(if known.is_some_and(|known| self.keys.has_reused(&member.message, known, domain)) {
                 Screening::Reused
-            } else if is_published {
+            } else if known.is_some() {
                 count_messages("duplicate", 1);
                 Screening::Published
-            } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, context.chain.domain) {
+            } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, domain) {
                 Screening::Passed
             } else {
                 self.until_seconds = context.journal.now_ms() / 1_000 + CLOCK_SKEW_MAX.as_secs() + 1;

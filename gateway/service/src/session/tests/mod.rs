@@ -12,7 +12,7 @@ use alloy_sol_types::{SolCall, SolValue};
 use async_trait::async_trait;
 use ed25519_dalek::{Signer, SigningKey};
 use pervade_bindings::Tenant;
-use pervade_contracts::{DeviceMessage, IThings, OFFLINE_MAPPING, digest};
+use pervade_contracts::{DeviceMessage, IThings, OFFLINE_MAPPING, digest, sequence::fingerprint};
 use pervade_journal::{EntryKind, FleetDevice, Journal, JournaledMessage};
 use pervade_rpc_types::TrustLevel;
 use serde_json::{
@@ -102,8 +102,9 @@ impl NodeRpc for ScriptedNode {
 
 /// Answers a call of the Things precompile. No device is enrolled, and gateways may enroll those named `ours…`.
 fn view(data: &[u8]) -> Option<Vec<u8>> {
-    if let Ok(call) = IThings::arePublishedCall::abi_decode(data) {
-        return Some(call.sequences.iter().map(|sequence| *sequence == PUBLISHED).collect::<Vec<_>>().abi_encode());
+    if let Ok(call) = IThings::fingerprintsOfCall::abi_decode(data) {
+        let known = |sequence: &u64| if *sequence == PUBLISHED { fingerprint(keccak256("warm"), 1) } else { 0 };
+        return Some(IThings::fingerprintsOfCall::abi_encode_returns(&call.sequences.iter().map(known).collect()));
     }
     if let Ok(call) = IThings::instancesOfCall::abi_decode(data) {
         return Some(vec![IThings::Instance { fleet: B256::ZERO, values: Vec::new() }; call.things.len()].abi_encode());
@@ -262,22 +263,24 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
 
 #[tokio::test]
 async fn rejects_a_new_message_with_a_used_number_but_not_a_copy() {
-    // After a verified message at time 5 come: a copy, another gateway's newer message, a forgery and a restart.
-    for (verified, time_ms, seed, rejected) in [
-        (PUBLISHED + 1, 5, FIRST, 0),
-        (PUBLISHED - 1, 6, FIRST, 0),
-        (PUBLISHED + 1, 6, ATTACKER, 0),
-        (PUBLISHED + 1, 6, FIRST, 1),
-    ] {
+    let known = fingerprint(keccak256("warm"), 1);
+    let has_known = |time_ms: &u64| fingerprint(keccak256("cold"), *time_ms) == known;
+    let other_ms = (0..).find(|time_ms| !has_known(time_ms)).unwrap();
+    let same_ms = (0..).find(has_known).unwrap();
+    let copy = (1, FIRST, "warm");
+    let forgery = (other_ms, ATTACKER, "cold");
+    let restart = (other_ms, FIRST, "cold");
+    let lookalike = (same_ms, FIRST, "cold");
+    // Each session has just started, and has verified nothing.
+    for (messages, rejected) in [([copy, forgery], 0), ([forgery, restart], 1), ([restart, lookalike], 2)] {
         let mut fixture = SessionFixture::new().await;
-        for message in
-            [fixture.signed_at(5, verified, FIRST, "warm"), fixture.signed_at(time_ms, PUBLISHED, seed, "cold")]
-        {
-            assert_eq!(fixture.receive(Tenant::Anyone, vec![message]).await, 1);
+        for (time_ms, seed, payload) in messages {
+            let message = fixture.signed_at(time_ms, PUBLISHED, seed, payload);
+            assert_eq!(fixture.receive(Tenant::Anyone, vec![message]).await, 0);
         }
-        assert_eq!(fixture.remaining().await, [1]);
+        assert!(fixture.remaining().await.is_empty());
         let rejections = fixture.session.context.status.get().rejections;
-        assert_eq!(rejections.len(), rejected, "{rejections:?}");
+        assert_eq!(rejections.iter().map(|rejection| rejection.messages).sum::<u64>(), rejected, "{rejections:?}");
         assert!(rejections.iter().all(|rejection| rejection.reason.contains("higher boot number")));
     }
 }

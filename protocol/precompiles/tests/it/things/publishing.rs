@@ -2,7 +2,9 @@
 use super::{CONTRACT, Device, OWNER, RELAYER, harness, revert_of, send, trigger};
 use alloy_primitives::{Address, B256, I256, U256, b256, hex, keccak256};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{DeviceMessage, IPrecompile, ISemantics, IThings, Rules, SigningDomain, digest, thing_name};
+use pervade_contracts::{
+    DeviceMessage, IPrecompile, ISemantics, IThings, Rules, SigningDomain, digest, sequence::fingerprint, thing_name,
+};
 use pervade_evm_ext::test_utils::{DOMAIN, START};
 use pervade_precompiles::things::is_due;
 use proptest::prelude::*;
@@ -29,10 +31,13 @@ fn rejects_replay_from_any_relayer() {
     assert_eq!([4, 5, 6, 261].map(&mut published), [false, true, false, false]);
     let unknown = B256::repeat_byte(9);
     let mut all = |things: &[B256], sequences: &[u64]| {
-        let call = IThings::arePublishedCall { things: things.to_vec(), sequences: sequences.to_vec() };
+        let call = IThings::fingerprintsOfCall { things: things.to_vec(), sequences: sequences.to_vec() };
         send(&mut harness, OWNER, &call)
     };
-    assert_eq!(all(&[device.thing(), device.thing(), unknown], &[5, 6, 5]).unwrap(), [true, false, false]);
+    assert_eq!(
+        all(&[device.thing(), device.thing(), unknown], &[5, 6, 5]).unwrap(),
+        [fingerprint(keccak256("21.5"), NOW_MS), 0, 0]
+    );
     assert!(all(&[device.thing()], &[]).unwrap_err().reason().starts_with("LengthMismatch: "));
     assert_eq!(
         all(&[unknown; Rules::LATEST.limits.batch_messages_max], &[0; Rules::LATEST.limits.batch_messages_max])
@@ -44,6 +49,30 @@ fn rejects_replay_from_any_relayer() {
         all(&[unknown; Rules::LATEST.limits.batch_messages_max + 1], &[0; Rules::LATEST.limits.batch_messages_max + 1])
             .is_err()
     );
+}
+
+#[test]
+fn tells_most_messages_of_a_restarted_device_from_copies() {
+    let mut harness = harness();
+    let device = Device::new(7);
+    device.register(&mut harness);
+    // One device has no clock, and the other reports the same value every minute. Their numbers fill two words each.
+    let changing = |index: u64| device.message(1, index % 128, 0, index.to_string().as_bytes());
+    let constant = |index: u64| device.message(1, 128 + index % 128, NOW_MS - 60_000 * (256 - index), b"21.5");
+    for message in [&changing as &dyn Fn(u64) -> IThings::Message, &constant] {
+        for index in 0..128 {
+            send(&mut harness, RELAYER, &publish(message(index))).unwrap();
+        }
+        let mut noticed = 0;
+        for index in 0..128 {
+            let sequence = message(index).sequence;
+            assert!(revert_of(&mut harness, RELAYER, &publish(message(index))).is(&IThings::Replayed { sequence }));
+            let failure = revert_of(&mut harness, RELAYER, &publish(message(128 + index)));
+            noticed += usize::from(failure.is(&IThings::SequenceReused { sequence }));
+        }
+        // 14 in 15 would be 119.
+        assert!(noticed >= 110, "{noticed}");
+    }
 }
 
 #[test]
