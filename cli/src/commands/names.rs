@@ -109,6 +109,16 @@ pub(super) async fn private_devices(node: &Remote, stream: B256) -> Result<Vec<T
     listed(node, json!({ "privateStream": stream })).await
 }
 
+/// Returns the things, fleets and instances that an account owns, sorted by URI.
+pub(super) async fn owned_by(node: &Remote, owner: Address) -> Result<Vec<ThingSummary>, CliError> {
+    listed(node, json!({ "owner": owner })).await
+}
+
+/// Returns the private streams that an account owns.
+pub(super) async fn private_streams(node: &Remote, owner: Address) -> Result<Vec<ThingSummary>, CliError> {
+    listed(node, json!({ "privateOwner": owner })).await
+}
+
 async fn listed(node: &Remote, mut filter: Value) -> Result<Vec<ThingSummary>, CliError> {
     let mut things = Vec::<ThingSummary>::new();
     loop {

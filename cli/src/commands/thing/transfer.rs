@@ -4,12 +4,12 @@ use crate::{
     CliError,
     account::{Account, AccountArgs},
 };
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
 use serde_json::json;
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 /// Arguments of `pervade thing offer`.
 #[derive(Debug, Args)]
@@ -68,7 +68,8 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), CliError> {
     let account = Account::open(&args.account).await?;
     let thing = names::find(&account.node, &args.thing, args.owner).await?;
     let unknown = || account.node.error(format!("no thing is registered as {thing}"));
-    let id = names::get(&account.node, thing).await?.ok_or_else(unknown)?.id;
+    let known = names::get(&account.node, thing).await?.ok_or_else(unknown)?;
+    let id = known.id;
     let description = match &args.description {
         Some(file) => std::fs::read(file).map_err(CliError::file("read", file))?,
         None if names::is_fleet(&id) => {
@@ -82,10 +83,31 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), CliError> {
         .to_string()
         .into_bytes(),
     };
+    if names::is_fleet(&id) {
+        check_instance_ids(&account, thing, known.owner).await?;
+    }
     let call = IThings::acceptTransferCall { thing, offer: args.offer, description: description.into() };
     account.send(THINGS_ADDRESS, &call).await?;
     print_field("accepted", &format!("{thing}  {id}"));
     let command = if names::is_fleet(&id) { "fleet" } else { "thing" };
     println!("\nIt has no gateways or grants yet. Connect it with `pervade {command} add`.");
     Ok(())
+}
+
+/// Checks that no instance of an offered fleet has the ID of one of the recipient's things, which `resolve` could then
+/// no longer find.
+///
+/// The chain cannot compare lists of any length. Instead it freezes the instances for as long as the offer is valid.
+async fn check_instance_ids(account: &Account, fleet: B256, owner: Address) -> Result<(), CliError> {
+    let own = names::owned_by(&account.node, account.address()).await?;
+    let taken = BTreeSet::from_iter(own.iter().filter(|it| it.fleet != Some(fleet)).map(|it| it.id.as_str()));
+    let offered = names::owned_by(&account.node, owner).await?;
+    let mut instances = offered.iter().filter(|it| it.fleet == Some(fleet));
+    let Some(instance) = instances.find(|it| taken.contains(it.id.as_str())) else { return Ok(()) };
+    let reason = format!(
+        "the fleet has a device with the ID {}, which one of your things has too. Retire yours with `pervade thing \
+         remove`, or ask the owner to retire that device and offer the fleet again",
+        instance.id
+    );
+    Err(CliError::Argument { name: "THING", reason })
 }
