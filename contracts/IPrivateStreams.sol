@@ -23,7 +23,7 @@ interface IPrivateStreams is IPrecompile {
     /// @param maxDelaySeconds The longest time from the first message of a batch to its commitment.
     /// @param maxLeadSeconds The most by which a batch ends later than 30 seconds after its commitment.
     /// @param retentionDays Zero if readings are kept until they are erased.
-    /// @param tombstones The number of completed erasures.
+    /// @param tombstones The number of tombstones.
     /// @param revision A number that grows with each change to the definition, retention, readers, open triggers, holds, challenges or erasures.
     struct PrivateStream {
         address owner;
@@ -64,10 +64,14 @@ interface IPrivateStreams is IPrecompile {
     /// @param reporter The member whose nodes evaluate the readings. Zero stands for the member of the stream's owner.
     struct Reporting { bytes32 device; bytes32 otherDevice; uint32 reporter; }
 
+    /// @notice Days that an agreement held when a tombstone was made, for a device or for all devices if `device` is zero.
+    struct SparedDays { bytes32 device; uint32 firstDay; uint32 lastDay; }
+
     /// @notice An order to erase the messages of a device, or of all devices if `device` is zero, from firstDay through lastDay.
     /// @param throughBatch The last batch that it applies to.
     /// @param time The block time at which it took effect.
-    struct Tombstone { bytes32 device; uint32 firstDay; uint32 lastDay; uint64 throughBatch; uint64 time; }
+    /// @param spared The exceptions. A message that touches one of them is kept.
+    struct Tombstone { bytes32 device; uint32 firstDay; uint32 lastDay; uint64 throughBatch; uint64 time; SparedDays[] spared; }
 
     event PrivateStreamRegistered(bytes32 indexed stream, address indexed owner, bool isFleet, bytes32 definitionHash, address[] gateways);
     event DefinitionUpdated(bytes32 indexed stream, bytes32 definitionHash);
@@ -92,6 +96,8 @@ interface IPrivateStreams is IPrecompile {
     error MemberRequired(address account);
     /// @notice A private stream needs at least one gateway of its own.
     error GatewayRequired();
+    /// @notice Another change of the stream came first; repeat yours.
+    error DefinitionChanged();
     /// @notice Device {device} is not valid here; use zero for a single thing, and one device's tag for a fleet, whose devices the chain cannot list.
     error InvalidDevice(bytes32 device);
     /// @notice The gateway's next batch must have sequence number {expected}.
@@ -126,7 +132,8 @@ interface IPrivateStreams is IPrecompile {
     /// @param blindedId The salted hash of the ID. The stream's on-chain ID is urn:pervade:private: and this hash in lowercase hex.
     /// @return stream keccak256(abi.encode(msg.sender, the on-chain ID)).
     function registerPrivate(bytes32 blindedId, bool isFleet, bytes32 definitionHash, address[] calldata gateways) external returns (bytes32 stream);
-    function updateDefinition(bytes32 stream, bytes32 definitionHash) external;
+    /// @param previousHash The hash of the definition that the caller has changed, so that no concurrent change is lost.
+    function updateDefinition(bytes32 stream, bytes32 previousHash, bytes32 definitionHash) external;
     /// @notice Lets a member read the batches that overlap the time from `fromTime` up to but excluding `toTime`. This replaces the span of
     /// the same member and device, and an empty span removes it.
     /// @param device Zero for the whole stream.
@@ -167,15 +174,15 @@ interface IPrivateStreams is IPrecompile {
     /// as a gap instead of waiting for it. Its triggers skip the batch, and no agreement is affected.
     function declareDispute(bytes32 stream, uint32 member, uint64 batch) external;
 
-    /// @notice Orders the erasure of a device's messages from firstDay through lastDay. It takes effect at once unless an
-    /// agreement covers any of them. It also applies to a retired stream.
+    /// @notice Orders the erasure of a device's messages from firstDay through lastDay. It takes effect at once, and stays
+    /// pending for the messages that agreements hold. It also applies to a retired stream.
     /// @param device Zero for all devices.
     /// @return erasure The number of the erasure within the stream, from 1.
     /// @return isComplete False if the erasure is pending.
     function erase(bytes32 stream, bytes32 device, uint32 firstDay, uint32 lastDay) external returns (uint64 erasure, bool isComplete);
-    /// @notice Completes a pending erasure that no agreement covers any longer. Any account can call this.
+    /// @notice Repeats a pending erasure for what agreements have released. It ends once they hold none of its messages. Any account can call this.
     function completeErasure(bytes32 stream, uint64 erasure) external;
-    /// @notice Erases the days that are older than the retention period and than every open agreement. Any account can call this.
+    /// @notice Erases the messages that are older than the retention period, except those that agreements hold. Any account can call this.
     function expire(bytes32 stream) external;
     function tombstoneOf(bytes32 stream, uint64 index) external view returns (Tombstone memory);
 }

@@ -77,6 +77,8 @@ fn resolve_thing(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError>
 struct ThingFilter {
     /// Lists the devices that the node holds of this private stream, instead of registered things.
     private_stream: Option<B256>,
+    /// Lists the private streams of this account instead.
+    private_owner: Option<Address>,
     /// Matches the things that this account currently owns.
     owner: Option<Address>,
     /// Matches the things with exactly this ID.
@@ -88,12 +90,14 @@ struct ThingFilter {
 }
 
 fn things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let ThingFilter { private_stream, owner, id, text, cursor, limit } = arguments.optional(0)?.unwrap_or_default();
+    let ThingFilter { private_stream, private_owner, owner, id, text, cursor, limit } =
+        arguments.optional(0)?.unwrap_or_default();
     let cursor = cursor.map(|Number(cursor)| cursor);
     let limit = limit.map(|Number64(limit)| limit);
     let query = ThingQuery { owner, gateway: None, id, text, cursor, limit };
-    json(&match private_stream {
-        Some(stream) => browse::private_page(&api.history, arguments.has_private_role(), stream, &query)?,
-        None => browse::page(&api.history, query)?,
+    json(&match (private_stream, private_owner) {
+        (Some(stream), _) => browse::private_page(&api.history, arguments.has_private_role(), stream, &query)?,
+        (None, Some(owner)) => browse::private_streams(&api.history, owner, &query)?,
+        (None, None) => browse::page(&api.history, query)?,
     })
 }

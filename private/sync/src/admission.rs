@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 /// The maximum number of waiting devices that are listed for a fleet.
 pub(crate) const WAITING_MAX: usize = 1_024;
 
+/// The age of a missing batch, in seconds, beyond which it is no longer just on its way from another node.
+pub(crate) const BEHIND_SECONDS: u64 = 60;
+
 /// The devices of one fleet that the store does not know.
 #[derive(Default)]
 pub(crate) struct Admission {
@@ -27,11 +30,14 @@ pub(crate) fn admitted(store: &Store, definition: &Definition) -> Result<u64> {
 
 impl Admission {
     /// Admits the new devices of a batch in the order of their messages, and returns the IDs of the others.
+    ///
+    /// A store that `is_behind` lacks batches that may have used up the quota, so it admits only enrolled devices.
     pub(crate) fn check(
         &mut self,
         store: &Store,
         definition: &Definition,
         messages: &[DeviceMessage],
+        is_behind: bool,
     ) -> Result<Vec<String>> {
         let Some(rule) = definition.enrollment().map_err(Error::from)? else { return Ok(Vec::new()) };
         let ids = messages.iter().map(|next| &next.device_id).chain(&self.waiting).map(String::as_str);
@@ -48,7 +54,7 @@ impl Admission {
             if listed.contains(id) || self.pending.contains(id) || store.device_by_id(stream, id)?.is_some() {
                 continue;
             }
-            if id.starts_with(&rule.prefix) && stored + (self.pending.len() as u64) < rule.limit {
+            if !is_behind && id.starts_with(&rule.prefix) && stored + (self.pending.len() as u64) < rule.limit {
                 self.pending.insert(id.clone());
             } else {
                 refused.insert(id.clone());

@@ -1,7 +1,7 @@
 //! The state that the threads for private streams share, and the operations that JSON-RPC clients call.
 use crate::{
     PrivateError, Result, SyncSettings,
-    admission::{Admission, admitted},
+    admission::{Admission, BEHIND_SECONDS, admitted},
     chain::{Head, Identity, registered_definition, tag},
     replicas::Replicas,
     reserve::Needs,
@@ -324,9 +324,11 @@ impl PrivateStreams for PrivateService {
             let enrolled = self.store.enroll_keys(definition, keys)?;
             let rejected = enrolled.rejected.iter().map(|(position, reason)| (*position, reason.to_string())).collect();
             Ok(PrivateKeyEnrollment {
+                previous_hash: stream.definitionHash,
                 definition_hash: enrolled.definition.hash(),
                 added: enrolled.added,
                 replaced: enrolled.replaced,
+                shared: enrolled.shared,
                 rejected,
             })
         })
@@ -343,8 +345,10 @@ impl PrivateStreams for PrivateService {
             }
             let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(no_definition)?;
             let messages = decode_messages(&submission.messages).map_err(Error::from)?;
+            let missing_seconds = self.report().streams.get(&id).map(|report| report.missing_seconds);
+            let is_behind = missing_seconds.map_or(stream.batches > 0, |seconds| seconds > BEHIND_SECONDS);
             let not_enrolled =
-                self.admissions.lock().entry(id).or_default().check(&self.store, &definition, &messages)?;
+                self.admissions.lock().entry(id).or_default().check(&self.store, &definition, &messages, is_behind)?;
             if !not_enrolled.is_empty() {
                 // A node that is behind does not know all enrolled devices, and their messages must not be dropped.
                 self.require_synced(id)?;

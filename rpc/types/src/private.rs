@@ -180,12 +180,16 @@ opaque_debug!(PrivateDefinition, PrivateSubmission, PrivateStaging);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PrivateKeyEnrollment {
+    /// The hash of the definition to which the keys were added.
+    pub previous_hash: B256,
     /// The hash that the owner must pass to `updateDefinition`, unless no key was added.
     pub definition_hash: B256,
     /// The number of keys that are new or have changed.
     pub added: usize,
     /// The positions in the request of the keys that replace another.
     pub replaced: Vec<usize>,
+    /// The positions in the request of the new keys that another device of the fleet has too.
+    pub shared: Vec<usize>,
     /// The reasons for leaving out keys, by their positions in the request.
     pub rejected: alloc::collections::BTreeMap<usize, String>,
 }

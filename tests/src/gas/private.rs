@@ -160,7 +160,10 @@ fn settings(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCa
         warm("private.sequenceOf", encoded(&abi::sequenceOfCall { stream, gateway: bench.caller })),
         warm("private.tombstoneOf", encoded(&abi::tombstoneOfCall { stream, index: 0 })),
         warm("private.privateTriggerOf", encoded(&abi::privateTriggerOfCall { triggerId: trigger })),
-        warm("private.updateDefinition", encoded(&abi::updateDefinitionCall { stream, definitionHash: word(1) })),
+        warm(
+            "private.updateDefinition",
+            encoded(&abi::updateDefinitionCall { stream, previousHash: word(1), definitionHash: word(1) }),
+        ),
         warm("private.setRetention", retention),
         case("private.completeErasure", "", StorageLoop::Load).calls(1, vec![completion; 8]).reverts(),
         case("private.challenge+withdrawChallenge", "", StorageLoop::Load)

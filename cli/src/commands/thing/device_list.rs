@@ -8,7 +8,7 @@ use csv::StringRecord;
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IPrivateStreams::updateDefinitionCall, IThings, Rules, fleet};
-use pervade_private_store::{DeviceKey, Invalid, PAGE_KEYS_MAX};
+use pervade_private_store::{DeviceKey, Invalid, PAGE_KEYS_MAX, key_identity};
 use pervade_rpc_types::{PrivateKeyEnrollment, RegisteredThing};
 use serde_json::json;
 use std::{
@@ -40,8 +40,10 @@ struct Import<'a> {
     meter_mapping: Option<B256>,
     /// The hashes of the IDs so far.
     seen: BTreeSet<B256>,
-    /// The first line with each key so far, by the key's hash.
-    key_lines: BTreeMap<B256, u64>,
+    /// The [`key_identity`] of each device of a public fleet that has a key. The owner's node compares private keys.
+    keys: BTreeMap<B256, B256>,
+    /// The number of those devices with each key.
+    key_counts: BTreeMap<B256, usize>,
     bar: ProgressBar,
     added: usize,
     rejected: usize,
@@ -96,11 +98,16 @@ pub(super) async fn enroll(
         key_column: if fleet.private { Some(column(KEY_COLUMN)?) } else { column(KEY_COLUMN).ok() },
         meter_mapping: meter_mapping.map(id_of_file).transpose()?,
         seen: BTreeSet::new(),
-        key_lines: BTreeMap::new(),
+        keys: BTreeMap::new(),
+        key_counts: BTreeMap::new(),
         bar: ProgressBar::new(bytes).with_style(ProgressStyle::with_template(BAR).map_err(invalid)?),
         added: 0,
         rejected: 0,
     };
+
+    if !fleet.private && import.key_column.is_some() {
+        import.load_keys().await?;
+    }
 
     // Send the rows in groups. An invalid row is reported and skipped, so that it does not hold up the others.
     let group_max = if fleet.private { PAGE_KEYS_MAX } else { Rules::LATEST.limits.enroll_instances_max };
@@ -156,6 +163,34 @@ impl Import<'_> {
         self.warn(device.line, &format!("{} had another key, whose signatures are no longer valid", device.id));
     }
 
+    fn warn_of_shared_key(&self, device: &ListedDevice) {
+        self.warn(device.line, "another device of the fleet has the same key, so either can sign for the other");
+    }
+
+    /// Reads the keys of the devices that a public fleet already has.
+    async fn load_keys(&mut self) -> Result<(), CliError> {
+        let account = self.account;
+        let node = &account.node;
+        let fleet = Some(self.fleet.thing);
+        for device in names::owned_by(node, self.fleet.owner).await?.iter().filter(|it| it.fleet == fleet) {
+            if let Some(known) = names::get(node, device.thing).await?.filter(|known| !known.key.is_empty()) {
+                self.set_key(device.thing, &known.key);
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the key of a public device, and returns whether another device has it too.
+    fn set_key(&mut self, thing: B256, key: &[u8]) -> bool {
+        let identity = key_identity(key);
+        if let Some(previous) = self.keys.insert(thing, identity) {
+            self.key_counts.entry(previous).and_modify(|count| *count -= 1);
+        }
+        let count = self.key_counts.entry(identity).or_default();
+        *count += 1;
+        *count > 1
+    }
+
     fn device(&mut self, line: u64, record: &StringRecord) -> Result<ListedDevice, String> {
         let values = Vec::from_iter(self.columns.values().map(|index| record[*index].to_owned()));
         if values.iter().any(|value| value.starts_with(stem(&self.fleet.id))) {
@@ -165,12 +200,6 @@ impl Import<'_> {
         let key = self.key_column.map(|index| self.key(&record[index])).transpose()?;
         if !self.seen.insert(keccak256(&id)) {
             return Err(format!("an earlier row already has {id}"));
-        }
-        if let Some(key) = &key {
-            let first = *self.key_lines.entry(keccak256(key.as_bytes())).or_insert(line);
-            if first != line {
-                self.warn(line, &format!("line {first} has the same key, so either device can sign for the other"));
-            }
         }
         Ok(ListedDevice { line, id, values, key })
     }
@@ -193,15 +222,17 @@ impl Import<'_> {
             |it: &ListedDevice| format!("{}={}", it.id, it.key.as_ref().map(DeviceKey::to_text).unwrap_or_default());
         let stream = self.fleet.thing;
         let keys = Vec::from_iter(group.iter().map(text));
-        let PrivateKeyEnrollment { definition_hash, added, replaced, rejected } =
+        let PrivateKeyEnrollment { previous_hash, definition_hash, added, replaced, shared, rejected } =
             self.account.node.call("pervade_enrollPrivateKeys", json!([stream, keys])).await?;
         if added > 0 {
-            self.account
-                .send(THINGS_ADDRESS, &updateDefinitionCall { stream, definitionHash: definition_hash })
-                .await?;
+            let call = updateDefinitionCall { stream, previousHash: previous_hash, definitionHash: definition_hash };
+            self.account.send(THINGS_ADDRESS, &call).await?;
         }
         for device in replaced.into_iter().filter_map(|position| group.get(position)) {
             self.warn_of_replaced_key(device);
+        }
+        for device in shared.into_iter().filter_map(|position| group.get(position)) {
+            self.warn_of_shared_key(device);
         }
         for (position, reason) in rejected {
             self.reject(group.get(position).map_or(0, |device| device.line), &reason);
@@ -219,6 +250,9 @@ impl Import<'_> {
             let key = device.key.as_ref().filter(|key| known.as_ref().is_none_or(|it| it.key[..] != *key.as_bytes()));
             if key.is_some() && known.as_ref().is_some_and(|it| !it.key.is_empty()) {
                 self.warn_of_replaced_key(device);
+            }
+            if key.is_some_and(|key| self.set_key(thing, key.as_bytes())) {
+                self.warn_of_shared_key(device);
             }
             instances.extend(known.is_none().then(|| device.values.clone()));
             rotations.extend(key.map(|key| IThings::rotateKeyCall {

@@ -1,9 +1,10 @@
 //! The enrollment rule of a private fleet, which is part of its definition.
-use super::{print_field, private::print_backup_reminder};
+use super::{
+    print_field,
+    private::{print_backup_reminder, replace},
+};
 use crate::{CliError, account::Account, commands::private::node_status, remote::Remote};
-use alloy_primitives::B256;
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IPrivateStreams::updateDefinitionCall;
+use alloy_primitives::{Address, B256};
 use pervade_private_store::{Definition, Enrollment, Invalid};
 use pervade_rpc_types::{PrivateDefinition, PrivateStreamStatus};
 use serde_json::json;
@@ -35,6 +36,15 @@ pub(super) fn admitting(
     Enrollment { limit: status.admitted + u64::from(count), prefix, ..rule.unwrap_or_default() }
 }
 
+/// Warns that several nodes can use a quota at once. The chain cannot count private devices.
+pub(super) fn warn_of_shared_quota(rule: &Enrollment, gateways: &[Address]) {
+    if rule.limit > 0 && gateways.len() > 1 {
+        let warning = "if the gateways use different nodes, each node can admit the rest of the quota within the same \
+                       minute. For an exact limit, pass --admit 0 and enroll the devices";
+        print_field("warning", warning);
+    }
+}
+
 impl PrivateFleet {
     pub(super) async fn load(node: &Remote, stream: B256) -> Result<Self, CliError> {
         if !node.is_confidential() {
@@ -51,12 +61,9 @@ impl PrivateFleet {
 
     /// Stores the definition with another rule, and registers its hash.
     pub(super) async fn set_rule(&mut self, account: &Account, rule: Enrollment) -> Result<(), CliError> {
+        let previous = self.definition.hash();
         self.definition.set_enrollment(&rule).map_err(invalid)?;
-        let stream = self.definition.stream();
-        let definition = self.definition.encode().into();
-        let stored = PrivateDefinition { stream, definition };
-        account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
-        account.send(THINGS_ADDRESS, &updateDefinitionCall { stream, definitionHash: self.definition.hash() }).await?;
+        replace(account, previous, &self.definition).await?;
         self.rule = Some(rule);
         print_backup_reminder();
         Ok(())
@@ -89,7 +96,6 @@ impl PrivateFleet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::Address;
 
     #[test]
     fn new_device_needs_a_key_an_enrollment_or_quota() {

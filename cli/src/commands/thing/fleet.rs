@@ -162,6 +162,7 @@ async fn admit(account: &Account, known: &RegisteredThing, quota: u32, prefix: S
         let mut fleet = PrivateFleet::load(&account.node, known.thing).await?;
         check_prefix(&fleet.definition.id, &prefix)?;
         let rule = enrollment::admitting(fleet.rule.take(), &fleet.status, quota, prefix);
+        enrollment::warn_of_shared_quota(&rule, &known.gateways);
         fleet.set_rule(account, rule).await?;
         fleet.show();
         return Ok(());

@@ -92,7 +92,7 @@ impl Registration {
     /// that is meant to be private.
     pub(super) async fn prepare(account: &Account, args: &AddArgs, draft: &str) -> Result<Option<Self>, CliError> {
         if !args.private.private {
-            return check_not_private(&account.node, &args.id).await.map(|()| None);
+            return check_not_private(&account.node, account.address(), &args.id).await.map(|()| None);
         }
         if args.min_trust == Some(TrustLevel::Quorum) {
             return Err(invalid(
@@ -172,7 +172,7 @@ impl Registration {
         store(account, &definition).await?;
         match &on_chain {
             Some(on_chain) if on_chain.definitionHash == definition.hash() => {}
-            Some(_) => update(account, &definition).await?,
+            Some(on_chain) => update(account, on_chain.definitionHash, &definition).await?,
             None => {
                 let register = IPrivateStreams::registerPrivateCall {
                     blindedId: definition.blinded_id(),
@@ -189,6 +189,9 @@ impl Registration {
         print_backup_reminder();
         if gateways.len() > 1 {
             print_field("note", "the gateways divide the devices, and do not replace each other");
+        }
+        if let Some(rule) = &self.rule {
+            enrollment::warn_of_shared_quota(rule, gateways);
         }
 
         // A reader that joins later does not get the readings so far.
@@ -218,9 +221,9 @@ pub(super) async fn definition(account: &Account, id: &str) -> Result<Definition
 /// Changes the lists of gateways in the current definition, which others may have updated during the handover.
 pub(super) async fn set_handover(account: &Account, id: &str, lists: &[Vec<Address>]) -> Result<(), CliError> {
     let mut definition = definition(account, id).await?;
+    let previous = definition.hash();
     definition.set_handover(lists).map_err(|error| invalid("description", error.to_string()))?;
-    store(account, &definition).await?;
-    update(account, &definition).await
+    replace(account, previous, &definition).await
 }
 
 /// Returns the registered keys together with those of the arguments.
@@ -251,9 +254,18 @@ async fn store(account: &Account, definition: &Definition) -> Result<(), CliErro
     account.node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await.map(drop)
 }
 
-async fn update(account: &Account, definition: &Definition) -> Result<(), CliError> {
-    let call = IPrivateStreams::updateDefinitionCall { stream: definition.stream(), definitionHash: definition.hash() };
+async fn update(account: &Account, previous: B256, definition: &Definition) -> Result<(), CliError> {
+    let stream = definition.stream();
+    let call =
+        IPrivateStreams::updateDefinitionCall { stream, previousHash: previous, definitionHash: definition.hash() };
     account.send(THINGS_ADDRESS, &call).await.map(drop)
+}
+
+/// Stores a definition and registers it in place of the one with the hash `previous`. The chain rejects it if another
+/// change came first.
+pub(super) async fn replace(account: &Account, previous: B256, definition: &Definition) -> Result<(), CliError> {
+    store(account, definition).await?;
+    update(account, previous, definition).await
 }
 
 fn invalid(setting: &'static str, reason: impl Into<String>) -> CliError {
@@ -400,8 +412,20 @@ fn salvage(definition: &mut Definition, versions: &[Definition]) -> Result<(), I
 }
 
 /// Stops a repeated command that lacks `--private` from publishing a private stream's ID, description and messages.
-async fn check_not_private(node: &Remote, id: &str) -> Result<(), CliError> {
-    // Only a client with the role `private` can find out, and only from a node that has the definition.
+async fn check_not_private(node: &Remote, owner: Address, id: &str) -> Result<(), CliError> {
+    if names::get(node, thing_name(owner, id)).await?.is_some() {
+        return Ok(());
+    }
+    if let Some(stream) = undefined_stream(node, owner).await? {
+        let reason = format!(
+            "may be missing: this account owns the private stream {stream}, and this node cannot show that it has \
+             another ID. Add --private. For a public thing, use a node of your member that has the stream's \
+             definition, with an API key that has the role `private`, or use an account without private streams"
+        );
+        return Err(invalid("private", reason));
+    }
+
+    // This also finds the streams of the member's other accounts.
     let found: Option<Vec<PrivateDefinition>> =
         node.call_if_offered("pervade_findPrivateDefinitions", json!([id])).await?;
     for stored in found.unwrap_or_default() {
@@ -412,6 +436,24 @@ async fn check_not_private(node: &Remote, id: &str) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+/// Returns a private stream of `owner` whose definition the node does not show to this client. Every node knows the
+/// streams from the chain. None of these requests contains an ID.
+async fn undefined_stream(node: &Remote, owner: Address) -> Result<Option<B256>, CliError> {
+    let streams = names::private_streams(node, owner).await?;
+    let Some(first) = streams.first() else { return Ok(None) };
+    let status: Option<PrivateStatus> = node.call_if_offered("pervade_privateStatus", json!([])).await?;
+    let Some(status) = status else { return Ok(Some(first.thing)) };
+    let defined = BTreeSet::from_iter(status.streams.iter().filter(|it| it.has_definition).map(|it| it.stream));
+    for stream in streams.iter().map(|listed| listed.thing).filter(|stream| !defined.contains(stream)) {
+        // The status lacks a stream that was registered a moment ago. Another member's node answers with an error.
+        let stored = || node.call::<Option<PrivateDefinition>>("pervade_getPrivateDefinition", json!([stream]));
+        if !node.is_confidential() || !matches!(stored().await, Ok(Some(_))) {
+            return Ok(Some(stream));
+        }
+    }
+    Ok(None)
 }
 
 /// Checks that the mapping and the model, which go on chain, do not contain the ID or an address.
@@ -492,7 +534,7 @@ mod tests {
     #[tokio::test]
     async fn an_id_does_not_count_as_public_if_the_lookup_fails() {
         // Nothing listens on port 1.
-        check_not_private(&Remote::new("http://127.0.0.1:1"), "urn:example:van").await.unwrap_err();
+        check_not_private(&Remote::new("http://127.0.0.1:1"), Address::ZERO, "urn:example:van").await.unwrap_err();
     }
 
     #[test]

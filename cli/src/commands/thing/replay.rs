@@ -1,13 +1,13 @@
 //! `pervade thing replay`: orders a thing's gateways to publish its dead letters.
-use super::{alarm::mappings, names, print_field};
+use super::{alarm::mappings, names, print_field, private};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
 };
-use alloy_primitives::{Address, B256};
+use alloy_primitives::Address;
 use clap::Args;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{IPrivateStreams, ISemantics::mappingOfCall, IThings};
+use pervade_contracts::{ISemantics::mappingOfCall, IThings};
 use pervade_gateway::ReplayOrder;
 use pervade_private_store::Definition;
 use pervade_rpc_types::{GatewayContact, PrivateDefinition, RegisteredThing, TrustLevel};
@@ -70,11 +70,9 @@ pub(super) async fn run(args: &ReplayArgs) -> Result<(), CliError> {
         let stored: Option<PrivateDefinition> = node.call("pervade_getPrivateDefinition", json!([id])).await?;
         let definition = stored.and_then(|stored| Definition::decode(&stored.definition).ok());
         let mut definition = definition.ok_or_else(|| invalid("the node does not have its definition yet"))?;
+        let previous = definition.hash();
         definition.description = with_order(&account, &definition.description, order).await?;
-        let stored = PrivateDefinition { stream: id, definition: definition.encode().into() };
-        node.call::<B256>("pervade_putPrivateDefinition", json!([stored])).await?;
-        let update = IPrivateStreams::updateDefinitionCall { stream: id, definitionHash: definition.hash() };
-        account.send(THINGS_ADDRESS, &update).await?;
+        private::replace(&account, previous, &definition).await?;
         if definition.enrollment().is_ok_and(|rule| rule.is_some()) {
             print_field("note", "messages of devices that are still not enrolled become dead letters again");
         }

@@ -6,7 +6,8 @@ mod things;
 
 pub use logs::{LogPosition, matching, walk};
 pub use things::{
-    ThingQuery, only_thing, owners_of, page, private_page, retired_with_id, things_of_gateway, things_with_id,
+    ThingQuery, only_thing, owners_of, page, private_page, private_streams, retired_with_id, things_of_gateway,
+    things_with_id,
 };
 pub(crate) use things::{instances, title};
 

@@ -12,7 +12,10 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, Rules};
-use pervade_evm_ext::things::{self, ThingRecord};
+use pervade_evm_ext::{
+    private::PrivateState,
+    things::{self, ThingRecord},
+};
 use pervade_private_access::decode_log;
 use pervade_rpc_types::{ThingPage, ThingSummary};
 use pervade_storage::{
@@ -247,6 +250,29 @@ pub fn private_page(
     let limit = filter.limit.map_or(THINGS_MAX, |limit| limit.clamp(1, THINGS_MAX));
     let after = filter.cursor.map(B256::from);
     PrivateView::open(stores, has_private_role)?.devices(stream, after, limit as usize)
+}
+
+/// Returns a page of the private streams that an account owns. They come from the state, so every node lists them all.
+pub fn private_streams(stores: &HistoryStores, owner: Address, filter: &ThingQuery) -> Result<ThingPage, HistoryError> {
+    if filter.owner.is_some() || filter.id.is_some() || filter.text.is_some() {
+        return Err(HistoryError::argument(0, "privateOwner: it can only be combined with cursor and limit"));
+    }
+    let limit = filter.limit.map_or(THINGS_MAX, |limit| limit.clamp(1, THINGS_MAX));
+    let skipped: u64 = filter.cursor.unwrap_or_default().saturating_to();
+    let view = stores.storage().latest_view();
+    let mut state = PrivateState::new(stores.spec(), &view, view.number(), 0);
+    let mut entries = EntryBuilder::default();
+    let mut found = Vec::new();
+    for (index, stream) in state.streams(skipped)?.into_iter().enumerate() {
+        if found.len() as u64 == limit || index == SLOTS_MAX {
+            return Ok(ThingPage { things: found, next: Some(U256::from(skipped + index as u64)) });
+        }
+        let record = things::thing(stores.spec(), &view, view.number(), stream)?;
+        if let Some(record) = record.filter(|record| record.owner == owner) {
+            found.push(summary(stores, &mut entries, stream, record)?);
+        }
+    }
+    Ok(ThingPage { things: found, next: None })
 }
 
 fn state_cursor(ContentCursor(position): ContentCursor) -> U256 {

@@ -55,6 +55,8 @@ pub struct EnrolledKeys {
     pub added: usize,
     /// The positions of the keys that replace another.
     pub replaced: Vec<usize>,
+    /// The positions of the new keys that another device has too.
+    pub shared: Vec<usize>,
     /// The reasons for leaving out keys, by their positions.
     pub rejected: BTreeMap<usize, Invalid>,
 }
@@ -65,6 +67,8 @@ pub struct ScreenedKeys {
     pub new: BTreeMap<B128, DeviceKey>,
     /// The positions of the keys that replace another.
     pub replaced: Vec<usize>,
+    /// The positions of the new keys that another device has too.
+    pub shared: Vec<usize>,
     /// The reasons for leaving out keys, by their positions.
     pub rejected: BTreeMap<usize, Invalid>,
 }
@@ -84,6 +88,12 @@ impl ScreenedKeys {
 
 fn name_of(definition: &Definition, id: &str) -> B128 {
     B128::from_slice(&keccak256(device_salt(definition.secret, id))[..B128::len_bytes()])
+}
+
+/// Returns what all encodings of a public key have in common: the x coordinate of a point, or a whole Ed25519 key.
+pub fn key_identity(key: &[u8]) -> B256 {
+    let (_tag, words) = key.as_rchunks::<32>();
+    words.first().map(B256::from).unwrap_or_default()
 }
 
 pub fn decode_page(page: &[u8]) -> Result<Entries, Invalid> {
@@ -125,11 +135,14 @@ impl Keys {
         Ok((pages, next))
     }
 
-    /// Returns the keys that the pages of a definition have for these IDs. It reads only the pages that are new.
-    pub fn listed(&self, definition: &Definition, ids: &BTreeSet<&str>) -> Result<BTreeMap<String, DeviceKey>, Error> {
+    /// Returns the index of a definition's pages. It reads only the pages that are new.
+    fn index<'a>(
+        &self,
+        indexes: &'a mut BTreeMap<B256, KeyIndex>,
+        definition: &Definition,
+    ) -> Result<&'a KeyIndex, Error> {
         let stream = definition.stream();
         let newest = definition.key_page().unwrap_or_default();
-        let mut indexes = self.indexes.lock();
         let index = indexes.entry(stream).or_default();
         let (pages, base) = self.walk(stream, newest, index.newest)?;
         if base.is_zero() {
@@ -142,6 +155,13 @@ impl Keys {
             index.entries.extend(decode_page(&source.frame(0)?).at(&source.path)?);
             index.newest = hash;
         }
+        Ok(index)
+    }
+
+    /// Returns the keys that the pages of a definition have for these IDs.
+    pub fn listed(&self, definition: &Definition, ids: &BTreeSet<&str>) -> Result<BTreeMap<String, DeviceKey>, Error> {
+        let mut indexes = self.indexes.lock();
+        let index = self.index(&mut indexes, definition)?;
         let key = |id: &&str| {
             let (key_type, bytes) = index.entries.get(&name_of(definition, id))?.split_first()?;
             Some(((*id).to_owned(), DeviceKey::unchecked(KeyType::from_index(*key_type)?, bytes)))
@@ -190,6 +210,7 @@ impl Keys {
         let listed = self.listed(definition, &keys.iter().map(|(id, _)| *id).collect())?;
 
         let mut new = BTreeMap::new();
+        let mut added = Vec::new();
         let mut replaced = Vec::new();
         let mut rejected = BTreeMap::new();
         for (position, (id, text)) in keys.into_iter().enumerate() {
@@ -206,11 +227,29 @@ impl Keys {
             match checked {
                 Ok(key) => {
                     replaced.extend(listed.get(id).is_some_and(|old| *old != key).then_some(position));
+                    added.push((position, name_of(definition, id)));
                     new.insert(name_of(definition, id), key);
                 }
                 Err(reason) => _ = rejected.insert(position, reason),
             }
         }
-        Ok(ScreenedKeys { new, replaced, rejected })
+
+        // A key is shared if a device that keeps its key has it, or an earlier one of the new devices.
+        let mut taken = self.taken(definition, &new)?;
+        let mut is_shared = |name: &B128| new.get(name).is_some_and(|key| !taken.insert(key_identity(key.as_bytes())));
+        let shared = added.iter().filter(|(_, name)| is_shared(name)).map(|(position, _)| *position).collect();
+        Ok(ScreenedKeys { new, replaced, shared, rejected })
+    }
+
+    /// Returns the identities of those `new` keys that any other device of the fleet has.
+    fn taken(&self, definition: &Definition, new: &BTreeMap<B128, DeviceKey>) -> Result<BTreeSet<B256>, Error> {
+        let wanted = BTreeSet::from_iter(new.values().map(|key| key_identity(key.as_bytes())));
+        let described = definition.keys()?;
+        let described = described.iter().map(|(id, key)| (name_of(definition, id), key.as_bytes()));
+        let mut indexes = self.indexes.lock();
+        let paged = self.index(&mut indexes, definition)?.entries.iter();
+        let paged = paged.map(|(name, entry)| (*name, entry.get(1..).unwrap_or_default()));
+        let all = described.chain(paged).map(|(name, bytes)| (name, key_identity(bytes)));
+        Ok(all.filter(|(name, key)| wanted.contains(key) && !new.contains_key(name)).map(|(_, key)| key).collect())
     }
 }

@@ -35,7 +35,7 @@ mod tests;
 mod tombstones;
 
 pub use check::Inventory;
-pub use keys::EnrolledKeys;
+pub use keys::{EnrolledKeys, key_identity};
 pub use memos::Memo;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
 
@@ -774,6 +774,7 @@ impl Store {
             definition,
             added: screened.new.len(),
             replaced: screened.replaced,
+            shared: screened.shared,
             rejected: screened.rejected,
         })
     }

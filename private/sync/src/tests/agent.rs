@@ -301,13 +301,13 @@ fn reading_outside_its_declared_times_does_not_count() {
 /// Returns a network in which the device `a` has the key [`DEVICE_KEY`].
 fn with_signing_device() -> Network {
     let mut network = Network::new();
+    let previous = network.definition.hash();
     let public = hex::encode(key(DEVICE_KEY).credential().verifying_key().to_encoded_point(true));
     network
         .definition
         .set_keys(&[("a".into(), DeviceKey::parse(&format!("secp256k1:{public}")).unwrap())].into())
         .unwrap();
-    network
-        .send(OWNER, &abi::updateDefinitionCall { stream: network.stream, definitionHash: network.definition.hash() });
+    network.update_definition(previous, network.definition.hash());
     network
 }
 
@@ -365,7 +365,7 @@ fn replacement_of_a_lost_definition_must_keep_the_keys_of_stored_devices() {
     let owner = network.owner();
     commit_signed(&network, &owner, DEVICE_KEY, START, |_| ());
     let stream = network.stream;
-    network.send(OWNER, &abi::updateDefinitionCall { stream, definitionHash: B256::repeat_byte(1) });
+    network.update_definition(network.definition.hash(), B256::repeat_byte(1));
     let mut definition = network.definition.clone();
     let put = |bytes: Vec<u8>| owner.service.put_definition(&PrivateDefinition { stream, definition: bytes.into() });
     put(definition.encode()).unwrap();

@@ -1,18 +1,21 @@
 //! Tests which devices an owner's node lets into a fleet.
 use super::network::{Network, OWNER, READER};
-use crate::{admission::WAITING_MAX, wire::Request};
-use pervade_contracts::IPrivateStreams::updateDefinitionCall;
+use crate::{
+    admission::{BEHIND_SECONDS, WAITING_MAX},
+    wire::Request,
+};
 use pervade_private_access::PrivateStreams;
 use pervade_private_store::Enrollment;
 
 #[test]
 fn admits_enrolled_devices_and_others_up_to_the_limit_and_lists_the_rest() {
     let mut network = Network::new();
+    let previous = network.definition.hash();
     network
         .definition
         .set_enrollment(&Enrollment { devices: ["van".into()].into(), limit: 2, prefix: "t".into() })
         .unwrap();
-    network.send(OWNER, &updateDefinitionCall { stream: network.stream, definitionHash: network.definition.hash() });
+    network.update_definition(previous, network.definition.hash());
     let owner = network.with_definition(network.node(OWNER, 0));
     let refused = |ids: &[&str]| {
         let readings = Vec::from_iter(ids.iter().map(|id| (*id, 0)));
@@ -34,20 +37,42 @@ fn admits_enrolled_devices_and_others_up_to_the_limit_and_lists_the_rest() {
 }
 
 #[test]
+fn node_that_lacks_batches_does_not_use_the_quota_again() {
+    let mut network = Network::new();
+    let previous = network.definition.hash();
+    network.definition.set_enrollment(&Enrollment { limit: 2, ..Enrollment::default() }).unwrap();
+    network.update_definition(previous, network.definition.hash());
+    let first = network.owner();
+    network.commit(&first, &[("a", 0)]);
+    network.wait(BEHIND_SECONDS + 1);
+
+    let second = network.with_definition(network.node(OWNER, 1));
+    let refused = || second.service.submit(&network.submission(&second, &[("b", 0), ("c", 0)])).unwrap().not_enrolled;
+    network.sync(&second, &[]);
+    assert_eq!(refused(), ["b", "c"]);
+    network.wait(BEHIND_SECONDS);
+    network.sync(&second, &[&first]);
+    assert_eq!(refused(), ["c"]);
+}
+
+#[test]
 fn enrolled_keys_admit_their_devices_and_reach_only_the_owners_nodes() {
     let mut network = Network::new();
+    let previous = network.definition.hash();
     let stream = network.stream;
     network.definition.set_enrollment(&Enrollment::default()).unwrap();
-    network.send(OWNER, &updateDefinitionCall { stream, definitionHash: network.definition.hash() });
+    network.update_definition(previous, network.definition.hash());
     network.grant(READER, None, 0, u64::MAX);
     let owner = network.owner();
     let second = network.node(OWNER, 1);
     let reader = network.node(READER, 0);
     network.sync(&owner, &[]);
-    for id in ["a", "b"] {
+    for (id, shared) in [("a", vec![]), ("b", vec![0])] {
         let key = format!("{id}=secp256k1:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
-        let hash = owner.service.enroll_keys(stream, &[key]).unwrap().definition_hash;
-        network.send(OWNER, &updateDefinitionCall { stream, definitionHash: hash });
+        let enrolled = owner.service.enroll_keys(stream, &[key]).unwrap();
+        assert_eq!(enrolled.shared, shared, "both devices get the same key");
+        let hash = enrolled.definition_hash;
+        network.update_definition(enrolled.previous_hash, hash);
         let page = owner.service.store.definition(hash).unwrap().unwrap().key_page().unwrap();
         let ask = |hash| owner.respond(reader.id, &Request::KeyPage { stream, hash });
         assert_eq!(ask(page), ask(stream));

@@ -232,6 +232,12 @@ impl Network {
         self.transact(member, THINGS_ADDRESS, U256::ZERO, call.abi_encode())
     }
 
+    /// Replaces the definition that the stream has registered.
+    pub(super) fn update_definition(&self, previous: B256, next: B256) {
+        let call = abi::updateDefinitionCall { stream: self.stream, previousHash: previous, definitionHash: next };
+        self.send(OWNER, &call);
+    }
+
     pub(super) fn tag(&self, device: &str) -> B256 {
         self.definition.device(device).tag
     }

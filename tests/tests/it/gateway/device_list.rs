@@ -39,10 +39,12 @@ async fn long_bad_rows_are_named_a_repetition_resumes_and_the_devices_sign() -> 
         assert!(enroll(rows[..2].concat().replace('\n', "\r")).unwrap_err().to_string().contains("LF or CRLF"));
         let enrolled = enroll(rows.concat())?;
         assert!(enrolled.contains(&format!("{} enrolled, 2 unchanged", count - 2)) && !enrolled.contains("warning"));
-        // Device 2 gets the key of device 1.
-        let warned = enroll(format!("{}2{}", rows[1], &rows[1][1..]))?;
-        for expected in ["line 3: line 2 has the same key".to_owned(), format!("line 3: urn:{name}:2 had another key")]
-        {
+        // Device 2 gets the key of device 1, which is not in this file.
+        let warned = enroll(format!("{}2{}", rows[0], &rows[1][1..]))?;
+        for expected in [
+            "line 3: another device of the fleet has the same key".to_owned(),
+            format!("line 3: urn:{name}:2 had another key"),
+        ] {
             assert!(warned.contains(&expected) && !warned.contains("line 2:"), "{warned}");
         }
         // A new description keeps the keys.

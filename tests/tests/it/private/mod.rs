@@ -245,6 +245,7 @@ async fn add_again(scene: &Scene) -> eyre::Result<()> {
     write_gateway(&scene.root.join("outsider"), 4, "")?;
     let mistakes = [
         (String::new(), "this ID belongs to a private stream"),
+        (format!("--rpc {}", scene.south.rpc.url()), "cannot show that it has another ID"),
         (format!("--private --rpc {}", scene.south.rpc.url()), "this node belongs to south"),
         (format!("--private --rpc {}", north.anonymous.url()), "--rpc.keys"),
         (format!("--private --rpc {}", north.rpc.url().replace("127.0.0.1", "0.0.0.0")), "plain HTTP"),

@@ -62,9 +62,11 @@ fn enrollment_skips_known_keys_names_bad_ones_and_never_changes_a_tag_with_messa
     assert_eq!((&repeated.definition, repeated.added), (&first, 0));
 
     let mixed = [rows(0..2, 2), rows(3..5, 1), vec!["urn:a=p256:02".into(), "=".into()]].concat();
-    let EnrolledKeys { definition, added, replaced, rejected } = store.enroll_keys(first.clone(), &mixed).unwrap();
+    let EnrolledKeys { definition, added, replaced, shared, rejected } =
+        store.enroll_keys(first.clone(), &mixed).unwrap();
     let expected = [(0, Invalid::KeyConflict), (2, Invalid::KeyConflict), (4, Invalid::Key), (5, Invalid::Id)];
     assert_eq!((added, replaced, rejected), (2, vec![1], expected.into()));
+    assert_eq!(shared, [3], "device 4 gets the key of devices 0 and 2");
     let tags = |of: &Definition| [0, 1, 3, 4].map(|device| store.defined_device(of, &device_id(device)).unwrap().tag);
     assert_eq!(tags(&definition), [keyed_tag(0, 1), keyed_tag(1, 2), tag(3), keyed_tag(4, 1)]);
     assert_eq!(tags(&first), [keyed_tag(0, 1), keyed_tag(1, 1), tag(3), tag(4)]);

@@ -38,7 +38,7 @@ const SETTINGS: u64 = 1;
 const DEFINITION: u64 = 2;
 const SEQUENCES: u64 = 6;
 const READERS: u64 = 7;
-const SETTINGS_BITS: [usize; 5] = [32, 1, 32, 64, 64];
+const SETTINGS_BITS: [usize; 6] = [32, 1, 32, 64, 64, 32];
 /// The sequence number of a gateway's last batch, and the gateway's index.
 const SEQUENCE_BITS: [usize; 2] = [64, 24];
 
@@ -52,6 +52,8 @@ pub(in crate::things) struct Settings {
     /// The number of erasures that the owner has ordered.
     pub(super) erasures: u64,
     revision: u64,
+    /// The day on which the retention period has made its last tombstone.
+    pub(super) expired_day: u32,
 }
 
 /// A private stream.
@@ -100,7 +102,7 @@ impl StreamRecord {
     }
 
     pub(in crate::things) fn settings(&self, frame: &mut Frame<'_>) -> Result<Settings> {
-        let [member, is_fleet, days, erasures, revision] =
+        let [member, is_fleet, days, erasures, revision, expired_day] =
             unpack(SETTINGS_BITS, frame.load(THINGS_ADDRESS, self.slot(SETTINGS))?);
         Ok(Settings {
             member: narrow(member),
@@ -108,13 +110,15 @@ impl StreamRecord {
             retention_days: narrow(days),
             erasures,
             revision,
+            expired_day: narrow(expired_day),
         })
     }
 
     /// Stores the settings with the next revision.
     pub(super) fn set_settings(&self, frame: &mut Frame<'_>, settings: Settings) -> Result<()> {
-        let Settings { member, is_fleet, retention_days, erasures, revision } = settings;
-        let fields = [member.into(), is_fleet.into(), retention_days.into(), erasures, revision.saturating_add(1)];
+        let Settings { member, is_fleet, retention_days, erasures, revision, expired_day } = settings;
+        let revision = revision.saturating_add(1);
+        let fields = [member.into(), is_fleet.into(), retention_days.into(), erasures, revision, expired_day.into()];
         frame.store(THINGS_ADDRESS, self.slot(SETTINGS), pack(SETTINGS_BITS, fields))
     }
 
@@ -213,9 +217,17 @@ impl StreamRecord {
         let to = counters.retained_to_day;
         let last_day = day_of(call.lastMs / 1_000);
         counters.max_span_days = counters.max_span_days.max(last_day.saturating_sub(day));
-        let (from, to) = if from == to { (day, day) } else { (from.min(day), to) };
-        counters.retained_from_day = from;
+        counters.retained_from_day = if from == to { day } else { from.min(day) };
         counters.retained_to_day = to.max(last_day.saturating_add(1));
+        Ok(())
+    }
+
+    /// Makes the retention period return to a day, because its tombstones may have spared a hold that starts there.
+    pub(super) fn retain_again(&self, frame: &mut Frame<'_>, day: u32) -> Result<()> {
+        let counters = self.counters(frame)?;
+        if counters.tombstones > 0 && day < counters.retained_from_day {
+            self.set_counters(frame, Counters { retained_from_day: day, ..counters })?;
+        }
         Ok(())
     }
 
@@ -278,21 +290,37 @@ impl StreamRecord {
     }
 
     pub(super) fn tombstone(&self, frame: &mut Frame<'_>, index: u64) -> Result<Tombstone> {
+        let first = self.tombstone_slot(frame, index)?;
+        Tombstone::load(first, |slot| frame.load(THINGS_ADDRESS, slot))
+    }
+
+    pub(super) fn tombstone_slot(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
         let first = frame.elements(self.slot(layout::TOMBSTONES))?;
-        load_pair(frame, first, index).map(Tombstone::from_words)
+        Ok(offset(first, index.saturating_mul(layout::TOMBSTONE_SLOTS)))
     }
 
     pub(super) fn removed(&self, frame: &mut Frame<'_>) -> Result<RemovedBatches> {
         frame.load(THINGS_ADDRESS, self.slot(layout::REMOVED)).map(RemovedBatches::from_word)
     }
 
-    /// Returns the batch after the `removed` ones if it is old, and the retention period has erased all of its days.
-    pub(super) fn removable(&self, frame: &mut Frame<'_>, removed: RemovedBatches) -> Result<Option<StoredBatch>> {
+    /// Returns the first day of which the retention period may have left messages.
+    pub(super) fn first_kept_day(&self, frame: &mut Frame<'_>) -> Result<u32> {
+        let held = AgreementHolds::of(self).first_held_day(frame)?.unwrap_or(u32::MAX);
+        Ok(self.counters(frame)?.retained_from_day.min(held))
+    }
+
+    /// Returns the batch after the `removed` ones if it is old, and ends before the [`Self::first_kept_day`].
+    pub(super) fn removable(
+        &self,
+        frame: &mut Frame<'_>,
+        removed: RemovedBatches,
+        first_kept_day: u32,
+    ) -> Result<Option<StoredBatch>> {
         let first = frame.elements(self.slot(layout::BATCHES))?;
         let [_, stored] = load_pair(frame, first, removed.count)?;
         let batch = StoredBatch::from_word(stored);
         let age_days = day_of(frame.call().block_timestamp).saturating_sub(day_of(batch.block_time));
-        let is_erased = day_of(batch.last_ms / 1_000) < self.counters(frame)?.retained_from_day;
+        let is_erased = day_of(batch.last_ms / 1_000) < first_kept_day;
         Ok((batch.count > 0 && is_erased && age_days >= frame.rules().limits.finished_days).then_some(batch))
     }
 
@@ -300,9 +328,10 @@ impl StreamRecord {
     pub(super) fn remove_batches(&self, frame: &mut Frame<'_>) -> Result<bool> {
         let before = self.removed(frame)?;
         let first = frame.elements(self.slot(layout::BATCHES))?;
+        let first_kept_day = self.first_kept_day(frame)?;
         let mut removed = before;
         for _ in 0..frame.rules().limits.removals_max {
-            let Some(batch) = self.removable(frame, removed)? else { break };
+            let Some(batch) = self.removable(frame, removed, first_kept_day)? else { break };
             store_pair(frame, first, removed.count, [U256::ZERO; 2])?;
             removed.count = removed.count.saturating_add(1);
             removed.last_ms = removed.last_ms.max(batch.last_ms);
@@ -311,19 +340,12 @@ impl StreamRecord {
         Ok(removed != before)
     }
 
-    /// Returns the days that may have batches, and that are older than the retention period and every hold.
+    /// Returns the days that may have batches, and that are older than the retention period.
     pub(super) fn expired_days(&self, frame: &mut Frame<'_>) -> Result<Range<u32>> {
         let counters = self.counters(frame)?;
         let retention_days = self.settings(frame)?.retention_days;
         let kept_from = day_of(frame.call().block_timestamp).saturating_sub(retention_days);
-        let days = counters.retained_from_day..kept_from.min(counters.retained_to_day);
-        if retention_days == 0 || days.is_empty() {
-            return Ok(0..0);
-        }
-        let held = AgreementHolds::of(self)
-            .first_held_day(frame)?
-            .map_or(days.end, |day| day.saturating_sub(counters.max_span_days));
-        Ok(days.start..held.min(days.end))
+        Ok(if retention_days == 0 { 0..0 } else { counters.retained_from_day..kept_from.min(counters.retained_to_day) })
     }
 }
 
@@ -360,6 +382,9 @@ pub(super) fn update_definition(
     let stream = StreamRecord::registered(frame, call.stream)?;
     stream.entry.check_owner(frame)?;
     stream.entry.check_unlocked(frame)?;
+    if frame.load(THINGS_ADDRESS, stream.slot(DEFINITION))? != word(call.previousHash) {
+        return Err(custom(&abi::DefinitionChanged {}));
+    }
     frame.store(THINGS_ADDRESS, stream.slot(DEFINITION), word(call.definitionHash))?;
     stream.revise(frame)?;
     frame.emit(THINGS_ADDRESS, &abi::DefinitionUpdated { stream: stream.name, definitionHash: call.definitionHash })?;

@@ -18,8 +18,11 @@ fn registry(chain: &mut Recorder) {
     chain.send(OWNER, with(Vec::new())).gives("GatewayRequired");
     chain.send(OWNER, with(addresses(&[GATEWAY; 2]))).gives("DuplicateGateway");
     chain.limit(OWNER, "Limit.Gateways", 64, |count| with((0..count).map(unused_address).collect()));
-    chain.send(OWNER, updateDefinitionCall { stream, definitionHash: word(2) });
-    chain.send(OTHER, updateDefinitionCall { stream, definitionHash: word(3) }).gives("NotAuthorized");
+    let update =
+        |previous, next| updateDefinitionCall { stream, previousHash: word(previous), definitionHash: word(next) };
+    chain.send(OWNER, update(0xdef, 2));
+    chain.send(OWNER, update(0xdef, 3)).gives("DefinitionChanged");
+    chain.send(OTHER, update(2, 3)).gives("NotAuthorized");
     chain.send(OTHER, privateStreamOfCall { stream });
     chain.send(OTHER, privateStreamOfCall { stream: word(1) }).gives("UnknownThing");
 
@@ -41,7 +44,7 @@ fn registry(chain: &mut Recorder) {
     chain.send(OWNER, IThings::retireCall { thing });
     chain.send(OWNER, stream_registration(10, false)).gives("IdInUse");
     chain.send(OWNER, registration(&hashes::on_chain_id(word(10)))).gives("IdInUse");
-    chain.send(OWNER, updateDefinitionCall { stream, definitionHash: word(4) }).gives("UnknownThing");
+    chain.send(OWNER, update(2, 4)).gives("UnknownThing");
     chain.send(OTHER, privateStreamOfCall { stream });
 }
 
