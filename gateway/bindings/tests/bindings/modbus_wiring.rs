@@ -87,6 +87,29 @@ async fn long_names_the_cause_of_a_missing_response() {
 }
 
 #[tokio::test]
+async fn long_response_that_an_adapter_has_held_back_is_not_the_next_value() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        // The first read's value, 77, arrives only with the second read's value, 99.
+        let mut replies = ["", "010302004d78710103020063f86d"].into_iter();
+        while let Ok((mut stream, _)) = listener.accept().await {
+            while stream.read_exact(&mut [0_u8; 8]).await.is_ok() {
+                stream.write_all(&hex::decode(replies.next().unwrap_or("0103020063f86d")).unwrap()).await.unwrap();
+            }
+        }
+    });
+    let gateway = bindings(&(allow(RTU, "bus", port) + &alias("bus", "127.0.0.1")), MockResolver::none());
+    let register = |number: u16| {
+        let form = json!({"href": format!("{RTU}://bus:{port}/1/{number}"), "modv:timeout": 1_000});
+        thing_with(form, &json!({"scheme": "nosec"}))
+    };
+
+    assert_eq!(read(&gateway, &register(1)).await.unwrap_err().code, FailureCode::Timeout);
+    assert_eq!(body(read(&gateway, &register(2)).await)["value"], 99);
+}
+
+#[tokio::test]
 async fn long_echo_never_confirms_a_write() {
     let lines = [adapter(RTU, "ECHO").await, adapter(TCP, "ECHO").await];
     for result in join_all(lines.iter().map(|(gateway, register)| write(gateway, register, "7"))).await {

@@ -4,6 +4,7 @@ use super::{
     planner::{Job, Planner, Turn},
     point::{Point, Span, Table},
     station::Station,
+    unanswered::UnansweredUnits,
 };
 use crate::{
     error::Failure,
@@ -56,9 +57,9 @@ struct Answer {
 }
 
 impl Bus {
-    pub(super) fn start(endpoint: Endpoint) -> Self {
+    pub(super) fn start(endpoint: Endpoint, unanswered: Arc<UnansweredUnits>) -> Self {
         let (sender, jobs) = mpsc::unbounded_channel();
-        let line = Arc::new(Mutex::new(Line::new(endpoint)));
+        let line = Arc::new(Mutex::new(Line::new(endpoint, unanswered)));
         tokio::spawn(run(Arc::downgrade(&line), jobs));
         Self { jobs: sender, line }
     }

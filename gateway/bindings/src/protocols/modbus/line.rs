@@ -1,12 +1,14 @@
 //! The connection or serial line that all units at one address share.
 //!
 //! A late response must never be taken for the next one. A connection whose request was not completed correctly is
-//! therefore closed. RTU has no transaction IDs, so it also waits for the late response and discards it.
+//! therefore closed. RTU has no transaction IDs, so it also waits for the late response and discards it. If that
+//! response comes later still, it is the unit's next one, so that one is discarded too.
 use super::{
     serial::SerialLine,
     station::Station,
     tap::Tap,
     traffic::{Echo, Traffic},
+    unanswered::UnansweredUnits,
 };
 use crate::limits::{MODBUS_RESPONSE_TIMEOUT, MODBUS_SERIAL_WAIT};
 use parking_lot::Mutex;
@@ -94,11 +96,19 @@ pub(super) struct Line {
     deaf_for: Duration,
     echo: Echo,
     idle_since: Instant,
+    unanswered: Arc<UnansweredUnits>,
 }
 
 impl Line {
-    pub(super) fn new(endpoint: Endpoint) -> Self {
-        Self { endpoint, connection: None, deaf_for: Duration::ZERO, echo: Echo::Unknown, idle_since: Instant::now() }
+    pub(super) fn new(endpoint: Endpoint, unanswered: Arc<UnansweredUnits>) -> Self {
+        Self {
+            endpoint,
+            connection: None,
+            deaf_for: Duration::ZERO,
+            echo: Echo::Unknown,
+            idle_since: Instant::now(),
+            unanswered,
+        }
     }
 
     /// Returns the time that the next request will wait because the line has to be opened.
@@ -115,6 +125,31 @@ impl Line {
 
     /// Sends a read, which is safe to repeat. Nothing is sent once `is_wanted` returns false.
     pub(super) async fn read(
+        &mut self,
+        station: Station,
+        request: &Request<'_>,
+        is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Response, Problem> {
+        let mut result = self.try_read(station, request, is_wanted).await;
+        if !self.is_rtu() {
+            return result;
+        }
+
+        let has_response = matches!(result, Ok(_) | Err(Problem::Exception(_)));
+        if has_response && self.unanswered.remove(&self.endpoint, station.unit) {
+            // If the response belongs to an earlier read, our own follows it, and must not pass for the next one.
+            await_late_response(station).await;
+            result = self.try_read(station, request, is_wanted).await;
+        }
+        if matches!(result, Err(Problem::Silent | Problem::Unanswered(_) | Problem::Invalid(_) | Problem::Disconnected))
+        {
+            self.unanswered.insert(&self.endpoint, station.unit);
+        }
+        result
+    }
+
+    /// Returns the next response to a read, and opens a new connection if the server has closed the old one.
+    async fn try_read(
         &mut self,
         station: Station,
         request: &Request<'_>,
@@ -252,8 +287,7 @@ impl Line {
         let traffic = Traffic { echo: self.echo, ..std::mem::take(&mut *connection.traffic.lock()) };
         let result = if self.is_rtu() { self.review_rtu(&traffic, result) } else { self.review_tcp(&traffic, result) };
         if self.is_rtu() && matches!(result, Err(Problem::Silent | Problem::Unanswered(_) | Problem::Invalid(_))) {
-            // The next request may be another thing's, so a short timeout does not shorten this wait.
-            sleep(station.timeout.max(MODBUS_RESPONSE_TIMEOUT)).await;
+            await_late_response(station).await;
         }
         self.idle_since = Instant::now();
         result
@@ -290,6 +324,12 @@ impl Line {
     }
 }
 
+/// Leaves the line idle, so that an outstanding response arrives before the next request, which discards it.
+async fn await_late_response(station: Station) {
+    // The next request may be another thing's, so a short timeout does not shorten this wait.
+    sleep(station.timeout.max(MODBUS_RESPONSE_TIMEOUT)).await;
+}
+
 /// Returns whether a unit confirms a request with a copy of it.
 const fn is_mirrored(request: &Request<'_>) -> bool {
     matches!(request, Request::WriteSingleCoil(..) | Request::WriteSingleRegister(..))
@@ -304,7 +344,7 @@ mod tests {
     #[tokio::test]
     async fn write_asks_for_permission_after_its_delay_and_sends_nothing_without_it() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut line = Line::new(Endpoint::Tcp(listener.local_addr().unwrap()));
+        let mut line = Line::new(Endpoint::Tcp(listener.local_addr().unwrap()), Arc::default());
         let station = Station { delay: Duration::from_millis(50), ..Station::of(1, &Form::default()).unwrap() };
         let lease_start = Instant::now();
         let is_permitted = async { lease_start.elapsed() < station.delay };

@@ -14,6 +14,7 @@ mod serial;
 mod station;
 mod tap;
 mod traffic;
+mod unanswered;
 mod value;
 
 pub use point::{ABSENT_TERM, BITS_TERM, OFFSET_TERM, SCALE_FACTOR_TERM, SCALE_TERM};
@@ -184,7 +185,9 @@ impl Property {
         let mut station = Station::of(points.first().map_or(0, |point| point.unit), form)?;
         station.timeout = station.timeout.min(call.context.policy.config().attempt_timeout);
         let endpoint = endpoint(call)?;
-        let bus = call.context.state::<Pool<Endpoint, Bus>>().get(endpoint.clone(), || Bus::start(endpoint));
+        let unanswered = call.context.state();
+        let bus =
+            call.context.state::<Pool<Endpoint, Bus>>().get(endpoint.clone(), || Bus::start(endpoint, unanswered));
         Ok(Self { members, points, station, bus })
     }
 
