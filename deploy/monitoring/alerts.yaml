@@ -288,7 +288,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The sink {{ $labels.sink }} of {{ $labels.instance }} cannot deliver"
-          description: "It keeps retrying. `pervade status` names the problem, and the sink's log has the details."
+          description: "It keeps retrying, or a webhook has refused single events. `pervade status` names the problem, and the sink's log has the details."
           runbook: docs/reference/sinks.md
       - alert: PervadeSinkPruned
         expr: pervade_sink_pruned == 1

@@ -337,18 +337,34 @@ class Sinks(unittest.TestCase):
         other = self.credentials("http://127.0.0.1:1", kind="bearer", secret="token")
         self.assertIn("no credential with the host and port", self.once(*arguments, *other, succeeds=False))
 
-    def test_webhook_gets_a_notice_for_an_event_that_it_finds_too_large(self):
-        secret, large, accepted = new_secret(), self.expected[3].id, []
+    def test_webhook_gets_a_notice_for_an_event_that_it_refuses(self):
+        secret = new_secret()
+        refused = {self.expected[index].id: status for index, status in [(1, 400), (2, 422), (3, 413)]}
+        accepted = []
 
         def accept(event, _):
-            if event.get_id() == large and "bytes" not in event.get_data():
-                return 413
+            if event.get_id() in refused and "bytes" not in event.get_data():
+                return refused[event.get_id()]
             accepted.append((event.get_id(), event.get_type().endswith(".omitted")))
             return 200
 
         (self.scope.path / "small").write_text(secret)
-        self.once(self.receive(secret, accept), "--secret", "small", "--cursor", "small.cursor", "--events", "reading")
-        self.assertEqual(accepted, [(reading.id, reading.id == large) for reading in self.expected])
+        omitted = self.scope.path / "small.cursor.omitted"
+        arguments = ["--name", "small", "--secret", "small", "--cursor", "small.cursor", "--events", "reading"]
+        self.addCleanup(self.node.run, "sink", "forget", "small")
+
+        # A receiver that refuses the notice too is broken, and misses nothing.
+        self.assertIn("400", self.once(self.receive(secret, lambda *_: 400), *arguments, succeeds=False))
+        self.assertFalse(omitted.exists())
+
+        url = self.receive(secret, accept)
+        self.once(url, *arguments)
+        self.assertEqual(accepted, [(reading.id, reading.id in refused) for reading in self.expected])
+        self.assertEqual(omitted.read_text().split(), list(refused))
+        self.assertEqual(self.node.sink_status("small").get("problem"), "rejected")
+        omitted.unlink()
+        self.once(url, *arguments)
+        self.assertIsNone(self.node.sink_status("small").get("problem"))
 
     def test_exports_have_the_readings_of_the_period(self):
         self.node.run("readings", "export", "all.jsonl")

@@ -53,6 +53,8 @@ pub struct Sink {
     next_block: Option<u64>,
     /// The error since which nothing has been delivered, and the time at which it was last logged.
     failure: Option<(SinkError, Instant)>,
+    /// Whether the target has refused events that the operator has not dealt with yet.
+    has_omissions: bool,
     retry_delay: Duration,
 }
 
@@ -83,6 +85,7 @@ impl Sink {
             last_report: None,
             next_block: None,
             failure: None,
+            has_omissions: false,
             retry_delay: RETRY_DELAY_MIN,
         })
     }
@@ -146,6 +149,7 @@ impl Sink {
 
         loop {
             let from = self.start(&**node, &mut *target, genesis_hash).await?;
+            self.has_omissions = target.has_omissions();
             self.report(&**node, Some(from.first_block())).await;
             if last.is_some_and(|last| from.first_block() > last) {
                 return Ok(());
@@ -182,6 +186,7 @@ impl Sink {
                         break;
                     }
                 }
+                self.has_omissions = target.has_omissions();
                 self.note_progress(&**node, target.cursor()).await;
             }
         }
@@ -243,6 +248,7 @@ impl Sink {
             return;
         }
         let problem = self.failure.as_ref().map(|(error, _)| error.problem);
+        let problem = problem.or(self.has_omissions.then_some(SinkProblem::Rejected));
         self.next_block = next_block.or(self.next_block);
         let report =
             SinkReport { name: self.name.clone(), next_block: self.next_block.map(U64::from), problem, forget: false };

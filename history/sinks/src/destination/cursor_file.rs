@@ -3,13 +3,15 @@
 //! ```text
 //! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000"}
 //! ```
+//!
+//! A second file, with the added extension `.omitted`, has the ID of each event that the target has refused, one per line.
 use super::other_chain;
 use crate::{Batch, Cursor, EventId, SinkError};
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File},
-    io,
+    io::{self, Write},
     path::{Path, PathBuf},
 };
 
@@ -43,6 +45,18 @@ impl CursorFile {
 
     pub(super) fn next(&self) -> Option<Cursor> {
         self.next.clone()
+    }
+
+    /// Returns the file that lists the omitted events. The operator deletes it once they have been dealt with.
+    pub(super) fn omissions(&self) -> PathBuf {
+        self.path.with_added_extension("omitted")
+    }
+
+    /// Durably lists an event that the cursor may pass although the target has refused it.
+    pub(super) async fn note_omission(&self, id: EventId) -> Result<(), SinkError> {
+        let path = self.omissions();
+        let written = tokio::task::spawn_blocking(move || append(&path, &format!("{id}\n"))).await;
+        written.unwrap_or_else(|error| Err(error.into())).map_err(SinkError::file(&self.omissions()))
     }
 
     /// Records that the events of a batch have been delivered up to `next`, which is not included.
@@ -86,6 +100,13 @@ pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, Si
             Some(contents.next.parse::<Cursor>().map_err(SinkError::file(path))?)
         }
     })
+}
+
+fn append(path: &Path, line: &str) -> io::Result<()> {
+    let mut file = File::options().append(true).create(true).open(path)?;
+    file.write_all(line.as_bytes())?;
+    file.sync_all()?;
+    pervade_host::fs::sync_parent(path)
 }
 
 fn write(path: &Path, contents: &Contents) -> io::Result<()> {

@@ -33,6 +33,11 @@ pub(crate) trait Target: Send {
         false
     }
 
+    /// Returns whether the target has refused events that the cursor has passed, and that the operator must look into.
+    fn has_omissions(&self) -> bool {
+        false
+    }
+
     /// Delivers a batch that starts at the cursor, and then moves the cursor to its end. If the cursor ends up
     /// elsewhere, the caller must continue from there. After an error, the connection must be dropped.
     async fn deliver(&mut self, batch: &Batch) -> Result<(), SinkError>;

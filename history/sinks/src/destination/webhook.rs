@@ -31,6 +31,9 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 /// The minimum length of a signing secret, in bytes (Standard Webhooks).
 const SECRET_BYTES_MIN: usize = 24;
 const SECRET_PREFIX: &str = "whsec_";
+/// The statuses with which a receiver objects to the content of a request.
+const REFUSALS: [StatusCode; 3] =
+    [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE, StatusCode::UNPROCESSABLE_ENTITY];
 
 /// The address of a webhook.
 pub(crate) struct WebhookAddress {
@@ -52,7 +55,14 @@ struct Undelivered {
     id: EventId,
     error: SinkError,
     retry_after: Duration,
-    is_too_large: bool,
+    /// Whether the receiver objects to the event's content, so that repeating the event would not help.
+    is_refused: bool,
+}
+
+impl Undelivered {
+    fn new(id: EventId, error: SinkError) -> Self {
+        Self { id, error, retry_after: Duration::ZERO, is_refused: false }
+    }
 }
 
 impl WebhookAddress {
@@ -162,10 +172,13 @@ impl WebhookTarget {
     async fn post_all(&self, events: Vec<&Event>, genesis_hash: B256) -> Result<(), Undelivered> {
         for event in events {
             match self.post(event, event.cloud_event(genesis_hash)).await {
-                // Repeating the event would hold up all later ones forever.
-                Err(Undelivered { is_too_large: true, .. }) => {
+                // Repeating the event would hold up all later ones forever. A receiver that refuses everything, for
+                // example because it has the wrong secret, also refuses the notice, so nothing is omitted then.
+                Err(Undelivered { is_refused: true, id, error, .. }) => {
                     self.post(event, omission(&event.cloud_event(genesis_hash))).await?;
-                    tracing::warn!(event = %event.id, "event too large for the webhook; delivered a notice instead");
+                    self.cursor.note_omission(id).await.map_err(|error| Undelivered::new(id, error))?;
+                    let file = self.cursor.omissions();
+                    tracing::error!(%error, file = %file.display(), "the webhook refused an event; delivered a notice instead");
                 }
                 result => result?,
             }
@@ -174,12 +187,7 @@ impl WebhookTarget {
     }
 
     async fn post(&self, event: &Event, body: Vec<u8>) -> Result<(), Undelivered> {
-        let failed = |problem, detail: String| Undelivered {
-            id: event.id,
-            error: SinkError::new(problem, detail),
-            retry_after: Duration::ZERO,
-            is_too_large: false,
-        };
+        let failed = |problem, detail: String| Undelivered::new(event.id, SinkError::new(problem, detail));
 
         let id = event.id.to_string();
         // Each attempt has its own timestamp, because receivers reject those older than five minutes.
@@ -221,10 +229,10 @@ impl WebhookTarget {
         };
         let seconds = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let retry_after = Duration::from_secs(seconds.unwrap_or(0)).min(RETRY_AFTER_MAX);
-        let is_too_large = status == StatusCode::PAYLOAD_TOO_LARGE;
+        let is_refused = REFUSALS.contains(&status);
         Err(Undelivered {
             retry_after,
-            is_too_large,
+            is_refused,
             ..failed(problem, format!("HTTP status {status} for event {id}{hint}"))
         })
     }
@@ -238,6 +246,10 @@ impl Target for WebhookTarget {
 
     fn batch_events_max(&self) -> Option<u64> {
         Some(EVENTS_PER_SAVE as u64)
+    }
+
+    fn has_omissions(&self) -> bool {
+        self.cursor.omissions().exists()
     }
 
     async fn deliver(&mut self, batch: &Batch) -> Result<(), SinkError> {
