@@ -4,7 +4,7 @@
 //! Stream at keccak256(stream . 33):
 //!   +0  Counters
 //!   +3  batch n at keccak256(slot) + 2 (n - 1): its root, then its StoredBatch
-//!   +4  tombstone i at keccak256(slot) + 2 i: its device, then its other fields
+//!   +4  tombstone i at keccak256(slot) + 65,536 i: its device, its other fields, then two words for each exception
 //!   +5  the gateway with index i at keccak256(slot) + i
 //!   +32 RemovedBatches
 //! ```
@@ -20,6 +20,8 @@ pub const STREAMS: U256 = U256::from_limbs([33, 0, 0, 0]);
 pub const BATCHES: u64 = 3;
 /// The offset of a stream's tombstones.
 pub const TOMBSTONES: u64 = 4;
+/// The number of slots from the start of one tombstone to that of the next.
+pub const TOMBSTONE_SLOTS: u64 = 1 << 16;
 /// The offset of the gateways that have committed to a stream.
 pub const GATEWAYS: u64 = 5;
 /// The offset of a stream's [`RemovedBatches`].
@@ -27,7 +29,8 @@ pub const REMOVED: u64 = 32;
 
 const COUNTERS_BITS: [usize; 9] = [40, 36, 36, 36, 18, 24, 24, 24, 18];
 const BATCH_BITS: [usize; 7] = [24, 46, 46, 36, 40, 40, 24];
-pub(super) const TOMBSTONE_BITS: [usize; 4] = [32, 32, 64, 64];
+pub(super) const TOMBSTONE_BITS: [usize; 5] = [32, 32, 64, 64, 16];
+pub(super) const SPARED_BITS: [usize; 2] = [32, 32];
 
 fn mask(bits: usize) -> U256 {
     !U256::MAX.wrapping_shl(bits)
@@ -69,11 +72,9 @@ pub fn batch_slots(stream: B256, number: u64) -> [U256; 2] {
     [root, root.wrapping_add(U256::ONE)]
 }
 
-/// Returns the slots of a tombstone, whose values are the argument of
-/// [`Tombstone::from_words`](super::Tombstone::from_words).
-pub fn tombstone_slots(stream: B256, index: u64) -> [U256; 2] {
-    let device = element(stream, TOMBSTONES, index.saturating_mul(2));
-    [device, device.wrapping_add(U256::ONE)]
+/// Returns the first slot of a tombstone, from which [`Tombstone::load`](super::Tombstone::load) reads.
+pub fn tombstone_slot(stream: B256, index: u64) -> U256 {
+    element(stream, TOMBSTONES, index.saturating_mul(TOMBSTONE_SLOTS))
 }
 
 /// Returns the slot of the address for a [`StoredBatch::gateway_index`].
@@ -94,11 +95,11 @@ pub struct Counters {
     pub tombstones: u64,
     /// The number of gateways that have committed a batch.
     pub gateways: u64,
-    /// The first day that may have batches which the retention period has not erased.
+    /// The first day that may have messages which the retention period has neither erased nor spared for an open hold.
     pub retained_from_day: u32,
     /// The day after the last such day. There is none if this equals `retained_from_day`.
     pub retained_to_day: u32,
-    /// The most days by which the last day of a batch follows its first. Erasing a day can reach that far.
+    /// The most days by which the last day of a batch follows its first. A tombstone need not spare holds beyond that.
     pub max_span_days: u32,
     /// The most seconds by which a batch ends later than its block time plus `observed_ahead_ms_max`, rounded up.
     pub max_lead_seconds: u64,

@@ -11,16 +11,17 @@ mod period;
 mod tests;
 mod trie;
 
-pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, Tombstone};
+pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, SparedDays, Tombstone};
 pub use period::Period;
 pub use trie::{
     PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, TrieNodes, look_up, proof, proofs, root, trie_nodes, verify,
 };
 
 use crate::DeviceMessage;
-use alloc::{format, string::String};
+use alloc::{format, string::String, vec::Vec};
 use alloy_primitives::{Address, B256, Keccak256, U256};
-use layout::{TOMBSTONE_BITS, narrow, pack, unpack};
+use core::ops::RangeInclusive;
+use layout::{SPARED_BITS, TOMBSTONE_BITS, narrow, pack, unpack};
 
 /// The start of the on-chain ID of every private stream.
 pub const ID_PREFIX: &str = "urn:pervade:private:";
@@ -170,6 +171,23 @@ impl BatchHeader {
     }
 }
 
+impl SparedDays {
+    /// Returns whether the exception is for this device. Only those for all devices are for the zero tag.
+    pub fn is_for(&self, tag: B256) -> bool {
+        self.device.is_zero() || self.device == tag
+    }
+
+    /// Returns whether the exception has one of these days.
+    pub const fn touches(&self, days: &RangeInclusive<u32>) -> bool {
+        self.firstDay <= *days.end() && *days.start() <= self.lastDay
+    }
+
+    /// Returns whether the exception has all of these days of a device.
+    pub fn contains(&self, tag: B256, days: &RangeInclusive<u32>) -> bool {
+        self.is_for(tag) && self.firstDay <= *days.start() && *days.end() <= self.lastDay
+    }
+}
+
 impl Tombstone {
     /// Returns whether the tombstone can erase messages of its device, or of all devices, in a batch.
     pub fn applies_to(&self, batch: &BatchHeader) -> bool {
@@ -180,18 +198,44 @@ impl Tombstone {
 
     /// Returns whether the tombstone can erase messages of this device in a batch.
     pub fn erases(&self, batch: &BatchHeader, tag: B256) -> bool {
-        self.applies_to(batch) && (self.device.is_zero() || self.device == tag)
+        let days = batch.day()..=day_of(batch.lastMs / 1_000);
+        self.applies_to(batch)
+            && (self.device.is_zero() || self.device == tag)
+            && !self.spared.iter().any(|spared| spared.contains(tag, &days))
     }
 
-    /// Decodes the values of the [`layout::tombstone_slots`].
-    pub fn from_words([device, word]: [U256; 2]) -> Self {
-        let [first, last, through, time] = unpack(TOMBSTONE_BITS, word);
-        Self { device: device.into(), firstDay: narrow(first), lastDay: narrow(last), throughBatch: through, time }
+    /// Reads the tombstone at a [`layout::tombstone_slot`].
+    ///
+    /// # Errors
+    /// Returns the first error of `load`, which returns the value of a slot.
+    pub fn load<E>(first: U256, mut load: impl FnMut(U256) -> Result<U256, E>) -> Result<Self, E> {
+        let mut slot = first;
+        let mut next_word = || {
+            let word = load(slot);
+            slot = slot.wrapping_add(U256::ONE);
+            word
+        };
+        let device = next_word()?.into();
+        let [first_day, last_day, through, time, count] = unpack(TOMBSTONE_BITS, next_word()?);
+
+        let mut spared = Vec::new();
+        for _ in 0..count {
+            let device = next_word()?.into();
+            let [first_day, last_day] = unpack(SPARED_BITS, next_word()?);
+            spared.push(SparedDays { device, firstDay: narrow(first_day), lastDay: narrow(last_day) });
+        }
+        Ok(Self { device, firstDay: narrow(first_day), lastDay: narrow(last_day), throughBatch: through, time, spared })
     }
 
-    /// Encodes the values of the [`layout::tombstone_slots`].
-    pub fn words(&self) -> [U256; 2] {
-        let fields = [self.firstDay.into(), self.lastDay.into(), self.throughBatch, self.time];
-        [self.device.into(), pack(TOMBSTONE_BITS, fields)]
+    /// Returns the slots from `first` on and their values, which [`Self::load`] reads.
+    pub fn slots(&self, first: U256) -> Vec<(U256, U256)> {
+        let count = self.spared.len() as u64;
+        let fields = [self.firstDay.into(), self.lastDay.into(), self.throughBatch, self.time, count];
+        let mut words: Vec<U256> = Vec::from([self.device.into(), pack(TOMBSTONE_BITS, fields)]);
+        for spared in &self.spared {
+            words.push(spared.device.into());
+            words.push(pack(SPARED_BITS, [spared.firstDay.into(), spared.lastDay.into()]));
+        }
+        words.into_iter().enumerate().map(|(offset, word)| (first.wrapping_add(U256::from(offset)), word)).collect()
     }
 }

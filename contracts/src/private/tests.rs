@@ -109,7 +109,7 @@ fn a_batch_overlaps_every_second_that_it_touches() {
 #[test]
 fn a_tombstone_applies_to_every_batch_that_touches_its_days() {
     let batch = BatchHeader { firstMs: 48 * HOUR_MS - 1, lastMs: 72 * HOUR_MS, ..BatchHeader::default() };
-    let of_day = |day| Tombstone { device: B256::ZERO, firstDay: day, lastDay: day, throughBatch: 0, time: 0 };
+    let of_day = |day| Tombstone { firstDay: day, lastDay: day, ..Tombstone::default() };
     assert_eq!([0, 1, 2, 3, 4].map(|day| of_day(day).applies_to(&batch)), [false, true, true, true, false]);
 }
 

@@ -9,7 +9,7 @@ use alloy_primitives::B256;
 use pervade_sinks::{Body, Event, RecordKind, format_day};
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An erasure as the feed reports it. Its days have the form `YYYY-MM-DD`, which sorts by time.
 #[derive(Deserialize)]
@@ -20,12 +20,29 @@ struct Tombstone {
     first_day: String,
     last_day: String,
     through_batch: u64,
+    spared: Vec<SparedDays>,
     #[serde(skip)]
     block: u64,
 }
 
-/// The last erased batch of each stream and device, where `None` stands for all devices.
-struct Erased(BTreeMap<(B256, Option<B256>), u64>);
+/// An exception of a [`Tombstone`].
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SparedDays {
+    device: Option<B256>,
+    first_day: String,
+    last_day: String,
+}
+
+/// The tombstones for each stream and device, where `None` stands for all devices.
+struct Erased(BTreeMap<(B256, Option<B256>), Vec<Extent>>);
+
+/// What a tombstone erases from a file.
+struct Extent {
+    through_batch: u64,
+    /// The devices that it spares on the file's days, where `None` stands for all.
+    spared: BTreeSet<Option<B256>>,
+}
 
 impl Erased {
     /// Selects the tombstones that can apply to a file.
@@ -36,18 +53,22 @@ impl Erased {
             _ => return None,
         };
         let [first, last] = days.map(format_day);
-        let mut erased = BTreeMap::new();
+        let mut erased = BTreeMap::<_, Vec<_>>::new();
         for it in tombstones {
             if streams.contains(&it.stream) && it.first_day <= last && first <= it.last_day && block <= it.block {
-                let batch = erased.entry((it.stream, it.device)).or_insert(0);
-                *batch = it.through_batch.max(*batch);
+                let spared = it.spared.iter().filter(|spared| spared.first_day <= last && first <= spared.last_day);
+                let spared = spared.map(|spared| spared.device).collect();
+                let extent = Extent { through_batch: it.through_batch, spared };
+                erased.entry((it.stream, it.device)).or_default().push(extent);
             }
         }
         (!erased.is_empty()).then_some(Self(erased))
     }
 
     fn covers(&self, stream: B256, device: B256, batch: u64) -> bool {
-        [None, Some(device)].into_iter().any(|device| self.0.get(&(stream, device)).is_some_and(|last| batch <= *last))
+        let selections = [None, Some(device)];
+        let mut extents = selections.iter().filter_map(|device| self.0.get(&(stream, *device))).flatten();
+        extents.any(|it| batch <= it.through_batch && !selections.iter().any(|device| it.spared.contains(device)))
     }
 }
 
@@ -107,14 +128,17 @@ mod tests {
 
     #[test]
     fn tombstone_covers_exactly_its_days_batches_and_device() {
-        let [stream, device, other] = [1, 2, 3].map(B256::repeat_byte);
+        let [stream, device, other, held] = [1, 2, 3, 4].map(B256::repeat_byte);
         let covers = |named, day, device, batch| {
             let [first_day, last_day] = [10, 11].map(format_day);
-            let tombstone = Tombstone { stream, device: named, first_day, last_day, through_batch: 5, block: 1 };
+            let spared = vec![SparedDays { device: Some(held), first_day: format_day(11), last_day: format_day(20) }];
+            let tombstone =
+                Tombstone { stream, device: named, first_day, last_day, through_batch: 5, spared, block: 1 };
             let erased = Erased::in_file(&[tombstone], &Contents::Readings { day, streams: [stream, other].into() });
             erased.is_some_and(|erased| erased.covers(stream, device, batch) && !erased.covers(other, device, batch))
         };
         assert_eq!([9, 10, 11, 12].map(|day| covers(Some(device), day, device, 5)), [false, true, true, false]);
         assert!(!covers(None, 10, device, 6) && !covers(Some(device), 10, other, 5) && covers(None, 10, other, 5));
+        assert_eq!([10, 11].map(|day| covers(None, day, held, 5)), [true, false]);
     }
 }

@@ -22,7 +22,7 @@ use pervade_contracts::{
         self, BatchHeader, Period, Tombstone,
         layout::{
             Counters, RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot,
-            mapping_version, tombstone_slots,
+            mapping_version, tombstone_slot,
         },
     },
 };
@@ -122,8 +122,7 @@ pub(super) fn verify(
     let mut tombstones = Vec::new();
     for index in proof.tombstones.iter().map(|index| index.to()) {
         require(index < counters.tombstones, "the stream has no such tombstone")?;
-        let [named, rest] = tombstone_slots(stream, index);
-        tombstones.push(Tombstone::from_words([storage.load(named)?, storage.load(rest)?]));
+        tombstones.push(Tombstone::load(tombstone_slot(stream, index), |slot| storage.load(slot))?);
     }
 
     let documents = proof.documents.iter().map(|document| (keccak256(document), &document[..])).collect();

@@ -12,7 +12,7 @@ use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
 use pervade_contracts::private::day_of;
 use pervade_rpc_types::{
     BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventKind, EventPage, HistoryGap,
-    LoggedEvent, SinkProblem,
+    LoggedEvent, SinkProblem, SparedDays,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
@@ -337,10 +337,14 @@ impl Feed {
                 });
                 (RecordKind::Request, members)
             }
-            EventDetail::Erasure { stream, device, first_day, last_day, through_batch } => {
+            EventDetail::Erasure { stream, device, first_day, last_day, through_batch, spared } => {
+                let spared = spared.into_iter().map(|SparedDays { device, first_day, last_day }| {
+                    json!({"device": device, "firstDay": format_day(first_day), "lastDay": format_day(last_day)})
+                });
+                let spared = Vec::from_iter(spared);
                 let members = json!({
                     "stream": stream, "device": device, "firstDay": format_day(first_day),
-                    "lastDay": format_day(last_day), "throughBatch": through_batch.to::<u64>(),
+                    "lastDay": format_day(last_day), "throughBatch": through_batch.to::<u64>(), "spared": spared,
                 });
                 (RecordKind::Erasure, members)
             }

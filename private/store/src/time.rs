@@ -5,6 +5,7 @@ use crate::{
     ranges::{Ranges, overlap},
 };
 use alloy_primitives::B256;
+use pervade_contracts::private::{SparedDays, day_of};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// The event times that the owner declares for a message. A message without readings has its own time.
@@ -46,6 +47,11 @@ impl Span {
     /// Returns the span as a range.
     pub const fn times_ms(self) -> RangeInclusive<u64> {
         self.first_ms..=self.last_ms
+    }
+
+    /// Returns the UTC days that the span touches.
+    fn days(self) -> RangeInclusive<u32> {
+        day_of(self.first_ms / 1_000)..=day_of(self.last_ms / 1_000)
     }
 
     pub(crate) fn put(self, out: &mut Vec<u8>, base_ms: u64) {
@@ -102,33 +108,63 @@ impl Access {
     }
 }
 
-/// The days that tombstones erase from one batch.
+/// What tombstones erase from one batch.
 #[derive(Debug, Clone)]
 pub struct Erasure {
     batch: Span,
+    /// The days of the tombstones that spare nothing of the batch.
     days: ByDevice,
+    /// The other tombstones.
+    sparing: Vec<Tombstone>,
 }
 
 impl Erasure {
     /// Combines the tombstones that apply to a batch, and ignores the others.
     pub fn of(commitment: &Commitment, tombstones: impl IntoIterator<Item = Tombstone>) -> Self {
         let batch = commitment.header.span();
+        let batch_days = batch.days();
         let mut days = ByDevice::default();
+        let mut sparing = Vec::new();
         for tombstone in tombstones.into_iter().filter(|it| it.applies_to(commitment.number, &batch.times_ms())) {
-            days.0.entry(tombstone.device).or_default().insert(tombstone.first_day.into()..=tombstone.last_day.into());
+            if tombstone.spared.iter().any(|spared| spared.touches(&batch_days)) {
+                sparing.push(tombstone);
+            } else {
+                let erased = days.0.entry(tombstone.device).or_default();
+                erased.insert(tombstone.first_day.into()..=tombstone.last_day.into());
+            }
         }
-        Self { batch, days }
+        Self { batch, days, sparing }
     }
 
-    /// Returns whether a message is erased, which it is if any of its days is.
+    /// Returns whether a message is erased, which it is if a tombstone has any of its days and spares none of them.
     pub fn covers(&self, device: B256, span: Span) -> bool {
-        self.days.has_any(device, span.first_ms / DAY_MS, span.last_ms / DAY_MS)
+        let erases = |tombstone: &Tombstone| {
+            let days = span.days();
+            tombstone.device.is_none_or(|tag| tag == device)
+                && tombstone.overlaps(&span.times_ms())
+                && !tombstone.spared.iter().any(|spared| spared.is_for(device) && spared.touches(&days))
+        };
+        self.days.has_any(device, span.first_ms / DAY_MS, span.last_ms / DAY_MS) || self.sparing.iter().any(erases)
     }
 
-    /// Returns whether every day of the batch is erased for a device, or with `None` for all devices.
+    /// Returns whether any message that the batch can have is erased for a device, or with `None` for all devices.
     pub fn covers_batch(&self, device: Option<B256>) -> bool {
         let mut days = Ranges::default();
         self.days.of(device).for_each(|more| days.extend(more));
+
+        // A tombstone erases every message that ends on one of its days before its first exception.
+        let batch_days = self.batch.days();
+        let can_apply =
+            |spared: &&SparedDays| device.is_none_or(|tag| spared.is_for(tag)) && spared.touches(&batch_days);
+        for tombstone in self.sparing.iter().filter(|it| it.device.is_none() || it.device == device) {
+            let first_spared = tombstone.spared.iter().filter(can_apply).map(|spared| u64::from(spared.firstDay)).min();
+            let end = first_spared.unwrap_or(u64::MAX).min(u64::from(tombstone.last_day) + 1);
+            let first = u64::from(tombstone.first_day);
+            if first < end {
+                days.insert(first..=end - 1);
+            }
+        }
+
         days.iter()
             .any(|run| run.contains(&(self.batch.first_ms / DAY_MS)) && run.contains(&(self.batch.last_ms / DAY_MS)))
     }

@@ -223,7 +223,7 @@ parameters! {
         /// The maximum number of accounts that one hold of an agreement lets read.
         hold_readers_max: usize,
         /// The maximum number of agreements' holds that an erasure or a challenge checks one by one. If more apply, all
-        /// days from the stream's first held day count as held.
+        /// days from the start of the first unchecked one count as held.
         holds_checked_max: usize,
         /// The time after which the next block is due while a deadline is near, in seconds.
         heartbeat_seconds: u64,

@@ -383,6 +383,9 @@ pub enum EventDetail {
         /// The last batch that the tombstone covers.
         #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         through_batch: U64,
+        /// The exceptions, whose readings agreements still need. A later tombstone covers them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        spared: Vec<SparedDays>,
     },
     /// The commitment to a batch whose readings are left out, because it was not delivered and is disputed.
     Gap {
@@ -413,6 +416,20 @@ pub enum EventDetail {
         #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Bytes>"))]
         data: Option<Bytes>,
     },
+}
+
+/// Days that a tombstone leaves out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct SparedDays {
+    /// The tag of the device, or `None` for all devices.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+    pub device: Option<B256>,
+    /// The first UTC day, counted from 1970.
+    pub first_day: u32,
+    /// The last such day.
+    pub last_day: u32,
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ pub use {
     event_id::{BatchPosition, EventId},
     events::{
         BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
-        ReadingField, ReadingKind,
+        ReadingField, ReadingKind, SparedDays,
     },
     explanation::{ExplainTarget, IntakeStatus, PathExplanation, PathStage, REPLAY_DESCRIPTION, StageProblem},
     gateway::{

@@ -5,7 +5,7 @@ use crate::{
     account::{Account, AccountArgs},
     commands::{names, time::parse_time},
 };
-use alloy_primitives::U256;
+use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -100,11 +100,12 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     confirm("Erase them? This cannot be undone.", args.yes)?;
     let receipt = account.transact(THINGS_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
     let erased = json!(IPrivateStreams::Erased::SIGNATURE_HASH);
-    match receipt["logs"].as_array().into_iter().flatten().any(|log| log["topics"][0] == erased) {
-        true => {
-            print_field("erased", "each node removes them when it reaches this block; see `pervade private status`")
-        }
-        false => print_field("pending", "until the agreements on these readings end; see `pervade agreement list`"),
+    let log = receipt["logs"].as_array().into_iter().flatten().find(|log| log["topics"][0] == erased);
+    let data = log.and_then(|log| log["data"].as_str()?.parse::<Bytes>().ok());
+    let event = data.and_then(|data| IPrivateStreams::Erased::abi_decode_data(&data).ok());
+    print_field("erased", "each node removes them when it reaches this block; see `pervade private status`");
+    if event.is_none_or(|(_, tombstone)| !tombstone.spared.is_empty()) {
+        print_field("pending", "the readings that agreements cover stay until those end; see `pervade agreement list`");
     }
     Ok(())
 }

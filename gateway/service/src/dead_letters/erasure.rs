@@ -14,7 +14,8 @@ pub(super) fn follows(tombstone: &Tombstone, letter: &Letter) -> bool {
 /// Returns whether a letter may have erased readings. The days of its readings are unknown, and so can its device be.
 pub(super) fn covers(tombstone: &Tombstone, tag: Option<B256>, letter: &Letter) -> bool {
     let day = day_of(letter.arrived_at_ms / 1_000);
-    if !follows(tombstone, letter) || day < tombstone.firstDay {
+    let is_spared = tombstone.spared.iter().any(|spared| spared.contains(tag.unwrap_or_default(), &(day..=day)));
+    if !follows(tombstone, letter) || day < tombstone.firstDay || is_spared {
         return false;
     }
     // A retention period adds such a tombstone every day, which must not take the newer letters.

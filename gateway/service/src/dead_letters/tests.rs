@@ -66,7 +66,7 @@ fn evicts_and_counts_the_oldest_letters_of_the_largest_owner() {
 fn an_erasure_covers_every_letter_that_may_have_its_readings() {
     let definition = Definition::generate(Address::ZERO, "urn:{{N}}".into(), "{}".into(), true);
     let covered = |device, name: Option<&str>| {
-        let tombstone = Tombstone { device, firstDay: 2, lastDay: 3, throughBatch: 0, time: 4 * 86_400 };
+        let tombstone = Tombstone { device, firstDay: 2, lastDay: 3, time: 4 * 86_400, ..Tombstone::default() };
         let tag = name.map(|name| definition.device(&format!("urn:{name}")).tag);
         let letter = |day: u64| Letter { arrived_at_ms: day * 86_400_000, ..Letter::default() };
         (1..6).filter(|day| erasure::covers(&tombstone, tag, &letter(*day))).collect::<Vec<_>>()

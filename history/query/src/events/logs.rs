@@ -13,7 +13,7 @@ use pervade_contracts::{
 use pervade_evm_ext::things;
 use pervade_private_access::decode_log;
 use pervade_rpc_types::{
-    EventDetail, EventFilter, EventId, EventKind, LoggedEvent, ReadingKind, RequestOperation, RequestStatus,
+    EventDetail, EventFilter, EventId, EventKind, LoggedEvent, ReadingKind, RequestOperation, RequestStatus, SparedDays,
 };
 use pervade_storage::{LogFilter, StateView, Storage, StorageError, Transaction};
 use std::time::{Duration, Instant};
@@ -284,8 +284,15 @@ fn erasure(Erased { stream, tombstone, .. }: &Erased) -> Decoded {
     let first_day = tombstone.firstDay;
     let last_day = tombstone.lastDay;
     let through_batch = U64::from(tombstone.throughBatch);
-    let detail = EventDetail::Erasure { stream: *stream, device, first_day, last_day, through_batch };
-    Decoded { thing: Some(device.unwrap_or(*stream)), detail, bytes: 0 }
+    let spared = tombstone.spared.iter().map(|it| SparedDays {
+        device: nonzero(it.device),
+        first_day: it.firstDay,
+        last_day: it.lastDay,
+    });
+    let spared = Vec::from_iter(spared);
+    let bytes = spared.len() * size_of::<SparedDays>();
+    let detail = EventDetail::Erasure { stream: *stream, device, first_day, last_day, through_batch, spared };
+    Decoded { thing: Some(device.unwrap_or(*stream)), detail, bytes }
 }
 
 fn decode_event<E: SolEvent>(log: &Log) -> Result<E, HistoryError> {

@@ -10,7 +10,7 @@ use alloy_primitives::{B256, Bytes, U64, U256};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::private::{
     BatchHeader, Period, Tombstone,
-    layout::{RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, tombstone_slots},
+    layout::{RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, tombstone_slot},
 };
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_store::{Erasure, Leaf, Presence, SaltedMessage};
@@ -162,7 +162,10 @@ pub(crate) fn bundle_page(
     }
     // The block times of the neighbors show that no batch outside the range overlaps the period.
     evidence.slots.extend(((first - 1).max(1)..=next.min(count)).map(|batch| batch_slots(stream, batch)[1]));
-    evidence.slots.extend(evidence.tombstones.iter().flat_map(|index| tombstone_slots(stream, *index)));
+    for &index in &evidence.tombstones {
+        let slots = tombstones[index as usize].slots(tombstone_slot(stream, index));
+        evidence.slots.extend(slots.into_iter().map(|(slot, _)| slot));
+    }
     evidence.slots.insert(counters_slot(stream));
     let mut nodes = prove_slots(&state, THINGS_ADDRESS, evidence.slots)?;
     nodes.extend(prove_slots(

@@ -1,5 +1,6 @@
 //! Describes the periods for which a response can lack messages.
 use alloy_primitives::{B256, U64};
+use pervade_contracts::private::{DAY_SECONDS, Tombstone};
 use pervade_rpc_types::{GapReason, HistoryGap};
 use std::ops::Range;
 
@@ -8,6 +9,30 @@ const GAPS_MAX: usize = 64;
 
 pub(super) fn gap(reason: GapReason, device: Option<B256>, times_ms: Range<u64>) -> HistoryGap {
     HistoryGap { reason, device, from_time_ms: U64::from(times_ms.start), to_time_ms: U64::from(times_ms.end) }
+}
+
+/// Returns the days that a tombstone erases from the selected devices, or from any device if there are none.
+pub(super) fn erased_by(tombstone: &Tombstone, devices: &[B256]) -> Vec<HistoryGap> {
+    let start_ms = |day: u64| day * DAY_SECONDS * 1_000;
+    let end_ms = start_ms(u64::from(tombstone.lastDay) + 1);
+    let differs_by_device =
+        tombstone.device.is_zero() && tombstone.spared.iter().any(|it| devices.contains(&it.device));
+    let tags = if differs_by_device { devices } else { std::slice::from_ref(&tombstone.device) };
+
+    let mut gaps = Vec::new();
+    for &tag in tags {
+        let device = (!tag.is_zero()).then_some(tag);
+        let mut kept = Vec::from_iter(tombstone.spared.iter().filter(|spared| spared.is_for(tag)));
+        kept.sort_by_key(|spared| spared.firstDay);
+        let mut from_ms = start_ms(tombstone.firstDay.into());
+        for spared in kept {
+            gaps.push(gap(GapReason::Erased, device, from_ms..end_ms.min(start_ms(spared.firstDay.into()))));
+            from_ms = from_ms.max(start_ms(u64::from(spared.lastDay) + 1));
+        }
+        gaps.push(gap(GapReason::Erased, device, from_ms..end_ms));
+    }
+    gaps.retain(|gap| gap.from_time_ms < gap.to_time_ms);
+    gaps
 }
 
 /// Limits gaps to a period, merges those that touch, and limits their number.
@@ -39,6 +64,20 @@ pub(super) fn summarize(mut gaps: Vec<HistoryGap>, times_ms: &Range<u64>) -> Vec
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pervade_contracts::private::SparedDays;
+
+    #[test]
+    fn spared_days_are_no_gap_for_their_device() {
+        let [held, other] = [1, 2].map(B256::repeat_byte);
+        let spared = vec![
+            SparedDays { device: B256::ZERO, firstDay: 8, lastDay: u32::MAX },
+            SparedDays { device: held, firstDay: 3, lastDay: 4 },
+        ];
+        let tombstone = Tombstone { firstDay: 1, lastDay: 9, spared, ..Tombstone::default() };
+        let days = |device, first: u64, end: u64| gap(GapReason::Erased, device, first * 86_400_000..end * 86_400_000);
+        assert_eq!(erased_by(&tombstone, &[held]), [days(Some(held), 1, 3), days(Some(held), 5, 8)]);
+        assert_eq!(erased_by(&tombstone, &[other]), [days(None, 1, 8)]);
+    }
 
     #[test]
     fn gaps_are_clipped_merged_and_widened_beyond_the_limit() {

@@ -4,7 +4,7 @@
 //! which a response can lack messages without reading the stream's history.
 use super::{
     CommittedMessage, Scan, ScanCursor, Selection, Visit,
-    gaps::{gap, summarize},
+    gaps::{erased_by, gap, summarize},
     latest_state,
     rollups::{MINUTE_MS, Rollup},
     scan::{TIME_MAX, WINDOW_BATCHES},
@@ -18,7 +18,7 @@ use alloy_primitives::{Address, B256, U64};
 use pervade_contracts::{
     IPrivateStreams::Committed,
     Rules,
-    private::{BatchHeader, DAY_SECONDS, PrivateStream, Tombstone},
+    private::{BatchHeader, PrivateStream, Tombstone},
 };
 use pervade_evm_ext::{mapping, private::PrivateState};
 use pervade_private_access::{Mappings, PrivateProgress, PrivateStreams, Replay, decode_log};
@@ -38,8 +38,6 @@ use tokio::{runtime::Handle, time::timeout};
 
 /// The maximum number of missing batches whose times are looked up. Any others could have any time.
 const MISSING_HEADERS_MAX: usize = 1_024;
-/// The length of a day in milliseconds.
-const DAY_MS: u64 = DAY_SECONDS * 1_000;
 /// The maximum number of a device's newest messages in which a list seeks one with readings.
 const LISTED_MESSAGES_MAX: usize = 16;
 
@@ -576,10 +574,7 @@ impl<'a> PrivateView<'a> {
             let is_selected = tombstone.device.is_zero() || devices.is_empty() || devices.contains(&tombstone.device);
             is_selected && (first.is_removed() || tombstone.throughBatch >= first.number)
         });
-        let gaps = relevant.map(|tombstone| {
-            let times_ms = u64::from(tombstone.firstDay) * DAY_MS..(u64::from(tombstone.lastDay) + 1) * DAY_MS;
-            gap(GapReason::Erased, Some(tombstone.device).filter(|device| !device.is_zero()), times_ms)
-        });
+        let gaps = relevant.flat_map(|tombstone| erased_by(tombstone, devices));
         let mut gaps = summarize(gaps.collect(), &(0..u64::MAX));
         // A message is erased as a whole, even if some of its readings are from other days.
         for erased in gaps.clone() {

@@ -4,8 +4,8 @@ use crate::{
     codec::{Put, Reader},
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::private as on_chain;
-use std::ops::RangeInclusive;
+use pervade_contracts::private::{self as on_chain, SparedDays};
+use std::{ops::RangeInclusive, sync::Arc};
 
 /// What a gateway commits for a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -96,7 +96,7 @@ impl From<&on_chain::BatchHeader> for Commitment {
 }
 
 /// An order to erase messages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tombstone {
     /// The tag of the device, or `None` for the whole stream.
     pub device: Option<B256>,
@@ -106,6 +106,8 @@ pub struct Tombstone {
     pub last_day: u32,
     /// The number of the first batch to which it does not apply.
     pub before_batch: u64,
+    /// The exceptions, which agreements need. A message that touches one of them is kept.
+    pub spared: Arc<[SparedDays]>,
 }
 
 impl Tombstone {
@@ -125,6 +127,12 @@ impl Tombstone {
         out.put_number(self.first_day.into());
         out.put_number(self.last_day.into());
         out.put_number(self.before_batch);
+        // The exceptions fill the rest of the frame.
+        for spared in self.spared.iter() {
+            out.extend(spared.device);
+            out.put_number(spared.firstDay.into());
+            out.put_number(spared.lastDay.into());
+        }
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Invalid> {
@@ -136,8 +144,18 @@ impl Tombstone {
             first_day: reader.number("a day")?,
             last_day: reader.number("a day")?,
             before_batch: reader.number("a batch number")?,
+            spared: read_spared(reader)?.into(),
         })
     }
+}
+
+fn read_spared(reader: &mut Reader<'_>) -> Result<Vec<SparedDays>, Invalid> {
+    let mut spared = Vec::new();
+    while !reader.0.is_empty() {
+        let device = B256::new(reader.array("a tag")?);
+        spared.push(SparedDays { device, firstDay: reader.number("a day")?, lastDay: reader.number("a day")? });
+    }
+    Ok(spared)
 }
 
 impl From<&on_chain::Tombstone> for Tombstone {
@@ -147,6 +165,7 @@ impl From<&on_chain::Tombstone> for Tombstone {
             first_day: tombstone.firstDay,
             last_day: tombstone.lastDay,
             before_batch: tombstone.throughBatch.saturating_add(1),
+            spared: Arc::from(tombstone.spared.as_slice()),
         }
     }
 }

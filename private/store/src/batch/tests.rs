@@ -39,7 +39,8 @@ pub fn date(message: &Message) -> Span {
 }
 
 fn erase(contents: &mut Contents, header: Header, device: usize) {
-    let tombstone = Tombstone { device: Some(tag(device)), first_day: 0, last_day: u32::MAX, before_batch: 2 };
+    let tombstone =
+        Tombstone { device: Some(tag(device)), last_day: u32::MAX, before_batch: 2, ..Tombstone::default() };
     contents.erase(&Erasure::of(&Commitment { number: 1, block_number: 1, block_time: 1, header }, [tombstone]));
 }
 

@@ -29,7 +29,7 @@ impl<'a> StreamEraser<'a> {
         if index > expected {
             return Err(Error::TombstoneGap { expected, given: index });
         }
-        if index == expected { self.record(Some(*tombstone)) } else { Ok(()) }
+        if index == expected { self.record(Some(tombstone.clone())) } else { Ok(()) }
     }
 
     pub fn apply_tombstone(&self, index: u64, tombstone: &Tombstone) -> Result<(), Error> {
@@ -62,7 +62,7 @@ impl<'a> StreamEraser<'a> {
 
     /// Appends to the file of tombstones. The caller holds `writer`.
     fn record(&self, record: Option<Tombstone>) -> Result<(), Error> {
-        self.stream.state.read().tombstones.write(record)?;
+        self.stream.state.read().tombstones.write(record.as_ref())?;
         let mut state = self.stream.state.write();
         state.tombstones.register(record);
         state.memos.get_mut().clear();

@@ -39,7 +39,7 @@ impl Tombstones {
 
     /// Returns the oldest tombstone whose erasure is not complete.
     pub fn pending(&self) -> Option<Tombstone> {
-        self.list.get(self.applied as usize).map(|(tombstone, _)| *tombstone)
+        self.list.get(self.applied as usize).map(|(tombstone, _)| tombstone.clone())
     }
 
     pub fn of(&self, commitment: &Commitment) -> Erasure {
@@ -53,16 +53,16 @@ impl Tombstones {
 
     fn among_first(&self, count: usize, commitment: &Commitment) -> Erasure {
         let first = self.list.partition_point(|(_, reach)| *reach <= commitment.number);
-        Erasure::of(commitment, self.list.iter().take(count).skip(first).map(|(tombstone, _)| *tombstone))
+        Erasure::of(commitment, self.list.iter().take(count).skip(first).map(|(tombstone, _)| tombstone.clone()))
     }
 
     /// Writes a tombstone, or with `None` the end of an erasure. It takes effect with [`Self::register`].
-    pub fn write(&self, record: Option<Tombstone>) -> Result<(), Error> {
+    pub fn write(&self, record: Option<&Tombstone>) -> Result<(), Error> {
         files::append(&self.path, self.bytes, &encode(record))
     }
 
     pub fn register(&mut self, record: Option<Tombstone>) {
-        self.bytes += encode(record).len() as u64;
+        self.bytes += encode(record.as_ref()).len() as u64;
         match record {
             Some(tombstone) => {
                 let reach = self.list.last().map_or(0, |(_, reach)| *reach).max(tombstone.before_batch);
@@ -73,7 +73,7 @@ impl Tombstones {
     }
 }
 
-fn encode(record: Option<Tombstone>) -> Vec<u8> {
+fn encode(record: Option<&Tombstone>) -> Vec<u8> {
     let mut contents = Vec::new();
     if let Some(tombstone) = record {
         tombstone.put(&mut contents);

@@ -48,13 +48,16 @@ pub(super) struct Agent {
     pub(super) slice_length: Duration,
 }
 
-/// The open triggers of a stream that the member reports.
+/// The open triggers of a stream that the member reports, and its erasures that are due.
 #[derive(Default)]
 struct StreamDuties {
     /// The revision of the stream at which they were listed.
     revision: Option<u64>,
     ids: BTreeSet<U256>,
     reporters: BTreeMap<U256, Reporter>,
+    /// For another member's stream, the time of the next look at its erasures, and whether one was due at the last.
+    next_erasure_check: Option<Instant>,
+    was_erasure_due: bool,
 }
 
 /// The inputs and the result of a round.
@@ -188,7 +191,8 @@ impl Round<'_> {
             duties.revision = Some(stream.revision);
         }
         self.party = stream.member;
-        if stream.member == self.member { self.erasures(id) } else { self.challenges(id, &stream, report, is_healthy) }
+        self.erasures(id, duties)?;
+        if stream.member == self.member { Ok(()) } else { self.challenges(id, &stream, report, is_healthy) }
     }
 
     /// Evaluates a trigger, and returns whether there are batches left to examine.
@@ -221,12 +225,29 @@ impl Round<'_> {
         Ok(is_behind)
     }
 
-    fn erasures(&mut self, stream: B256) -> Result<()> {
-        for erasure in self.head.state.pending_erasures(stream)?.into_iter().filter(|erasure| !erasure.is_held) {
+    /// Adds the calls that make the tombstones which are due. Every holder of a stream does so, since the owner's node
+    /// may be gone. The owner gets a head start, so that the others usually pay no gas.
+    fn erasures(&mut self, stream: B256, duties: &mut StreamDuties) -> Result<()> {
+        let is_owner = self.party == self.member;
+        if !is_owner && duties.next_erasure_check.is_some_and(|next| self.instant < next) {
+            return Ok(());
+        }
+        let mut due = self.head.state.pending_erasures(stream)?;
+        due.retain(|erasure| !erasure.is_held);
+        let can_expire = self.head.state.can_expire(stream)?;
+        let is_due = can_expire || !due.is_empty();
+        let was_due = std::mem::replace(&mut duties.was_erasure_due, is_due);
+        let is_overdue = is_due && was_due;
+        if !is_owner && !is_overdue {
+            duties.next_erasure_check = Some(self.instant + self.service.settings.challenge_delay);
+            return Ok(());
+        }
+
+        for erasure in due {
             let call = abi::completeErasureCall { stream, erasure: erasure.id };
             self.act(Subject::Erasure { stream, erasure: erasure.id }, Priority::Outcome, &call);
         }
-        if self.head.state.can_expire(stream)? {
+        if can_expire {
             self.act(Subject::Retention { stream }, Priority::Outcome, &abi::expireCall { stream });
         }
         Ok(())

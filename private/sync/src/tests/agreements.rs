@@ -1,9 +1,15 @@
 //! Tests that a node follows the streams of its member's agreements, from the chain's state alone.
-use super::network::{AUDITOR, Network, OWNER, READER, START, TestNode, key, settings};
+use super::{
+    agent::Party,
+    network::{AUDITOR, Network, OWNER, READER, START, TestNode, key, settings},
+};
 use crate::{AcceptedOwners, SyncSettings};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, Bearer, IAgreements, Money, Offer, SharedStream, Timing};
+use pervade_contracts::{
+    IPrivateStreams::setRetentionCall,
+    agreements::{AGREEMENTS_ADDRESS, Bearer, IAgreements, Money, Offer, SharedStream, Timing},
+};
 use pervade_storage::StateReader;
 
 /// Puts an agreement in force in which the reader pays the owner for the device `a`.
@@ -50,7 +56,11 @@ fn agree(network: &Network) {
     let propose =
         IAgreements::proposeCall { offer: offer.clone(), periods: 1, annex: Default::default(), reviewedBlock: 0 };
     send(OWNER, deposit, propose.abi_encode());
-    send(READER, deposit, IAgreements::acceptCall { offer: offer.clone(), periods: 1 }.abi_encode());
+    send(
+        READER,
+        deposit,
+        IAgreements::acceptCall { offer: offer.clone(), periods: 1, reviewedBlock: u64::MAX }.abi_encode(),
+    );
     send(AUDITOR, U256::ZERO, IAgreements::consentCall { offer }.abi_encode());
 }
 
@@ -95,5 +105,34 @@ fn an_agreement_makes_a_node_follow_a_stream_that_a_grant_does_not() {
         agree(&network);
         network.sync(&reader, &[&owner]);
         assert_eq!(reader.values(network.tag("a")), [1, 2]);
+    }
+}
+
+#[test]
+fn a_reader_applies_the_retention_without_the_owner_and_keeps_what_its_agreement_needs() {
+    let network = Network::new();
+    let owner = network.owner();
+    let mut reader = Party::new(network.node(READER, 0));
+    let [held, other] = ["a", "b"].map(|device| network.tag(device));
+    network.grant(READER, None, 0, u64::MAX);
+    agree(&network);
+    network.commit(&owner, &[("a", 1), ("b", 2)]);
+    network.wait(86_400);
+    network.commit(&owner, &[("a", 3), ("b", 4)]);
+    network.sync(&reader.node, &[&owner]);
+    network.send(OWNER, &setRetentionCall { stream: network.stream, retentionDays: 1 });
+
+    network.wait(2 * 86_400);
+    assert!(reader.act(&network, &[]).is_empty(), "the owner has a head start");
+    network.wait(settings().challenge_delay.as_secs());
+    assert_eq!(reader.act(&network, &[]), ["expire"]);
+    assert!(reader.act(&network, &[]).is_empty());
+
+    // The agreement holds only the first day of its device, which a new node can still verify.
+    network.sync(&owner, &[]);
+    let second = network.node(READER, 1);
+    network.sync(&second, &[&owner]);
+    for node in [&reader.node, &owner, &second] {
+        assert_eq!((node.values(held), node.values(other), node.status().missing), (vec![1], vec![], 0));
     }
 }

@@ -83,6 +83,13 @@ pub fn member_of(frame: &mut Frame<'_>, account: Address) -> Result<Option<u32>>
     Ok(Account::load(frame, account)?.member)
 }
 
+/// Returns the member behind an account or contract, even a revoked one, unless that member is expelled.
+pub(crate) fn unexpelled_member(frame: &mut Frame<'_>, address: Address) -> Result<Option<u32>> {
+    let number = frame.call().block_number;
+    let Some(id) = member_of(frame, address)? else { return Ok(None) };
+    Ok(members::standing_at(frame, id, number)?.filter(|standing| !standing.is_expelled).map(|_| id))
+}
+
 /// Returns the member that an account acts for, unless the account is revoked or the member expelled.
 ///
 /// A contract acts only for the member whose admin it is. Anyone may be able to call its other contracts.

@@ -64,8 +64,27 @@ impl NumberSet {
 
     /// Returns the least number.
     pub(super) fn first(self, frame: &mut Frame<'_>) -> Result<Option<u64>> {
-        let mut number = 0u64;
-        for level in (0..LEVELS).rev() {
+        self.descend(frame, LEVELS, 0)
+    }
+
+    /// Returns the least number that is greater than `number`.
+    pub(super) fn first_after(self, frame: &mut Frame<'_>, number: u64) -> Result<Option<u64>> {
+        for level in 0..LEVELS {
+            let slot = self.word_slot(frame, level, number)?;
+            let own = bit(level, number);
+            let later = frame.load(THINGS_ADDRESS, slot)? & !(own | own.wrapping_sub(U256::ONE));
+            if !later.is_zero() {
+                let shift = level.saturating_mul(8);
+                let upper = number.wrapping_shr(shift) & !0xff;
+                return self.descend(frame, level, (upper | later.trailing_zeros() as u64).wrapping_shl(shift));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the least number that differs from `number` only in its lowest `levels` bytes, which are zero.
+    fn descend(self, frame: &mut Frame<'_>, levels: u32, mut number: u64) -> Result<Option<u64>> {
+        for level in (0..levels).rev() {
             let slot = self.word_slot(frame, level, number)?;
             let word = frame.load(THINGS_ADDRESS, slot)?;
             if word.is_zero() {

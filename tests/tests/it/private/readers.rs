@@ -107,12 +107,13 @@ pub async fn order_erasure(scene: &Scene) -> eyre::Result<()> {
     let output = north.run(&format!("{erase} --yes")).await?;
     ensure!(output.contains("pending") && !output.contains("nothing is erased"), "{output}");
     north.wait_for_output("private status", |text| text.contains(&format!("erasure 1 of {}", device.id))).await?;
-    scene.wait_for_history(north, device).await?;
-    let audited = device.sent()[..*scene.audited.lock()].to_vec();
+    // These are the shipment's. A later message is gone already if its day is not one of the agreement's.
+    let billed = device.sent()[..5].to_vec();
     for holder in [north, &scene.retailer, &scene.auditor] {
+        holder.wait_for_output("private status", |text| text.contains("1 of 1 applied")).await?;
         let mut files = Haystack::default();
         files.add_files(&holder.store())?;
-        let markers = device.stored_markers(|sent| audited.iter().any(|it| it.payload == sent.payload));
+        let markers = device.stored_markers(|sent| billed.iter().any(|it| it.payload == sent.payload));
         files.has_all(&markers).map_err(|error| error.wrap_err(holder.name))?;
     }
     Ok(())
@@ -127,12 +128,12 @@ pub async fn complete_erasure(
     let north = &scene.north;
     let retailer = &scene.retailer;
     let auditor = &scene.auditor;
-    let is_applied = |text: &str| text.contains("1 of 1 applied");
+    let is_applied = |text: &str| text.contains("2 of 2 applied");
     cluster.stop(auditor.index).await?;
     let offline = async {
         let call = IPrivateStreams::privateStreamOfCall { stream: scene.north_fleet.stream };
         ensure!(
-            north.view(THINGS_ADDRESS, &call).await?.tombstones == 0,
+            north.view(THINGS_ADDRESS, &call).await?.tombstones == 1,
             "the erasure did not wait for the open agreement"
         );
         if let Some(shipment) = shipment {

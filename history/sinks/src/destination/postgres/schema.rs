@@ -154,6 +154,7 @@ const ERASURES: Table = Table {
             required("first_day", "date"),
             required("last_day", "date"),
             required("through_batch", "bigint"),
+            required("spared", "jsonb"),
         ],
     ],
 };
@@ -309,10 +310,18 @@ pub(super) async fn add_private(transaction: &Transaction<'_>, schema: &str) -> 
 /// then the series that have none left, which hold the IDs of the devices.
 pub(super) fn erase(schema: &str) -> [String; 2] {
     let covers = "e.id = $1 AND (s.fleet = e.stream OR s.thing = e.stream) AND s.thing = coalesce(e.device, s.thing)";
+    let spared = format!(
+        "SELECT k->>'device' AS device, (k->>'firstDay')::date AS first_day, (k->>'lastDay')::date AS last_day \
+         FROM {schema}.erasures e, jsonb_array_elements(e.spared) k WHERE e.id = $1"
+    );
+    // With two conditions in place of an `OR`, PostgreSQL can look up a device's exceptions in a hash table.
+    let not_spared = "NOT EXISTS (SELECT FROM spared k WHERE v.day BETWEEN k.first_day AND k.last_day AND k.device";
     [
         format!(
-            "DELETE FROM {schema}.reading_values v USING {schema}.series s, {schema}.erasures e WHERE {covers} \
-             AND v.series_id = s.id AND v.day BETWEEN e.first_day AND e.last_day AND v.batch <= e.through_batch"
+            "WITH spared AS ({spared}) \
+             DELETE FROM {schema}.reading_values v USING {schema}.series s, {schema}.erasures e WHERE {covers} \
+             AND v.series_id = s.id AND v.day BETWEEN e.first_day AND e.last_day AND v.batch <= e.through_batch \
+             AND {not_spared} = s.thing) AND {not_spared} IS NULL)"
         ),
         format!(
             "DELETE FROM {schema}.series s USING {schema}.erasures e WHERE {covers} \

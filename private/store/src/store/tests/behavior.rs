@@ -118,8 +118,11 @@ fn a_peer_may_omit_only_what_a_tombstone_covers() {
     let scopes = [Scope::Devices([tag(0)].into()), Scope::Whole];
 
     let day = erasure.last_day + 1;
-    let misses =
-        [tombstone(Some(tag(2)), 2), tombstone(None, 1), Tombstone { first_day: day, last_day: day, ..erasure }];
+    let misses = [
+        tombstone(Some(tag(2)), 2),
+        tombstone(None, 1),
+        Tombstone { first_day: day, last_day: day, ..erasure.clone() },
+    ];
     for (index, miss) in (0..).zip(misses) {
         reader.apply_tombstone(stream, index, &miss).unwrap();
         assert!(scopes.iter().all(|scope| matches!(import(scope), Err(Error::UnknownErasure { batch: 1 }))));

@@ -1,5 +1,6 @@
 //! Readers' time spans and erasures select single messages by event time, in batches that mix several days.
 use super::{faults::Fault, *};
+use pervade_contracts::private::SparedDays;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -18,6 +19,12 @@ struct Sent {
 fn random_days(rng: &mut StdRng) -> RangeInclusive<u64> {
     let last = TODAY - rng.random_range(0..4);
     last - rng.random_range(0..2)..=last
+}
+
+fn random_exception(rng: &mut StdRng) -> SparedDays {
+    let days = random_days(rng);
+    let device = if rng.random_bool(0.7) { tag(rng.random_range(0..3)) } else { B256::ZERO };
+    SparedDays { device, firstDay: *days.start() as u32, lastDay: *days.end() as u32 }
 }
 
 fn check(store: &Store, sent: &[Sent], is_expected: impl Fn(&Sent) -> bool) {
@@ -62,16 +69,23 @@ fn run(seed: u64) {
             let first_day = *days.start() as u32;
             let last_day = *days.end() as u32;
             let index = owner.tombstone_count(stream);
-            let erase = |store: &Store| {
-                store.apply_tombstone(stream, index, &Tombstone { device, first_day, last_day, before_batch: 4 })
-            };
+            let spared = (0..rng.random_range(0..3)).map(|_| random_exception(&mut rng)).collect();
+            let tombstone = Tombstone { device, first_day, last_day, before_batch: 4, spared };
+            let erase = |store: &Store| store.apply_tombstone(stream, index, &tombstone);
             let _ = faults::with(&mut Some(Fault { after_steps: rng.random_range(0..30), is_crash: true }), || {
                 erase(&reader)
             });
             drop(reader);
             reader = open(1);
             [&owner, &reader].into_iter().try_for_each(erase).unwrap();
-            sent.iter_mut().filter(selects).for_each(|it| it.is_erased = true);
+            for it in sent.iter_mut().filter(selects) {
+                let keeps = |spared: &SparedDays| {
+                    [B256::ZERO, it.device].contains(&spared.device)
+                        && (spared.firstDay..=spared.lastDay).any(|day| it.days.contains(&u64::from(day)))
+                };
+                let is_spared = tombstone.spared.iter().any(keeps);
+                it.is_erased |= !is_spared;
+            }
         } else {
             let commitment = commitments[rng.random_range(0..3)];
             let batch = commitment.number;

@@ -40,7 +40,7 @@ fn commit(store: &Store, number: u64, messages: Vec<DeviceMessage>) -> Commitmen
 /// Returns a tombstone for the day of [`NOON_MS`].
 fn tombstone(device: Option<B256>, before_batch: u64) -> Tombstone {
     let day = (NOON_MS / DAY_MS) as u32;
-    Tombstone { device, first_day: day, last_day: day, before_batch }
+    Tombstone { device, first_day: day, last_day: day, before_batch, ..Tombstone::default() }
 }
 
 fn files_in(directory: &Path) -> Vec<PathBuf> {

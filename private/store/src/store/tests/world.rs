@@ -194,10 +194,10 @@ impl World {
                 let device = matches!(operation, Operation::EraseDevice).then(|| self.random_device().tag);
                 let first_day = (NOON_MS / DAY_MS + self.rng.random_range(0..DAYS)) as u32;
                 let last_day = first_day + self.rng.random_range(0..2);
-                let tombstone = Tombstone { device, first_day, last_day, before_batch: next };
+                let tombstone = Tombstone { device, first_day, last_day, before_batch: next, ..Tombstone::default() };
                 let index = self.model.tombstones.len() as u64;
                 let erase = |store: &Store| store.apply_tombstone(stream, index, &tombstone);
-                self.change(|model| model.tombstones.push(tombstone), erase);
+                self.change(|model| model.tombstones.push(tombstone.clone()), erase);
             }
             Operation::Reopen => self.reopen(),
         }

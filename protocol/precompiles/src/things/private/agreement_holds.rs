@@ -1,13 +1,13 @@
 //! The holds of agreements, which keep a device's batches from being erased and let the parties read them.
 //!
 //! Their number has no limit, because a party could fill a limited table to keep the arbiter out of a dispute. Holds
-//! are listed per device instead. Where too many apply to check them in one transaction, every day from the stream's
-//! first held day counts as held, which can delay an erasure but never grants reading.
+//! are listed per device instead, and devices per day on which one of their holds starts. Where too many apply to check
+//! them in one transaction, every day from the start of the first unchecked one counts as held, which can delay an
+//! erasure but never grants reading.
 //!
 //! ```text
-//! +17  table of the devices with holds, in which zero is the whole stream
-//! +19  mapping(device => table of holds)
-//! +20  mapping(day => number of holds that start on it), +21 the set of those days
+//! +19  mapping(device => table of holds), in which zero is the whole stream
+//! +20  mapping(day => table of the devices with holds that start on it), +21 the set of those days
 //! ```
 use super::{Key, Reader, Row, StreamRecord, Table};
 use crate::{
@@ -23,33 +23,42 @@ use pervade_contracts::{
     ISettlement::{HoldReleased, HoldSet, setHoldCall},
     Rules,
     private::{
-        BatchHeader, day_of,
-        layout::{narrow, pack, unpack},
+        BatchHeader, SparedDays, day_of,
+        layout::{TOMBSTONE_SLOTS, narrow, pack, unpack},
     },
 };
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
-const HELD_DEVICES: u64 = 17;
 const DEVICE_HOLDS: u64 = 19;
-const START_COUNTS: u64 = 20;
+const DAY_DEVICES: u64 = 20;
 const START_DAYS: u64 = 21;
 /// The two times, followed by the readers' members.
 const AGREEMENT_HOLD_BITS: [usize; 10] = [40, 40, 16, 16, 16, 16, 16, 16, 16, 16];
 const _: () = assert!(Rules::LATEST.limits.hold_readers_max <= 8 && Rules::LATEST.limits.members_max < 1 << 16);
+// A tombstone has two words of its own, two for each checked hold, and two for the unchecked ones.
+const _: () = assert!(Rules::LATEST.limits.holds_checked_max as u64 <= TOMBSTONE_SLOTS / 2 - 2);
 
-struct HeldDevice(B256);
+/// A device with a hold that starts on some day.
+struct HeldDevice {
+    device: B256,
+    /// The number of its other holds that start on that day. It is usually zero, which costs no storage.
+    others: u64,
+}
 
 impl Row for HeldDevice {
     fn key(&self) -> Key {
-        (U256::ZERO, self.0)
+        (U256::ZERO, self.device)
     }
 
     fn words(&self) -> [U256; 2] {
-        [U256::ZERO, self.0.into()]
+        [U256::from(self.others), self.device.into()]
     }
 
-    fn from_words([_, device]: [U256; 2]) -> Self {
-        Self(device.into())
+    fn from_words([others, device]: [U256; 2]) -> Self {
+        Self { device: device.into(), others: others.saturating_to() }
     }
 }
 
@@ -59,6 +68,16 @@ struct AgreementHold {
     from_time: u64,
     to_time: u64,
     members: BTreeSet<u32>,
+}
+
+impl AgreementHold {
+    fn first_day(&self) -> u32 {
+        day_of(self.from_time)
+    }
+
+    fn last_day(&self) -> u32 {
+        day_of(self.to_time.saturating_sub(1))
+    }
 }
 
 impl Row for AgreementHold {
@@ -80,20 +99,18 @@ impl Row for AgreementHold {
 
 /// The holds on one stream.
 pub(super) struct AgreementHolds {
-    devices: Table<HeldDevice>,
     /// The slot of the mapping from a device to its table of holds.
     by_device: U256,
-    /// The slot of the mapping from a day to the number of holds that start on it.
-    start_counts: U256,
+    /// The slot of the mapping from a day to the table of the devices with holds that start on it.
+    by_day: U256,
     start_days: NumberSet,
 }
 
 impl AgreementHolds {
     pub(super) fn of(stream: &StreamRecord) -> Self {
         Self {
-            devices: Table::at(stream.slot(HELD_DEVICES)),
             by_device: stream.slot(DEVICE_HOLDS),
-            start_counts: stream.slot(START_COUNTS),
+            by_day: stream.slot(DAY_DEVICES),
             start_days: NumberSet::at(stream.slot(START_DAYS)),
         }
     }
@@ -102,13 +119,27 @@ impl AgreementHolds {
         frame.mapping(self.by_device, device).map(Table::at)
     }
 
-    /// Changes the number of holds that start on the same day as `hold`.
-    fn count_start(&self, frame: &mut Frame<'_>, hold: &AgreementHold, change: i64) -> Result<()> {
-        let day = u64::from(day_of(hold.from_time));
-        let slot = frame.mapping_of(self.start_counts, U256::from(day))?;
-        let count = frame.load(THINGS_ADDRESS, slot)?.saturating_to::<u64>().saturating_add_signed(change);
-        frame.store(THINGS_ADDRESS, slot, U256::from(count))?;
-        if count == 0 { self.start_days.remove(frame, day) } else { self.start_days.insert(frame, day) }
+    fn starting_on(&self, frame: &mut Frame<'_>, day: u32) -> Result<Table<HeldDevice>> {
+        frame.mapping_of(self.by_day, U256::from(day)).map(Table::at)
+    }
+
+    /// Records that one more hold on a device starts on a day.
+    fn add_start(&self, frame: &mut Frame<'_>, device: B256, day: u32) -> Result<()> {
+        let table = self.starting_on(frame, day)?;
+        let others = table.get(frame, (U256::ZERO, device))?.map_or(0, |held| held.others.saturating_add(1));
+        table.put(frame, &HeldDevice { device, others })?;
+        self.start_days.insert(frame, day.into())
+    }
+
+    /// Reverses [`Self::add_start`].
+    fn remove_start(&self, frame: &mut Frame<'_>, device: B256, day: u32) -> Result<()> {
+        let table = self.starting_on(frame, day)?;
+        let key = (U256::ZERO, device);
+        if let Some(others) = table.get(frame, key)?.and_then(|held| held.others.checked_sub(1)) {
+            return table.put(frame, &HeldDevice { device, others });
+        }
+        table.remove(frame, key)?;
+        if table.count(frame)? == 0 { self.start_days.remove(frame, day.into()) } else { Ok(()) }
     }
 
     /// Returns the first day that an agreement holds, for any device.
@@ -116,42 +147,77 @@ impl AgreementHolds {
         Ok(self.start_days.first(frame)?.map(narrow))
     }
 
-    /// Returns whether one of the holds on these devices matches, or they are too many to check.
-    fn may_have_hold(
+    /// Returns the next day on which a hold starts.
+    fn next_start(&self, frame: &mut Frame<'_>, day: u32) -> Result<Option<u32>> {
+        Ok(self.start_days.first_after(frame, day.into())?.map(narrow))
+    }
+
+    /// Adds the holds on these devices to `checked`. Returns `false` as soon as they would be too many.
+    fn check(
         &self,
         frame: &mut Frame<'_>,
-        devices: BTreeSet<B256>,
-        matches: impl Fn(&AgreementHold) -> bool,
+        devices: impl IntoIterator<Item = B256>,
+        checked: &mut BTreeMap<B256, Vec<AgreementHold>>,
     ) -> Result<bool> {
-        let mut count = 0usize;
+        let mut count: usize = checked.values().map(Vec::len).sum();
         for device in devices {
+            if checked.contains_key(&device) {
+                continue;
+            }
             let table = self.on_device(frame, device)?;
             count = count.saturating_add(table.count(frame)?);
-            if count > frame.rules().limits.holds_checked_max || table.rows(frame)?.iter().any(&matches) {
-                return Ok(true);
+            if count > frame.rules().limits.holds_checked_max {
+                return Ok(false);
             }
+            checked.insert(device, table.rows(frame)?);
         }
-        Ok(false)
+        Ok(true)
     }
 
-    /// Returns whether an agreement may hold one of these days of a device, or of any device if `device` is zero.
-    pub(super) fn is_held(&self, frame: &mut Frame<'_>, device: B256, first_day: u32, last_day: u32) -> Result<bool> {
-        if self.first_held_day(frame)?.is_none_or(|day| last_day < day) {
-            return Ok(false);
+    /// Returns what a tombstone must spare if it erases some days of a device, or of all devices if `device` is zero.
+    /// A message is erased as a whole, so holds within `reach` days count too.
+    pub(super) fn spared(
+        &self,
+        frame: &mut Frame<'_>,
+        device: B256,
+        days: &RangeInclusive<u32>,
+        reach: u32,
+    ) -> Result<Vec<SparedDays>> {
+        let reached = days.start().saturating_sub(reach)..=days.end().saturating_add(reach);
+        // Every hold that starts before this day is checked.
+        let mut unchecked_from = self.first_held_day(frame)?;
+        if unchecked_from.is_none_or(|day| *reached.end() < day) {
+            return Ok(Vec::new());
         }
-        let devices = if !device.is_zero() {
-            BTreeSet::from([B256::ZERO, device])
-        } else if self.devices.count(frame)? <= frame.rules().limits.holds_checked_max {
-            self.devices.rows(frame)?.into_iter().map(|held| held.0).collect()
-        } else {
-            return Ok(true);
-        };
-        self.may_have_hold(frame, devices, |hold| {
-            day_of(hold.from_time) <= last_day && first_day <= day_of(hold.to_time.saturating_sub(1))
-        })
+
+        let mut checked = BTreeMap::new();
+        if device.is_zero() {
+            // A busy fleet has thousands of later holds, and one exception can stand for them all.
+            while let Some(day) = unchecked_from.filter(|day| day <= days.end()) {
+                let table = self.starting_on(frame, day)?;
+                if table.count(frame)? > frame.rules().limits.holds_checked_max {
+                    break;
+                }
+                let devices = table.rows(frame)?.into_iter().map(|held| held.device);
+                if !self.check(frame, devices, &mut checked)? {
+                    break;
+                }
+                unchecked_from = self.next_start(frame, day)?;
+            }
+        } else if self.check(frame, [B256::ZERO, device], &mut checked)? {
+            unchecked_from = None;
+        }
+
+        let mut spans = BTreeSet::from_iter(unchecked_from.map(|day| (B256::ZERO, day, u32::MAX)));
+        for (device, holds) in checked {
+            let earlier = holds.iter().filter(|hold| unchecked_from.is_none_or(|day| hold.first_day() < day));
+            spans.extend(earlier.map(|hold| (device, hold.first_day(), hold.last_day())));
+        }
+        let all = spans.into_iter().map(|(device, first, last)| SparedDays { device, firstDay: first, lastDay: last });
+        Ok(all.filter(|spared| spared.touches(&reached)).collect())
     }
 
-    /// Returns whether an agreement entitles a member to challenge a device's part of a batch.
+    /// Returns whether an agreement entitles a member to challenge a device's part of a batch, or too many may.
     pub(super) fn is_held_for(
         &self,
         frame: &mut Frame<'_>,
@@ -159,14 +225,22 @@ impl AgreementHolds {
         device: B256,
         batch: &BatchHeader,
     ) -> Result<bool> {
-        self.may_have_hold(frame, BTreeSet::from([B256::ZERO, device]), |hold| {
-            hold.members.contains(&member) && batch.overlaps(hold.from_time, hold.to_time)
-        })
+        let mut checked = BTreeMap::new();
+        let has_checked_all = self.check(frame, [B256::ZERO, device], &mut checked)?;
+        let entitles =
+            |hold: &AgreementHold| hold.members.contains(&member) && batch.overlaps(hold.from_time, hold.to_time);
+        Ok(!has_checked_all || checked.values().flatten().any(entitles))
     }
 
     /// Returns the devices that have holds. No transaction calls this, because the work grows with the holds.
     pub(super) fn devices(&self, frame: &mut Frame<'_>) -> Result<BTreeSet<B256>> {
-        Ok(self.devices.rows(frame)?.into_iter().map(|held| held.0).collect())
+        let mut devices = BTreeSet::new();
+        let mut next = self.first_held_day(frame)?;
+        while let Some(day) = next {
+            devices.extend(self.starting_on(frame, day)?.rows(frame)?.into_iter().map(|held| held.device));
+            next = self.next_start(frame, day)?;
+        }
+        Ok(devices)
     }
 
     /// Returns the readers that agreements add for some devices.
@@ -179,18 +253,6 @@ impl AgreementHolds {
         }
         Ok(readers)
     }
-
-    /// Removes a hold, and returns whether it existed.
-    fn remove(&self, frame: &mut Frame<'_>, id: U256, device: B256) -> Result<bool> {
-        let table = self.on_device(frame, device)?;
-        let Some(hold) = table.get(frame, (id, B256::ZERO))? else { return Ok(false) };
-        table.remove(frame, hold.key())?;
-        if table.count(frame)? == 0 {
-            self.devices.remove(frame, HeldDevice(device).key())?;
-        }
-        self.count_start(frame, &hold, -1)?;
-        Ok(true)
-    }
 }
 
 /// Executes `setHold` for a caller that is authorized.
@@ -202,10 +264,15 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
     let from_time = call.fromTime;
     let to_time = call.toTime.min(TIME_MAX);
     let holds = AgreementHolds::of(&stream);
+    let table = holds.on_device(frame, device)?;
+    let replaced = table.get(frame, (id, B256::ZERO))?;
 
     // A hold without readers or without a duration is the way to release one.
     if call.readers.is_empty() || from_time >= to_time {
-        if holds.remove(frame, id, device)? {
+        if let Some(released) = replaced {
+            table.remove(frame, released.key())?;
+            holds.remove_start(frame, device, released.first_day())?;
+            stream.retain_again(frame, released.first_day())?;
             stream.revise(frame)?;
             frame.emit(THINGS_ADDRESS, &HoldReleased { stream: stream.name, id, device })?;
         }
@@ -214,14 +281,13 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
 
     let mut hold = AgreementHold { id, from_time, to_time, members: BTreeSet::new() };
     for account in call.readers {
-        hold.members.extend(governance::acting_member(frame, account)?);
+        // Only the member's nodes read, so it does not matter who controls a contract or a revoked account.
+        hold.members.extend(governance::unexpelled_member(frame, account)?);
     }
     // The owner's member reads everything without being listed.
     hold.members.remove(&stream.settings(frame)?.member);
 
-    holds.count_start(frame, &hold, 1)?;
-    let table = holds.on_device(frame, device)?;
-    match table.get(frame, hold.key())? {
+    match replaced {
         Some(replaced) => {
             // Nodes follow the readers by their events, so the loss of the last one needs an event too.
             if hold.members.is_empty() && !replaced.members.is_empty() {
@@ -229,9 +295,15 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
                     HoldSet { stream: stream.name, member: 0, id, device, fromTime: from_time, toTime: to_time };
                 frame.emit(THINGS_ADDRESS, &event)?;
             }
-            holds.count_start(frame, &replaced, -1)?;
+            if hold.first_day() != replaced.first_day() {
+                holds.add_start(frame, device, hold.first_day())?;
+                holds.remove_start(frame, device, replaced.first_day())?;
+            }
+            if hold.first_day() > replaced.first_day() || hold.last_day() < replaced.last_day() {
+                stream.retain_again(frame, replaced.first_day())?;
+            }
         }
-        None => holds.devices.put(frame, &HeldDevice(device))?,
+        None => holds.add_start(frame, device, hold.first_day())?,
     }
     table.put(frame, &hold)?;
 

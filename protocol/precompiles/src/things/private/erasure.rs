@@ -1,5 +1,9 @@
 //! Erasures, the retention period, and the tombstones that both produce.
-use super::{Key, Row, StreamRecord, Table, abi, agreement_holds::AgreementHolds, table::store_pair};
+//!
+//! Neither waits for an agreement. A tombstone lists the devices and days that agreements hold, and spares their
+//! messages. Once an agreement has released them, another tombstone follows. Each one makes nodes rewrite files, so a
+//! tombstone that still spares something follows only on a later day.
+use super::{Key, Row, StreamRecord, Table, abi, agreement_holds::AgreementHolds};
 use crate::{
     Frame,
     error::{check_limit, no_value},
@@ -10,15 +14,15 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
     private::{
-        Tombstone,
-        layout::{self, Counters, narrow, pack, unpack},
+        SparedDays, Tombstone, day_of,
+        layout::{Counters, narrow, pack, unpack},
     },
 };
 
 const PENDING_ERASURES: u64 = 15;
-const ERASURE_BITS: [usize; 3] = [64, 32, 32];
+const ERASURE_BITS: [usize; 4] = [64, 32, 32, 64];
 
-/// An erasure that has not taken effect yet.
+/// An erasure that has spared messages for agreements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PendingErasure {
     /// The number of the erasure within its stream.
@@ -29,7 +33,7 @@ pub struct PendingErasure {
     pub first_day: u32,
     /// The last UTC day.
     pub last_day: u32,
-    /// Whether an open agreement still covers it. Otherwise, `completeErasure` succeeds.
+    /// Whether it must still wait for those agreements. Otherwise, `completeErasure` succeeds.
     pub is_held: bool,
 }
 
@@ -39,6 +43,8 @@ struct Erasure {
     device: B256,
     first_day: u32,
     last_day: u32,
+    /// The index of its latest tombstone, once it has one.
+    tombstone: u64,
 }
 
 impl Row for Erasure {
@@ -47,12 +53,13 @@ impl Row for Erasure {
     }
 
     fn words(&self) -> [U256; 2] {
-        [pack(ERASURE_BITS, [self.id, self.first_day.into(), self.last_day.into()]), self.device.into()]
+        let fields = [self.id, self.first_day.into(), self.last_day.into(), self.tombstone];
+        [pack(ERASURE_BITS, fields), self.device.into()]
     }
 
     fn from_words([fields, device]: [U256; 2]) -> Self {
-        let [id, first, last] = unpack(ERASURE_BITS, fields);
-        Self { id, device: device.into(), first_day: narrow(first), last_day: narrow(last) }
+        let [id, first, last, tombstone] = unpack(ERASURE_BITS, fields);
+        Self { id, device: device.into(), first_day: narrow(first), last_day: narrow(last), tombstone }
     }
 }
 
@@ -62,17 +69,42 @@ impl Erasure {
         Table::at(stream.slot(PENDING_ERASURES))
     }
 
-    /// Returns whether an agreement forbids the erasure.
-    fn is_held(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<bool> {
-        // A message is erased as a whole, so holds on the days that it can reach into count too.
-        let reach = stream.counters(frame)?.max_span_days;
-        let first_day = self.first_day.saturating_sub(reach);
-        let last_day = self.last_day.saturating_add(reach);
-        AgreementHolds::of(stream).is_held(frame, self.device, first_day, last_day)
+    /// Returns the order of the retention period and what it must spare, if one is due.
+    fn expired(frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Option<(Self, Vec<SparedDays>)>> {
+        let days = stream.expired_days(frame)?;
+        if days.is_empty() {
+            return Ok(None);
+        }
+        let last_day = days.end.saturating_sub(1);
+        let erasure = Self { id: 0, device: B256::ZERO, first_day: days.start, last_day, tombstone: 0 };
+        let spared = erasure.spared(frame, stream)?;
+        let is_due = spared.is_empty() || stream.settings(frame)?.expired_day < today(frame);
+        Ok(is_due.then_some((erasure, spared)))
     }
 
-    /// Makes the erasure take effect.
-    fn add_tombstone(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<()> {
+    /// Returns what a tombstone for the erasure must spare now.
+    fn spared(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Vec<SparedDays>> {
+        let reach = stream.counters(frame)?.max_span_days;
+        AgreementHolds::of(stream).spared(frame, self.device, &(self.first_day..=self.last_day), reach)
+    }
+
+    /// Returns what the next tombstone of a pending erasure must spare, if one is due.
+    fn repetition(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Option<Vec<SparedDays>>> {
+        let spared = self.spared(frame, stream)?;
+        if spared.is_empty() {
+            return Ok(Some(spared));
+        }
+        let previous = stream.tombstone(frame, self.tombstone)?;
+        let is_released = |old: &SparedDays| {
+            let days = old.firstDay..=old.lastDay;
+            !spared.iter().any(|new| new.contains(old.device, &days))
+        };
+        let is_due = day_of(previous.time) < today(frame) && previous.spared.iter().any(is_released);
+        Ok(is_due.then_some(spared))
+    }
+
+    /// Makes the erasure take effect, except for `spared`.
+    fn add_tombstone(&mut self, frame: &mut Frame<'_>, stream: &StreamRecord, spared: Vec<SparedDays>) -> Result<()> {
         let counters = stream.counters(frame)?;
         let tombstone = Tombstone {
             device: self.device,
@@ -80,13 +112,21 @@ impl Erasure {
             lastDay: self.last_day,
             throughBatch: counters.batches,
             time: frame.call().block_timestamp,
+            spared,
         };
-        let first = frame.elements(stream.slot(layout::TOMBSTONES))?;
         let index = counters.tombstones;
-        store_pair(frame, first, index, tombstone.words())?;
+        self.tombstone = index;
+        let first = stream.tombstone_slot(frame, index)?;
+        for (slot, word) in tombstone.slots(first) {
+            frame.store(THINGS_ADDRESS, slot, word)?;
+        }
         stream.set_counters(frame, Counters { tombstones: index.saturating_add(1), ..counters })?;
         frame.emit(THINGS_ADDRESS, &abi::Erased { stream: stream.name, erasure: self.id, index, tombstone })
     }
+}
+
+fn today(frame: &Frame<'_>) -> u32 {
+    day_of(frame.call().block_timestamp)
 }
 
 pub(super) fn set_retention(frame: &mut Frame<'_>, call: abi::setRetentionCall) -> Result<abi::setRetentionReturn> {
@@ -108,13 +148,13 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
     let mut settings = stream.settings(frame)?;
     settings.erasures = settings.erasures.saturating_add(1);
     stream.set_settings(frame, settings)?;
-    let erasure = Erasure { id: settings.erasures, device, first_day: firstDay, last_day: lastDay };
+    let mut erasure = Erasure { id: settings.erasures, device, first_day: firstDay, last_day: lastDay, tombstone: 0 };
     let event = abi::ErasureRequested { stream: stream.name, erasure: erasure.id, device, firstDay, lastDay };
     frame.emit(THINGS_ADDRESS, &event)?;
-    let is_complete = !erasure.is_held(frame, &stream)?;
-    if is_complete {
-        erasure.add_tombstone(frame, &stream)?;
-    } else {
+    let spared = erasure.spared(frame, &stream)?;
+    let is_complete = spared.is_empty();
+    erasure.add_tombstone(frame, &stream, spared)?;
+    if !is_complete {
         let table = Erasure::pending(&stream);
         table.put(frame, &erasure)?;
         check_limit(Limit::PendingErasures, table.count(frame)?, frame.rules().limits.private_erasures_max)?;
@@ -126,30 +166,33 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
     let stream = StreamRecord::load(frame, call.stream)?;
     let table = Erasure::pending(&stream);
     let key = (U256::from(call.erasure), B256::ZERO);
-    let erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
-    if erasure.is_held(frame, &stream)? {
-        return Err(stream.under_agreement());
-    }
-    table.remove(frame, key)?;
+    let mut erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
+    let spared = erasure.repetition(frame, &stream)?.ok_or_else(|| stream.under_agreement())?;
+    let is_complete = spared.is_empty();
     stream.revise(frame)?;
-    erasure.add_tombstone(frame, &stream)?;
+    erasure.add_tombstone(frame, &stream, spared)?;
+    if is_complete {
+        table.remove(frame, key)?;
+    } else {
+        table.put(frame, &erasure)?;
+    }
     Ok(abi::completeErasureReturn {})
 }
 
 pub(super) fn expire(frame: &mut Frame<'_>, call: abi::expireCall) -> Result<abi::expireReturn> {
     let stream = StreamRecord::load(frame, call.stream)?;
-    let days = stream.expired_days(frame)?;
-    if days.is_empty() {
+    let Some((mut erasure, spared)) = Erasure::expired(frame, &stream)? else {
         return stream
             .remove_batches(frame)?
             .then_some(abi::expireReturn {})
             .ok_or_else(|| custom(&abi::NothingExpired {}));
-    }
-    let counters = Counters { retained_from_day: days.end, ..stream.counters(frame)? };
+    };
+    let counters = Counters { retained_from_day: erasure.last_day.saturating_add(1), ..stream.counters(frame)? };
     stream.set_counters(frame, counters)?;
-    stream.revise(frame)?;
-    let erasure = Erasure { id: 0, device: B256::ZERO, first_day: days.start, last_day: days.end.saturating_sub(1) };
-    erasure.add_tombstone(frame, &stream)?;
+    let mut settings = stream.settings(frame)?;
+    settings.expired_day = today(frame);
+    stream.set_settings(frame, settings)?;
+    erasure.add_tombstone(frame, &stream, spared)?;
     Ok(abi::expireReturn {})
 }
 
@@ -167,7 +210,7 @@ pub fn tombstones(frame: &mut Frame<'_>, stream: B256, skip: u64) -> Result<Vec<
     (skip..stream.counters(frame)?.tombstones).map(|index| stream.tombstone(frame, index)).collect()
 }
 
-/// Returns the erasures of a stream that have not taken effect yet.
+/// Returns the erasures of a stream that have spared messages for agreements.
 ///
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
@@ -175,8 +218,8 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
     let stream = StreamRecord::load(frame, stream)?;
     let erasures = Erasure::pending(&stream).rows(frame)?;
     let pending = |erasure: &Erasure| -> Result<PendingErasure> {
-        let Erasure { id, device, first_day, last_day } = *erasure;
-        let is_held = erasure.is_held(frame, &stream)?;
+        let Erasure { id, device, first_day, last_day, .. } = *erasure;
+        let is_held = erasure.repetition(frame, &stream)?.is_none();
         Ok(PendingErasure { id, device, first_day, last_day, is_held })
     };
     erasures.iter().map(pending).collect()
@@ -189,5 +232,6 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
 pub fn can_expire(frame: &mut Frame<'_>, stream: B256) -> Result<bool> {
     let stream = StreamRecord::load(frame, stream)?;
     let removed = stream.removed(frame)?;
-    Ok(!stream.expired_days(frame)?.is_empty() || stream.removable(frame, removed)?.is_some())
+    let first_kept_day = stream.first_kept_day(frame)?;
+    Ok(Erasure::expired(frame, &stream)?.is_some() || stream.removable(frame, removed, first_kept_day)?.is_some())
 }

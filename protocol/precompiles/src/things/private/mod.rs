@@ -11,7 +11,7 @@
 //!   +11     table of challenges, +13 mapping(member => open challenges),
 //!           +14 mapping(member and batch => is disputed)                 challenges.rs
 //!   +15     table of pending erasures                                    erasure.rs
-//!   +17-21  the holds of agreements                                      agreement_holds.rs
+//!   +19-21  the holds of agreements                                      agreement_holds.rs
 //!   +32     the batches that have left the state                         stream.rs
 //! ```
 mod agreement_holds;

@@ -15,6 +15,8 @@ use pervade_precompiles::things::private::{self, Scope};
 use std::ops::Range;
 
 const ARBITER: Address = Address::repeat_byte(0xa4);
+/// The day after the last one that a tombstone can name.
+const FOREVER: u64 = 1 << 32;
 
 /// Returns the tag of a device. Number zero is the whole fleet.
 fn tag(number: u64) -> B256 {
@@ -62,6 +64,17 @@ impl Fleet {
     fn erases(&mut self, device: u64, day: u32) -> bool {
         let call = abi::eraseCall { stream: self.stream, device: tag(device), firstDay: day, lastDay: day };
         send(&mut self.harness, OWNER, &call).unwrap().isComplete
+    }
+
+    /// Returns the days of the latest tombstone, and its exceptions by device number.
+    fn last_tombstone(&mut self) -> (Range<u64>, Vec<(u64, Range<u64>)>) {
+        let stream = self.stream;
+        let all = self.harness.as_protocol(THINGS_ADDRESS, |frame| private::tombstones(frame, stream, 0));
+        let last = all.unwrap().pop().unwrap();
+        let days = |first: u32, last: u32| u64::from(first)..u64::from(last) + 1;
+        let spared =
+            last.spared.iter().map(|it| (U256::from_be_bytes(it.device.0).to(), days(it.firstDay, it.lastDay)));
+        (days(last.firstDay, last.lastDay), spared.collect())
     }
 
     /// Returns what a member may read of a batch from the first second of a day.
@@ -125,22 +138,69 @@ fn erasure_and_retirement_wait_for_the_last_hold() {
 }
 
 #[test]
-fn retention_stops_at_the_first_held_day() {
+fn a_long_agreement_and_a_misdated_message_delay_the_retention_of_nothing_else() {
     let mut fleet = Fleet::new();
     let stream = fleet.stream;
     let today = fleet.harness.block().1 / DAY_SECONDS;
-    for (sequence, day) in [(1, today - 9), (2, today)] {
-        let ms = day * DAY_SECONDS * 1_000;
-        let commit = abi::commitCall { stream, sequence, root: tag(1), count: 1, firstMs: ms, lastMs: ms };
-        send(&mut fleet.harness, RELAYER, &commit).unwrap();
+    let [first_ms, last_ms] = [today - 365, today].map(|day| day * DAY_SECONDS * 1_000);
+    let commit = abi::commitCall { stream, sequence: 1, root: tag(1), count: 1, firstMs: first_ms, lastMs: last_ms };
+    send(&mut fleet.harness, RELAYER, &commit).unwrap();
+    send(&mut fleet.harness, OWNER, &abi::setRetentionCall { stream, retentionDays: 10 }).unwrap();
+    let long = today - 300..today + 300;
+    let short = today - 30..today - 20;
+    fleet.hold(1, 7, long.clone(), &[OTHER]).unwrap();
+    fleet.hold(2, 8, short.clone(), &[OTHER]).unwrap();
+    fleet.hold(3, 9, today..today + 1, &[OTHER]).unwrap();
+    let later = (0, today..FOREVER);
+
+    let expire = abi::expireCall { stream };
+    send(&mut fleet.harness, OTHER, &expire).unwrap();
+    let spared = vec![later.clone(), (7, long.clone()), (8, short.clone())];
+    assert_eq!(fleet.last_tombstone(), (today - 365..today - 10, spared));
+
+    // The days of the short agreement expire on the day after its end, although the long one is still open.
+    fleet.hold(2, 8, short, &[]).unwrap();
+    assert!(send(&mut fleet.harness, OTHER, &expire).is_err_and(|it| it.is(&abi::NothingExpired {})));
+    fleet.harness.next_block(DAY_SECONDS);
+    send(&mut fleet.harness, OTHER, &expire).unwrap();
+    assert_eq!(fleet.last_tombstone(), (today - 30..today - 9, vec![later, (7, long)]));
+}
+
+#[test]
+fn a_pending_erasure_is_repeated_for_what_agreements_have_released() {
+    let mut fleet = Fleet::new();
+    let stream = fleet.stream;
+    // The set of the first days has 256 of them in a word, and 65,536 under a word of its next level.
+    let holds = vec![(1, 255..256), (2, 256..257), (3, 70_000..70_001)];
+    for (device, days) in holds.clone() {
+        fleet.hold(device, device, days, &[OTHER]).unwrap();
     }
-    send(&mut fleet.harness, OWNER, &abi::setRetentionCall { stream, retentionDays: 1 }).unwrap();
-    for (index, first_day) in [(0, today - 7), (1, today - 4)] {
-        fleet.hold(1, 7, first_day..today, &[OTHER]).unwrap();
-        send(&mut fleet.harness, OTHER, &abi::expireCall { stream }).unwrap();
-        let tombstone = send(&mut fleet.harness, OTHER, &abi::tombstoneOfCall { stream, index }).unwrap();
-        assert_eq!(u64::from(tombstone.lastDay), first_day - 1);
+    send(&mut fleet.harness, OWNER, &abi::eraseCall { stream, device: tag(0), firstDay: 0, lastDay: u32::MAX })
+        .unwrap();
+    assert_eq!(fleet.last_tombstone(), (0..FOREVER, holds.clone()));
+
+    let complete = abi::completeErasureCall { stream, erasure: 1 };
+    for (released, (device, days)) in holds.iter().enumerate() {
+        fleet.harness.next_block(DAY_SECONDS);
+        assert!(send(&mut fleet.harness, OTHER, &complete).is_err_and(|it| it.is(&UnderAgreement { stream })));
+        fleet.hold(*device, *device, days.clone(), &[]).unwrap();
+        send(&mut fleet.harness, OTHER, &complete).unwrap();
+        assert_eq!(fleet.last_tombstone().1, holds[released + 1..]);
     }
+    assert!(send(&mut fleet.harness, OTHER, &complete).is_err_and(|it| it.is(&abi::UnknownErasure { erasure: 1 })));
+}
+
+#[test]
+fn a_tombstone_with_the_most_exceptions_fits_a_transaction() {
+    let mut fleet = Fleet::new();
+    let erase = abi::eraseCall { stream: fleet.stream, device: tag(0), firstDay: 0, lastDay: 999 };
+    for id in 1..=257 {
+        fleet.hold(id, id, id..id + 1, &[OTHER]).unwrap();
+    }
+    send(&mut fleet.harness, OWNER, &erase).unwrap();
+    assert!(fleet.harness.gas_used < pervade_chainspec::params::TRANSACTION_GAS_MAX, "{}", fleet.harness.gas_used);
+    let checked = (1..=256).map(|id| (id, id..id + 1));
+    assert_eq!(fleet.last_tombstone().1, Vec::from_iter([(0, 257..FOREVER)].into_iter().chain(checked)));
 }
 
 #[test]
@@ -165,6 +225,7 @@ fn long_gas_does_not_grow_with_twenty_thousand_holds_on_a_fleet() {
     }
     for (device, day, is_erased) in [(9_999, 11, false), (9_999, 12, true), (20_001, 11, true), (0, 11, false)] {
         assert_eq!(fleet.erases(device, day), is_erased);
-        assert!(fleet.harness.gas_used < 200_000, "{}", fleet.harness.gas_used);
+        // An erasure that stays pending stores a tombstone with an exception, and its own row.
+        assert!(fleet.harness.gas_used < if is_erased { 200_000 } else { 300_000 }, "{}", fleet.harness.gas_used);
     }
 }

@@ -134,3 +134,34 @@ async fn erasure_reaches_private_readings_and_bills_whatever_the_settings() {
         assert_eq!(bills(&market, &archive).await, [[Some(7), Some(1)], private, private]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasure_of_a_fleet_spares_the_billed_device_in_bills_proofs_and_the_archive() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let [billed, other] = [1, SIGNING].map(|device| market.fixture.twins(device)[PRIVATE]);
+    let id = market.agree(PRIVATE, &[1], |offer| offer.streams[0].device = billed).await;
+    market.wait_until(61);
+    market.deliver(1, [2]).await;
+    market.deliver(SIGNING, [3]).await;
+    let directory = tempfile::tempdir().unwrap();
+    update(&market, directory.path(), true).await;
+
+    market.fixture.erase(None, (FUTURE / 86_400) as u32).await;
+    assert_eq!(market.amounts(id), (2, 0));
+    let archive = update(&market, directory.path(), true).await;
+    let query = ReadingQuery { private: true, retained: true, ..Default::default() };
+    let readings = exported(&archive, &query).await.unwrap();
+    assert_eq!(readings, on_node(&market).await);
+    let private = readings.iter().filter(|it| it["private"] == true).map(|it| it["thing"].as_str().unwrap());
+    assert_eq!(BTreeSet::from_iter(private), BTreeSet::from([billed.to_string().as_str()]));
+
+    for (tag, is_erased) in [(billed, false), (other, true)] {
+        let checkpoint = head(&market);
+        let request = json!({"source": tag, "fleet": market.fixture.stream, "checkpoint": hex_of(checkpoint.number)});
+        let mut verifier = BundleVerifier::new(None, Some(checkpoint.hash));
+        let bundles = crate::private::bundles::prove(&market.fixture, request).await;
+        let count: usize = bundles.iter().map(|bundle| verifier.verify(bundle).unwrap().len()).sum();
+        let erased_batches = verifier.completeness().unwrap().unwrap().erased_batches;
+        assert_eq!([count == 0, erased_batches > 0], [is_erased; 2]);
+    }
+}

@@ -1,6 +1,6 @@
 //! Erasures and the retention period.
 use super::*;
-use private::{DAY_SECONDS, Tombstone, layout};
+use private::{DAY_SECONDS, SparedDays, Tombstone, layout};
 
 const TODAY: u32 = (START / DAY_SECONDS) as u32;
 
@@ -32,11 +32,12 @@ fn a_tombstone_covers_the_batches_committed_so_far() {
     fleet.assert_reverts(OTHER, &erasure(stream, TRUCK, 0, 0), &NotAuthorized { caller: OTHER });
     fleet.assert_reverts(OWNER, &erasure(stream, TRUCK, 1, 0), &abi::InvalidDays {});
     assert!(fleet.send(OWNER, &erasure(stream, TRUCK, TODAY, TODAY)).isComplete);
-    let tombstone = Tombstone { device: TRUCK, firstDay: TODAY, lastDay: TODAY, throughBatch: 2, time: START };
+    let spared = Vec::new();
+    let tombstone = Tombstone { device: TRUCK, firstDay: TODAY, lastDay: TODAY, throughBatch: 2, time: START, spared };
     assert_eq!(events::<abi::Erased>(&fleet.harness.logs)[0].tombstone, tombstone);
     assert_eq!(fleet.send(OTHER, &abi::tombstoneOfCall { stream, index: 0 }), tombstone);
-    let words = layout::tombstone_slots(stream, 0).map(|slot| fleet.query(|frame, _| frame.load(THINGS_ADDRESS, slot)));
-    assert_eq!(Tombstone::from_words(words), tombstone);
+    let first = layout::tombstone_slot(stream, 0);
+    assert_eq!(fleet.query(|frame, _| Tombstone::load(first, |slot| frame.load(THINGS_ADDRESS, slot))), tombstone);
     let missing = abi::tombstoneOfCall { stream, index: 1 };
     fleet.assert_reverts(OTHER, &missing, &pervade_contracts::IPrecompile::NoValue {});
     let later = commit_days_ago(&mut fleet, 0);
@@ -45,7 +46,7 @@ fn a_tombstone_covers_the_batches_committed_so_far() {
 }
 
 #[test]
-fn an_erasure_waits_for_the_agreements_that_cover_it() {
+fn an_erasure_stays_pending_for_the_agreements_that_cover_it() {
     let mut fleet = Fleet::new();
     let stream = fleet.stream;
     fleet.hold(EPOCH, EXPIRY);
@@ -71,8 +72,9 @@ fn an_erasure_waits_for_the_agreements_that_cover_it() {
     fleet.hold(0, 0);
     fleet.send(RELAYER, &complete);
     assert_eq!(pending(&mut fleet), [(2, false)]);
-    let tombstone = Tombstone { device: TRUCK, firstDay: 0, lastDay: first, throughBatch: 1, time: EXPIRY };
-    assert_eq!(fleet.query(|frame, _| queries::tombstones(frame, stream, 3)), [tombstone]);
+    let spared = Vec::new();
+    let tombstone = Tombstone { device: TRUCK, firstDay: 0, lastDay: first, throughBatch: 1, time: EXPIRY, spared };
+    assert_eq!(fleet.query(|frame, _| queries::tombstones(frame, stream, 5)), [tombstone]);
     fleet.assert_reverts(RELAYER, &complete, &abi::UnknownErasure { erasure: 1 });
 }
 
@@ -100,7 +102,7 @@ fn limits_the_pending_erasures() {
 }
 
 #[test]
-fn the_retention_period_erases_old_days_up_to_the_first_open_agreement() {
+fn the_retention_period_returns_to_the_days_that_an_agreement_has_released() {
     let mut fleet = Fleet::new();
     let days_ago = |fleet: &mut Fleet| expire(fleet).map(|found| (TODAY - found.firstDay, TODAY - found.lastDay));
     for days in [5, 9, 0] {
@@ -111,7 +113,7 @@ fn the_retention_period_erases_old_days_up_to_the_first_open_agreement() {
     fleet.assert_reverts(OTHER, &retention, &NotAuthorized { caller: OTHER });
     fleet.send(OWNER, &retention);
     fleet.hold(START - 6 * DAY_SECONDS, EXPIRY);
-    assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((9, 7)), None]);
+    assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((9, 3)), None]);
     fleet.hold(0, 0);
     assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((6, 3)), None]);
 
@@ -126,7 +128,7 @@ fn the_retention_period_erases_old_days_up_to_the_first_open_agreement() {
 }
 
 #[test]
-fn an_agreement_also_holds_the_days_from_which_a_message_can_reach_into_its_own() {
+fn a_tombstone_spares_the_agreements_into_whose_days_a_message_can_reach() {
     let mut fleet = Fleet::new();
     let stream = fleet.stream;
     let first = private::day_of(EPOCH);
@@ -138,8 +140,10 @@ fn an_agreement_also_holds_the_days_from_which_a_message_can_reach_into_its_own(
     let completed = days.map(|day| fleet.send(OWNER, &erasure(stream, TRUCK, day, day)).isComplete);
     assert_eq!(completed, [true, false, false, true]);
     fleet.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
-    assert_eq!(expire(&mut fleet), None);
+    let expired = expire(&mut fleet).unwrap();
+    assert_eq!((expired.firstDay, expired.lastDay), (first - 3, first - 1), "the long batch delays no day");
+    assert_eq!(expired.spared, [SparedDays { device: TRUCK, firstDay: first, lastDay: last }]);
     fleet.hold(0, 0);
     fleet.wait(10 * DAY_SECONDS);
-    assert_eq!(expire(&mut fleet).map(|found| (found.firstDay, found.lastDay)), Some((first - 3, first)));
+    assert_eq!(expire(&mut fleet).map(|found| (found.firstDay, found.lastDay)), Some((first, first)));
 }
