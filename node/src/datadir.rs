@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/genesis.json   a copy of the genesis file, so that later starts do not need --chain
 //! DIR/db/            RocksDB: blocks, receipts, state; their rules, and the checkpoint that they lead through
+//! DIR/rules          the digest of the oldest rules, which identifies the other stores if the database is gone
 //! DIR/txpool/        the transaction pool's journal and quarantine
 //! DIR/gateway/       the embedded gateway's journal of device messages
 //! DIR/private/       the batches and definitions of private streams
@@ -19,7 +20,7 @@
 //! ```
 use crate::{NodeError, cluster::restored_head, recovery, sinks};
 use alloy_primitives::B256;
-use pervade_chainspec::{ChainSpec, NEW_CHAIN_ADVICE};
+use pervade_chainspec::{ChainSpec, NEW_CHAIN_ADVICE, Rules};
 use pervade_consensus::{
     DirectoryStore,
     sign_state::{SIGN_STATE_FILE, SignStateFile},
@@ -30,7 +31,7 @@ use pervade_journal::{Journal, JournalError};
 use pervade_p2p::{check_address_book, load_or_create_node_key};
 use pervade_private_store::{Inventory, Store};
 use pervade_private_sync::describe_absences;
-use pervade_storage::{Restore, RestoreStatus, RulesStamp, Storage, StorageError, StorageOptions};
+use pervade_storage::{Restore, RestoreStatus, RulesMismatch, RulesStamp, Storage, StorageError, StorageOptions};
 use pervade_txpool::TxPool;
 use rustix::{
     fs::{FlockOperation, fcntl_lock},
@@ -42,6 +43,14 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+
+/// The file with [`own_rules`].
+const RULES_FILE: &str = "rules";
+
+/// Returns the digest of the oldest rules, which a build that only adds a protocol version shares.
+fn own_rules() -> String {
+    format!("{}\n", Rules::V3.digest())
+}
 
 /// The result of [`DataDir::check_files`].
 #[derive(Debug)]
@@ -97,9 +106,22 @@ impl DataDir {
             // The other stores remain when the database is moved aside, and --chain overrides the stored genesis file.
             Ok(None) | Err(_) => match ChainSpec::read(&datadir.genesis()) {
                 Err(error) if error.to_string().ends_with(NEW_CHAIN_ADVICE) => Err(error.into()),
-                _ => Ok(datadir),
+                _ => datadir.check_rules().map(|()| datadir),
             },
         }
+    }
+
+    /// Fails if a build with other rules has used the directory. The pool's directory shows that any build has.
+    fn check_rules(&self) -> Result<(), NodeError> {
+        if !self.txpool().exists() || self.has_own_rules() {
+            return Ok(());
+        }
+        let reason = format!("{} {}", self.root.display(), RulesMismatch::Changed);
+        Err(NodeError::Setting { setting: "datadir", reason })
+    }
+
+    fn has_own_rules(&self) -> bool {
+        fs::read(self.root.join(RULES_FILE)).is_ok_and(|bytes| bytes == own_rules().as_bytes())
     }
 
     /// Returns the path of the directory itself.
@@ -272,6 +294,9 @@ impl DataDir {
     /// Creates the directory and its subdirectories, and syncs their entries to disk.
     fn create(&self) -> io::Result<()> {
         fs::create_dir_all(self.database())?;
+        if !self.has_own_rules() {
+            pervade_host::fs::replace(&self.root.join(RULES_FILE), own_rules().as_bytes())?;
+        }
         fs::create_dir_all(self.txpool())?;
         File::open(&self.root)?.sync_all()?;
         pervade_host::fs::sync_parent(&self.root)

@@ -1,6 +1,6 @@
 //! Tests that every command refuses the data of a build with other rules, and changes no file.
 use crate::{access::succeed, founding::fail};
-use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_primitives::{B256, Bytes, b256, keccak256};
 use pervade_chainspec::{ChainSpec, NEW_CHAIN_ADVICE, ProtocolVersion};
 use pervade_node::{datadir::DataDir, recovery::Plan, snapshot::SnapshotWriter};
 use pervade_storage::{Block, RulesStamp, StorageOptions};
@@ -26,8 +26,11 @@ fn network() -> TempDir {
     root
 }
 
+/// Returns the stamp of release 0.3.0, which had other rules under the same version number.
 fn other_rules() -> RulesStamp {
-    RulesStamp { first: ProtocolVersion::LATEST, last: ProtocolVersion::LATEST, digest: B256::ZERO }
+    let version = ProtocolVersion::new(3);
+    let rules_digest = b256!("1f76f52406d83a7d08d2a81494a6d82c0b8dc5664d9b990bf99fc4c70bebfd7d");
+    RulesStamp { first: version, last: version, digest: keccak256(rules_digest) }
 }
 
 fn edit_json(file: &Path, edit: impl FnOnce(&mut Value)) {
@@ -106,7 +109,13 @@ fn long_directory_of_an_old_release_is_left_untouched_without_its_database() {
 #[test]
 fn long_database_with_other_rules_under_the_same_number_is_left_untouched() {
     let dir = network();
-    fs::write(dir.path().join(DATA).join("db/rules"), other_rules().encoded()).unwrap();
+    let data = dir.path().join(DATA);
+    fs::remove_file(data.join("rules")).unwrap();
+    fs::write(data.join("db/rules"), other_rules().encoded()).unwrap();
+    assert_every_command_refuses(dir.path());
+
+    // The genesis file is still valid, so the other stores would become part of a new chain.
+    fs::remove_dir_all(data.join("db")).unwrap();
     assert_every_command_refuses(dir.path());
 }
 

@@ -45,6 +45,18 @@ fn journal_of_an_earlier_release_is_refused_with_advice() {
 }
 
 #[test]
+fn journal_of_release_0_3_0_is_refused_with_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(Journal::open(directory.path(), 1, ACCOUNT).unwrap());
+    let stamp = "3\n0x1f76f52406d83a7d08d2a81494a6d82c0b8dc5664d9b990bf99fc4c70bebfd7d\n";
+    fs::write(directory.path().join("FORMAT"), stamp).unwrap();
+
+    let error = Journal::open(directory.path(), 1, ACCOUNT).err().unwrap();
+    assert!(error.to_string().ends_with(NEW_CHAIN_ADVICE), "{error}");
+    assert_refused(directory.path(), &error);
+}
+
+#[test]
 fn other_rules_and_a_newer_or_damaged_format_file_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("FORMAT");
