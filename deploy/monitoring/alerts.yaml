@@ -193,6 +193,16 @@ groups:
           summary: "Too few gateways confirm the messages of the gateway of {{ $labels.instance }}"
           description: "The messages stay in the journal. Check that the other gateways are running and can reach the devices."
           runbook: docs/reference/delivery.md
+      # The counter appears only with the first warning, which `increase` would miss.
+      - alert: PervadeMessagesLost
+        expr: >-
+          increase(pervade_gateway_messages_total{outcome="loss-warning"}[15m]) > 0
+          or (pervade_gateway_messages_total{outcome="loss-warning"} unless pervade_gateway_messages_total{outcome="loss-warning"} offset 15m)
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} may have missed device messages"
+          description: "For example, a broker has lost a session or filled its queue. See `rejections` in the gateway's status."
+          runbook: docs/reference/delivery.md
       - alert: PervadeSourceFailing
         expr: pervade_gateway_source_failing == 1
         for: 5m
