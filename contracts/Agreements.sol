@@ -18,16 +18,21 @@ contract Agreements is Amendments {
     uint256 private constant NOTE_BYTES_MAX = 140;
     /// @dev Stands for the hash of proposed shares when a party accepts the estimates.
     bytes32 private constant ESTIMATE = bytes32(uint256(1));
+    /// @dev The slot of the mapping from accounts to their agents. It is fixed, because a genesis file names the validators' agents.
+    uint256 private constant AGENTS_SLOT = 0x7105;
 
     /// @param epoch The number of times that the account has changed its agent.
     struct Agent { address key; uint64 epoch; }
 
-    mapping(address account => Agent) private agents;
-
     function setAgent(address agent) external {
-        if (agent == msg.sender) agent = address(0);
-        if (agent != agents[msg.sender].key) agents[msg.sender] = Agent(agent, agents[msg.sender].epoch + 1);
-        emit AgentSet(msg.sender, agentOf(msg.sender));
+        _setAgent(msg.sender, agent);
+    }
+
+    function setAgentOf(address account, address agent) external {
+        (uint32 member,) = GOVERNANCE.memberOf(account);
+        (, bool isActive) = GOVERNANCE.memberOf(msg.sender);
+        require(member != 0 && isActive && GOVERNANCE.member(member).admin == msg.sender, NotAdminOf(account));
+        _setAgent(account, agent);
     }
 
     function state(Offer calldata offer, uint16 period, address party, Stage stage, Statement calldata statement, bytes calldata basis) external {
@@ -40,7 +45,7 @@ contract Agreements is Amendments {
 
         (bytes32 own, bytes32 others) = (_hash(statement), _vote(self, other).statement);
         if (own == others) return _decide(self, offer, statement, Decider.Parties);
-        self.votes[party] = Vote(own, agents[party].epoch, vote.count + 1, vote.total + 1);
+        self.votes[party] = Vote(own, _agent(party).epoch, vote.count + 1, vote.total + 1);
         if (current == Stage.Closed && others != 0) _dispute(self, offer);
     }
 
@@ -121,6 +126,8 @@ contract Agreements is Amendments {
         // The sign of a confidential amount is not known here, so those who read the note check that it is the creditor's.
         bool isRefund = !_invoicesFor(self.id, offer.payees[payee]) && !_invoicesFor(self.id, offer.supplier);
         require(!isRefund || _invoicesFor(self.id, offer.customer), WrongRole(msg.sender));
+        self.notes++;
+        self.notedBlock = uint40(block.number);
         emit PaymentRecorded(self.id, period, version, payee, isRefund, note);
     }
 
@@ -141,7 +148,7 @@ contract Agreements is Amendments {
     }
 
     function agentOf(address account) public view returns (address agent) {
-        agent = agents[account].key;
+        agent = _agent(account).key;
         if (agent == address(0)) agent = account;
     }
 
@@ -159,6 +166,18 @@ contract Agreements is Amendments {
         if (stage == Stage.Closed) _enter(self, self.decided, Stage.Closed, offer.timing.responseSeconds);
         else if (stage == Stage.Disputed && hasNewArbiter) _dispute(self, offer);
         else if (stage == Stage.Disputed) _awaitArbiter(self, offer);
+    }
+
+    function _setAgent(address account, address agent) private {
+        if (agent == account) agent = address(0);
+        Agent storage current = _agent(account);
+        if (agent != current.key) (current.key, current.epoch) = (agent, current.epoch + 1);
+        emit AgentSet(account, agentOf(account));
+    }
+
+    function _agent(address account) private pure returns (Agent storage agent) {
+        bytes32 slot = keccak256(abi.encode(account, AGENTS_SLOT));
+        assembly ("memory-safe") { agent.slot := slot }
     }
 
     function _enter(Agreement storage self, uint16 period, Stage stage, uint32 duration) private {
@@ -313,11 +332,11 @@ contract Agreements is Amendments {
     /// @dev Returns a party's statement, or an empty one if the party has changed its agent since.
     function _vote(Agreement storage self, address party) private view returns (Vote memory vote) {
         vote = self.votes[party];
-        if (vote.epoch != agents[party].epoch) (vote.statement, vote.count) = (0, 0);
+        if (vote.epoch != _agent(party).epoch) (vote.statement, vote.count) = (0, 0);
     }
 
     function _ruling(Agreement storage self, address validator, bytes32 statement) private view returns (bytes32) {
-        return keccak256(abi.encode(self.decided, self.version, agents[validator].epoch, statement));
+        return keccak256(abi.encode(self.decided, self.version, _agent(validator).epoch, statement));
     }
 
     /// @dev Returns the amount in the range that is nearest to zero, and how far the range reaches on each side of it.

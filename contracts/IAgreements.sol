@@ -101,7 +101,7 @@ interface IAgreements {
         Decided,
         /// There must be no lump sums, or one below 2^120 for each payee. A confidential agreement has them in its annex.
         LumpSums,
-        /// Only a settled period can be corrected, and an agreement that has ended takes only corrections.
+        /// Only a settled period can be corrected, and an agreement that has ended takes only corrections, or a fee if it was canceled.
         Correction,
         /// The agreement already has 1,000 amendments.
         TooMany
@@ -265,6 +265,9 @@ interface IAgreements {
     /// @param supplierPeriods The number of periods that the supplier has funded, or zero if it has not accepted.
     /// @param maxPeriods The number of periods that are left after a notice or an early end.
     /// @param billedUntil That of the last decided statement, or the start of the agreement.
+    /// @param expiry That of the first offer.
+    /// @param notes The number of PaymentRecorded events.
+    /// @param notedBlock The block of the latest one, or zero.
     struct AgreementState {
         bytes32 offerHash;
         Phase phase;
@@ -280,6 +283,11 @@ interface IAgreements {
         uint16 maxPeriods;
         uint128 supplierBalance;
         uint128 customerBalance;
+        address supplier;
+        address customer;
+        uint64 expiry;
+        uint64 notes;
+        uint64 notedBlock;
     }
 
     /// @param closedBlock The last block whose readings count, or zero if the period was never closed.
@@ -343,7 +351,7 @@ interface IAgreements {
     error InvalidOffer(OfferFault fault);
     /// @notice This offer or amendment has already been proposed, in agreement {id}. Change its expiry to make it again.
     error DuplicateOffer(uint64 id);
-    /// @notice The customer has made offer {id} for the same devices since this one was reviewed; review this one again.
+    /// @notice The customer has signed offer {id} for the same devices and time since this one was reviewed; review this one again.
     error OutdatedReview(uint64 id);
     /// @notice An amendment has replaced this offer; use version {version} of the agreement.
     error Superseded(uint16 version);
@@ -367,6 +375,8 @@ interface IAgreements {
     error WrongRole(address account);
     /// @notice The caller is not the agent of account {account}; that account must call setAgent first.
     error NotAgent(address account);
+    /// @notice The caller is not the admin of the member to which account {account} belongs.
+    error NotAdminOf(address account);
     /// @notice The proposer has published {published} of the annex's {size} bytes. It must publish the rest before an acceptance, in order and in parts of at least 16 KiB.
     error AnnexMismatch(uint32 published, uint32 size);
     /// @notice The offer is still waiting for account {account}.
@@ -405,6 +415,8 @@ interface IAgreements {
     /// @notice Names the one key that can state and rule for the caller, besides the caller itself. Zero names none.
     /// A change voids the caller's undecided statements.
     function setAgent(address agent) external;
+    /// @notice Like setAgent, for an account or contract of the member whose admin the caller is. A revoked account cannot call setAgent.
+    function setAgentOf(address account, address agent) external;
     /// @notice Consents in advance to all offers whose two parties are both listed for the role. A change does not affect agreements in force.
     /// @param roles A bit mask that replaces the previous one. 1: arbiter. 2: referee. 4: owner of any of the caller's private streams.
     function setPolicy(address[] calldata parties, uint8 roles) external;
@@ -418,8 +430,8 @@ interface IAgreements {
 
     /// @notice Makes a first offer, and accepts it for the proposer as `accept` does.
     /// @param annex The first part of a published annex, which is usually all of it.
-    /// @param reviewedBlock The latest block that the proposer's review has seen. A customer's offer fails if the customer has made another
-    /// one to this supplier since, for the same terms, things and streams.
+    /// @param reviewedBlock The latest block that the proposer's review has seen. A customer's signature fails if the customer has signed
+    /// another first offer since, for the same terms, things and streams and some of the same time.
     function propose(Offer calldata offer, uint16 periods, bytes calldata annex, uint64 reviewedBlock) external payable returns (uint64 id);
     /// @notice Proposes an amendment, and accepts it for the proposer as `accept` does. It replaces the proposer's pending one.
     /// @param current The offer in force.
@@ -429,7 +441,8 @@ interface IAgreements {
     /// @notice Accepts an offer or amendment, and funds its first `periods` periods. They must cover the minimum term and the notice.
     /// A party with nothing to fund has funded all. For a first offer, send the arbitrationDeposit of all periods, plus the funds if
     /// they are in ether. For an amendment, send at least what `costOf` returns. Any excess becomes the party's credit.
-    function accept(Offer calldata offer, uint16 periods) external payable;
+    /// @param reviewedBlock As in `propose`. An amendment ignores it.
+    function accept(Offer calldata offer, uint16 periods, uint64 reviewedBlock) external payable;
     /// @notice Consents to an offer or amendment as its arbiter, its referee or the owner of its private streams. The last signature puts it in
     /// force. The referee's consent also replaces the other party's acceptance of an amendment that changes only the annex, the sources or
     /// the arbiter, or that corrects a bill in time and within the period's limits. An escrow then pays only what its debtor has sent.

@@ -25,6 +25,6 @@ interface ISettlement is IPrecompile {
     /// @param device The tag of a device, or zero for the whole stream.
     /// @param fromTime The start of the held time, in Unix seconds.
     /// @param toTime The first second after the held time. The hold itself lasts until it is released.
-    /// @param readers Up to 8 accounts, of which those without a member are skipped. An empty list or time span releases the hold.
+    /// @param readers Up to 8 accounts, of which those without a member or of an expelled one are skipped. An empty list or time span releases the hold.
     function setHold(uint256 id, bytes32 stream, bytes32 device, uint64 fromTime, uint64 toTime, address[] calldata readers) external;
 }

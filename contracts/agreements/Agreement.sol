@@ -32,6 +32,9 @@ struct Period {
     bytes32[2] shares;
 }
 
+/// @dev A customer's signature on a first offer, and the time that the offer bills.
+struct Purchase { uint40 id; uint40 signedBlock; uint40 start; uint40 end; }
+
 struct Version { bytes32 offerHash; uint40 proposedBlock; }
 
 /// @dev How an amendment differs from the offer that it replaces, which is not passed again after the proposal.
@@ -69,6 +72,7 @@ struct Proposal {
 
 /// @dev The members up to `settled` share one slot.
 /// @param consents One bit each for the arbiter, the referee and the owner of each stream.
+/// @param supplier With the members up to `notedBlock`, it only tells a node without the logs whether it needs them.
 /// @param rulings The hash of the period, the version, the agent's epoch and the statement of each validator.
 /// @param versions The amendments that have come into force, from 1.
 /// @param proposals The pending amendment of each party.
@@ -88,6 +92,11 @@ struct Agreement {
     uint8 maxPeriods;
     uint8 decided;
     uint8 settled;
+    address supplier;
+    uint40 expiry;
+    address customer;
+    uint40 notes;
+    uint40 notedBlock;
     Purse[2] purses;
     mapping(address party => Vote) votes;
     mapping(uint256 index => Period) periods;

@@ -52,8 +52,8 @@ abstract contract Amendments is Offers {
         proposal.publishedBytes = _publish(self.id, offer, proposal.publishedBytes, offset, part);
     }
 
-    function accept(Offer calldata offer, uint16 periods) external payable {
-        if (offer.amendment.agreement == 0) return _acceptOffer(offer, periods);
+    function accept(Offer calldata offer, uint16 periods, uint64 reviewedBlock) external payable {
+        if (offer.amendment.agreement == 0) return _acceptOffer(offer, periods, reviewedBlock);
         (Agreement storage self, Proposal storage proposal) = _signable(offer);
         uint256 side = _signingSide(self.id, offer, proposal.difference.value);
         require(!proposal.signatures[side].isGiven, WrongRole(msg.sender));
@@ -376,7 +376,8 @@ abstract contract Amendments is Offers {
         uint64 time = offer.amendment.time;
         if (time != 0 || difference.fundsAnew) _check(self.decided < _periods(self), AmendmentFault.Decided);
         _check(self.decided <= difference.firstChanged && (time == 0 || time >= offer.timing.boundaries[self.decided]), AmendmentFault.Decided);
-        _check(self.phase == Phase.Active || offer.amendment.isCorrection, AmendmentFault.Correction);
+        // A canceled agreement has no period to correct, so another fee corrects its fee. The cancellation has voided all older proposals.
+        _check(self.phase == Phase.Active || offer.amendment.isCorrection || self.maxPeriods == 0, AmendmentFault.Correction);
     }
 
     /// @dev Returns a pending amendment whose whole annex anyone can have read.

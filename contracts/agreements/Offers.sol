@@ -4,7 +4,7 @@ pragma solidity ^0.8.28;
 import {IGovernance} from "../IGovernance.sol";
 import {IPrivateStreams} from "../IPrivateStreams.sol";
 import {ISettlement} from "../ISettlement.sol";
-import {Agreement, CUSTOMER, SUPPLIER, excess, min} from "./Agreement.sol";
+import {Agreement, CUSTOMER, Purchase, SUPPLIER, excess, min} from "./Agreement.sol";
 import {Mandates} from "./Mandates.sol";
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 
@@ -44,7 +44,7 @@ abstract contract Offers is Mandates {
     uint64 public agreementCount;
     mapping(uint64 id => bytes32) private offerHashes;
     mapping(bytes32 offerHash => Agreement) private agreements;
-    mapping(bytes32 subject => uint64 id) private latestCustomersOffers;
+    mapping(bytes32 subject => Purchase[]) private purchases;
     mapping(address account => mapping(address party => uint8)) public policyOf;
     mapping(address account => mapping(bytes32 subject => bool)) public trusts;
 
@@ -71,10 +71,11 @@ abstract contract Offers is Mandates {
         require(self.id == 0, DuplicateOffer(self.id));
         id = ++agreementCount;
         uint256 side = _proposingSide(id, offer, 0);
-        if (side == CUSTOMER) _noteCustomersOffer(id, offer, reviewedBlock);
+        if (side == CUSTOMER) _notePurchase(id, offer, reviewedBlock);
         offerHashes[id] = offerHash;
         (self.id, self.phase, self.hasNamedArbiter) = (uint40(id), Phase.Offered, offer.arbiter != address(0));
         (self.offeredBlock, self.billedUntil) = (uint40(block.number), uint40(offer.timing.boundaries[0]));
+        (self.supplier, self.customer, self.expiry) = (offer.supplier, offer.customer, uint40(offer.timing.expiry));
         self.maxPeriods = _periodCount(offer);
         _checkOpenOffer(self, offer);
         emit Offered(id, offer.supplier, offer.customer, offer);
@@ -113,6 +114,8 @@ abstract contract Offers is Mandates {
         (found.publishedBytes, found.periods, found.decided) = (self.publishedBytes, _periods(self), self.decided);
         (found.supplierPeriods, found.customerPeriods, found.maxPeriods) = (self.supplierPeriods, self.customerPeriods, self.maxPeriods);
         (found.supplierBalance, found.customerBalance) = (self.purses[SUPPLIER].balance, self.purses[CUSTOMER].balance);
+        (found.supplier, found.customer, found.expiry) = (self.supplier, self.customer, self.expiry);
+        (found.notes, found.notedBlock) = (self.notes, self.notedBlock);
     }
 
     function versionOf(uint64 id, uint16 version) external view returns (bytes32 offerHash, uint64 proposedBlock) {
@@ -121,12 +124,17 @@ abstract contract Offers is Mandates {
         return (self.versions[version].offerHash, self.versions[version].proposedBlock);
     }
 
-    /// @dev A review objects to paying twice for a device, but it cannot see an offer that is not in a block yet.
-    function _noteCustomersOffer(uint64 id, Offer calldata offer, uint64 reviewedBlock) private {
-        bytes32 subject = keccak256(abi.encode(offer.supplier, offer.customer, offer.termsHash, offer.things, offer.streams));
-        Agreement storage latest = _byId(latestCustomersOffers[subject]);
-        require(latest.offeredBlock <= reviewedBlock, OutdatedReview(latest.id));
-        latestCustomersOffers[subject] = id;
+    /// @dev A review objects to paying twice for a device, but it cannot see a signature that is not in a block yet. Only the customer's own
+    /// signatures lengthen the search.
+    function _notePurchase(uint64 id, Offer calldata offer, uint64 reviewedBlock) private {
+        Purchase[] storage earlier = purchases[keccak256(abi.encode(offer.customer, offer.termsHash, offer.things, offer.streams))];
+        uint40 start = uint40(offer.timing.boundaries[0]);
+        uint40 end = uint40(offer.timing.boundaries[offer.timing.boundaries.length - 1]);
+        for (uint256 i = earlier.length; i > 0 && earlier[i - 1].signedBlock > reviewedBlock; i--) {
+            Purchase storage unseen = earlier[i - 1];
+            require(unseen.end <= start || end <= unseen.start, OutdatedReview(unseen.id));
+        }
+        earlier.push(Purchase(uint40(id), uint40(block.number), start, end));
     }
 
     function _publishOffer(Offer calldata offer, uint32 offset, bytes calldata part) internal {
@@ -135,12 +143,13 @@ abstract contract Offers is Mandates {
         self.publishedBytes = _publish(self.id, offer, self.publishedBytes, offset, part);
     }
 
-    function _acceptOffer(Offer calldata offer, uint16 periods) internal {
+    function _acceptOffer(Offer calldata offer, uint16 periods, uint64 reviewedBlock) internal {
         Agreement storage self = _find(offer);
         uint256 side = _signingSide(self.id, offer);
         _checkOpenOffer(self, offer);
         require(_funded(self, side) == 0, WrongRole(msg.sender));
         require(self.publishedBytes == offer.annexBytes, AnnexMismatch(self.publishedBytes, offer.annexBytes));
+        if (side == CUSTOMER) _notePurchase(self.id, offer, reviewedBlock);
         _fund(self, offer, side, periods);
         _start(self, offer);
     }

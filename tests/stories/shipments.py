@@ -35,6 +35,11 @@ def a_canceled_shipment_costs_only_its_fee(world):
     assert (yield from delivered.settled()) == FREIGHT
     assert [canceled.total(), with_fee.total()] == [0, 150]
 
+    correction = {"amount": "-50.00", "reason": "The truck had not left"}
+    assert "The cancellation then costs 100.00 EUR instead of 150.00 EUR." in with_fee.amend(correction)["summary"]
+    assert with_fee.total() == 100
+    assert not with_fee.review(SUPPLIER, "pervade_draftAmendment", agreement=with_fee.id, amendment=correction)["isApproved"]
+
 
 def a_carrier_gains_nothing_by_withholding_the_readings_of_a_frozen_load(world):
     frozen = trip(celsius_in_outage=-3)

@@ -63,10 +63,10 @@ class Agreements:
             for customer, offer, amount in wave:
                 [(to, data, deposit)] = self.draft(customer, offer)
                 proposals.append((to, data, deposit))
-                # `accept` takes the first two arguments of `propose`.
+                # `accept` takes the first two arguments of `propose`. With no review, it claims to have seen every block.
                 start, end = (4 + int.from_bytes(data[at:at + 32], "big") for at in (4, 68))
                 encoded = data[start:end]
-                accept = self.accept_selector + word(64) + data[36:68] + encoded
+                accept = self.accept_selector + word(96) + data[36:68] + word(2**64 - 1) + encoded
                 acceptances.setdefault(customer, []).append((to, accept, deposit))
                 self.expect(amount)
             for member, calls in (0, proposals), *acceptances.items():

@@ -79,6 +79,9 @@ fn check_settled(agreement: &Agreement, period: u32) -> Result<()> {
     match index.map(|index| agreement.stage(index)) {
         Some(PeriodStage::Settled) => Ok(()),
         Some(PeriodStage::Held) => Err(invalid(format!("corrects: settle the held amount of period {number} first"))),
+        None if count == 0 => {
+            Err(invalid("corrects: the agreement is canceled; to correct its fee, name no period, or pass --fee"))
+        }
         None | Some(PeriodStage::Canceled) => Err(invalid(format!("corrects: the agreement has no period {number}"))),
         Some(_) => Err(invalid(format!(
             "corrects: period {number} is not settled yet; change its parameters or its sources instead"

@@ -1,5 +1,5 @@
-//! Sets a correction against what its period has cost so far, which the list of an amendment's changes cannot show.
-use crate::{Agreement, Agreements, details::if_known, error::Result, review::add_finding};
+//! Sets a correction against what its period or the cancellation has cost so far, which the list of an amendment's changes cannot show.
+use crate::{Agreement, Agreements, Version, details::if_known, error::Result, review::add_finding};
 use pervade_rpc_types::AgreementReview;
 use pervade_terms::review::Proposal;
 
@@ -16,20 +16,28 @@ pub(crate) fn check(
 ) -> Result<()> {
     let Proposal { offer, currency, .. } = proposal;
     let sums = proposal.lump_sums();
-    if !offer.amendment.isCorrection || is_nothing(&sums) {
+    let hash = offer.offer_hash();
+    let cancellation = agreement.cancellation().filter(|it| it.hash != hash && offer.period_count() == 0);
+    if is_nothing(&sums) || (!offer.amendment.isCorrection && cancellation.is_none()) {
         return Ok(());
     }
     let period = offer.amendment.period;
     let number = period.saturating_add(1);
-    let hash = offer.offer_hash();
+    let corrects_same = |version: &&Version| match cancellation {
+        Some(cancellation) => version.number > cancellation.number,
+        None => version.offer.amendment.isCorrection && version.offer.amendment.period == period,
+    };
 
-    // A referee's node need not have the period's logs, or the confidential amounts.
-    let settled =
-        Agreement::load(engine, agreement.id).and_then(|it| it.final_amounts(engine, period, has_private_role));
+    // A referee's node need not have the confidential amounts.
+    let settled = match cancellation {
+        Some(it) => agreement.lump_sums(engine, it.number, has_private_role).map(Some),
+        None => Agreement::load(engine, agreement.id).and_then(|it| it.final_amounts(engine, period, has_private_role)),
+    };
     let mut so_far = if_known(settled)?.flatten().as_deref().map(total);
+    let corrected = if cancellation.is_some() { "the fee".to_owned() } else { format!("period {number}") };
     let mut objection = None;
     let earlier = agreement.versions.iter().take_while(|it| it.hash != hash);
-    for version in earlier.filter(|it| it.offer.amendment.isCorrection && it.offer.amendment.period == period) {
+    for version in earlier.filter(corrects_same) {
         let known = if_known(agreement.lump_sums(engine, version.number, has_private_role))?;
         if known.as_deref().is_some_and(is_nothing) {
             continue;
@@ -38,14 +46,15 @@ pub(crate) fn check(
         so_far = so_far.zip(amount).map(|(sum, amount)| sum.saturating_add(amount));
         let by = amount.map(|it| format!(" by {}", currency.show(it))).unwrap_or_default();
         objection = Some(format!(
-            "Amendment {} has already corrected period {number}{by}. This correction is paid in addition.",
+            "Amendment {} has already corrected {corrected}{by}. This correction is paid in addition.",
             version.number
         ));
     }
 
     if let Some(before) = so_far {
         let after = currency.show(before.saturating_add(total(&sums)));
-        review.summary.push(format!("Period {number} then costs {after} instead of {}.", currency.show(before)));
+        let subject = if cancellation.is_some() { "The cancellation".to_owned() } else { format!("Period {number}") };
+        review.summary.push(format!("{subject} then costs {after} instead of {}.", currency.show(before)));
     }
     if let Some(message) = objection {
         add_finding(review, "already-paid", message, overrides);

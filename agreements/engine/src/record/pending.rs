@@ -101,6 +101,11 @@ mod tests {
             maxPeriods: 3,
             supplierBalance: 0,
             customerBalance: 0,
+            supplier: Default::default(),
+            customer: Default::default(),
+            expiry: 0,
+            notes: 0,
+            notedBlock: 0,
         };
         (0..=3).rfind(|decided| applies(&offer, &current, &state, *decided))
     }

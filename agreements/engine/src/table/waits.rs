@@ -43,8 +43,7 @@ impl Wait {
             let depositors = funded.iter().filter(|(_, periods)| *periods > 0);
             all.extend(depositors.map(|(party, _)| wait(*party, ActionKind::Decline, expired.clone())));
         }
-        let possible =
-            agreement.pending.iter().filter(|it| state.phase == Phase::Active || it.offer.amendment.isCorrection);
+        let possible = agreement.pending.iter().filter(|it| agreement.takes(&it.offer));
         for pending in possible.filter(|it| it.is_published && it.applies_to(agreement)) {
             let signatures = Self::for_signatures(engine, agreement, &pending.offer)?;
             let is_accepted = !signatures.iter().any(|it| it.kind == ActionKind::Accept);

@@ -82,7 +82,10 @@ impl<'a> AmendmentDraft<'a> {
         if usize::from(current.state.version) >= AMENDMENTS_MAX {
             return Err(invalid("agreement", format!("it already has {AMENDMENTS_MAX} amendments; make a new offer")));
         }
-        if current.state.phase != Phase::Active && file.corrects.is_none() {
+        if current.state.maxPeriods == 0 && file.amount.is_none() {
+            return Err(invalid("amount", "the agreement is canceled, so give the difference to its fee"));
+        }
+        if current.state.phase != Phase::Active && current.state.maxPeriods > 0 && file.corrects.is_none() {
             return Err(invalid("agreement", "it has ended, so only the bill of a period can be corrected"));
         }
 

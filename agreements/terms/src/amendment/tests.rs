@@ -40,6 +40,11 @@ impl Deal {
             maxPeriods: periods,
             supplierBalance: 0,
             customerBalance: 0,
+            supplier: Default::default(),
+            customer: Default::default(),
+            expiry: 0,
+            notes: 0,
+            notedBlock: 0,
         };
         Self { world, offer, annex, state }
     }

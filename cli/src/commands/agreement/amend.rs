@@ -103,8 +103,11 @@ pub struct CorrectArgs {
     #[command(flatten)]
     pub proposal: ProposalArgs,
     /// Number of the settled period
-    #[arg(long, value_name = "NUMBER", value_parser = parse_index)]
-    pub period: u32,
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, required_unless_present = "fee")]
+    pub period: Option<u32>,
+    /// Correct the fee of a canceled agreement, which has no periods
+    #[arg(long, conflicts_with = "period")]
+    pub fee: bool,
     /// Difference to the bill. A negative one, such as -12.50, gives a credit note
     #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
     pub amount: String,
@@ -221,7 +224,7 @@ pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), CliError> {
 
 pub(super) async fn correct(args: &CorrectArgs) -> Result<(), CliError> {
     let amount = Some(args.amount.clone());
-    let file = AmendmentFile { corrects: Some(args.period), amount, payee: args.payee.clone(), ..Default::default() };
+    let file = AmendmentFile { corrects: args.period, amount, payee: args.payee.clone(), ..Default::default() };
     propose(&args.proposal, file).await
 }
 

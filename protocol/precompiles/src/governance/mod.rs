@@ -48,8 +48,8 @@ mod timeline;
 mod upgrades;
 mod validators;
 
-pub(crate) use accounts::quota_key;
 pub use accounts::{acting_member, is_attributed, member_of, permissions_at, record_creation};
+pub(crate) use accounts::{quota_key, unexpelled_member};
 pub use actions::{fork_time, gateways_at};
 pub(crate) use members::check_member;
 pub use members::member_nodes;

@@ -120,7 +120,10 @@ impl<'a> Deal<'a> {
         let offer = self.offer.clone();
         let periods = self.offer.period_count();
         let value = offer.funding(offer.customer, 0, periods).value;
-        self.customer.send(AGREEMENTS_ADDRESS, &abi::acceptCall { offer, periods }, value).await.map(drop)
+        self.customer
+            .send(AGREEMENTS_ADDRESS, &abi::acceptCall { offer, periods, reviewedBlock: u64::MAX }, value)
+            .await
+            .map(drop)
     }
 
     /// Offers and accepts. Any arbiter or referee must have consented by policy.

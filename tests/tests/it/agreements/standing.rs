@@ -54,7 +54,9 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         let of_wallet = Deal::offer_changed(market.honest(), file.clone(), |offer| offer.customer = wallet).await?;
         let deposit = of_wallet.offer.funding(wallet, 0, 1).value;
         retailer.send(wallet, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
-        retailer.send(wallet, &acceptCall { offer: of_wallet.offer.clone(), periods: 1 }, deposit).await?;
+        retailer
+            .send(wallet, &acceptCall { offer: of_wallet.offer.clone(), periods: 1, reviewedBlock: u64::MAX }, deposit)
+            .await?;
         let of_revoked = Deal::agree(market.honest(), file.clone()).await?;
         let disowned = north.deploy(WALLET, Vec::new()).await?;
         let impatient = with(file.clone(), json!({ "waitingTime": "1s" }));
@@ -72,7 +74,13 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         validator.call(AGREEMENTS_ADDRESS, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
         let deposit = of_disowned.offer.funding(disowned, 0, 1).value;
         north.send(disowned, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
-        north.send(disowned, &acceptCall { offer: of_disowned.offer.clone(), periods: 1 }, deposit).await?;
+        north
+            .send(
+                disowned,
+                &acceptCall { offer: of_disowned.offer.clone(), periods: 1, reviewedBlock: u64::MAX },
+                deposit,
+            )
+            .await?;
         of_disowned.expect(&[FREIGHT], Decider::Arbiter).await?;
         wait_for_metric(&node, AT_RISK, 0.0).await?;
 

@@ -51,6 +51,11 @@ impl Deal {
             maxPeriods: periods,
             supplierBalance: 0,
             customerBalance: 0,
+            supplier: Default::default(),
+            customer: Default::default(),
+            expiry: 0,
+            notes: 0,
+            notedBlock: 0,
         };
         let (_, terms, currency) = &self.world.parsed();
         let file = serde_json::from_value(file).unwrap();

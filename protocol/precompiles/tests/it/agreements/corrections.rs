@@ -1,6 +1,6 @@
 //! Amendments that correct a settled bill.
 use super::*;
-use abi::AmendmentFault::{Correction, Decided, LumpSums};
+use abi::AmendmentFault::{Correction, Decided, LumpSums, NotPending};
 
 /// Returns an agreement on account that has ended with a bill of 80. A period can cost from -10 to 100.
 fn billed() -> Deal {
@@ -42,6 +42,26 @@ fn only_a_settled_period_is_corrected_and_an_ended_agreement_takes_nothing_else(
     });
     fails(deal.amend(&revival), &invalid(Decided));
     deal.amend(&early).unwrap();
+}
+
+#[test]
+fn both_parties_can_correct_the_fee_of_a_canceled_agreement_but_not_revive_it() {
+    let mut deal = Deal::new(1).in_tokens().started();
+    let stale = deal.suggest(CUSTOMER, |offer| offer.amendment.lumpSums = vec![70]);
+    deal.change(|offer| (offer.timing.earlyEnd, offer.amendment.lumpSums) = (START, vec![30]));
+    assert_eq!((deal.agreement().phase, deal.credits(PARTIES)), (Phase::Ended, [30, 140]));
+    let accept = abi::acceptCall { offer: stale, periods: 0, reviewedBlock: 0 };
+    fails(deal.send(SUPPLIER, &accept), &invalid(NotPending));
+
+    let refund = deal.suggest(CUSTOMER, |offer| offer.amendment.lumpSums = vec![-20]);
+    deal.approve(REFEREE, &refund).unwrap();
+    assert_eq!(deal.awaited(&refund), [SUPPLIER]);
+    deal.sign(&refund).unwrap();
+    assert_eq!((deal.agreement().phase, deal.credits(PARTIES)), (Phase::Ended, [30, 160]));
+    assert_eq!(deal.balance(AGREEMENTS_ADDRESS, deal.offer.money.token), 190);
+
+    let revival = deal.draft(SUPPLIER, |offer| offer.timing.earlyEnd = 0);
+    fails(deal.amend(&revival), &invalid(Decided));
 }
 
 #[test]
@@ -106,6 +126,8 @@ fn a_payee_records_the_payment_of_a_lump_sum() {
         |version| abi::recordPaymentCall { offer: offer.clone(), period: 0, version, payee: 1, note: String::new() };
     fails(deal.send(PAYEE, &record(2)), &abi::InvalidPaymentRecord {});
     deal.send(PAYEE, &record(1)).unwrap();
+    let state = deal.agreement();
+    assert_eq!((state.notes, state.notedBlock), (1, deal.harness.block().0));
 }
 
 #[test]

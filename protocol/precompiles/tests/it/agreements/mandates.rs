@@ -15,7 +15,8 @@ impl Deal {
     fn accept_as(&mut self, from: Address) -> Sent {
         let periods = self.offer.period_count();
         let value = self.offer.funding(CUSTOMER, 0, periods).value;
-        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods }).map(drop)
+        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods, reviewedBlock: u64::MAX })
+            .map(drop)
     }
 }
 
@@ -184,4 +185,18 @@ fn signing_invoicing_and_stating_are_separate_rights() {
     fails(deal.give_notice(SELLER), &abi::WrongRole { account: SELLER });
     deal.send(SELLER, &record).unwrap();
     assert_eq!(deal.events::<abi::ActedFor>(), [abi::ActedFor { id: 1, party: SUPPLIER, colleague: SELLER }]);
+}
+
+#[test]
+fn only_its_admin_names_the_agent_of_another_account_even_after_a_revocation() {
+    let mut deal = Deal::new(1);
+    let name = |account| abi::setAgentOfCall { account, agent: GATEWAY };
+    for (from, account) in [(SUPPLIER, BUYER), (BUYER, CUSTOMER), (CUSTOMER, Address::repeat_byte(0xee))] {
+        fails(deal.send(from, &name(account)), &abi::NotAdminOf { account });
+    }
+    members::send(&mut deal.harness, CUSTOMER, &IGovernance::revokeAccountCall { account: BUYER }).unwrap();
+    deal.send(CUSTOMER, &name(BUYER)).unwrap();
+    assert_eq!(deal.events::<abi::AgentSet>(), [abi::AgentSet { account: BUYER, agent: GATEWAY }]);
+    assert_eq!(deal.view(&abi::agentOfCall { account: BUYER }), GATEWAY);
+    assert_eq!(deal.view(&abi::agentOfCall { account: CUSTOMER }), CUSTOMER);
 }

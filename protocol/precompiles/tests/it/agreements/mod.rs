@@ -237,7 +237,8 @@ impl Deal {
 
     fn accept(&mut self, from: Address, periods: u16) -> Sent {
         let value = self.offer.funding(from, 0, periods).value;
-        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods }).map(drop)
+        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods, reviewedBlock: u64::MAX })
+            .map(drop)
     }
 
     /// Funds one more period, so that `periods` are funded.
@@ -298,7 +299,12 @@ impl Deal {
     /// Accepts an amendment for the party that has not proposed it.
     fn sign_as(&mut self, from: Address, offer: &Offer, periods: u16) -> Sent {
         let cost = self.cost(offer, other(offer.proposer), periods);
-        self.advance(from, cost.value, offer, &abi::acceptCall { offer: offer.clone(), periods: cost.funded })
+        self.advance(
+            from,
+            cost.value,
+            offer,
+            &abi::acceptCall { offer: offer.clone(), periods: cost.funded, reviewedBlock: u64::MAX },
+        )
     }
 
     fn sign(&mut self, offer: &Offer) -> Sent {

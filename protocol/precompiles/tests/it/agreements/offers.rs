@@ -22,16 +22,57 @@ fn an_agreement_starts_with_the_last_consent() {
 }
 
 #[test]
-fn a_customer_cannot_repeat_an_offer_that_its_review_has_not_seen() {
-    let mut deal = Deal::new(1).with(|offer| offer.proposer = CUSTOMER);
-    let reviewed_block = deal.harness.block().0;
-    deal.block(1);
-    deal.propose_after(reviewed_block, 1).unwrap();
-    deal.offer.timing.expiry += 1;
-    fails(deal.propose_after(reviewed_block, 1), &abi::OutdatedReview { id: 1 });
-    deal.propose_after(reviewed_block + 1, 1).unwrap();
-    deal.offer.things.push(B256::repeat_byte(1));
-    deal.propose_after(reviewed_block, 1).unwrap();
+fn a_customer_signs_no_second_offer_for_the_same_time_that_its_review_has_not_seen() {
+    for proposers in [[CUSTOMER, CUSTOMER], [SUPPLIER, SUPPLIER], [CUSTOMER, SUPPLIER], [SUPPLIER, CUSTOMER]] {
+        let mut deal = Deal::new(1);
+        let reviewed_block = deal.harness.block().0;
+        deal.block(1);
+        // Lets the customer sign an offer for one period from some seconds after the start.
+        let sign = |deal: &mut Deal, proposer: Address, seconds: u64, reviewed_block: u64| {
+            deal.drafts += 1;
+            deal.offer.proposer = proposer;
+            deal.offer.timing = Timing { expiry: START + 10 + deal.drafts, ..offer(START + seconds, 1).timing };
+            deal.propose_after(reviewed_block, 1)?;
+            if proposer == CUSTOMER {
+                return Ok(());
+            }
+            let value = deal.offer.funding(CUSTOMER, 0, 1).value;
+            let call = abi::acceptCall { offer: deal.offer.clone(), periods: 1, reviewedBlock: reviewed_block };
+            deal.pay(CUSTOMER, value, &call).map(drop)
+        };
+
+        // Offers that are prepared in advance pass if their times only touch, in any order.
+        for seconds in [PERIOD, 2 * PERIOD, 0] {
+            sign(&mut deal, proposers[0], seconds, reviewed_block).unwrap();
+        }
+        for (seconds, id) in [(PERIOD, 1), (3 * PERIOD - 1, 2), (0, 3)] {
+            fails(sign(&mut deal, proposers[1], seconds, reviewed_block), &abi::OutdatedReview { id });
+        }
+        sign(&mut deal, proposers[1], PERIOD, reviewed_block + 1).unwrap();
+        deal.offer.things.push(B256::repeat_byte(1));
+        sign(&mut deal, proposers[1], PERIOD, reviewed_block).unwrap();
+    }
+}
+
+#[test]
+fn the_member_of_a_contract_reads_even_after_revoking_it() {
+    let mut deal = Deal::new(3).private(SUPPLIER);
+    // This wallet forwards every call and its value to the Agreements contract.
+    let code = "75365f5f375f5f365f346171055af16014575f5ffd5b005f526016600af3";
+    let wallet = deal.harness.deploy(CUSTOMER, code, &[]).unwrap();
+    deal.offer.customer = wallet;
+    deal.set_policy(ARBITER, &[wallet], ROLE_ARBITER);
+    deal.set_policy(REFEREE, &[wallet], ROLE_REFEREE);
+    deal.propose(1).unwrap();
+    let accept = abi::acceptCall { offer: deal.offer.clone(), periods: 3, reviewedBlock: 0 };
+    deal.harness.send(CUSTOMER, wallet, deal.offer.funding(wallet, 0, 3).value, &accept).unwrap();
+    let customer = |periods| (2, START - 3, START + periods * PERIOD + 4);
+    assert_eq!(deal.readers(), [customer(3)]);
+
+    members::send(&mut deal.harness, CUSTOMER, &IGovernance::revokeAccountCall { account: wallet }).unwrap();
+    deal.block(PERIOD);
+    deal.give_notice(SUPPLIER).unwrap();
+    assert_eq!(deal.readers(), [customer(2)]);
 }
 
 #[test]
@@ -145,7 +186,10 @@ fn a_party_cannot_evade_the_minimum_term_or_the_notice_by_not_funding() {
     fails(deal.accept(CUSTOMER, 2), &too_few);
     deal.accept(CUSTOMER, 3).unwrap();
     let offer = deal.suggest(SUPPLIER, |offer| offer.money.maxCharge = 90);
-    fails(deal.send(CUSTOMER, &abi::acceptCall { offer: offer.clone(), periods: 2 }), &too_few);
+    fails(
+        deal.send(CUSTOMER, &abi::acceptCall { offer: offer.clone(), periods: 2, reviewedBlock: u64::MAX }),
+        &too_few,
+    );
     deal.sign_as(CUSTOMER, &offer, 3).unwrap();
     assert_eq!((deal.agreement().periods, deal.credits(PARTIES)), (3, [0, 30]));
 

@@ -59,7 +59,9 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
     send(chain, OWNER, abi::proposeCall { offer: offer(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 })
         .value(U256::from(DEPOSIT));
     send(chain, ADMIN, abi::consentCall { offer: offer() });
-    send(chain, OTHER, abi::acceptCall { offer: offer(), periods: 1 }).value(U256::from(DEPOSIT)).gives("HoldSet");
+    send(chain, OTHER, abi::acceptCall { offer: offer(), periods: 1, reviewedBlock: u64::MAX })
+        .value(U256::from(DEPOSIT))
+        .gives("HoldSet");
     chain.send(OWNER, IThings::retireCall { thing: stream }).gives("UnderAgreement");
     chain.send(OWNER, eraseCall { stream, device: B256::ZERO, firstDay: 30_000, lastDay: u32::MAX }).gives("Erased");
     let erasure = chain.get(OWNER, eraseCall { stream, device, firstDay: 0, lastDay: u32::MAX }).erasure;
@@ -120,7 +122,9 @@ fn amend(chain: &mut Recorder) {
     send(chain, OTHER, abi::setMandateCall { colleague: OUTSIDER.address(), mandate: abi::Mandate::default() });
     send(chain, OWNER, abi::proposeCall { offer: first.clone(), periods: 2, annex: Bytes::new(), reviewedBlock: 0 })
         .value(deposit);
-    send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 2 }).value(deposit).gives("HoldSet");
+    send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 2, reviewedBlock: u64::MAX })
+        .value(deposit)
+        .gives("HoldSet");
     send(chain, OTHER, abi::giveNoticeCall { offer: first.clone() }).gives("HoldSet");
 
     let proposal = |current: &abi::Offer, offer: &abi::Offer| abi::amendCall {
@@ -136,7 +140,7 @@ fn amend(chain: &mut Recorder) {
     moved.streams[0].until = start + 50;
     moved.streams.push(abi::SharedStream { stream, device: word(2), from: start + 50, until: 0 });
     send(chain, OWNER, proposal(&first, &moved));
-    send(chain, OTHER, abi::acceptCall { offer: moved.clone(), periods: 1 }).gives("HoldSet");
+    send(chain, OTHER, abi::acceptCall { offer: moved.clone(), periods: 1, reviewedBlock: u64::MAX }).gives("HoldSet");
 
     for _ in 0..2 {
         (0..30).for_each(|_| chain.wait(5));
@@ -157,7 +161,7 @@ fn amend(chain: &mut Recorder) {
     corrected.amendment.isCorrection = true;
     corrected.amendment.lumpSums = vec![-50];
     send(chain, OWNER, proposal(&moved, &corrected));
-    send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1 });
+    send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1, reviewedBlock: u64::MAX });
     let record = abi::recordPaymentCall { offer: corrected, period: 0, version: 2, payee: 0, note: filler(1) };
     send(chain, OWNER, record.clone());
     send(chain, OTHER, record);

@@ -136,6 +136,24 @@ impl Game<'_> {
         }
     }
 
+    /// Lets either party propose another fee after a cancellation, which only the other party can put in force.
+    pub(super) fn correct_fee(&mut self) {
+        if self.deal.offer.period_count() > 0 {
+            return;
+        }
+        let proposer = self.pick(&PARTIES);
+        let fee = self.random.random_range(-60..=60);
+        let offer = self.deal.draft(proposer, |offer| offer.amendment.lumpSums = vec![fee; offer.payees.len()]);
+        self.propose(&offer, ALL).unwrap();
+        for account in [REFEREE, GATEWAY] {
+            assert_declared(&self.call(|deal| deal.approve(account, &offer)));
+        }
+        assert_ne!(self.deal.offer, offer);
+        if self.random.random() {
+            self.sign(other(proposer), &offer, |deal| deal.sign(&offer)).unwrap();
+        }
+    }
+
     /// Lets the referee sign in place of the adversary, whose refusal must not prevent that.
     fn ask_referee(&mut self, offer: &Offer) {
         if self.random.random() {

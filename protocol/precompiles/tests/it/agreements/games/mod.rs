@@ -185,6 +185,7 @@ impl<'a> Game<'a> {
                 // Corrections are still possible.
                 (0..3).for_each(|_| self.negotiate());
                 self.correct();
+                self.correct_fee();
                 return self.check(&before);
             }
             censored = if self.random.random_ratio(1, 40) { 8 } else { 0.max(censored - 1) };

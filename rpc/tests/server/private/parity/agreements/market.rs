@@ -140,7 +140,7 @@ impl Market {
     pub(super) async fn accept(&self, id: u64) {
         let offer = self.offer_of(id);
         let value = offer.funding(offer.customer, 0, 1).value;
-        self.pay(&reader_key(), value, &IAgreements::acceptCall { offer, periods: 1 }).await;
+        self.pay(&reader_key(), value, &IAgreements::acceptCall { offer, periods: 1, reviewedBlock: u64::MAX }).await;
     }
 
     /// Like [`Self::offer`], and puts the agreement in force.
@@ -151,7 +151,7 @@ impl Market {
         id
     }
 
-    async fn pay(&self, key: &PrivateKeySigner, value: U256, call: &impl SolCall) {
+    pub(super) async fn pay(&self, key: &PrivateKeySigner, value: U256, call: &impl SolCall) {
         self.fixture.transact(key, TxKind::Call(AGREEMENTS_ADDRESS), value, call.abi_encode()).await;
     }
 
