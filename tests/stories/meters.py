@@ -194,7 +194,7 @@ def the_command_line_says_that_a_private_replacement_waits_for_the_owner(world):
     for output in [proposed, run(CUSTOMER, *accept)]:
         assert re.search("^waits for", output, re.M) and not re.search("^done", output, re.M), output
     assert deal.version() == 0 and deal.awaited(deal.details()["amendments"][0]) == [OWNER]
-    # An owner's own node lacks the items, so the step itself must say what it shares.
+    # The explorer shows an owner only the step, which must therefore say what it shares.
     step = world.rpc("pervade_prepareAgreementAction", {"kind": "consent", "agreement": deal.id, "account": world.accounts[OWNER]})
     assert all(it in step["label"] for it in [old.id, new.id, "the arbiter"]), step["label"]
     assert "waits for" not in run(OWNER, *accept) and deal.version() == 1

@@ -26,6 +26,7 @@ mod basis;
 mod bill;
 mod blooms;
 mod choice;
+mod consent;
 mod corrections;
 mod decided;
 mod details;

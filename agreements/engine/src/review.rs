@@ -1,13 +1,12 @@
 //! Gathers the circumstances of an offer or an amendment for the review.
 use crate::{
-    Agreement, Agreements, Membership, Viewer,
+    Agreement, Agreements, Viewer,
     amendments::{backdates_vat, check_stand_in, rebilled_time},
-    corrections,
+    consent, corrections,
     details::if_known,
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
     involved::visit_involving,
-    logs::header,
     mandates::Signer,
     names::{currency_of, named},
     record::{Head, overlapping_ids, terms},
@@ -21,9 +20,9 @@ use alloy_sol_types::SolValue;
 use pervade_contracts::{
     IGovernance,
     addresses::GOVERNANCE_ADDRESS,
-    agreements::{Annex, Offer, Phase},
+    agreements::{Annex, Offer, Phase, SharedStream},
 };
-use pervade_history::private::latest_state;
+use pervade_history::HistoryError;
 use pervade_rpc_types::{
     AgreementReview, AgreementStatus, ChartLimit, FindingSeverity, ReviewFinding, ReviewRequest, ReviewSection,
 };
@@ -76,8 +75,20 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
     let principal = signer.as_ref().map_or(account, |it| it.party);
     let hash = offer_hash.map_or_else(|| default_offer(engine, &agreement, principal), Ok)?;
     let offer = &**agreement.offer_with(hash).ok_or_else(|| agreement.unknown_offer(hash))?;
-    let annex = agreement.annex_of(engine, hash, registry.has_private_role)?;
-    let mut review = examine(&registry, offer, &annex, &terms(engine, offer)?, Some(&agreement), account, &overrides)?;
+    let annex = agreement.annex_of(engine, hash, registry.has_private_role);
+    let only_consents = signer.is_none() && !stands_in(engine, &agreement, offer, account)?;
+    let mut review = match annex {
+        // No node gives the unpublished items to such an account, whose consent does not depend on them.
+        Err(AgreementError::NoAnnex { .. } | AgreementError::History(HistoryError::PrivateRoleRequired))
+            if only_consents && !offer.is_public() && consent::has_role(engine, offer, account)? =>
+        {
+            let mut accounts = BTreeSet::from_iter(awaited(engine, &agreement, offer)?);
+            accounts.remove(&account);
+            let awaited = accounts.into_iter().map(|it| named(engine, it)).collect::<Result<_>>()?;
+            AgreementReview { awaited, ..consent::review(&registry, &agreement, offer, account)? }
+        }
+        annex => examine(&registry, offer, &*annex?, &terms(engine, offer)?, Some(&agreement), account, &overrides)?,
+    };
 
     let is_asked =
         awaited(engine, &agreement, offer)?.contains(&principal) || stands_in(engine, &agreement, offer, account)?;
@@ -88,7 +99,8 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
     review.transactions = match signer {
         Some(signer) => {
             signer.check(engine, Stake::within(&agreement, offer))?;
-            accepting(&registry, offer, offer.is_amendment().then_some(&*agreement.offer), &signer)?
+            let current = offer.is_amendment().then_some(&*agreement.offer);
+            accepting(&registry, offer, current, &signer, agreement.block)?
         }
         None => {
             check_stand_in(engine, &agreement, offer, account, registry.has_private_role)?;
@@ -160,8 +172,8 @@ pub(crate) fn examine(
     let is_stand_in = agreement.map(|it| stands_in(engine, it, offer, account)).transpose()?.unwrap_or(false);
     let protected = if is_stand_in { acceptor(offer) } else { principal };
     let proposed_block = agreement.and_then(|it| proposed_block(it, offer.offer_hash()));
-    let proposed = proposed_block.map(|block| header(engine.storage(), block)).transpose()?;
-    let offered_at = proposed.map_or(registry.now(), |it| it.timestamp);
+    let proposed_at = agreement.zip(proposed_block).map(|(it, block)| it.time_of(engine, block)).transpose()?;
+    let offered_at = proposed_at.unwrap_or_else(|| registry.now());
 
     let amended = agreement.filter(|_| offer.is_amendment());
     let replaces = offer.amendment.replaces;
@@ -200,7 +212,10 @@ pub(crate) fn examine(
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
     if let Some(id) = search.twin.filter(|_| protected == offer.customer && !offer.is_amendment()) {
-        let message = format!("Offer {id} for the same devices and time is open too. If you sign both, you pay twice.");
+        let message = format!(
+            "Offer {id} is open too, and lists one of these devices or fleets for the same time. To be sure not to pay \
+             twice, review the second of them only once your signature on the first is in a block."
+        );
         let severity = FindingSeverity::Note;
         let code = "already-paid".into();
         review.findings.push(ReviewFinding { code, severity, message, ..ReviewFinding::default() });
@@ -257,7 +272,7 @@ fn replaced<'a>(agreement: &'a Agreement, hash: B256, annex: &'a Annex) -> Optio
     })
 }
 
-/// Adds the findings that depend on this node, on invoices or on memberships. An amendment has those that it causes.
+/// Adds the findings that depend on this node or on invoices. An amendment has those that it causes.
 fn add_own_findings(
     engine: &Agreements,
     proposal: Proposal<'_>,
@@ -278,36 +293,7 @@ fn add_own_findings(
     {
         add_finding(review, "short-retention", warning, overrides);
     }
-
-    for party in [offer.supplier, offer.customer] {
-        let could_read = replaced.map(|it| can_read_streams(engine, it.offer, party)).transpose()?.unwrap_or(true);
-        if could_read && !can_read_streams(engine, offer, party)? {
-            let message = format!(
-                "The agreement lets no node read the private readings for {party}, so every period would go to the \
-                 arbiter. Use an account of a member that is not revoked. A contract must be its member's admin."
-            );
-            add_finding(review, "party-cannot-read", message, overrides);
-        }
-    }
     Ok(())
-}
-
-/// Returns whether a party's member will be able to read all private streams of an offer.
-///
-/// A hold names only the members for which the parties act, which excludes contracts other than an admin.
-fn can_read_streams(engine: &Agreements, offer: &Offer, party: Address) -> Result<bool> {
-    let mut state = latest_state(&engine.stores);
-    if offer.streams.is_empty() || state.acting_member(party)?.is_some() {
-        return Ok(true);
-    }
-    // The review has another finding for a party without a member.
-    let Some(member) = Membership::of(engine, party)?.member else { return Ok(true) };
-    for shared in &offer.streams {
-        if state.stream(shared.stream)?.is_some_and(|stream| stream.member != member) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 /// Adds a finding that needs an override to a review.
@@ -320,11 +306,14 @@ pub(crate) fn add_finding(review: &mut AgreementReview, code: &str, message: Str
     review.is_approved &= is_overridden;
 }
 
-/// Returns whether two offers have the same parties, terms and devices.
-fn has_same_subject(offer: &Offer, other: &Offer) -> bool {
-    (offer.supplier, offer.customer, offer.termsHash) == (other.supplier, other.customer, other.termsHash)
-        && offer.things == other.things
-        && offer.streams == other.streams
+/// Returns whether two offers have the same customer and terms, and list a thing or a private device in common.
+fn shares_subject(offer: &Offer, other: &Offer) -> bool {
+    let is_shared = |own: &SharedStream| {
+        let mut same_stream = other.streams.iter().filter(|it| it.stream == own.stream);
+        same_stream.any(|it| it.device == own.device || it.device.is_zero() || own.device.is_zero())
+    };
+    (offer.customer, offer.termsHash) == (other.customer, other.termsHash)
+        && (offer.things.iter().any(|thing| other.things.contains(thing)) || offer.streams.iter().any(is_shared))
 }
 
 /// Returns whether a search has had the time and the blocks that it needs.
@@ -342,7 +331,7 @@ struct Search<'a> {
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
-    /// An open offer for the same devices that the customer has not signed, or whose acceptance is not in a block yet.
+    /// An open offer for one of the same devices that the customer has not signed, or whose acceptance is not in a block yet.
     twin: Option<u64>,
     /// The size of the items of all that are found.
     bytes: usize,
@@ -411,7 +400,7 @@ impl<'a> Search<'a> {
             let mut end = other.offer.boundary(periods);
             let start = offer.boundary(0).max(other.offer.boundary(0));
             let is_unanswered = !is_signed && other.status() == AgreementStatus::Offered;
-            if is_unanswered && start < end.min(offer.end()) && has_same_subject(offer, &other.offer) {
+            if is_unanswered && start < end.min(offer.end()) && shares_subject(offer, &other.offer) {
                 self.twin = Some(id);
             }
             if other.offer.customer == offer.customer && other.state.phase == Phase::Active {

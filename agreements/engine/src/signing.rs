@@ -2,6 +2,7 @@
 use crate::{
     Agreements,
     actions::{allowance_steps, name_agent, prepared},
+    consent::shared_time,
     error::{Result, invalid},
     mandates::Signer,
     names::currency_of,
@@ -12,7 +13,7 @@ use crate::{
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::SolCall;
 use pervade_contracts::agreements::{
-    ANNEX_PART_BYTES, Funding, IAgreements, Offer, ROLE_ARBITER, ROLE_OWNER, ROLE_REFEREE, SharedStream, Stage,
+    ANNEX_PART_BYTES, Funding, IAgreements, Offer, ROLE_ARBITER, ROLE_OWNER, ROLE_REFEREE, Stage,
 };
 use pervade_history::HistoryError;
 use pervade_rpc_types::PreparedTransaction;
@@ -67,9 +68,14 @@ pub(crate) fn accepting(
     offer: &Offer,
     current: Option<&Offer>,
     signer: &Signer,
+    reviewed_block: u64,
 ) -> Result<Vec<PreparedTransaction>> {
     let verb = if current.is_some() { "Accept the amendment" } else { "Accept the offer" };
-    signing(registry, offer, current, signer, verb, |periods| IAgreements::acceptCall { offer: offer.clone(), periods })
+    signing(registry, offer, current, signer, verb, |periods| IAgreements::acceptCall {
+        offer: offer.clone(),
+        periods,
+        reviewedBlock: reviewed_block,
+    })
 }
 
 /// Returns the transactions with which an arbiter, a referee or the owner of a private stream consents.
@@ -190,20 +196,15 @@ pub(crate) fn needed_consents(registry: &Registry<'_>, offer: &Offer, current: O
     let is_longer = current.is_none_or(|it| offer.end() > it.end());
     let has_new_arbiter = current.is_none_or(|it| it.arbiter != offer.arbiter);
     let has_new_referee = current.is_none_or(|it| it.referee != offer.referee);
-    let span = |offer: &Offer, shared: &SharedStream| {
-        let margin = u64::from(offer.timing.marginSeconds);
-        let until = if shared.until == 0 { offer.end() } else { offer.end().min(shared.until) };
-        offer.boundary(0).max(shared.from).saturating_sub(margin)..until + margin
-    };
 
     let mut roles = Vec::new();
     roles.extend((is_longer || has_new_arbiter).then_some((offer.arbiter, ROLE_ARBITER)));
     roles.extend((is_longer || has_new_referee).then_some((offer.referee, ROLE_REFEREE)));
     for (index, shared) in offer.streams.iter().enumerate() {
         let Some(owner) = registry.owner_of(shared.stream)? else { continue };
-        let new = span(offer, shared);
-        let old = current.and_then(|it| Some(span(it, it.streams.get(index)?)));
-        let is_wider = old.is_none_or(|old| new.start < old.start || new.end > old.end);
+        let new = shared_time(offer, shared);
+        let old = current.and_then(|it| Some(shared_time(it, it.streams.get(index)?)));
+        let is_wider = old.is_none_or(|old| new.start() < old.start() || new.end() > old.end());
         roles.extend((is_wider || (has_new_arbiter && !parties.contains(&owner))).then_some((owner, ROLE_OWNER)));
     }
 

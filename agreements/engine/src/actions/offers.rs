@@ -1,11 +1,9 @@
 //! The steps on a first offer, and on a pending amendment.
 use super::{Actor, action, name_agent, unprepared};
-use crate::{Pending, error::Result, registry::Registry};
+use crate::{Pending, consent::sharing, error::Result, registry::Registry};
 use alloy_primitives::Address;
-use pervade_contracts::agreements::{IAgreements, Offer, Phase, SharedStream};
-use pervade_history::private::latest_state;
+use pervade_contracts::agreements::{IAgreements, Offer};
 use pervade_rpc_types::{ActionKind, AgreementAction, AgreementStatus};
-use pervade_terms::{offer::Chain, view::visible};
 
 pub(super) fn on_offer(actor: &Actor<'_>) -> Result<Vec<AgreementAction>> {
     let agreement = actor.agreement;
@@ -28,8 +26,7 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
     let party = actor.party_for(offer);
     let kind = if offer.amendment.isCorrection { "correction" } else { "change" };
     let name = format!("the {kind} that {} has proposed", actor.name(offer.proposer)?);
-    let is_possible = agreement.state.phase == Phase::Active || offer.amendment.isCorrection;
-    let is_open = is_possible && !pending.has_expired(agreement.now()) && pending.applies_to(agreement);
+    let is_open = agreement.takes(offer) && !pending.has_expired(agreement.now()) && pending.applies_to(agreement);
 
     let mut all = Vec::new();
     if is_open && pending.is_published {
@@ -78,39 +75,21 @@ fn signature(actor: &Actor<'_>, offer: &Offer, awaited: &[Address], name: &str) 
     Ok(Some(AgreementAction { waits_for, ..step }))
 }
 
-/// Names a shared device or a whole stream, by its ID if the client may read that.
-fn shared_name(actor: &Actor<'_>, shared: &SharedStream) -> String {
-    let is_whole = shared.device.is_zero();
-    let identifier = if is_whole { shared.stream.to_string() } else { shared.device.to_string() };
-    let device = Registry::new(actor.engine, actor.has_private_role).find(&identifier, None).ok().flatten();
-    let name = device.and_then(|it| it.id).map_or(identifier, |id| visible(&id));
-    if is_whole { format!("all of {name}") } else { name }
-}
-
-/// Returns the consent to all of the account's roles. The label names them and what is shared, because the node of a
-/// neutral member cannot review the items of a private offer.
+/// Returns the consent to all of the account's roles. The label names them and what is shared.
 fn consent(actor: &Actor<'_>, offer: &Offer, name: &str) -> Result<AgreementAction> {
     let account = actor.account;
-    let mut state = latest_state(&actor.engine.stores);
-    let mut owned = Vec::new();
-    for shared in &offer.streams {
-        if state.stream(shared.stream)?.is_some_and(|stream| stream.owner == account) {
-            owned.push(shared_name(actor, shared));
-        }
-    }
-    let is_owner = !owned.is_empty();
+    let shared = sharing(&Registry::new(actor.engine, actor.has_private_role), offer, account)?;
     let roles = [
         (account == offer.arbiter).then_some("be the arbiter"),
         (account == offer.referee).then_some("be the referee"),
-        is_owner.then_some("share private readings with the parties"),
+        shared.is_some().then_some("share private readings with the parties"),
     ];
     let mut label = format!("Consent to {}", Vec::from_iter(roles.into_iter().flatten()).join(" and to "));
     if offer.is_amendment() {
         label = format!("{label} until {}, under {name}", actor.time(offer.end()));
     }
-    if is_owner {
-        let arbiter = actor.name(offer.arbiter)?;
-        label = format!("{label}. The parties, and in a dispute the arbiter {arbiter}, can read {}", owned.join(", "));
+    if let Some(shared) = shared {
+        label = format!("{label}. {shared}");
     }
     let agent = if account == offer.arbiter { name_agent(actor.engine, account)? } else { None };
     let mut consent = action(ActionKind::Consent, label, &IAgreements::consentCall { offer: offer.clone() });

@@ -124,20 +124,8 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), CliError> {
     };
 
     let hash = action.offer_hash.unwrap_or_default();
-    let transactions = match review_of(&account, id, Some(hash), &args.review).await {
-        Ok(review) => approved(review, &args.review)?.transactions,
-        // The node of a neutral member lacks the items of a private offer.
-        Err(error) if !action.transactions.is_empty() => {
-            let mut report = Report::default();
-            report.field("offer", &details.summary.title).field("hash", &hash.to_string());
-            if is_amendment {
-                report.field("in force", "the terms below, which the amendment would change");
-            }
-            report.sections(&details.sections).line("").field("no review", &error.to_string()).print();
-            action.transactions.clone()
-        }
-        Err(error) => return Err(error),
-    };
+    let review = review_of(&account, id, Some(hash), &args.review).await?;
+    let transactions = approved(review, &args.review)?.transactions;
     if is_amendment && args.step.yes && args.hash.is_none() {
         let reason = format!("is required with --yes, because a proposal can be replaced; the one above is {hash}");
         return Err(CliError::Setting { setting: "hash", reason });

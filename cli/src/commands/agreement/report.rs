@@ -165,7 +165,13 @@ impl Report {
             }
         }
 
-        self.sections(&review.sections).heading("Rehearsal");
+        self.sections(&review.sections);
+        // The review of a mere consent has no items to rehearse.
+        if review.tolerance.is_empty() {
+            return;
+        }
+
+        self.heading("Rehearsal");
         let cases = review.rehearsals.iter().map(|case| {
             let [due, held] = match &case.amounts {
                 Some(amounts) => [&amounts.due, &amounts.held].map(|amount| format!("{amount} {currency}")),

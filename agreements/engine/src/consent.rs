@@ -1,0 +1,137 @@
+//! The review for an arbiter, a referee or the owner of a private stream, whose node does not get the unpublished items.
+//!
+//! All that such an account consents to is in the offer on chain: its roles, the end, and who can read what.
+use crate::{
+    Agreement, Agreements,
+    error::Result,
+    names::{currency_of, named},
+    registry::Registry,
+    review::sections,
+};
+use alloy_primitives::Address;
+use jiff::tz::TimeZone;
+use pervade_contracts::agreements::{Offer, SharedStream};
+use pervade_rpc_types::{AgreementReview, ReviewChange};
+use pervade_terms::{
+    offer::{Chain, calendar::format_time},
+    view::visible,
+};
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+const NONE: &str = "none";
+
+/// Returns whether an account is an offer's arbiter or referee, or owns one of its private streams.
+pub(crate) fn has_role(engine: &Agreements, offer: &Offer, account: Address) -> Result<bool> {
+    Ok([offer.arbiter, offer.referee].contains(&account) || engine.owners(offer)?.contains(&account))
+}
+
+/// Reviews an offer or an amendment without its items.
+pub(crate) fn review(
+    registry: &Registry<'_>,
+    agreement: &Agreement,
+    offer: &Offer,
+    account: Address,
+) -> Result<AgreementReview> {
+    let engine = registry.engine;
+    let mut summary = Vec::new();
+    let parties = format!("{} and {}", name_of(engine, offer.supplier)?, name_of(engine, offer.customer)?);
+    let end = utc(offer.end());
+    for (holder, role) in [(offer.arbiter, "arbiter"), (offer.referee, "referee")] {
+        summary.extend((holder == account).then(|| format!("You are the {role} between {parties} until {end}.")));
+    }
+    summary.extend(sharing(registry, offer, account)?.map(|sentence| format!("{sentence}.")));
+    summary.push("Only the parties review the items and the prices. Your consent does not cover those.".into());
+
+    let mut changes = Vec::new();
+    if let Some(replaced) = agreement.offer_with(offer.amendment.replaces) {
+        let mut in_force = BTreeMap::from_iter(facts(registry, replaced, account)?);
+        for (label, after) in facts(registry, offer, account)? {
+            let before = in_force.remove(&label).unwrap_or_else(|| NONE.into());
+            changes.extend((before != after).then_some(ReviewChange { label, before, after }));
+        }
+    }
+
+    Ok(AgreementReview {
+        title: format!("Agreement {}", agreement.id),
+        offer_hash: offer.offer_hash(),
+        currency: currency_of(engine, offer)?.code,
+        summary,
+        changes,
+        sections: sections(engine, registry.has_private_role, offer, None)?,
+        is_approved: true,
+        ..AgreementReview::default()
+    })
+}
+
+/// Says who can read which of an account's private devices for which time, if an offer shares any.
+pub(crate) fn sharing(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Option<String>> {
+    let owned =
+        Vec::from_iter(owned(registry, offer, account)?.into_iter().map(|(name, time)| format!("{name} {time}")));
+    if owned.is_empty() {
+        return Ok(None);
+    }
+    let engine = registry.engine;
+    let supplier = name_of(engine, offer.supplier)?;
+    let customer = name_of(engine, offer.customer)?;
+    let arbiter = name_of(engine, offer.arbiter)?;
+    Ok(Some(format!(
+        "The parties {supplier} and {customer}, and in a dispute the arbiter {arbiter}, can read {}",
+        owned.join(", and ")
+    )))
+}
+
+/// Returns the Unix seconds for which an offer shares a stream at most, as `_sharedSpan` in `Offers.sol` does.
+pub(crate) fn shared_time(offer: &Offer, shared: &SharedStream) -> RangeInclusive<u64> {
+    let margin = u64::from(offer.timing.marginSeconds);
+    let until = if shared.until == 0 { offer.end() } else { offer.end().min(shared.until) };
+    offer.boundary(0).max(shared.from).saturating_sub(margin)..=until + margin
+}
+
+/// Returns the label and the value of each fact to which an account consents.
+fn facts(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Vec<(String, String)>> {
+    let mut all = vec![
+        ("End".to_owned(), utc(offer.end())),
+        ("Arbiter".to_owned(), name_of(registry.engine, offer.arbiter)?),
+        ("Referee".to_owned(), name_of(registry.engine, offer.referee)?),
+    ];
+    all.extend(owned(registry, offer, account)?.into_iter().map(|(name, time)| (format!("Sharing of {name}"), time)));
+    Ok(all)
+}
+
+/// Returns the name and the shared time of each of an account's devices and whole streams in an offer.
+fn owned(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Vec<(String, String)>> {
+    let mut all = Vec::new();
+    for shared in &offer.streams {
+        if registry.owner_of(shared.stream)? != Some(account) {
+            continue;
+        }
+        let time = shared_time(offer, shared);
+        let time = match time.is_empty() {
+            true => "for no time".to_owned(),
+            false => format!("from {} to {}", utc(*time.start()), utc(*time.end())),
+        };
+        all.push((shared_name(registry, shared), time));
+    }
+    Ok(all)
+}
+
+/// Names a shared device or a whole stream, by its ID if the client may read that.
+fn shared_name(registry: &Registry<'_>, shared: &SharedStream) -> String {
+    let is_whole = shared.device.is_zero();
+    let identifier = if is_whole { shared.stream.to_string() } else { shared.device.to_string() };
+    let device = registry.find(&identifier, None).ok().flatten();
+    let name = device.and_then(|it| it.id).map_or(identifier, |id| visible(&id));
+    if is_whole { format!("all of {name}") } else { name }
+}
+
+fn name_of(engine: &Agreements, account: Address) -> Result<String> {
+    if account.is_zero() {
+        return Ok(NONE.into());
+    }
+    Ok(named(engine, account)?.member.unwrap_or_else(|| account.to_string()))
+}
+
+/// Formats Unix seconds. The agreement's own time zone is among its unpublished details.
+fn utc(seconds: u64) -> String {
+    format_time(seconds, &TimeZone::UTC)
+}
