@@ -1,8 +1,8 @@
 //! Turns the contract's logs into events for sinks. They contain only what every member can see on chain.
 use crate::{
-    Agreements,
+    Agreement, Agreements,
     details::{devices, if_known},
-    error::Result,
+    error::{Deadline, Result},
     logs::decode,
     names::currency_of,
     record::{Head, Journal},
@@ -83,17 +83,34 @@ impl Step {
             let due = amounts.into_iter().reduce(i128::saturating_add);
             return Some(Self { due, ..Self::new(id, "settled", Some(period)) });
         }
-        if let Some(PaymentRecorded { id, period, version, isRefund: is_refund, .. }) = decode(log) {
-            let step = if is_refund { "refunded" } else { "paid" };
-            return Some(Self::new(id, step, (version == 0).then_some(period)));
+        if let Some(PaymentRecorded { id, period, version, .. }) = decode(log) {
+            return Some(Self::new(id, "noted", (version == 0).then_some(period)));
         }
         decode::<Offered>(log).map(|it| Self::new(it.id, "offered", None))
     }
 }
 
+/// Returns the amount that a note is about. Only its sign reaches the feed, and the creditor's note shows that anyway.
+fn amount_of(engine: &Agreements, note: &PaymentRecorded) -> Result<Option<i128>> {
+    let agreement = Agreement::load_by(engine, note.id, Deadline(None))?;
+    let amounts = match note.version {
+        0 => agreement.final_amounts(engine, note.period, true)?.unwrap_or_default(),
+        version => agreement.lump_sums(engine, version, true)?,
+    };
+    Ok(amounts.get(usize::from(note.payee)).copied())
+}
+
 /// Returns the event for a log, if there is one and the filter selects a thing or fleet of its agreement.
 fn feed_event(engine: &Agreements, log: &Log, filter: &EventFilter) -> Result<Option<AgreementEvent>> {
     let Some(mut step) = Step::of(log) else { return Ok(None) };
+    if let Some(note) = decode::<PaymentRecorded>(log) {
+        match if_known(amount_of(engine, &note))?.flatten() {
+            // A debtor's word on its own debt is no payment.
+            Some(amount) if note.isRefund != (amount < 0) => return Ok(None),
+            Some(_) => step.kind = if note.isRefund { "refunded" } else { "paid" },
+            None => {}
+        }
+    }
     let head = Head::new(engine)?;
     if let Some(version) = step.version
         && let Some(offer) = if_known(Journal::offer_at(&head, step.id, Some(version)))?

@@ -218,7 +218,7 @@ pub struct AgreementEvent {
     /// The agreement's number.
     pub agreement: u64,
     /// `offered`, `started`, `canceled`, `waiting`, `closed`, `disputed`, `held`, `settled`, `paid`, `refunded`,
-    /// `proposed`, `amended`, `corrected` or `ended`.
+    /// `noted`, `proposed`, `amended`, `corrected` or `ended`.
     pub kind: String,
     /// The period that the step concerns.
     pub period: Option<u32>,

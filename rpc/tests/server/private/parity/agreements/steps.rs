@@ -140,6 +140,19 @@ async fn only_the_creditor_can_mark_a_debt_as_paid() {
     market.take(&reader_key(), json!({"kind": "recordPayment", "agreement": id, "version": 1})).await;
     assert_eq!((unrecorded(signer()).await, unrecorded(reader_key()).await), (vec![], vec![]));
     assert_eq!(market.list(json!({"payment": "paid"})).await.len(), 1);
+
+    let mut kinds = Vec::new();
+    let mut from = U64::ONE;
+    while from <= U64::from(market.fixture.node.storage.head().number()) {
+        let page: pervade_rpc_types::EventPage =
+            market.call("pervade_getEvents", json!({"kinds": ["agreement"], "fromBlock": from})).await;
+        for log in page.blocks.into_iter().flat_map(|block| block.logs) {
+            let pervade_rpc_types::EventDetail::Agreement(it) = log.detail else { panic!("an event has another kind") };
+            kinds.push(it.kind);
+        }
+        from = page.next_block;
+    }
+    assert_eq!(kinds[kinds.len() - 3..], ["corrected", "paid", "refunded"], "the feed has the debtors' notes");
 }
 
 #[tokio::test(flavor = "multi_thread")]
