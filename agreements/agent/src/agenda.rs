@@ -4,6 +4,7 @@ use crate::{
     bookmark::Bookmark,
     case::{Memory, Plan, Planned, Task},
     context::Context,
+    problems::with_remedy,
     review_fetch::ReviewFetch,
     turns::{Cause, Pair, Turn, Turns, Work},
 };
@@ -20,8 +21,8 @@ use pervade_contracts::{
     agreements::{
         AGREEMENTS_ADDRESS,
         IAgreements::{
-            AgentSet, AmendmentProposed, PolicySet, Ruled, Stated, agreementCountCall, agreementOfCall, pendingOfCall,
-            versionOfCall,
+            AgentSet, AmendmentProposed, PaymentRecorded, PolicySet, Ruled, Stated, agreementCountCall,
+            agreementOfCall, pendingOfCall, versionOfCall,
         },
         Phase,
     },
@@ -111,12 +112,10 @@ pub(crate) struct Agenda {
     unreadable: BTreeMap<u64, String>,
     /// Those of them whose offers the node lacks, each with its block.
     missing_offers: BTreeMap<u64, u64>,
-    /// The pending offers that the node lacks. Most have expired, so it downloads one only once it is in force.
-    unread_offers: BTreeSet<u64>,
     /// The highest ID that the state or a log has shown.
     last_id: u64,
-    /// The latest block in which either has shown the proposal of an amendment.
-    last_proposal_block: u64,
+    /// The latest block in which either has shown the proposal of an amendment, or the note of a payment.
+    last_change_block: u64,
     entries: BTreeMap<u64, Entry>,
     /// The agreements that wait for the next reading of each thing or stream.
     watchers: BTreeSet<(B256, u64)>,
@@ -138,9 +137,8 @@ impl Agenda {
             mentioned,
             unreadable,
             missing_offers: BTreeMap::new(),
-            unread_offers: BTreeSet::new(),
             last_id: 0,
-            last_proposal_block: 0,
+            last_change_block: 0,
             entries,
             watchers,
             unsearched: Vec::new(),
@@ -194,8 +192,8 @@ impl Agenda {
             member: standing.member,
             clients: self.context.clients.clone(),
             last_id: self.last_id,
-            last_proposal_block: self.last_proposal_block,
-            unfinished: self.entries.keys().chain(self.unreadable.keys()).chain(&self.unread_offers).copied().collect(),
+            last_change_block: self.last_change_block,
+            unfinished: self.entries.keys().chain(self.unreadable.keys()).copied().collect(),
             needed_block: self.needed_block().into_iter().chain(invoice_block).min(),
         })
     }
@@ -241,7 +239,7 @@ impl Agenda {
             for id in mentioned.into_iter().chain(scanned) {
                 match self.admit(id, Some(id) == mentioned) {
                     Ok(()) => self.unreadable.remove(&id),
-                    Err(error) => self.unreadable.insert(id, error.to_string()),
+                    Err(error) => self.unreadable.insert(id, with_remedy(&error)),
                 };
             }
         }
@@ -318,8 +316,8 @@ impl Agenda {
             // The policy may be the last consent that an amendment needs.
             self.entries.values_mut().for_each(|entry| entry.is_due |= entry.plan.awaits_consent);
         } else if let (AGREEMENTS_ADDRESS, Ok(agreement)) = (log.address, u64::try_from(U256::from_be_bytes(name.0))) {
-            if kind == AmendmentProposed::SIGNATURE_HASH {
-                self.last_proposal_block = self.last_proposal_block.max(self.block);
+            if [AmendmentProposed::SIGNATURE_HASH, PaymentRecorded::SIGNATURE_HASH].contains(&kind) {
+                self.last_change_block = self.last_change_block.max(self.block);
             }
             let Some(entry) = self.entries.get_mut(&agreement) else {
                 self.mentioned.insert(agreement);
@@ -345,18 +343,21 @@ impl Agenda {
         let context = &self.context;
         let state = context.agreements.view(&agreementOfCall { id })?;
         let was_missing = self.missing_offers.remove(&id).is_some();
-        let was_unread = self.unread_offers.remove(&id);
         let proposal = latest_proposal(context, id, state.version)?;
         let proposed_block = proposal.map_or(0, |(block, _)| block);
         let note = |block| context.records.is_unfinished(id, block, standing.member, &context.clients);
-        let mut is_unfinished = if was_missing || was_unread { Some(true) } else { note(0) };
+        let mut is_unfinished = if was_missing { Some(true) } else { note(0) };
+        let is_party = || Ok::<_, AgreementError>(context.serves(state.supplier)? || context.serves(state.customer)?);
+        if is_unfinished == Some(false) && note(state.notedBlock) == Some(true) && is_party()? {
+            is_unfinished = Some(true);
+        }
         // Most amendments are those of other members. Their own offers show that, without the agreement's older blocks.
         if let Some((block, hash)) =
             proposal.filter(|_| is_unfinished == Some(false) && note(proposed_block) == Some(true))
         {
             is_unfinished = match context.agreements.proposed_offer(id, hash, block) {
                 Err(AgreementError::NoHistory { .. }) => Some(true),
-                offer => Some(context.has_part(offer?.as_ref(), state.phase, state.offeredBlock)?),
+                offer => Some(context.has_part(offer?.as_ref(), state.phase)?),
             };
         }
 
@@ -368,7 +369,7 @@ impl Agenda {
             return Ok(());
         }
         self.last_id = self.last_id.max(id);
-        self.last_proposal_block = self.last_proposal_block.max(proposed_block);
+        self.last_change_block = self.last_change_block.max(proposed_block).max(state.notedBlock);
         if !may_serve || !(is_open || is_final || is_news) {
             return Ok(());
         }
@@ -376,19 +377,19 @@ impl Agenda {
         let offer = match context.agreements.offer(id) {
             Err(error @ AgreementError::NoHistory { .. }) => {
                 let may_matter = arbitrates || is_unfinished != Some(false);
-                // A new node does not search the whole chain for agreements that ended before it started.
+                let has_expired = context.storage().head().header().timestamp > state.expiry;
                 let is_needed = match state.phase {
                     Phase::Active => may_matter,
-                    Phase::Ended => is_unfinished == Some(true),
+                    Phase::Offered => may_matter && (!has_expired || context.serves_signer(&state)?),
+                    Phase::Ended => may_matter && (is_party()? || may_referee(context, id)?),
                     _ => false,
                 };
-                self.unread_offers.extend((state.phase == Phase::Offered && may_matter).then_some(id));
                 self.missing_offers.extend(is_needed.then_some((id, state.offeredBlock)));
                 return if is_needed { Err(error) } else { Ok(()) };
             }
             offer => offer?,
         };
-        if arbitrates || context.has_part(&offer, state.phase, state.offeredBlock)? {
+        if arbitrates || context.has_part(&offer, state.phase)? {
             let member = |account| context.member_of(account).map(Option::unwrap_or_default);
             let pair = Pair { supplier: member(offer.supplier)?, customer: member(offer.customer)? };
             let plan = Plan::default();
@@ -499,6 +500,21 @@ impl Agenda {
         calls.sort_by_key(|(turn, _)| *turn);
         calls.into_iter().map(|(_, call)| call).collect()
     }
+}
+
+/// Returns whether the node may be asked to sign a pending amendment as the referee.
+fn may_referee(context: &Context, id: u64) -> Result<bool> {
+    let pending = context.agreements.view(&pendingOfCall { id })?;
+    for proposal in [pending.bySupplier, pending.byCustomer].into_iter().filter(|it| it.refereeCanSign) {
+        let is_possible = match context.agreements.proposed_offer(id, proposal.offerHash, proposal.proposedBlock) {
+            Err(AgreementError::NoHistory { .. }) => true,
+            offer => context.serves(offer?.referee)?,
+        };
+        if is_possible {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the block and the hash of the latest amendment that is in force or pending.

@@ -1,6 +1,6 @@
 //! The agent's durable note of the agreements that it has not finished with.
 //!
-//! The state does not show who has a part in an agreement, and the offer that does can be pruned. After a restart or a
+//! The state shows only the parties of an agreement, and the offer with all roles can be pruned. After a restart or a
 //! restore, this note tells the agreements that are known not to matter from those that are not known yet.
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
@@ -22,9 +22,9 @@ pub(crate) struct Bookmark {
     pub(crate) clients: Vec<Address>,
     /// The highest ID that the agent has looked at.
     pub(crate) last_id: u64,
-    /// The block of the latest amendment that it has seen proposed. A later one can revive an agreement that has ended, or
-    /// give the node a part in another.
-    pub(crate) last_proposal_block: u64,
+    /// The block of the latest proposed amendment or recorded payment that it has seen. A later one can revive an
+    /// agreement that has ended, or give the node a part in another.
+    pub(crate) last_change_block: u64,
     /// Those IDs up to `last_id` in which the node has a part and work left, or whose offers it has not read.
     pub(crate) unfinished: BTreeSet<u64>,
     /// The oldest block that agreements need.
@@ -45,15 +45,15 @@ impl Bookmark {
 
     /// Returns whether an agreement may still need work, or `None` if the note was made for other accounts.
     ///
-    /// `proposed_block` is that of its latest amendment, or zero.
+    /// `changed_block` is that of its latest amendment or recorded payment, or zero.
     pub(crate) fn is_unfinished(
         &self,
         id: u64,
-        proposed_block: u64,
+        changed_block: u64,
         member: Option<u32>,
         clients: &[Address],
     ) -> Option<bool> {
-        let is_new = id > self.last_id || proposed_block > self.last_proposal_block;
+        let is_new = id > self.last_id || changed_block > self.last_change_block;
         (self.member == member && self.clients == clients).then(|| is_new || self.unfinished.contains(&id))
     }
 
@@ -89,12 +89,12 @@ mod tests {
             member: Some(1),
             clients: Vec::new(),
             last_id: 3,
-            last_proposal_block: 5,
+            last_change_block: 5,
             unfinished,
             needed_block: Some(7),
         };
         RecordStore::open(records.clone(), None, None).unwrap().set_bookmark(note).unwrap();
-        let json = r#"{"member":1,"clients":[],"lastId":3,"lastProposalBlock":5,"unfinished":[2],"neededBlock":7}"#;
+        let json = r#"{"member":1,"clients":[],"lastId":3,"lastChangeBlock":5,"unfinished":[2],"neededBlock":7}"#;
         assert_eq!(fs::read_to_string(records.join(BOOKMARK_FILE)).unwrap(), json);
         assert_eq!(needed_block(&records).unwrap(), Some(7));
 
@@ -126,7 +126,7 @@ mod tests {
                 member: noted,
                 clients: Vec::new(),
                 last_id: 3,
-                last_proposal_block: 5,
+                last_change_block: 5,
                 unfinished,
                 needed_block: Some(7),
             };

@@ -8,6 +8,7 @@ use crate::{
         Change, OpenPeriod, awaits_answer, expected_timeouts, first_time_of_offer, funding_warning, gives_up,
         has_ended_recently, has_waited_for_batches, retry_seconds, time_limit,
     },
+    problems::with_remedy,
     proposals::Proposal,
     risks::{Exposure, Risk},
     transport::{PEER_TIME_MAX, records_to_judge},
@@ -62,8 +63,8 @@ pub(crate) struct Memory {
     has_checked_retention: bool,
     /// The number of decided periods, and the time at which the agent first saw it.
     progress: Option<(u16, u64)>,
-    /// The version, and the numbers of decided and of settled periods, at which the logs were last stored.
-    kept_logs: Option<[usize; 3]>,
+    /// The version, and the numbers of decided periods, settled ones and payments, at which the logs were last stored.
+    kept_logs: Option<[u64; 4]>,
     /// Whether the terms can complete a bill before its period ends.
     can_complete: Option<bool>,
     /// The record that the next turn fetches.
@@ -244,7 +245,8 @@ impl Task {
         if memory.failures == FAILURES_REPORTED {
             tracing::warn!(agreement = id, %error, "the agent cannot work on an agreement; retrying");
         }
-        plan.is_over = gives_up(memory.failures, ended_seconds);
+        // Without some blocks, a bill can look unpaid, so only the operator can give those up.
+        plan.is_over = gives_up(memory.failures, ended_seconds) && !matches!(error, AgreementError::NoHistory { .. });
         if plan.is_over {
             tracing::error!(agreement = id, %error, "giving up on the records of an agreement that has ended");
         }
@@ -256,7 +258,7 @@ impl Task {
 fn public_reason(error: &AgreementError) -> String {
     match error {
         AgreementError::Invalid(_) => "the agent cannot work on it; see the node's log".into(),
-        error => error.to_string(),
+        error => with_remedy(error),
     }
 }
 
@@ -325,13 +327,13 @@ impl Case<'_> {
             if is_party && let Some(first) = context.agreements.missing_history(agreement)? {
                 self.plan.need_blocks_before(first);
                 self.plan.wake_at(self.now + POSTPONED_PAUSE_SECONDS_MAX);
-                self.plan.exposure.fail(AgreementError::NoHistory { first_block: first }.to_string());
+                self.plan.exposure.fail(with_remedy(&AgreementError::NoHistory { first_block: first }));
             }
             self.examine_periods(is_party)?;
         }
-        if is_party {
-            self.keep_logs()?;
-        }
+        // A referee reviews corrections after the end, and an owner reviews amendments.
+        let needs_logs = is_party || context.serves(offer.referee)? || context.serves_owner(offer)?;
+        let unread_notes = if needs_logs { self.keep_logs()?.filter(|_| is_party) } else { None };
 
         // A payment note or a correction causes another turn, which must not renew the time.
         if let Some(block) = agreement.end_block().filter(|_| is_party)
@@ -340,6 +342,10 @@ impl Case<'_> {
             context.records.keep_for_invoices(first_block, end).map_err(store_error)?;
         }
         self.keep_bills(is_party)?;
+        if let Some(block) = unread_notes {
+            self.plan.need_block(block);
+            return Err(AgreementError::NoHistory { first_block: context.storage().first_block() });
+        }
 
         if phase == Phase::Ended {
             // The records are complete, so a pending correction needs no earlier blocks.
@@ -354,7 +360,9 @@ impl Case<'_> {
     fn is_replaced(&self) -> Result<bool> {
         let context = self.context;
         let offer = &*self.agreement.offer;
-        Ok(!context.serves(offer.arbiter)? && !context.serves(offer.referee)? && context.arbiters(offer)?.is_empty())
+        let is_named =
+            context.serves(offer.arbiter)? || context.serves(offer.referee)? || context.serves_owner(offer)?;
+        Ok(!is_named && context.arbiters(offer)?.is_empty())
     }
 
     /// Puts the party's own proposals in force, clears the expired ones that it has signed, and prepares reviews.
@@ -429,16 +437,19 @@ impl Case<'_> {
         Ok(())
     }
 
-    /// Stores the logs once the agreement is in force, and after each decision and amendment. The blocks of the others are still held.
-    fn keep_logs(&mut self) -> Result<()> {
+    /// Stores the logs once the agreement is in force, and after each decision, amendment and payment. The blocks of the
+    /// others are still held. Returns the first block that the node must download for the notes of payments, if any.
+    fn keep_logs(&mut self) -> Result<Option<u64>> {
         let agreement = self.agreement;
-        let settled = agreement.periods.iter().filter(|period| period.settled.is_some()).count();
-        let progress = Some([agreement.state.version.into(), agreement.state.decided.into(), settled]);
-        if self.task.memory.kept_logs != progress || agreement.state.phase == Phase::Ended {
-            self.context.agreements.keep_logs(agreement)?;
-            self.task.memory.kept_logs = progress;
+        let state = &agreement.state;
+        let settled = agreement.periods.iter().filter(|period| period.settled.is_some()).count() as u64;
+        let progress = Some([state.version.into(), state.decided.into(), settled, state.notes]);
+        if self.task.memory.kept_logs == progress && state.phase != Phase::Ended {
+            return Ok(None);
         }
-        Ok(())
+        let missing = self.context.agreements.keep_logs(agreement)?;
+        self.task.memory.kept_logs = progress.filter(|_| missing.is_none());
+        Ok(missing)
     }
 
     /// Gets the decided bills that invoices and shares need. They cannot be computed again once the blocks are pruned or
@@ -502,6 +513,10 @@ impl Case<'_> {
         if agreement.state.phase != Phase::Offered || agreement.time > offer.timing.expiry {
             if !context.serves(offer.proposer)? {
                 context.records.remove(agreement.hash);
+            }
+            // Only a call with the whole offer frees the deposits.
+            if agreement.state.phase == Phase::Offered && context.serves_signer(&agreement.state)? {
+                context.agreements.keep_logs(agreement)?;
             }
             self.plan.is_over = true;
             return Ok(());

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use pervade_agreements::{Agreement, AgreementError, AgreementRecord, Agreements, Membership, SharedRecord};
 use pervade_chainspec::{ChainSpec, NodeId, ValidatorConfig};
 use pervade_contracts::agreements::{
+    AgreementState,
     IAgreements::{agentOfCall, agreementOfCall, idOfCall, versionOfCall},
     Offer, Phase,
 };
@@ -103,15 +104,27 @@ impl Context {
         Ok(self.serves(offer.supplier)? || self.serves(offer.customer)?)
     }
 
+    /// Returns whether the node works for a party that has signed the first offer, and has therefore paid a deposit.
+    pub(crate) fn serves_signer(&self, state: &AgreementState) -> Result<bool> {
+        Ok((state.supplierPeriods > 0 && self.serves(state.supplier)?)
+            || (state.customerPeriods > 0 && self.serves(state.customer)?))
+    }
+
     /// Returns whether the node works for an account that an offer names, and can have work in its agreement.
-    ///
-    /// After the end, a referee only judges corrections, for which the node does not download pruned blocks.
-    pub(crate) fn has_part(&self, offer: &Offer, phase: Phase, offered_block: u64) -> Result<bool> {
-        let has_ended = phase == Phase::Ended;
-        let can_referee = !has_ended || offered_block >= self.storage().first_block();
+    pub(crate) fn has_part(&self, offer: &Offer, phase: Phase) -> Result<bool> {
         Ok(self.serves_party(offer)?
-            || (!has_ended && self.serves(offer.arbiter)?)
-            || (can_referee && self.serves(offer.referee)?))
+            || self.serves(offer.referee)?
+            || (phase != Phase::Ended && (self.serves(offer.arbiter)? || self.serves_owner(offer)?)))
+    }
+
+    /// Returns whether the node works for the owner of one of an offer's private streams, who consents to amendments.
+    pub(crate) fn serves_owner(&self, offer: &Offer) -> Result<bool> {
+        for owner in self.agreements.owners(offer)? {
+            if self.serves(owner)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns those of an offer's arbiter or of the validators for which the node can rule.

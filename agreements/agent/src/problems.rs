@@ -1,8 +1,20 @@
 //! What keeps the agent from its work, for `pervade status` and `pervade explain`.
+use pervade_agreements::AgreementError;
 use std::collections::BTreeMap;
 
 /// The most agreements that the node's status names.
 const LISTED_MAX: usize = 16;
+
+/// Describes an error of the agent, which downloads missing blocks by itself.
+pub(crate) fn with_remedy(error: &AgreementError) -> String {
+    match error {
+        AgreementError::NoHistory { first_block } => format!(
+            "this node lacks the blocks before {first_block}, and asks its peers for them; if none has them, or they \
+             are beyond --history.agreements, restore agreements/ from a backup or from your other node"
+        ),
+        error => error.to_string(),
+    }
+}
 
 /// The agent's current problems. Each text names its remedy.
 #[derive(Debug, Default)]

@@ -89,11 +89,27 @@ impl RecordStore {
         file.take(length).read_to_end(&mut bytes).map(|_| bytes)
     }
 
-    /// Removes the records of an offer.
+    /// Returns the files with an offer's items and bills. Its logs are public, and no lease covers them.
+    fn leasable_files(&self, offer: B256) -> io::Result<Vec<PathBuf>> {
+        let logs = self.path(offer, AgreementRecord::Logs);
+        let entries = match fs::read_dir(pervade_host::fs::parent(&logs)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut paths = entries.map(|entry| entry.map(|it| it.path())).collect::<io::Result<Vec<_>>>()?;
+        // This also leaves out an unfinished copy of the logs.
+        paths.retain(|path| !path.file_name().is_some_and(|name| name.to_string_lossy().contains("logs")));
+        Ok(paths)
+    }
+
+    /// Removes the records of an offer, except for its logs.
     pub(crate) fn remove(&self, offer: B256) {
         let _writer = self.writer.lock();
-        let removed = fs::remove_dir_all(pervade_host::fs::parent(&self.path(offer, AgreementRecord::Items)));
-        if let Some(error) = removed.err().filter(|error| error.kind() != ErrorKind::NotFound) {
+        let removed = self.leasable_files(offer).and_then(|paths| paths.iter().try_for_each(fs::remove_file));
+        let removed = removed.and_then(|()| fs::remove_dir(self.directory.join(format!("{offer:x}"))));
+        let is_expected =
+            |error: &io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty);
+        if let Some(error) = removed.err().filter(|error| !is_expected(error)) {
             tracing::warn!(%offer, %error, "failed to remove the records of an offer");
         }
     }
@@ -119,7 +135,7 @@ impl RecordStore {
         let leases = &mut *self.leases.lock();
         let applies = match leases.get(&offer) {
             Some(known) => known.purpose == lease.purpose,
-            None => !pervade_host::fs::parent(&self.path(offer, AgreementRecord::Items)).try_exists()?,
+            None => self.leasable_files(offer)?.is_empty(),
         };
         if applies { self.set_lease(leases, offer, Some(lease)) } else { Ok(()) }
     }
@@ -286,6 +302,18 @@ mod tests {
         open().drop_proposals(7, |offer| offer == pending).unwrap();
         assert_eq!(offers.map(|offer| open().size(offer, AgreementRecord::Items).is_some()), [false, true, true, true]);
         assert_eq!(open().leases.lock().len(), 3);
+    }
+
+    #[test]
+    fn a_referee_keeps_the_logs_but_not_the_items_that_it_has_fetched_later() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = RecordStore::open(directory.path().into(), None, None).unwrap();
+        let offer = B256::ZERO;
+        store.put(offer, AgreementRecord::Logs, b"logs").unwrap();
+        store.lease(offer, Lease { purpose: Purpose::Ruling, expiry: 9, amends: None }).unwrap();
+        store.put(offer, AgreementRecord::Items, b"items").unwrap();
+        store.expire(10, |_, _| Ok(Phase::Ended)).unwrap();
+        assert_eq!([AgreementRecord::Logs, AgreementRecord::Items].map(|it| store.size(offer, it)), [Some(4), None]);
     }
 
     #[test]

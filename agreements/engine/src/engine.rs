@@ -10,16 +10,17 @@ use crate::{
     record::{AgreementCache, Annexes, Head, Journal, contract, terms},
     retention,
 };
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{Address, B256, Bytes};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::ChainSpec;
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS, Annex, IAgreements::periodOfCall, Offer, Phase, Stage, Statement,
 };
-use pervade_history::HistoryStores;
+use pervade_history::{HistoryStores, private::latest_state};
 use pervade_storage::Storage;
 use pervade_terms::{Carry, Period, PeriodBills, Terms};
 use std::{
+    collections::BTreeSet,
     fmt,
     sync::{
         Arc,
@@ -152,6 +153,16 @@ impl Agreements {
     /// Returns the code of an offer's terms.
     pub fn terms(&self, offer: &Offer) -> Result<Terms> {
         terms(self, offer)
+    }
+
+    /// Returns the owners of an offer's private streams.
+    pub fn owners(&self, offer: &Offer) -> Result<BTreeSet<Address>> {
+        let mut state = latest_state(&self.stores);
+        let mut owners = BTreeSet::new();
+        for shared in &offer.streams {
+            owners.extend(state.stream(shared.stream)?.map(|it| it.owner));
+        }
+        Ok(owners)
     }
 
     /// Returns the offer in force, or the first one. It reads at most one block.
@@ -312,15 +323,19 @@ impl Agreements {
     }
 
     /// Stores an agreement's logs durably, so that the node can read it without its blocks.
-    pub fn keep_logs(&self, agreement: &Agreement) -> Result<()> {
+    ///
+    /// If notes of payments are in blocks that the node lacks, it returns the first block to download.
+    pub fn keep_logs(&self, agreement: &Agreement) -> Result<Option<u64>> {
         let stored = agreement.kept(self)?;
+        // A backfill may add blocks that the update has not read.
+        let first_stored = self.storage().first_block();
         let mut logs = stored.clone();
         logs.update(self.storage(), agreement)?;
-        if logs == *stored {
-            Ok(())
-        } else {
-            self.put(agreement, agreement.hash, AgreementRecord::Logs, &logs.encode()?)
+        let missing = logs.check_notes(&agreement.state, first_stored);
+        if logs != *stored {
+            self.put(agreement, agreement.hash, AgreementRecord::Logs, &logs.encode()?)?;
         }
+        Ok(missing)
     }
 
     fn put_bills(&self, agreement: &Agreement, root: B256, records: &BillRecords) -> Result<()> {

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! offset  bytes
-//!      0      1  version: 1
+//!      0      1  version: 2
 //!      1     32  keccak256 of the rest, because the state does not confirm every log
-//!     33         JSON: the blocks by number
+//!     33         JSON: the blocks by number, and how far the notes of payments are complete
 //! ```
 use crate::{
     Agreement, AgreementRecord, Agreements,
@@ -14,10 +14,13 @@ use crate::{
 };
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolEvent;
-use pervade_contracts::agreements::IAgreements::{
-    Amended, AmendmentProposed, AmendmentSigned, AnnexPublished, Consented, Decided, Declined, EstimateAccepted,
-    Involved, NoticeGiven, Offered, PaymentRecorded, PeriodsFunded, PhaseChanged, Ruled, Settled, SharesProposed,
-    Shortfall, StageStarted, Stated,
+use pervade_contracts::agreements::{
+    AgreementState,
+    IAgreements::{
+        Amended, AmendmentProposed, AmendmentSigned, AnnexPublished, Consented, Decided, Declined, EstimateAccepted,
+        Involved, NoticeGiven, Offered, PaymentRecorded, PeriodsFunded, PhaseChanged, Ruled, Settled, SharesProposed,
+        Shortfall, StageStarted, Stated,
+    },
 };
 use pervade_history::proof_bundle::prove_block;
 use pervade_rpc_types::BundleBlock;
@@ -25,7 +28,7 @@ use pervade_storage::{LogFilter, Storage, TransactionLocation};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 /// The events whose number the contract limits. All of them are kept.
 const LIMITED: [B256; 9] = [
     Offered::SIGNATURE_HASH,
@@ -188,9 +191,15 @@ fn blocks_of(storage: &Storage, agreement: &Agreement) -> Result<BTreeSet<u64>> 
     Ok(numbers)
 }
 
-/// The logs of one agreement, by block number.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct KeptLogs(pub(crate) BTreeMap<u64, KeptBlock>);
+/// The logs of one agreement.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct KeptLogs {
+    pub(crate) blocks: BTreeMap<u64, KeptBlock>,
+    /// The number of payments that had been recorded up to `noted_block`. The node has read all of them.
+    notes: u64,
+    noted_block: u64,
+}
 
 impl KeptLogs {
     /// Reads the record of an offer. A damaged one counts as empty, so that the node gets the blocks again.
@@ -205,11 +214,11 @@ impl KeptLogs {
         if keccak256(json).0 != *checksum {
             return None;
         }
-        serde_json::from_slice(json).ok().map(Self)
+        serde_json::from_slice(json).ok()
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {
-        let json = serde_json::to_vec(&self.0).map_err(internal)?;
+        let json = serde_json::to_vec(self).map_err(internal)?;
         Ok([&[VERSION][..], keccak256(&json).as_slice(), &json].concat())
     }
 
@@ -217,7 +226,7 @@ impl KeptLogs {
     pub(crate) fn update(&mut self, storage: &Storage, agreement: &Agreement) -> Result<()> {
         self.update_without_proofs(storage, agreement, Deadline(None))?;
         let offers = BTreeSet::from_iter(proposals(agreement).into_keys());
-        for (number, block) in &mut self.0 {
+        for (number, block) in &mut self.blocks {
             let proved = block.proved(&offers);
             if proved.is_empty() {
                 block.proof = None;
@@ -226,6 +235,22 @@ impl KeptLogs {
             }
         }
         Ok(())
+    }
+
+    /// Returns the first block that can have a note of a payment that the updated record lacks.
+    ///
+    /// Nothing else shows that such a note is missing, and its bill would look unpaid.
+    pub(crate) fn check_notes(&mut self, state: &AgreementState, first_stored: u64) -> Option<u64> {
+        let next = state.offeredBlock.max(self.noted_block + 1);
+        let logs = self.blocks.range(next..).flat_map(|(_, block)| &block.logs);
+        let found = logs.filter(|it| it.is_among(&[PaymentRecorded::SIGNATURE_HASH])).count() as u64;
+        // If the node has all blocks since, only a flood has kept notes out of the record.
+        if self.notes + found < state.notes && next < first_stored {
+            return Some(next);
+        }
+        self.notes = state.notes;
+        self.noted_block = state.notedBlock;
+        None
     }
 
     /// Like [`Self::update`], for a copy that is not stored.
@@ -237,10 +262,11 @@ impl KeptLogs {
     ) -> Result<()> {
         let offers = BTreeSet::from_iter(proposals(agreement).into_keys());
         // A development node can replace its blocks.
-        self.0.retain(|number, block| !matches!(storage.block_hash(*number), Ok(Some(hash)) if hash != block.hash));
+        self.blocks
+            .retain(|number, block| !matches!(storage.block_hash(*number), Ok(Some(hash)) if hash != block.hash));
         for number in blocks_of(storage, agreement)?.split_off(&storage.first_block()) {
             deadline.check()?;
-            if let Entry::Vacant(entry) = self.0.entry(number) {
+            if let Entry::Vacant(entry) = self.blocks.entry(number) {
                 entry.insert(KeptBlock::read(storage, agreement.id, number, &offers)?);
             }
         }
@@ -251,7 +277,7 @@ impl KeptLogs {
     /// Drops the oldest logs of each purpose beyond its limit.
     fn trim(&mut self, offers: &BTreeSet<B256>, logs_max: impl Fn(Purpose) -> usize) {
         let mut counts = BTreeMap::<Purpose, usize>::new();
-        for block in self.0.values_mut().rev() {
+        for block in self.blocks.values_mut().rev() {
             block.logs.reverse();
             block.logs.retain(|log| {
                 let purpose = Purpose::of(log, offers);
@@ -263,13 +289,13 @@ impl KeptLogs {
             let used = BTreeSet::from_iter(block.logs.iter().map(|it| it.transaction));
             block.transactions.retain(|index, _| used.contains(index));
         }
-        self.0.retain(|_, block| !block.logs.is_empty());
+        self.blocks.retain(|_, block| !block.logs.is_empty());
     }
 
     /// Returns the logs in chain order, without the annexes.
     pub(crate) fn dated(self) -> Vec<DatedLog> {
         let mut all = Vec::new();
-        for KeptBlock { time, logs, transactions, .. } in self.0.into_values() {
+        for KeptBlock { time, logs, transactions, .. } in self.blocks.into_values() {
             for placed in logs.into_iter().filter(|it| !it.is_among(&[AnnexPublished::SIGNATURE_HASH])) {
                 let transaction = transactions.get(&placed.transaction).copied().unwrap_or_default();
                 all.push(DatedLog { time, transaction, log: placed.log });
@@ -291,7 +317,7 @@ mod tests {
             let logs = vec![PlacedLog { transaction: 2, log }];
             KeptBlock { hash: B256::ZERO, time: 9, logs, transactions: BTreeMap::new(), proof: None }
         };
-        KeptLogs((1..).zip(signatures.iter().map(block)).collect())
+        KeptLogs { blocks: (1..).zip(signatures.iter().map(block)).collect(), ..KeptLogs::default() }
     }
 
     #[test]
@@ -304,7 +330,8 @@ mod tests {
             r#"{{"1":{{"hash":"{}","time":9,"logs":{logs_json},"transactions":{{}},"proof":null}}}}"#,
             B256::ZERO
         );
-        assert_eq!((bytes[0], &bytes[1..33], &bytes[33..]), (1, keccak256(&json).as_slice(), json.as_bytes()));
+        let json = format!(r#"{{"blocks":{json},"notes":0,"notedBlock":0}}"#);
+        assert_eq!((bytes[0], &bytes[1..33], &bytes[33..]), (2, keccak256(&json).as_slice(), json.as_bytes()));
         assert_eq!(KeptLogs::decode(&bytes), Some(logs));
         for index in 0..bytes.len() {
             let mut damaged = bytes.clone();
@@ -320,7 +347,7 @@ mod tests {
         for (most, numbers) in [(2, &[1, 2, 3, 4, 5][..]), (1, &[1, 3, 5])] {
             let mut logs = kept(&[Settled::SIGNATURE_HASH, note, note, step, step]);
             logs.trim(&BTreeSet::new(), |purpose| if purpose == Purpose::Evidence { usize::MAX } else { most });
-            assert_eq!(Vec::from_iter(logs.0.into_keys()), numbers);
+            assert_eq!(Vec::from_iter(logs.blocks.into_keys()), numbers);
         }
     }
 
@@ -328,14 +355,14 @@ mod tests {
     fn a_flood_of_proposals_leaves_64_and_only_the_annexes_that_count() {
         // The odd blocks propose 101 amendments, and the even ones publish them. The first is in force, and the last pending.
         let mut logs = kept(&[AmendmentProposed::SIGNATURE_HASH, AnnexPublished::SIGNATURE_HASH].repeat(101));
-        for (number, block) in &mut logs.0 {
+        for (number, block) in &mut logs.blocks {
             let hash = B256::with_last_byte(number.div_ceil(2) as u8);
             block.logs[0].log.data.topics_mut_unchecked().extend([B256::ZERO, hash]);
         }
         logs.trim(&[1, 101].map(B256::with_last_byte).into(), Purpose::logs_max);
         let dropped = (73..=199).step_by(2);
         assert_eq!(
-            Vec::from_iter(logs.0.into_keys()),
+            Vec::from_iter(logs.blocks.into_keys()),
             Vec::from_iter([1, 2].into_iter().chain(dropped).chain([201, 202]))
         );
     }

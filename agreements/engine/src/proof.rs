@@ -13,10 +13,11 @@ use alloy_sol_types::SolValue;
 use pervade_contracts::{agreements::merkle_proof, private::day_of};
 use pervade_history::{
     HistoryError,
-    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, link_checkpoint, prove_block, validator_changes},
+    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, link_checkpoint, prove_block, validator_changes, validators},
 };
 use pervade_rpc_types::{
-    ArchiveBill, ArchiveBills, ArchiveBillsQuery, BillQuery, BundleBlock, PROOF_BUNDLE_VERSION, ProofBundle,
+    ArchiveBill, ArchiveBills, ArchiveBillsQuery, BillQuery, BundleBlock, BundleCheckpoint, PROOF_BUNDLE_VERSION,
+    ProofBundle,
 };
 use pervade_terms::proof::{BillFile, BillProof};
 use serde_json::value::RawValue;
@@ -147,14 +148,30 @@ fn prove_receipts(
     let first = proposal.block;
     let last = transactions.keys().next_back().copied().unwrap_or_default();
     let blocks = transactions.into_iter().map(|(number, all)| prove_transactions(engine, agreement, number, all));
+    let blocks = blocks.collect::<Result<Vec<_>>>()?;
     Ok(ProofBundle {
         version: PROOF_BUNDLE_VERSION,
         genesis_hash: engine.spec().genesis_hash(),
-        checkpoint: checkpoint.map(|number| link_checkpoint(&engine.stores, number, Some(first))).transpose()?,
+        checkpoint: checkpoint.map(|number| link(engine, number, first, &blocks[0])).transpose()?,
         validator_changes: validator_changes(storage, last)?,
-        blocks: blocks.collect::<Result<_, _>>()?,
+        blocks,
         ..ProofBundle::default()
     })
+}
+
+/// Links a checkpoint to the block `first` of an offer. Once that is pruned, the record has only its own header.
+fn link(engine: &Agreements, checkpoint: u64, first: u64, offered: &BundleBlock) -> Result<BundleCheckpoint> {
+    if checkpoint == first {
+        let headers = vec![offered.block.header.clone()];
+        return Ok(BundleCheckpoint { headers, validators: validators(&engine.stores, first + 1)? });
+    }
+    let first_stored = engine.storage().first_block();
+    if checkpoint.min(first) < first_stored {
+        return Err(invalid(format!(
+            "checkpoint: this node lacks the blocks before {first_stored}; choose block {first}, which has the offer"
+        )));
+    }
+    Ok(link_checkpoint(&engine.stores, checkpoint, Some(first))?)
 }
 
 /// Proves some receipts with an agreement's offers or decisions, from their block or else from the node's record.
@@ -167,7 +184,7 @@ fn prove_transactions(
     let indexes = Vec::from_iter(transactions);
     match prove_block(engine.storage(), number, &indexes).map_err(AgreementError::from) {
         Err(error @ AgreementError::NoHistory { .. }) => {
-            let mut proof = agreement.kept(engine)?.0.get(&number).and_then(|it| it.proof.clone()).ok_or(error)?;
+            let mut proof = agreement.kept(engine)?.blocks.get(&number).and_then(|it| it.proof.clone()).ok_or(error)?;
             proof.receipts.retain(|receipt| indexes.contains(&receipt.transaction_index.to::<usize>()));
             Ok(proof)
         }

@@ -189,7 +189,7 @@ impl Agreement {
     pub(crate) fn time_of(&self, engine: &Agreements, block: u64) -> Result<u64> {
         match header(engine.storage(), block) {
             Err(error @ AgreementError::NoHistory { .. }) => {
-                self.kept(engine)?.0.get(&block).map(|it| it.time).ok_or(error)
+                self.kept(engine)?.blocks.get(&block).map(|it| it.time).ok_or(error)
             }
             found => Ok(found?.timestamp),
         }
@@ -240,10 +240,20 @@ impl Agreement {
         })
     }
 
+    /// Returns the version that has canceled the agreement, if any. Later ones only correct its fee.
+    pub(crate) fn cancellation(&self) -> Option<&Version> {
+        self.versions.iter().find(|it| it.offer.period_count() == 0)
+    }
+
+    /// Returns whether the phase allows an amendment, as `_checkApplies` in `Amendments.sol` does.
+    pub(crate) fn takes(&self, amendment: &Offer) -> bool {
+        self.state.phase == Phase::Active || amendment.amendment.isCorrection || self.state.maxPeriods == 0
+    }
+
     /// Returns the block of the last settlement or of the cancellation, once the agreement has ended.
     pub fn end_block(&self) -> Option<u64> {
         let settled = self.periods.iter().filter_map(|period| Some(period.settled.as_ref()?.block)).max();
-        let canceled = self.latest_version().amended.as_ref().map(|it| it.block);
+        let canceled = self.cancellation().and_then(|it| it.amended.as_ref()).map(|it| it.block);
         settled.or(canceled).filter(|_| self.state.phase == Phase::Ended)
     }
 

@@ -83,7 +83,7 @@ impl Journal {
     pub(crate) fn proposal(&self, engine: &Agreements, hash: B256, block: u64) -> Result<Logged<Offer>> {
         let logs = match cached_logs_of(engine, self.id, block) {
             Err(error @ AgreementError::NoHistory { .. }) => {
-                self.kept(engine)?.0.get(&block).ok_or(error)?.logs.clone()
+                self.kept(engine)?.blocks.get(&block).ok_or(error)?.logs.clone()
             }
             found => found?,
         };
@@ -108,7 +108,7 @@ impl Journal {
         let (first, last) = blocks.into_inner();
         let first_block = engine.storage().first_block();
         if first < first_block {
-            let kept = &self.kept(engine)?.0;
+            let kept = &self.kept(engine)?.blocks;
             if kept.is_empty() {
                 return Err(AgreementError::NoHistory { first_block });
             }
@@ -135,7 +135,7 @@ impl Journal {
         let first = storage.first_block();
         let mut found = Vec::new();
         if self.offered_block < first {
-            let kept = self.kept(engine)?.0.range(..first).flat_map(|(_, block)| &block.logs);
+            let kept = self.kept(engine)?.blocks.range(..first).flat_map(|(_, block)| &block.logs);
             found.extend(kept.filter(|it| it.is_among(signatures)).map(|it| it.log.clone()));
         }
 

@@ -23,7 +23,7 @@ use pervade_tests::{
 };
 use rocksdb::{DB, Options};
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, process::Command, time::Duration};
 
 const SYNC_MAX: Duration = Duration::from_secs(120);
 const PRUNING: [&str; 3] = ["--gcmode=full", "--history.blocks=16", "--history.chain=16"];
@@ -212,6 +212,11 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         };
         ensure!(!warns_of_pruned_blocks().await?, "the review warns although the node has all blocks");
 
+        let records = root.join("data/agreements");
+        let backup = root.join("records");
+        ensure!(Command::new("cp").arg("-a").arg(&records).arg(&backup).status()?.success(), "no backup");
+        deal.act(market.honest()[1], json!({ "kind": "recordPayment" })).await?;
+
         let last = market.north.height().await?;
         node.rpc.call("evm_increaseTime", json!([11 * 24 * HOUR])).await?;
         eventually(async || {
@@ -225,10 +230,22 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         // The restart empties the caches.
         let ports = node.ports;
         node.stop().await?;
-        let _node = RunningNode::start_at(&node_options(root, &PRUNING), ports).await?;
+        let mut node = RunningNode::start_at(&node_options(root, &PRUNING), ports).await?;
         let after = documents(&market.north, deal.id).await?;
         ensure!(after == before && after[0][0]["isPaid"] == true, "{after:?} instead of {before:?}");
         ensure!(warns_of_pruned_blocks().await?, "the review is silent although the first bill lacks blocks");
+
+        // The backup lacks the note of the refund. Without any records, the node cannot even read its agreements.
+        let lack = "this node lacks the blocks before";
+        ensure!(!market.north.read("status").await?.contains(lack), "a healthy node reports a problem");
+        for (backup, id) in [(Some(backup), deal.id), (None, 1)] {
+            node.stop().await?;
+            fs::remove_dir_all(&records)?;
+            backup.map(|backup| fs::rename(backup, &records)).transpose()?;
+            node = RunningNode::start_at(&node_options(root, &PRUNING), ports).await?;
+            market.north.wait_for_output("status", |text| text.contains(&format!("agreement {id}: {lack}"))).await?;
+        }
+        wait_for_metric(&node, "pervade_agreements_failing", 1.0).await?;
         Ok(())
     })
     .await
@@ -272,10 +289,48 @@ async fn slow_agreements_survive_a_restore_from_a_snapshot_and_a_halt() -> eyre:
     Steps::in_directory(async |root, steps| {
         let (mut cluster, market) = Market::start(root).await?;
         steps.run("a customer restores a pruning node", Box::pin(restore(&market, &mut cluster))).await;
+        steps.run("it loses its records too", Box::pin(start_without_records(&market, &mut cluster))).await;
         steps.run("the chain halts across a period's end", Box::pin(halt(&market, &mut cluster))).await;
         Ok(())
     })
     .await
+}
+
+/// Replaces the retailer's node with its backup, and lets it start from a snapshot.
+async fn restore_from_snapshot(market: &Market, cluster: &mut LocalCluster, loses_records: bool) -> eyre::Result<()> {
+    let Market { north, retailer, .. } = market;
+    cluster.kill(retailer.index)?;
+    fs::remove_dir_all(&retailer.dir)?;
+    north.read("restore backup --dir node2 --yes").await?;
+    if loses_records {
+        fs::remove_dir_all(retailer.dir.join("data/agreements"))?;
+    }
+    cluster.environment = vec![("PERVADE_SYNCMODE", "snap".into()), ("PERVADE_HISTORY_CHAIN", "16".into())];
+    cluster.restart_in_place(retailer.index).await?;
+    cluster.environment.clear();
+    cluster.catch_up(retailer.index, SYNC_MAX).await?;
+    ensure!(cluster.node(retailer.index).log().contains("snapshot download complete"), "the node has all blocks");
+    Ok(())
+}
+
+/// No agreement is in force, so only a pending offer and the ended agreements make the node download blocks.
+async fn start_without_records(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
+    let Market { north, retailer, .. } = market;
+    let rows = readings();
+    let truck = market.device(north, Private).await?;
+    truck.report(&rows).await?;
+    let ended = Deal::agree(market.honest(), invoiced(truck.shipment("2000.00"))).await?;
+    ended.expect(&[FREIGHT], Decider::Parties).await?;
+    ended.act(north, json!({ "kind": "recordPayment" })).await?;
+    let pending = Deal::offer_changed(market.honest(), truck.shipment("2000.00"), |_| {}).await?;
+
+    restore_from_snapshot(market, cluster, true).await?;
+    let [expected @ .., _] = documents(north, ended.id).await?;
+    let [found @ .., _] = eventually(async || documents(retailer, ended.id).await).await?;
+    ensure!(found == expected && found[0][0]["isPaid"] == true, "{found:?} instead of {expected:?}");
+    pending.accept().await?;
+    pending.expect(&[FREIGHT], Decider::Parties).await?;
+    wait_for_metric(cluster.node(retailer.index), "pervade_agreements_failing", 0.0).await
 }
 
 /// One agreement ends before the backup, one starts and ends after it, and one is open at the restore.
@@ -295,14 +350,7 @@ async fn restore(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()
     late.expect(&[FREIGHT], Decider::Parties).await?;
     open.wait_for_stage(1, Stage::Open).await?;
 
-    cluster.kill(retailer.index)?;
-    fs::remove_dir_all(&retailer.dir)?;
-    north.read("restore backup --dir node2 --yes").await?;
-    cluster.environment = vec![("PERVADE_SYNCMODE", "snap".into()), ("PERVADE_HISTORY_CHAIN", "16".into())];
-    cluster.restart_in_place(retailer.index).await?;
-    cluster.environment.clear();
-    cluster.catch_up(retailer.index, SYNC_MAX).await?;
-    ensure!(cluster.node(retailer.index).log().contains("snapshot download complete"), "the node has all blocks");
+    restore_from_snapshot(market, cluster, false).await?;
 
     for deal in [early, late] {
         // Each node has its own certificates in a proof.

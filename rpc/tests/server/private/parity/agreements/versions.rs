@@ -30,7 +30,7 @@ async fn propose(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut 
 
 async fn amend(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut Annex)) {
     let offer = propose(market, id, change).await;
-    market.send(&reader_key(), &IAgreements::acceptCall { offer, periods: 0 }).await;
+    market.send(&reader_key(), &IAgreements::acceptCall { offer, periods: 0, reviewedBlock: u64::MAX }).await;
 }
 
 /// Settles a period as an agent does, and returns its amount.
@@ -125,6 +125,83 @@ async fn kept_logs_have_all_versions_but_no_annex_of_a_dropped_proposal() {
     let query = BillQuery { agreement: id, period: Some(1), ..Default::default() };
     let proof = prove_bill(&engine, &Viewer { has_private_role: false, customer: None }, &query).unwrap().bill;
     assert_eq!((proof.evidence.split().due, proof.receipts.blocks.len()), (15, 3));
+
+    // Only the record has a header of that time, and the error names its block.
+    let offered = agreement.version_of(1).proposed_block;
+    let prove = |checkpoint| {
+        let query = BillQuery { agreement: id, period: Some(1), checkpoint: Some(checkpoint), ..Default::default() };
+        prove_bill(&engine, &Viewer { has_private_role: false, customer: None }, &query).map(|file| file.bill.receipts)
+    };
+    let error = prove(node.storage.head().number()).map(drop).unwrap_err().to_string();
+    assert!(error.contains(&format!("choose block {offered},")), "{error}");
+    let mut receipts = prove(offered).unwrap();
+    let trusted = keccak256(&receipts.blocks[0].block.header);
+    // The later blocks of a development node have no certificates.
+    receipts.blocks.truncate(1);
+    assert!(!pervade_proofs::BundleVerifier::new(None, Some(trusted)).verify_logs(&receipts).unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_record_shows_from_which_block_it_lacks_notes_of_payments() {
+    let (market, id) = amended_and_corrected(PUBLIC).await;
+    let node = &market.fixture.node;
+    let records = &market.fixture.records;
+    let keep_logs = || node.rpc.agreements.keep_logs(&market.get(id)).unwrap();
+    let pay = async |period| {
+        let offer = market.offer_of(id);
+        let note = IAgreements::recordPaymentCall { offer, period, version: 0, payee: 0, note: String::new() };
+        market.send(&signer(), &note).await;
+        node.storage.head().number()
+    };
+    let first_paid = pay(0).await;
+    assert_eq!(keep_logs(), None);
+    let hash = market.get(id).hash;
+    let backup = records.get(hash, AgreementRecord::Logs).unwrap().unwrap();
+    pay(1).await;
+    assert_eq!(keep_logs(), None);
+
+    (0..257).for_each(|_| market.fixture.wait(1));
+    node.storage.prune_history(1).unwrap();
+    node.storage.prune_blocks(256).unwrap();
+    pay(1).await;
+    assert_eq!(keep_logs(), None, "the record has all pruned notes");
+    // The node has the blocks of the latest note, but not those of the one before it.
+    records.put(hash, AgreementRecord::Logs, &backup).unwrap();
+    assert_eq!([keep_logs(), keep_logs()], [Some(first_paid + 1); 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_third_owner_reviews_what_it_shares_without_the_items() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let owner = signer();
+    let supplier = arbiter_key();
+    let sample = market.offer(PRIVATE, &[1], |_| ()).await;
+    // The node has no items of this offer.
+    let mut offer = Offer { arbiter: owner.address(), ..market.offer_of(sample) };
+    offer.supplier = supplier.address();
+    offer.proposer = supplier.address();
+    offer.streams[0].from = FUTURE + 7_200;
+    let deposit = offer.funding(offer.supplier, 0, 1).value;
+    let call =
+        IAgreements::proposeCall { offer: offer.clone(), periods: 1, annex: Default::default(), reviewedBlock: 0 };
+    market.pay(&supplier, deposit, &call).await;
+    let id = sample + 1;
+    market.accept(id).await;
+    // The margin is an hour.
+    let shared = "from 2100-01-01 01:00:00+00:00 to 2100-01-01 03:00:00+00:00";
+    let summary = market.countersign(&owner, id).await.summary;
+    assert!(summary.iter().any(|it| it.contains("can read all of") && it.contains(shared)), "{summary:?}");
+
+    let amendment = Amendment { agreement: id, replaces: offer.offer_hash(), ..Default::default() };
+    let mut wider = Offer { amendment, ..offer.clone() };
+    wider.streams[0].from = 0;
+    let call = IAgreements::amendCall { current: offer, offer: wider.clone(), periods: 0, annex: Default::default() };
+    market.send(&supplier, &call).await;
+    market.send(&reader_key(), &IAgreements::acceptCall { offer: wider, periods: 0, reviewedBlock: 0 }).await;
+    let changes = market.countersign(&owner, id).await.changes;
+    let changes = Vec::from_iter(changes.iter().map(|it| [it.before.as_str(), it.after.as_str()]));
+    assert_eq!(changes, [[shared, "from 2099-12-31 23:00:00+00:00 to 2100-01-01 03:00:00+00:00"]]);
+    assert_eq!(market.get(id).state.version, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
