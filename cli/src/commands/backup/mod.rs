@@ -156,7 +156,7 @@ fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
 }
 
 /// Copies a file or directory if it exists, without sockets, sign states, unfinished files and the data directory.
-fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), CliError> {
+pub(super) fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), CliError> {
     let is_unfinished = from.extension().is_some_and(|extension| extension == "tmp");
     // Kubernetes keeps the files of a mount in directories such as `..data`, and links to them by their real names.
     let is_internal = from.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".."));
@@ -167,7 +167,10 @@ fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), CliError> {
         copy_file(from, to)?;
     } else if from.is_dir() && !from.canonicalize().is_ok_and(|dir| dir == datadir) {
         create_private_dir(to)?;
-        names_in(from)?.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir))?;
+        let mut names = names_in(from)?;
+        // The bookmark of agreements must not be newer than the records that it calls finished.
+        names.sort_by_cached_key(|name| from.join(name).is_dir());
+        names.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir))?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@ use super::{AGENT_KEY, TrustArgs, own_file, print_field, require_unconfigured, t
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{checkpoint, governance::node_id},
+    commands::{backup::copy_tree, checkpoint, governance::node_id},
     node_dir::NodeDir,
     testnet::{API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE, check_host, multiaddress},
 };
@@ -12,8 +12,12 @@ use alloy_sol_types::SolCall;
 use clap::Args;
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance;
+use pervade_node::datadir::DataDir;
 use pervade_p2p::{PORT_DEFAULT, load_or_create_node_key};
-use std::{fs, path::PathBuf};
+use std::{
+    fs,
+    path::{Component, Path, PathBuf},
+};
 use toml::{Table, Value};
 
 /// The settings that the second node takes from the first. A validator, a gateway and a sink must run only once.
@@ -63,6 +67,8 @@ pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(),
     for name in [AGENT_KEY, [GENESIS_FILE, API_KEYS_FILE]].concat() {
         second.write(name, &read(name)?)?;
     }
+    let datadir = settings.get("datadir").and_then(Value::as_str).unwrap_or_default();
+    let records = copy_records(&first, &second, Path::new(datadir))?;
     let peer = load_or_create_node_key(&second.dir.join(NODE_KEY_FILE))?.public().to_peer_id().to_string();
     let call = IGovernance::addNodeCall { node: node_id(&peer).map_err(invalid)?.0 };
     let block = checkpoint::fetch(&admin.node, None).await?;
@@ -81,10 +87,28 @@ pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(),
         "then",
         &format!("move {}, which is secret, to {host}, and start the node there", second.dir.display()),
     );
+    if let Some(records) = records {
+        print_field("records", &format!("{} belongs in that node's data directory", records.display()));
+    }
     if has_gateway {
         print_field("warning", SHARED_MACHINE);
     }
     Ok(())
+}
+
+/// Copies the first node's records of agreements, and returns their new place if there are any.
+///
+/// They stand in for blocks that every peer may have pruned. `datadir` is the setting that both nodes share.
+fn copy_records(first: &NodeDir, second: &NodeDir, datadir: &Path) -> Result<Option<PathBuf>, CliError> {
+    let source = DataDir::new(first.service_datadir().map_or_else(|| first.dir.join(datadir), Path::to_owned));
+    if !source.agreements().try_exists().map_err(CliError::file("read", source.agreements()))? {
+        return Ok(None);
+    }
+    let is_inside = datadir.components().all(|part| matches!(part, Component::Normal(_)));
+    let copy = DataDir::new(second.dir.join(if is_inside { datadir } else { Path::new("data") }));
+    second.create_dir(copy.root())?;
+    copy_tree(&source.agreements(), &copy.agreements(), source.root())?;
+    Ok(Some(copy.agreements()))
 }
 
 /// Returns a multiaddress with the peer ID of the node's present key. The member file keeps that of the first key.
@@ -105,6 +129,22 @@ fn append(list: Option<&mut Value>, entry: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn second_node_gets_the_records_of_agreements() {
+        let directory = tempfile::tempdir().unwrap();
+        let node = |name: &str| NodeDir { dir: directory.path().join(name) };
+        let first = node("first");
+        assert_eq!(copy_records(&first, &node("early"), Path::new("data")).unwrap(), None);
+
+        let datadir = first.dir.join("data");
+        fs::create_dir_all(datadir.join("agreements/aa")).unwrap();
+        fs::write(datadir.join("agreements/aa/logs"), "logs").unwrap();
+        for (name, setting) in [("relative", Path::new("data")), ("absolute", datadir.as_path())] {
+            copy_records(&first, &node(name), setting).unwrap();
+            assert_eq!(fs::read(node(name).dir.join("data/agreements/aa/logs")).unwrap(), b"logs");
+        }
+    }
 
     #[test]
     fn second_node_trusts_the_present_key_of_the_first() {
