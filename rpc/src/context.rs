@@ -1,6 +1,6 @@
 //! The dependencies that the node passes to the servers, and the traits that it implements for them.
 use crate::{DevControl, cluster::Cluster, http::Probe};
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{Address, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_agreements::AgreementHost;
 use pervade_chainspec::ChainSpec;
@@ -68,8 +68,8 @@ pub struct ObservedBlock {
 
 /// A relay for the signed messages that the gateways of a request or a stream exchange.
 pub trait GatewayRelay: Send + Sync {
-    /// Stores a message and broadcasts it, if it is valid.
-    fn send(&self, message: &RelayMessage);
+    /// Stores a message and broadcasts it, if it is valid. `sender` is the account that the link has authenticated.
+    fn send(&self, sender: Address, message: &RelayMessage);
     /// Returns a channel with the cursor of the newest message.
     fn cursor(&self) -> watch::Receiver<u64>;
     /// Returns a page of the messages for a gateway that arrived after `cursor`, and advances it.
@@ -116,6 +116,11 @@ pub trait NetworkControl: Send + Sync {
 pub trait OperatorControl: Send + Sync {
     /// Reloads the configuration and applies the settings that can change at run time.
     fn reload(&self) -> CommandFuture<'_, Reloaded>;
+    /// Stops the node gracefully, and starts its program again with the same arguments.
+    ///
+    /// # Errors
+    /// Returns an error if this node cannot restart.
+    fn restart(&self) -> Result<(), String>;
     /// Sets the log level until the next change or restart. `level` is a number from 0 to 5, or a filter such as
     /// `info,pervade_p2p=debug`.
     ///

@@ -3,10 +3,11 @@
 //! Messages cost no gas. Because no node forwards more than a share's budget, a flood stops at the first node, and fills
 //! neither the queues nor the links of the others.
 use super::{
-    RelayError,
+    Received, RelayError,
     store::{MESSAGE_OVERHEAD_BYTES, MessageStore, VerifiedMessage},
     warning::Warning,
 };
+use alloy_primitives::Address;
 use std::collections::BTreeMap;
 
 /// The size of a budget in bytes. Each message also counts for [`MESSAGE_OVERHEAD_BYTES`], so it covers 1,024 small
@@ -14,17 +15,15 @@ use std::collections::BTreeMap;
 pub(super) const BURST_BYTES: usize = 4 << 20;
 /// The rate at which a budget refills, which allows 500 small messages per second.
 pub(super) const BYTES_PER_MS: usize = 2 << 10;
-/// The repeats of one share get this fraction of a budget.
-const SHARE_REPEATS_DIVISOR: usize = 2;
-/// The number of budgets that the repeats of all shares get together.
-const ALL_REPEATS_BUDGETS: usize = 2;
+/// The part of a budget that repeats leave to new messages.
+const RESERVED_BYTES: usize = BURST_BYTES / 2;
 
-// A member has up to four shares, because its owners and gateways can also be accounts without a member. Together with
-// the repeats, they must not get an honest node penalized by its peers.
+// A member has up to four shares, because its owners and gateways can also be accounts without a member. They must not
+// get an honest node penalized by its peers.
 const _: () = {
     let allowed = pervade_p2p::limits::GOSSIP_MESSAGES_PER_SECOND_MAX as usize;
-    assert!((4 + ALL_REPEATS_BUDGETS) * BYTES_PER_MS * 1_000 / MESSAGE_OVERHEAD_BYTES < allowed);
-    assert!((4 + ALL_REPEATS_BUDGETS) * BURST_BYTES / MESSAGE_OVERHEAD_BYTES < 2 * allowed);
+    assert!(4 * BYTES_PER_MS * 1_000 / MESSAGE_OVERHEAD_BYTES < allowed);
+    assert!(4 * BURST_BYTES / MESSAGE_OVERHEAD_BYTES < 2 * allowed);
 };
 
 /// The members whose budget and memory a message uses. Accounts without a member count as one member.
@@ -58,12 +57,10 @@ impl Budget {
     }
 }
 
-/// The budgets of one pair of members.
+/// The budget of one pair of members.
 #[derive(Default)]
 struct Share {
     messages: Budget,
-    /// The budget for publishing known responses again. Any client can replay one, so `messages` is not charged.
-    repeats: Budget,
     dropped_messages: Warning,
     dropped_repeats: Warning,
 }
@@ -72,8 +69,6 @@ struct Share {
 #[derive(Default)]
 pub(super) struct Budgets {
     shares: BTreeMap<Members, Share>,
-    /// The budget for the repeats of all shares, without which one client could replay at the sum of their rates.
-    repeats: Budget,
 }
 
 impl Budgets {
@@ -104,21 +99,22 @@ impl Budgets {
         Ok(is_new)
     }
 
-    /// Returns whether a known response of this size may be published again, and charges for it if so.
-    pub(super) fn admit_repeat(&mut self, members: Members, bytes: usize, now_ms: u64) -> bool {
+    /// Returns whether a known response may be published again, and charges its share if so. `sender` is the account
+    /// that asks for it, which must be the signer. Anyone else could use up the signer's share by replaying it.
+    pub(super) fn admit_repeat(&mut self, sender: Address, response: &Received, now_ms: u64) -> bool {
+        if sender != response.signer {
+            return false;
+        }
+        let members = response.members;
         let share = self.shares.entry(members).or_default();
-        let cost = bytes + MESSAGE_OVERHEAD_BYTES;
-        let share_has_room = share.repeats.has_room(now_ms);
-        let has_room = share_has_room && self.repeats.has_room(now_ms);
+        let has_room = share.messages.has_room(now_ms) && share.messages.used_bytes < BURST_BYTES - RESERVED_BYTES;
         if has_room {
-            share.repeats.charge(cost * SHARE_REPEATS_DIVISOR);
-            self.repeats.charge(cost / ALL_REPEATS_BUDGETS);
+            share.messages.charge(response.bytes + MESSAGE_OVERHEAD_BYTES);
         } else if share.dropped_repeats.is_due(now_ms) {
             tracing::warn!(
                 owner_member = members.owner,
                 gateway_member = members.sender,
-                budget = if share_has_room { "node" } else { "share" },
-                "not publishing repeated responses of gateways, because the budget for repeats is used up"
+                "not publishing repeated responses of gateways, because half of their share of the relay is used"
             );
         }
         has_room

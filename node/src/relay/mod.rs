@@ -208,14 +208,14 @@ impl Relay {
             _ => Some(RelayMessage::Response(Bytes::copy_from_slice(encoded))),
         };
         match message.ok_or(RelayError::Malformed).and_then(|message| self.receive(&message)) {
-            Ok((true, _)) => GossipVerdict::Accept,
-            Ok((false, _)) => GossipVerdict::Ignore,
+            Ok(Received { is_new: true, .. }) => GossipVerdict::Accept,
+            Ok(_) => GossipVerdict::Ignore,
             Err(error) => error.verdict(),
         }
     }
 
-    /// Validates and stores a message. Returns whether it is new, and its members.
-    fn receive(&self, message: &RelayMessage) -> Result<(bool, Members), RelayError> {
+    /// Validates and stores a message.
+    fn receive(&self, message: &RelayMessage) -> Result<Received, RelayError> {
         let block_ms = self.storage.head().header().timestamp.saturating_mul(1_000);
         let validator = Validator { domain: self.spec.signing_domain(), now_ms: unix_ms(), block_ms };
         let verified = match message {
@@ -234,13 +234,15 @@ impl Relay {
         };
         let member_of = |account| self.member_of(account).map_err(|_| RelayError::StateUnavailable);
         let members = Members { owner: member_of(verified.owner)?, sender: member_of(verified.sender)? };
+        let signer = verified.sender;
+        let bytes = verified.content_bytes();
         let mut store = self.store.lock();
         // The clock is read under the lock, so that a budget never sees an interval twice.
         let is_new = self.budgets.lock().store(&mut store, members, verified, unix_ms())?;
         if is_new {
             self.cursor.send_replace(store.cursor());
         }
-        Ok((is_new, members))
+        Ok(Received { is_new, signer, members, bytes })
     }
 
     fn member_of(&self, account: Address) -> Result<Option<u32>, StorageError> {
@@ -264,19 +266,29 @@ impl Relay {
     }
 }
 
+/// A valid message that the relay has stored, now or before.
+struct Received {
+    is_new: bool,
+    signer: Address,
+    members: Members,
+    bytes: usize,
+}
+
 impl GatewayRelay for Relay {
-    fn send(&self, message: &RelayMessage) {
+    fn send(&self, sender: Address, message: &RelayMessage) {
         let (topic, encoded) = match (self.receive(message), message) {
             (Err(error), _) => return tracing::debug!(%error, "rejected a message to other gateways"),
             // A gateway repeats its response for the peers that have connected since.
-            (Ok((false, members)), RelayMessage::Response(encoded))
-                if !self.budgets.lock().admit_repeat(members, encoded.len(), unix_ms()) =>
+            (Ok(known), RelayMessage::Response(_))
+                if !known.is_new && !self.budgets.lock().admit_repeat(sender, &known, unix_ms()) =>
             {
                 return;
             }
             (Ok(_), RelayMessage::Response(encoded)) => (Topic::Gateway, encoded.0.clone()),
-            (Ok((true, _)), RelayMessage::Stream(message)) => (Topic::Streams, wire::encode(message).into()),
-            (Ok((false, _)), RelayMessage::Stream(_)) => return,
+            (Ok(Received { is_new: true, .. }), RelayMessage::Stream(message)) => {
+                (Topic::Streams, wire::encode(message).into())
+            }
+            (Ok(_), RelayMessage::Stream(_)) => return,
         };
         // If the queue is full, the message is lost like any other gossip, and the gateway sends a new one.
         if let Some(Err(error)) = self.network.get().map(|network| network.try_publish(topic, encoded)) {

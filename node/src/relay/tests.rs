@@ -252,23 +252,29 @@ fn large_messages_use_more_of_the_budget() {
     assert_eq!(stored.count(), BURST_BYTES.div_ceil(large(0).content_bytes() + MESSAGE_OVERHEAD_BYTES));
 }
 
-#[test]
-fn replays_are_limited_and_do_not_use_the_budget_of_their_signer() {
-    let mut budgets = Budgets::default();
-    let mut store = MessageStore::default();
-    for count in 0..2 * BURST {
-        assert_eq!(budgets.store(&mut store, members(1, 1), stored(1, 1, 1), NOW_MS), Ok(count == 0));
-        assert_eq!(budgets.admit_repeat(members(1, 1), 0, NOW_MS), count < BURST / 2);
-    }
-    assert_eq!(budgets.store(&mut store, members(1, 1), stored(1, 1, 0), NOW_MS), Ok(true));
+/// Returns a known response of the gateway [`READER`] to a request of the member `owner`.
+fn known_response(owner: u32) -> Received {
+    Received { is_new: false, signer: READER, members: Members { owner: Some(owner), sender: Some(1) }, bytes: 0 }
 }
 
 #[test]
-fn repeats_of_one_share_leave_room_for_others_within_a_total() {
+fn replays_by_another_client_leave_every_share_its_repeats() {
     let mut budgets = Budgets::default();
-    let admitted = [1, 2, 3, 4, 5]
-        .map(|owner| (0..3 * BURST).filter(|_| budgets.admit_repeat(members(owner, 1), 0, NOW_MS)).count());
-    assert_eq!(admitted, [BURST / 2, BURST / 2, BURST / 2, BURST / 2, 0]);
+    for owner in 1..=8 {
+        let response = known_response(owner);
+        let mut admitted = |sender| (0..BURST).filter(|_| budgets.admit_repeat(sender, &response, NOW_MS)).count();
+        assert_eq!([Address::ZERO, READER].map(&mut admitted), [0, BURST / 2]);
+    }
+}
+
+#[test]
+fn repeats_leave_half_of_a_share_to_new_messages() {
+    let mut budgets = Budgets::default();
+    let mut store = MessageStore::default();
+    let response = known_response(1);
+    while budgets.admit_repeat(READER, &response, NOW_MS) {}
+    let is_new = |age: &u64| budgets.store(&mut store, response.members, stored(1, 1, *age), NOW_MS) == Ok(true);
+    assert_eq!((0..BURST as u64).filter(is_new).count(), BURST / 2);
 }
 
 /// Returns the lines that `work` logs.
@@ -285,15 +291,12 @@ fn logged(work: impl FnOnce()) -> Vec<String> {
 fn refused_repeats_are_logged_once_a_minute_for_each_share() {
     let mut budgets = Budgets::default();
     let mut repeat = |owner, count, now_ms| {
-        logged(|| (0..count).for_each(|_| _ = budgets.admit_repeat(members(owner, 1), 0, now_ms)))
+        logged(|| (0..count).for_each(|_| _ = budgets.admit_repeat(READER, &known_response(owner), now_ms)))
     };
-    // A share has half a budget for repeats, and the node has two.
-    for owner in 1..=4 {
+    for owner in [1, 2] {
         assert_eq!(repeat(owner, BURST / 2, NOW_MS), [""; 0]);
-    }
-    for (owner, budget) in [(1, "share"), (5, "node")] {
         let lines = repeat(owner, 3, NOW_MS);
-        let fields = format!("owner_member={owner} gateway_member=1 budget=\"{budget}\"");
+        let fields = format!("owner_member={owner} gateway_member=1");
         assert!(lines.len() == 1 && lines[0].ends_with(&fields), "{lines:?}");
     }
     assert_eq!(repeat(1, BURST, NOW_MS + WARNING_PERIOD_MS - 1).len(), 0);

@@ -124,7 +124,7 @@ async fn run(api: Arc<Api>, caller: Option<Caller>, dispatch: Dispatch, mut end:
                 contact.touch();
                 match message {
                     ToNode::Call(call) => link.start(call).await?,
-                    ToNode::Relay(message) => relay.send(&message),
+                    ToNode::Relay(message) => relay.send(link.interests.hello.account, &message),
                     ToNode::Status(status) if link.caller.is_some() => {
                         contact.report(*status, link.feed.lock().has_transacted());
                     }

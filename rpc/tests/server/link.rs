@@ -3,7 +3,7 @@ use crate::{
     cluster::{FixedCluster, validators},
     harness::{CHAIN_ID, TestNode, config, signer},
 };
-use alloy_primitives::{B256, Bytes, U256};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer::SignerSync;
 use pervade_chainspec::{ChainSpec, NetworkParams};
 use pervade_link::{
@@ -18,7 +18,7 @@ use tokio_tungstenite::{client_async, tungstenite::client::IntoClientRequest};
 struct EmptyRelay;
 
 impl GatewayRelay for EmptyRelay {
-    fn send(&self, _: &RelayMessage) {}
+    fn send(&self, _: Address, _: &RelayMessage) {}
     fn cursor(&self) -> watch::Receiver<u64> {
         watch::channel(0).1
     }
