@@ -141,6 +141,11 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| it.recall(frame, message))
     }
 
+    /// Calls [`Evaluator::assume_held`].
+    pub fn assume_held(&mut self, it: &mut Evaluator, device: B256, subject: B256) -> Result<(), StorageError> {
+        self.read(|frame| it.assume_held(frame, device, subject))
+    }
+
     /// Calls [`Evaluator::observed`].
     pub fn observed(
         &mut self,

@@ -512,6 +512,10 @@ impl Reporter {
             let firings = head.state.recall(&mut self.evaluator, decoded.message())?;
             self.note_known(decoded, &firings);
         }
+        // The messages that were left out may have an excursion, which a late reading can still split.
+        for subject in are_reset.keys().filter(|_| *has_more) {
+            head.state.assume_held(&mut self.evaluator, query.device, *subject)?;
+        }
         head.state.expire_timers(&mut self.evaluator, self.horizon)?;
         Ok(None)
     }

@@ -213,8 +213,10 @@ fn restarted_reporter_remembers_a_device_that_reports_weekly() {
 
 #[test]
 fn restarted_reporter_fires_once_for_a_backlog_however_old_it_is() {
-    // The newest reading is six days old.
-    for (age_days, value, expected) in [(5, 9, &[false][..]), (7, 9, &[true]), (9, 9, &[true]), (9, 2, &[])] {
+    // The newest reading is six days old. The late normal reading causes a notice, because not all are recalled.
+    for (age_days, value, expected) in
+        [(5, 9, &[false][..]), (7, 9, &[true]), (9, 9, &[true]), (9, 2, &[true]), (5, 2, &[])]
+    {
         let network = Network::new();
         let (_, owner, mut reader) = open_on(&network, TriggerKind::Threshold, None);
         for _ in 0..2 {
@@ -228,6 +230,28 @@ fn restarted_reporter_fires_once_for_a_backlog_however_old_it_is() {
         network.commit(&owner.node, &[("a", value); 2]);
         reader.act(&network, &[&owner.node]);
         assert_eq!(reader.are_late, expected, "{age_days} days");
+    }
+}
+
+#[test]
+fn late_reading_that_splits_an_old_excursion_causes_a_notice_after_a_restart_too() {
+    for is_restarted in [false, true] {
+        let network = Network::new();
+        let (_, owner, mut reader) = open_on(&network, TriggerKind::Threshold, None);
+        // The excursion lasts from day 0 to day 4, and more normal readings follow than a restart recalls.
+        for readings in [&[("a", 9)][..], &[("a", 9)], &[("a", 1); 20], &[("b", 1)]] {
+            network.commit(&owner.node, readings);
+            network.wait(4 * 86_400);
+            reader.act(&network, &[&owner.node]);
+        }
+        if is_restarted {
+            reader.agent = Agent::new(reader.node.service.clone());
+        }
+        network.ages.set(vec![14 * 86_400]);
+        network.commit(&owner.node, &[("a", 1)]);
+        reader.act(&network, &[&owner.node]);
+        let kinds = Vec::from_iter(reader.reported.iter().map(|(kind, _)| *kind));
+        assert_eq!(kinds, [FiringKind::Triggered, FiringKind::Backlog], "restarted: {is_restarted}");
     }
 }
 

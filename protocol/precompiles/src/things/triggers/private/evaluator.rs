@@ -10,7 +10,7 @@ use crate::{
         triggers::{
             batch::Batch,
             definition,
-            kinds::{Monitor, Reading, Side, TimerCheck},
+            kinds::{Latch, Monitor, Reading, Side, TimerCheck},
             meetings,
             record::Trigger,
             step::{self, firing_of},
@@ -21,6 +21,7 @@ use crate::{
     },
 };
 use alloy_primitives::{Address, B256, Bytes, I256, U256};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::ISemantics::Observed;
 use pervade_readings::Readings;
 use pervade_semantics::ValueKind;
@@ -192,6 +193,19 @@ impl Evaluator {
         let firings = self.message(frame, message);
         self.batch = current;
         firings
+    }
+
+    /// Assumes that an excursion has lasted until a subject's newest reading, because its earlier ones are unknown. Any
+    /// late reading that is back then causes a `Backlog` notice.
+    pub fn assume_held(&mut self, frame: &Frame<'_>, device: B256, subject: B256) -> Result<()> {
+        if !matches!(self.trigger.config.kind, TriggerKind::Threshold | TriggerKind::Sustained) {
+            return Ok(());
+        }
+        let frame = &mut Frame::new(*frame.call(), &mut self.slots);
+        let slot = step::state_slot(frame, &self.trigger, device, subject)?;
+        let mut latch = Latch::from_word(frame.load(THINGS_ADDRESS, slot)?);
+        latch.held_ms = latch.newest_ms;
+        frame.store(THINGS_ADDRESS, slot, latch.word())
     }
 
     /// Ends a batch, or the public readings of a block, and returns the `Backlog` notices for it.
