@@ -18,7 +18,7 @@
 //! ```
 //!
 //! # Invariants
-//! - Only device messages, assignments and the progress of commands are stored. After every start, the open requests and
+//! - Only device messages, assignments, budgets and the progress of commands are stored. After every start, the open requests and
 //!   sent transactions are read from the chain. Reads become jobs, and commands wait in a queue per device.
 //! - The rotation is a pure function of the request, its gateways and block time, so it needs no coordination. Safety
 //!   does not depend on it, because the chain verifies only the proof.
@@ -147,8 +147,7 @@ impl Gateway {
 
     async fn serve(&self) {
         let mut state = ServiceState::new(self);
-        // The journal reports its own failures.
-        let _ = state.subscriptions().load_assignments().await;
+        state.load(self).await;
 
         let mut last_logged = None;
         let mut outage_start = Instant::now();

@@ -2,13 +2,23 @@
 //!
 //! A pending transaction reserves its gas limit, and an included one is charged the gas that it used. A tenant may
 //! send while it has any budget left, so its last transaction can exceed the budget. The excess counts toward the
-//! following periods. Gas that the tenant refunds on chain does not count.
+//! following periods. Gas that the tenant refunds on chain does not count. The journal keeps what each tenant has
+//! spent, so that a restart or a reload does not renew its budget.
 use super::status::TenantStatus;
 use crate::config::{ServiceSettings, TenantLimits};
 use alloy_primitives::{Address, B256};
+use alloy_sol_types::SolValue;
 use pervade_bindings::Tenant;
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use pervade_journal::{Journal, JournalError, Table, Transaction};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The key is a tenant as text, and the value `abi.encode(uint64 periodStartMs, uint64 spent)`.
+const BUDGETS: Table = Table("budgets");
 
 /// The gas that is set aside for a pending transaction.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +39,8 @@ struct TenantUsage {
     limits: TenantLimits,
     period_start: Instant,
     spent: u64,
+    /// Whether gas has been charged to a budget since the journal was last written.
+    is_unsaved: bool,
     reserved: u64,
     /// Whether the tenant must pay for its messages but has no funded allowance.
     is_unpaid: bool,
@@ -78,6 +90,7 @@ impl Usage {
             limits,
             period_start: now,
             spent: 0,
+            is_unsaved: false,
             reserved: 0,
             is_unpaid: limits.must_pay,
             attempts: Arc::new(Semaphore::new(limits.attempts)),
@@ -85,6 +98,42 @@ impl Usage {
         };
         let tenants = settings.tenants.iter().map(|(tenant, limits)| (*tenant, usage(*limits))).collect();
         Self { tenants, pending: BTreeMap::new() }
+    }
+
+    /// Continues the periods of an earlier process, with the gas that the tenants have spent in them.
+    pub(crate) async fn load(&mut self, journal: &Journal) -> Result<(), JournalError> {
+        let rows = journal.transact(|transaction| transaction.rows(BUDGETS, &[], None, usize::MAX)).await?;
+        let now = Instant::now();
+        for (tenant, usage) in &mut self.tenants {
+            let row = rows.iter().find(|row| row.key == tenant.to_string().as_bytes());
+            let (Some(row), Some(gas)) = (row, usage.limits.gas) else { continue };
+            let (start_ms, spent) =
+                <(u64, u64)>::abi_decode_params(&row.value).map_err(|_| JournalError::Corrupt("budget"))?;
+            let age_ms = journal.now_ms().saturating_sub(start_ms);
+            let period_ms = (usage.limits.period.as_millis() as u64).max(1);
+            usage.spent = spent.saturating_sub(gas.saturating_mul(age_ms / period_ms));
+            usage.period_start = now.checked_sub(Duration::from_millis(age_ms % period_ms)).unwrap_or(now);
+        }
+        Ok(())
+    }
+
+    /// Writes what the tenants have spent since the last call. It becomes durable with the journal's next sync.
+    pub(crate) async fn save(&mut self, journal: &Journal) -> Result<(), JournalError> {
+        let unsaved = self.tenants.iter().filter(|(_, usage)| usage.is_unsaved);
+        let rows = Vec::from_iter(unsaved.map(|(tenant, usage)| {
+            let start_ms = journal.now_ms().saturating_sub(usage.period_start.elapsed().as_millis() as u64);
+            (tenant.to_string(), (start_ms, usage.spent).abi_encode_params())
+        }));
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let write = move |transaction: &mut Transaction<'_>| {
+            transaction.defer();
+            rows.iter().try_for_each(|(tenant, value)| transaction.put(BUDGETS, tenant.as_bytes(), value))
+        };
+        journal.transact(write).await?;
+        self.tenants.values_mut().for_each(|usage| usage.is_unsaved = false);
+        Ok(())
     }
 
     /// Credits each tenant with the budgets of the periods that have started. Unused gas does not accumulate.
@@ -172,6 +221,7 @@ impl Usage {
         let was_exhausted = usage.problem(tenant).is_some();
         usage.reserved = usage.reserved.saturating_sub(gas);
         usage.spent = usage.spent.saturating_add(gas_used.unwrap_or(gas));
+        usage.is_unsaved = usage.limits.gas.is_some();
         if !was_exhausted && usage.problem(tenant).is_some() {
             tracing::warn!(%tenant, gas = usage.spent, "tenant has used its gas budget; holding back its work");
         }
@@ -204,7 +254,6 @@ mod tests {
     use super::*;
     use crate::{GatewayConfig, limits::BUDGET_PERIOD};
     use alloy_primitives::Address;
-    use std::time::Duration;
 
     const LIMITED: Tenant = Tenant::Account(Address::repeat_byte(1));
 
@@ -256,6 +305,22 @@ mod tests {
         assert!(!usage.has_budget(LIMITED));
         usage.renew(start + 12 * BUDGET_PERIOD);
         assert!(usage.has_budget(LIMITED));
+    }
+
+    #[tokio::test]
+    async fn restart_renews_only_the_periods_that_have_passed() {
+        // The tenant has spent two and a half budgets in a period that began a period and a half ago.
+        let journal = Journal::in_memory();
+        let mut before = usage(Instant::now().checked_sub(BUDGET_PERIOD * 3 / 2).unwrap());
+        before.reserve(B256::ZERO, Reservation { tenant: LIMITED, gas: 250 });
+        before.settle(B256::ZERO, None);
+        before.save(&journal).await.unwrap();
+
+        let mut after = usage(Instant::now());
+        after.load(&journal).await.unwrap();
+        assert_eq!((after.tenants[&LIMITED].spent, after.has_budget(LIMITED)), (150, false));
+        after.renew(Instant::now() + BUDGET_PERIOD * 2 / 3);
+        assert_eq!(after.tenants[&LIMITED].spent, 50);
     }
 
     #[test]

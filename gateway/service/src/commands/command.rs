@@ -74,6 +74,12 @@ pub(crate) struct CommandVerdict {
 }
 
 impl CommandVerdict {
+    /// Returns whether the command may have reached its device.
+    pub(crate) const fn may_be_executed(&self) -> bool {
+        use CommandOutcome::{NotAllowed, Replaced, Unreachable};
+        !matches!(CommandOutcome::from_code(self.code), Unreachable | NotAllowed | Replaced)
+    }
+
     /// Returns the outcome as a fleet command records it.
     pub(crate) const fn device_status(&self) -> IFleetCommands::DeviceStatus {
         use IFleetCommands::DeviceStatus as Status;

@@ -139,7 +139,7 @@ impl CommandRunner {
                 continue;
             }
             let Some((request, tenant)) = commands.backlog.get(id) else { continue };
-            if !sender.may_send_for_request(tenant) {
+            if !sender.may_submit(tenant, &submission) {
                 commands.defer(id);
                 continue;
             }

@@ -27,8 +27,9 @@ pub(super) async fn update_devices(
     batch: &[(CommandId, Submission)],
 ) -> Result<(), GatewayError> {
     let Some((request, tenant)) = batch.iter().find_map(|(id, _)| commands.backlog.get(*id)) else { return Ok(()) };
-    if !sender.may_send_for_request(tenant) {
-        batch.iter().for_each(|(id, _)| commands.defer(*id));
+    let (batch, deferred): (Vec<_>, Vec<_>) = batch.iter().partition(|(_, it)| sender.may_submit(tenant, it));
+    deferred.into_iter().for_each(|(id, _)| commands.defer(*id));
+    if batch.is_empty() {
         return Ok(());
     }
     // After a transfer, the transaction would revert at the tenant's expense.
@@ -42,7 +43,7 @@ pub(super) async fn update_devices(
         };
         Some(DeviceUpdate { index: id.device?, status })
     };
-    let updates: Vec<_> = batch.iter().filter_map(update).collect();
+    let updates: Vec<_> = batch.into_iter().filter_map(update).collect();
     let slots = updates.chunk_by(|a, b| a.index / 32 == b.index / 32).count();
     let gas = SETTLEMENT_GAS + UPDATE_GAS * updates.len() as u64 + SLOT_GAS * slots as u64;
     let label = TransactionLabel { kind: "device updates", id: request.request_id, tenant };

@@ -123,6 +123,7 @@ impl Session {
         receivers.private.maintain(&context.journal);
         reads.run(context, sender, &receivers.subscriptions).await?;
         unless_disk_failed(streams.run(context, sender, receivers, fleets).await)?;
+        unless_disk_failed(sender.spending.usage.save(&context.journal).await.map_err(GatewayError::from))?;
         unless_disk_failed(receivers.subscriptions.save_assignments().await.map_err(GatewayError::from))?;
         if self.backlogs.is_due() {
             let searched = self.backlogs.search(&self.context.journal, self.receivers.subscriptions.shared()).await;

@@ -4,6 +4,7 @@ use crate::{
     GatewayError,
     aggregation::Report,
     chain::{ThingRequest, ThingsLog, is_command},
+    commands::Submission,
     config::ServiceSettings,
     funds::FundsMonitor,
     limits::{COMMAND_ESTIMATES_MAX, COMMANDS_MAX, IN_FLIGHT_REQUESTS_MAX, RECEIPTS_MAX},
@@ -162,12 +163,23 @@ impl TransactionSender {
 
     /// Returns whether a transaction for a request may be sent. Some capacity is reserved for device messages.
     pub(super) fn may_send_for_request(&self, tenant: Tenant) -> bool {
+        self.has_room_for_request() && self.spending.usage.has_budget(tenant)
+    }
+
+    /// Returns whether a claim or report of a command may be sent.
+    ///
+    /// The report of a command that may have reached its device is sent beyond the budget, because the request would
+    /// otherwise expire. The excess is bounded, because no attempt starts without a budget.
+    pub(super) fn may_submit(&self, tenant: Tenant, submission: &Submission) -> bool {
+        let may_be_executed = matches!(submission, Submission::Report(verdict) if verdict.may_be_executed());
+        self.has_room_for_request() && (may_be_executed || self.spending.usage.has_budget(tenant))
+    }
+
+    fn has_room_for_request(&self) -> bool {
         let is_for_request = |purpose: &TransactionPurpose| {
             matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody(_))
         };
-        self.transactions.has_capacity()
-            && self.transactions.count(is_for_request) < IN_FLIGHT_REQUESTS_MAX
-            && self.spending.usage.has_budget(tenant)
+        self.transactions.has_capacity() && self.transactions.count(is_for_request) < IN_FLIGHT_REQUESTS_MAX
     }
 
     /// Reports the result of a request. The caller has checked [`Self::may_send_for_request`].

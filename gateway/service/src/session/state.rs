@@ -54,6 +54,12 @@ impl ServiceState {
         Self { receivers, fleets: Fleets::default(), reads, commands: CommandRunner::default(), spending }
     }
 
+    /// Reads the budgets and the assignments of an earlier process. The journal reports its own failures.
+    pub(crate) async fn load(&mut self, gateway: &Gateway) {
+        let _ = self.spending.usage.load(&gateway.journal).await;
+        let _ = self.receivers.subscriptions.load_assignments().await;
+    }
+
     /// Returns the subscriptions, which also run between sessions.
     pub(crate) fn subscriptions(&mut self) -> &mut SubscriptionManager {
         &mut self.receivers.subscriptions

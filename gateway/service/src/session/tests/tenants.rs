@@ -1,5 +1,7 @@
 //! Tests of the isolation between the messages of tenants.
 use super::*;
+use crate::commands::Submission;
+use pervade_bindings::CommandOutcome;
 
 impl SessionFixture {
     /// Uses up the limited tenant's budget with one message.
@@ -35,4 +37,16 @@ async fn exhausted_tenant_cannot_hold_back_a_signed_message_by_relaying_it_first
     fixture.exhaust_limited_tenant().await;
     fixture.receive_for_limited(1).await;
     assert_eq!(fixture.receive_signed(&[(1, FIRST)]).await, 2);
+}
+
+#[tokio::test]
+async fn exhausted_tenant_still_gets_the_reports_of_commands_that_were_sent() {
+    use CommandOutcome::{Confirmed, HandedOver, NotAllowed, Refused, Replaced, Unknown, Unreachable};
+    let mut fixture = SessionFixture::new().await;
+    fixture.exhaust_limited_tenant().await;
+    let may_submit = |submission: Submission| fixture.session.sender.may_submit(Tenant::Account(LIMITED), &submission);
+    let may_report = |outcome: CommandOutcome| may_submit(Submission::Report(outcome.into()));
+    assert_eq!([Confirmed, HandedOver, Refused, Unknown].map(may_report), [true; 4]);
+    assert_eq!([Unreachable, NotAllowed, Replaced].map(may_report), [false; 3]);
+    assert!(!may_submit(Submission::Claim));
 }
