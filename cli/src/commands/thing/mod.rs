@@ -211,6 +211,7 @@ pub fn run(command: ThingCommand) -> Result<(), CliError> {
             ThingCommand::Remove(args) => {
                 let account = Account::open(&args.account).await?;
                 let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+                private::check_no_backlog(&account.node, thing).await?;
                 account.send(THINGS_ADDRESS, &IThings::retireCall { thing }).await?;
                 print_field("retired", &format!("{thing}  {}", args.thing));
                 Ok(())

@@ -17,7 +17,7 @@ use clap::Args;
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, private::PrivateStream, thing_name};
 use pervade_private_store::{Definition, DeviceKey, Enrollment, Invalid};
-use pervade_rpc_types::{PrivateDefinition, PrivateStatus};
+use pervade_rpc_types::{GatewayContact, HoldReason, PrivateDefinition, PrivateStatus, StreamStatus};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -224,6 +224,36 @@ pub(super) async fn set_handover(account: &Account, id: &str, lists: &[Vec<Addre
     let previous = definition.hash();
     definition.set_handover(lists).map_err(|error| invalid("description", error.to_string()))?;
     replace(account, previous, &definition).await
+}
+
+/// Checks that retiring a thing erases no backlog. A gateway keeps the messages of a public thing as dead letters, but
+/// not those of a private stream, whose erasures it would no longer learn of.
+pub(super) async fn check_no_backlog(node: &Remote, thing: B256) -> Result<(), CliError> {
+    if !names::get(node, thing).await?.is_some_and(|known| known.private) {
+        return Ok(());
+    }
+    let contacts: Option<Vec<GatewayContact>> = node.call_if_offered("pervade_getGateways", json!([])).await?;
+    for contact in contacts.unwrap_or_default().iter().filter(|contact| contact.connected) {
+        for stream in contact.status.streams.iter().filter(|stream| stream.id == thing) {
+            check_not_held_back(contact.status.account, stream)?;
+        }
+    }
+    print_field("note", "gateways erase the stream's dead letters, and the messages that they have not committed yet");
+    Ok(())
+}
+
+/// Fails if a gateway has messages that it will commit once it can pay for them.
+fn check_not_held_back(gateway: Address, stream: &StreamStatus) -> Result<(), CliError> {
+    use HoldReason::{Budget, Capacity, Funds, Price};
+    if stream.messages == 0 || !matches!(stream.held_back, Some(Price | Funds | Budget | Capacity)) {
+        return Ok(());
+    }
+    let reason = format!(
+        "gateway {gateway} has {} messages that retiring the stream would erase: {}. Wait until it has committed them, \
+         or stop it to give them up",
+        stream.messages, stream.problem
+    );
+    Err(CliError::Argument { name: "THING", reason })
 }
 
 /// Returns the registered keys together with those of the arguments.
@@ -535,6 +565,16 @@ mod tests {
     async fn an_id_does_not_count_as_public_if_the_lookup_fails() {
         // Nothing listens on port 1.
         check_not_private(&Remote::new("http://127.0.0.1:1"), Address::ZERO, "urn:example:van").await.unwrap_err();
+    }
+
+    #[test]
+    fn a_stream_is_not_retired_while_a_gateway_holds_back_its_messages() {
+        let check = |messages, held_back| {
+            let stream = StreamStatus { messages, held_back, ..StreamStatus::default() };
+            check_not_held_back(Address::ZERO, &stream).map_err(|error| error.to_string())
+        };
+        assert!(check(7, Some(HoldReason::Funds)).unwrap_err().contains("has 7 messages"));
+        assert_eq!([check(0, Some(HoldReason::Funds)), check(7, None)], [Ok(()), Ok(())]);
     }
 
     #[test]

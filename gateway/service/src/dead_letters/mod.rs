@@ -59,6 +59,13 @@ pub(crate) struct Letter {
     pub(crate) payload: Bytes,
 }
 
+impl Letter {
+    /// Returns the name of an affordance of which only the hash in the journal is known.
+    pub(crate) fn unnamed_affordance(hash: u32) -> String {
+        format!("#{hash:08x}")
+    }
+}
+
 /// A letter in a file.
 pub(crate) struct StoredLetter {
     pub(crate) offset: u64,

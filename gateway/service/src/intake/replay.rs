@@ -109,6 +109,7 @@ impl ReplayOrder {
         };
         let intake = Intake::open(Arc::new(replayed), to.clone()).await;
         let replay = Replay { intake, original: feed.mapping };
+        let unnamed = Letter::unnamed_affordance(fingerprint([feed.affordance.as_bytes()]) as u32);
 
         for file in to.dead_letters.files(feed.source).await?.into_iter().filter(|file| file.of.owner == feed.owner) {
             let mut letters = to.dead_letters.read(file, feed.private.as_ref().map(|private| private.salt)).await?;
@@ -119,7 +120,7 @@ impl ReplayOrder {
                 chosen.is_none_or(|chosen| chosen == own)
                     && !letter.is_opaque
                     && letter.arrived_at_ms <= self.until_ms
-                    && *letter.affordance == *feed.affordance
+                    && (*letter.affordance == *feed.affordance || letter.affordance == unnamed)
             });
             replay.move_to_journal(file, letters).await?;
         }

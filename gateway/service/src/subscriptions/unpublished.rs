@@ -12,22 +12,23 @@ use schnellru::{ByLength, LruMap};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
-/// The number of private entries that are remembered, so that each is kept once.
-const KEPT_PRIVATE_MAX: u32 = 65_536;
+/// The number of private and signed entries that are remembered, so that each is kept once.
+const KEPT_MAX: u32 = 65_536;
 
 /// The keeper of the entries that were not published.
 pub(super) struct Unpublished {
-    /// The digests of the private entries that have become dead letters.
-    kept_private: LruMap<u64, ()>,
+    /// The digests of the private and signed entries that have become dead letters.
+    kept: LruMap<u64, ()>,
 }
 
 impl Unpublished {
     pub(super) fn new() -> Self {
-        Self { kept_private: LruMap::new(ByLength::new(KEPT_PRIVATE_MAX)) }
+        Self { kept: LruMap::new(ByLength::new(KEPT_MAX)) }
     }
 
     /// Stores entries durably, or else counts them as evicted, because a failing store must not hold back other
-    /// messages. Nothing is kept of a thing that has left its owner or this gateway.
+    /// messages. The entries of a public thing that has been retired, transferred or reassigned are kept for the owner
+    /// that it had. Those of a private stream are not, because this gateway would not learn of their erasure.
     pub(super) async fn keep(
         &mut self,
         entries: &[JournaledMessage],
@@ -38,14 +39,28 @@ impl Unpublished {
         for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD)
         {
             let feed = things.get(&entry.source).and_then(|thing| thing.feed_of(entry));
-            let Some(feed) = feed.filter(|feed| !has_letter(feed, entry, &to.journal)) else { continue };
-            // A private batch can be staged again, perhaps after the enrollment. A replayed entry has given up its letter.
             let is_private = entry.kind == EntryKind::Private;
-            if is_private && feed.mapping == entry.mapping && self.kept_private.peek(&digest(entry)).is_some() {
+            let has_ended = feed.is_none();
+            let feed: &Feed = match feed {
+                Some(feed) if has_letter(feed, entry, &to.journal) => continue,
+                Some(feed) => feed,
+                None if is_private => continue,
+                None => &ended_feed(entry),
+            };
+            // A private batch can be staged again, perhaps after the enrollment. A replayed entry has given up its letter.
+            if is_private && feed.mapping == entry.mapping && self.kept.peek(&digest(entry)).is_some() {
                 continue;
+            }
+            // A device that has restarted its sequence numbers sends each message until it gives up.
+            if entry.kind == EntryKind::Signed {
+                if self.kept.peek(&digest(entry)).is_some() {
+                    continue;
+                }
+                self.kept.insert(digest(entry), ());
             }
             // A crash can come between storing a letter and removing its entry, and another mapping may have left one.
             let may_repeat = is_private
+                || has_ended
                 || entry.is_possible_duplicate
                 || entry.arrived_at_ms < to.started_at_ms
                 || !feed.has_mapping_of(entry);
@@ -62,14 +77,21 @@ impl Unpublished {
             }
         }
         for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Private) {
-            self.kept_private.insert(digest(entry), ());
+            self.kept.insert(digest(entry), ());
         }
     }
 }
 
+/// Returns a stand-in for the subscription that has delivered an entry and has ended since.
+fn ended_feed(entry: &JournaledMessage) -> Feed {
+    let affordance = Letter::unnamed_affordance(entry.feed).into();
+    Feed { source: entry.source, owner: entry.owner, affordance, ..Feed::default() }
+}
+
 fn digest(entry: &JournaledMessage) -> u64 {
     let device = entry.device.as_ref().map_or("", |device| &device.id);
-    let time = entry.arrived_at_ms.to_be_bytes();
+    // A signed message has its own time in the payload, and its copies arrive at different times.
+    let time = if entry.kind == EntryKind::Signed { 0 } else { entry.arrived_at_ms }.to_be_bytes();
     fingerprint([entry.source.as_slice(), device.as_bytes(), &time[..], &entry.payload[..]])
 }
 
@@ -92,5 +114,40 @@ fn letter(feed: &Feed, entry: &JournaledMessage) -> Letter {
         private_device: feed.private.is_some().then_some(device.id),
         payload: crate::envelope::rejoin(&entry.payload, &entry.signature).unwrap_or_else(|| entry.payload.clone()),
         ..Letter::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::StatusBoard;
+    use alloy_primitives::Address;
+
+    #[tokio::test]
+    async fn keeps_the_public_messages_of_a_thing_that_is_gone_and_a_retried_one_once() {
+        let to = Destinations::new(Journal::in_memory(), StatusBoard::default());
+        let owner = Address::repeat_byte(1);
+        let entry = |kind, arrived_at_ms| JournaledMessage {
+            kind,
+            owner,
+            feed: 7,
+            payload: "warm".into(),
+            arrived_at_ms,
+            ..JournaledMessage::default()
+        };
+        let entries = [
+            entry(EntryKind::Unsigned, 1),
+            entry(EntryKind::Unsigned, 2),
+            entry(EntryKind::Signed, 3),
+            entry(EntryKind::Signed, 4),
+            entry(EntryKind::Private, 5),
+        ];
+        Unpublished::new().keep(&entries, &BTreeMap::new(), &to).await;
+
+        let files = to.dead_letters.files(B256::ZERO).await.unwrap();
+        assert_eq!(Vec::from_iter(files.iter().map(|file| file.of.owner)), [owner]);
+        let letters = to.dead_letters.read(files[0], None).await.unwrap();
+        assert_eq!(Vec::from_iter(letters.iter().map(|stored| stored.letter.arrived_at_ms)), [1, 2, 3]);
+        assert!(letters.iter().all(|stored| stored.letter.affordance == Letter::unnamed_affordance(7)));
     }
 }
