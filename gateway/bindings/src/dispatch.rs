@@ -294,17 +294,19 @@ impl Bindings {
         affordance: &str,
         gateway: &str,
     ) -> Result<Subscription, Failure> {
-        self.resume(thing, operation, affordance, gateway, None, None).await
+        self.resume(thing, operation, affordance, gateway, None, None, Vec::new()).await
     }
 
     /// Subscribes like [`Self::subscribe`]. A RabbitMQ stream keeps no position for its consumers, so it continues
     /// at `position`, or with new messages if there is none.
     ///
     /// `known_endpoint` is the [`crate::ConnectionId::endpoint`] of an earlier subscription's last message. If that MQTT
-    /// broker no longer has the session, the first message warns of the loss.
+    /// broker no longer has the session, the first message warns of the loss. `known_devices` has the topics of the
+    /// [Sparkplug devices](crate::is_sparkplug_device) that were online then.
     ///
     /// # Errors
     /// Returns a [`Failure`] if no form is usable.
+    #[allow(clippy::too_many_arguments, reason = "each protocol resumes from its own kind of state")]
     pub fn resume<'a>(
         &'a self,
         thing: &'a Thing,
@@ -313,6 +315,7 @@ impl Bindings {
         gateway: &'a str,
         position: Option<StreamPosition>,
         known_endpoint: Option<u64>,
+        known_devices: Vec<String>,
     ) -> BoxFuture<'a, Result<Subscription, Failure>> {
         Box::pin(async move {
             if !operation.is_subscription() {
@@ -327,7 +330,7 @@ impl Bindings {
             let thing = thing.clone();
             let affordance = affordance.to_owned();
             let session = session_name(gateway, &thing, operation, &affordance);
-            Ok(Subscription::start(position, known_endpoint, move |mut sink| {
+            Ok(Subscription::start(position, known_endpoint, known_devices, move |mut sink| {
                 let context = context.clone();
                 let thing = thing.clone();
                 let affordance = affordance.clone();

@@ -87,7 +87,10 @@ pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
 pub use protocols::*;
 pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM, INTERVAL_TERM, READ_BACK_TERM};
 pub use scheme::Scheme;
-pub use sparkplug::payload::{Metric, MetricValue, MetricValues, Payload};
+pub use sparkplug::{
+    is_sparkplug_device,
+    payload::{Metric, MetricValue, MetricValues, Payload},
+};
 pub use subscription::{AckHandle, AckWindow, Delivery, InboundMessage, Presence, Settlement, Subscription};
 pub use target::percent_decoded;
 pub use telegram::CIPHER_TERM;

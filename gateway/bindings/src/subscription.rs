@@ -196,7 +196,12 @@ impl Subscription {
 
     /// Starts a subscription. `connect` runs one connection until it fails and is called again after each transient
     /// failure.
-    pub(crate) fn start<F, R>(position: Option<StreamPosition>, known_endpoint: Option<u64>, mut connect: F) -> Self
+    pub(crate) fn start<F, R>(
+        position: Option<StreamPosition>,
+        known_endpoint: Option<u64>,
+        known_devices: Vec<String>,
+        mut connect: F,
+    ) -> Self
     where
         F: FnMut(SubscriptionSink) -> R + Send + 'static,
         R: Future<Output = (SubscriptionSink, Failure)> + Send + 'static,
@@ -212,6 +217,7 @@ impl Subscription {
                 position,
                 had_session: false,
                 known_endpoint,
+                known_devices,
                 sparkplug: None,
                 loss: None,
             };
@@ -271,6 +277,8 @@ pub(crate) struct SubscriptionSink {
     pub(crate) had_session: bool,
     /// The [`ConnectionId::endpoint`] at which an earlier subscription has left a session.
     pub(crate) known_endpoint: Option<u64>,
+    /// The data topics of the Sparkplug devices that were online at the end of an earlier subscription.
+    pub(crate) known_devices: Vec<String>,
     /// The Sparkplug state collected by earlier connections.
     pub(crate) sparkplug: Option<SparkplugHost>,
     /// A data loss warning to attach to the next message.
@@ -448,7 +456,7 @@ mod tests {
     #[tokio::test]
     async fn reconnects_until_permanent_failure() {
         let mut attempts = 0;
-        let mut subscription = Subscription::start(None, None, move |sink| {
+        let mut subscription = Subscription::start(None, None, Vec::new(), move |sink| {
             attempts += 1;
             async move {
                 let last = attempts == 3;

@@ -49,6 +49,10 @@ const REBIRTH: &str = "Node Control/Rebirth";
 /// The Sparkplug data type code for Boolean.
 const BOOLEAN: u32 = 11;
 
+/// The problem of a death that a new gateway receives before any other message of the edge node.
+const UNKNOWN_DEVICES: &str =
+    "the edge node has died before this gateway has seen any of its devices, so they are not marked as offline";
+
 /// The effect of an incoming Sparkplug message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SparkplugEvent {
@@ -76,6 +80,11 @@ pub(crate) enum TopicScope {
 /// Returns the data topic of the edge node or device that published on `topic`.
 pub(crate) fn data_topic(topic: &str) -> Option<String> {
     SparkplugTopic::parse(topic).map(|topic| topic.with_kind("DATA"))
+}
+
+/// Returns whether a topic carries the data of an edge node's device.
+pub fn is_sparkplug_device(topic: &str) -> bool {
+    SparkplugTopic::parse(topic).is_some_and(|topic| topic.kind == "DDATA")
 }
 
 /// A parsed Sparkplug topic. `device` is empty for an edge node's own topics.
@@ -186,6 +195,21 @@ impl SparkplugHost {
         is_covered || matches!(topic.kind, "NBIRTH" | "NDEATH")
     }
 
+    /// Adds a device that has reported to an earlier process, given its data topic. Its edge node is then asked for a
+    /// rebirth, and that node's death covers it.
+    pub(crate) fn remember(&mut self, name: &str) {
+        let Some(topic) = SparkplugTopic::parse(name) else { return };
+        let Some(node) = self.nodes.get_or_insert(topic.edge_node().with_kind("CMD"), EdgeNode::default) else {
+            return;
+        };
+        if !node.births.contains_key(topic.device) {
+            let birth = Birth { is_outdated: true, bytes: name.len(), ..Birth::default() };
+            node.births.insert(topic.device.to_owned(), birth);
+            self.bytes = self.bytes.saturating_add(name.len());
+        }
+        self.evict();
+    }
+
     /// Handles a new connection by requesting a rebirth from every known edge node. Edge nodes only report changes, so
     /// this is necessary to get their current values.
     pub(crate) fn on_connect(&mut self, now: Instant) -> Vec<SparkplugEvent> {
@@ -283,6 +307,12 @@ impl SparkplugHost {
                     .is_some_and(|(death_seq, birth_seq)| (1..128).contains(&(birth_seq.wrapping_sub(death_seq) % 256)))
                 {
                     return Ok(Vec::new());
+                }
+
+                let has_any_device = self.data_topic.ends_with("/+") && self.data_topic.contains("/DDATA/");
+                let is_unknown = session.is_none() && self.nodes.peek(&key).is_none_or(|node| node.births.is_empty());
+                if has_any_device && topic.device.is_empty() && is_unknown {
+                    return Err(Failure::malformed(UNKNOWN_DEVICES));
                 }
 
                 let mut dead = self.remove_births(&key, topic.device);

@@ -216,3 +216,16 @@ fn enforces_decompression_limit() {
         assert!(Payload::read(&wrapped, BIRTH.len() - 1).is_err());
     }
 }
+
+#[test]
+fn death_after_a_start_covers_the_remembered_devices_or_is_reported() {
+    let mut host = host("DDATA/+/+");
+    let topic = "spBv1.0/plant/DDATA/line-1/lathe";
+    host.remember(topic);
+    assert!(matches!(host.on_connect(Instant::now())[..], [SparkplugEvent::Rebirth { .. }]));
+    assert_eq!(handle_message(&mut host, "DDATA/line-1/lathe", DATA), [SparkplugEvent::Unborn]);
+    let events = handle_message(&mut host, "NDEATH/line-1", &death(3));
+    assert!(events.contains(&SparkplugEvent::Death { topic: topic.to_owned() }), "{events:?}");
+    let unknown = host.handle_message("spBv1.0/plant/NDEATH/line-2", &death(3), Instant::now());
+    assert_eq!(unknown.unwrap_err().reason, UNKNOWN_DEVICES);
+}

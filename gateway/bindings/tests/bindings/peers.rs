@@ -104,7 +104,8 @@ async fn slow_rabbitmq_serves_websockets_amqp_10_senders_and_idle_streams() {
     for name in ["idle", "classic"] {
         let source = queue(broker.port, name, "");
         invoke(&gateway, &source, r#"{"data": 5}"#).await.unwrap();
-        let mut events = gateway.resume(&source, Operation::SubscribeEvent, "e", "g", Some(since), None).await.unwrap();
+        let mut events =
+            gateway.resume(&source, Operation::SubscribeEvent, "e", "g", Some(since), None, Vec::new()).await.unwrap();
         assert_eq!(message(&mut events).await.body[..], *b"5", "{name}");
     }
 

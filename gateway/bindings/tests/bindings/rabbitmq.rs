@@ -430,8 +430,9 @@ async fn slow_rabbitmq_redelivers_in_order_and_resumes_streams() {
         arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
         device.queue_declare(kind.into(), QueueDeclareOptions::durable(), arguments).await.unwrap();
         let door = queue(broker.port, kind, "");
-        let resume =
-            async |position| gateway.resume(&door, Operation::SubscribeEvent, "e", "g", position, None).await.unwrap();
+        let resume = async |position| {
+            gateway.resume(&door, Operation::SubscribeEvent, "e", "g", position, None, Vec::new()).await.unwrap()
+        };
         let send = async |data: u64| invoke(&gateway, &door, &format!(r#"{{"data": {data}}}"#)).await.unwrap();
         // A stream starts with the messages that follow the subscription.
         let mut events = resume(None).await;

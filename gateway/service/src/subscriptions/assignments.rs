@@ -17,6 +17,7 @@ use tokio::{sync::watch, time::timeout};
 
 const ASSIGNMENTS: Table = Table("assignments");
 /// The definitions of the mappings by which long messages are split. The key is a thing's ID followed by a mapping's.
+/// The table also has the Sparkplug devices of each subscription, which are deleted in the same way.
 const MAPPINGS: Table = Table("assigned mappings");
 
 /// The value of an assignment. The name of a private one is its stream's identifier followed by zeros.
@@ -51,24 +52,52 @@ pub(super) async fn load_mapping(feed: &Feed, journal: &Journal, chain: &watch::
     }
     let install = |definition: &[u8]| feed.decoder.install(definition.to_vec());
     let key = mapping_key(feed);
-    let is_private = feed.private.is_some();
-    let load = move |transaction: &mut Transaction<'_>| match is_private {
-        true => Ok(transaction.secrets(key.as_slice())?.pop().map(|row| row.value)),
-        false => transaction.get(MAPPINGS, key.as_slice()),
-    };
-    if let Ok(Some(definition)) = journal.transact(load).await {
+    if let Ok(Some(definition)) = load(feed, key, journal).await {
         return install(&definition);
     }
     let Some(chain) = chain.borrow().clone() else { return false };
     let Ok(Some(definition)) = timeout(ATTEMPT_TIMEOUT, fetch_definition(&chain, feed.mapping)).await else {
         return false;
     };
-    let is_installed = install(&definition);
-    let store = move |transaction: &mut Transaction<'_>| match is_private {
-        true => transaction.set_secret(key, Some(&definition)),
-        false => transaction.put(MAPPINGS, key.as_slice(), &definition),
+    install(&definition) && store(feed, key, definition, journal).await.is_ok()
+}
+
+fn devices_key(feed: &Feed) -> B512 {
+    feed.source.concat_const(keccak256(feed.key.0))
+}
+
+/// Returns the topics of a subscription's Sparkplug devices that were online when they were last stored.
+pub(super) async fn load_devices(feed: &Feed, journal: &Journal) -> BTreeSet<String> {
+    let stored = load(feed, devices_key(feed), journal).await.ok().flatten();
+    stored.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+}
+
+/// Replaces the result of [`load_devices`].
+pub(super) async fn store_devices(
+    feed: &Feed,
+    topics: &BTreeSet<String>,
+    journal: &Journal,
+) -> Result<(), JournalError> {
+    store(feed, devices_key(feed), json!(topics).to_string().into_bytes(), journal).await
+}
+
+/// Reads a value of a feed, which is a secret if the feed is private.
+async fn load(feed: &Feed, key: B512, journal: &Journal) -> Result<Option<Vec<u8>>, JournalError> {
+    let is_private = feed.private.is_some();
+    let read = move |transaction: &mut Transaction<'_>| match is_private {
+        true => Ok(transaction.secrets(key.as_slice())?.pop().map(|row| row.value)),
+        false => transaction.get(MAPPINGS, key.as_slice()),
     };
-    is_installed && journal.transact(store).await.is_ok()
+    journal.transact(read).await
+}
+
+async fn store(feed: &Feed, key: B512, value: Vec<u8>, journal: &Journal) -> Result<(), JournalError> {
+    let is_private = feed.private.is_some();
+    let write = move |transaction: &mut Transaction<'_>| match is_private {
+        true => transaction.set_secret(key, Some(&value)),
+        false => transaction.put(MAPPINGS, key.as_slice(), &value),
+    };
+    journal.transact(write).await
 }
 
 /// The difference between the subscribed things and the journal.
@@ -114,7 +143,8 @@ impl Assignments {
         for id in &self.changed {
             self.dormant.remove(id);
             let thing = things.get(id).filter(|thing| !thing.tasks.is_empty());
-            mappings.extend(thing.iter().flat_map(|thing| &thing.tasks).map(|task| mapping_key(&task.feed)));
+            let tasks = thing.iter().flat_map(|thing| &thing.tasks);
+            mappings.extend(tasks.flat_map(|task| [mapping_key(&task.feed), devices_key(&task.feed)]));
             if thing.is_some() || self.stored.contains(id) {
                 let mut current = things.get(id).map(SubscribedThing::sessions).unwrap_or_default();
                 in_use.push((*id, current.clone()));

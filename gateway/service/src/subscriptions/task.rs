@@ -1,5 +1,8 @@
 //! The task that runs one subscription and hands its messages to the journal.
-use super::{Feed, assignments::load_mapping};
+use super::{
+    Feed,
+    assignments::{load_devices, load_mapping, store_devices},
+};
 use crate::{
     chain::Chain,
     intake::{Destinations, Intake, ReplayOrder},
@@ -9,11 +12,12 @@ use crate::{
 };
 use alloy_primitives::Address;
 use pervade_bindings::{
-    Bindings, Failure, FailureCode, Operation, Subscription, Thing,
+    Bindings, Failure, FailureCode, InboundMessage, Operation, Presence, Subscription, Thing, is_sparkplug_device,
     limits::{ATTEMPT_TIMEOUT, RECONNECT_DELAY_MAX, RECONNECT_DELAY_MIN},
 };
 use pervade_rpc_types::SourceState;
 use std::{
+    collections::BTreeSet,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -21,6 +25,11 @@ use tokio::sync::watch;
 
 /// The interval at which a new subscription is checked for a connection, for which `pervade thing add` waits.
 const CONNECT_TICK: Duration = Duration::from_millis(25);
+
+/// The shortest time between two writes of a subscription's Sparkplug devices.
+const DEVICES_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of a subscription's Sparkplug devices that are stored.
+const DEVICES_MAX: usize = 16_384;
 
 /// The task that forwards the messages of one event or property.
 pub(super) struct SubscriptionTask {
@@ -77,10 +86,13 @@ impl SubscriptionTask {
         let Self { bindings, thing, operation, feed, gateway, .. } = &self;
         let mut throttle = LogThrottle::default();
         let mut intake = Intake::open(feed.clone(), self.to.clone()).await;
+        let mut devices = load_devices(feed, &self.to.journal).await;
         loop {
             let position = intake.resubscribe();
             let known = intake.known_endpoint();
-            let messages = match bindings.resume(thing, *operation, &feed.affordance, gateway, position, known).await {
+            let online = Vec::from_iter(devices.iter().cloned());
+            let resumed = bindings.resume(thing, *operation, &feed.affordance, gateway, position, known, online);
+            let messages = match resumed.await {
                 Ok(messages) => messages,
                 Err(failure) => {
                     feed.complete_until_ms.store(u64::MAX, Ordering::Relaxed);
@@ -88,7 +100,7 @@ impl SubscriptionTask {
                     return self.warn(&failure, &mut throttle);
                 }
             };
-            self.forward(messages, &mut throttle, &mut intake, in_progress.take()).await;
+            self.forward(messages, &mut throttle, &mut intake, &mut devices, in_progress.take()).await;
             feed.state.set(SourceState::Failing);
             tokio::time::sleep(self.delay).await;
         }
@@ -101,14 +113,21 @@ impl SubscriptionTask {
         mut messages: Subscription,
         throttle: &mut LogThrottle,
         intake: &mut Intake,
+        devices: &mut BTreeSet<String>,
         mut in_progress: Option<Arc<()>>,
     ) {
         *self.feed.unpacker.lock() = Some(Arc::new(messages.take_unpacker()));
         let started = Instant::now();
         let started_ms = self.to.journal.now_ms();
         let mut was_connected = false;
+        let mut devices_changed_at: Option<Instant> = None;
 
         loop {
+            if devices_changed_at.is_some_and(|changed_at| changed_at.elapsed() >= DEVICES_INTERVAL) {
+                devices_changed_at =
+                    store_devices(&self.feed, devices, &self.to.journal).await.is_err().then(Instant::now);
+            }
+
             let is_connected = messages.is_connected();
             if is_connected && !was_connected {
                 if throttle.is_outage {
@@ -141,6 +160,9 @@ impl SubscriptionTask {
             match next {
                 Ok(message) => {
                     self.clear_error(throttle);
+                    if note_device(devices, &message) {
+                        devices_changed_at.get_or_insert_with(Instant::now);
+                    }
                     intake.receive(message).await;
                 }
                 Err(Failure { message: Some(message), reason, code, .. }) => {
@@ -191,6 +213,16 @@ impl SubscriptionTask {
     }
 }
 
+/// Keeps track of the Sparkplug devices that are online, which the death of their edge node must cover after a restart
+/// too. Returns whether the message has changed them.
+fn note_device(devices: &mut BTreeSet<String>, message: &InboundMessage) -> bool {
+    if message.presence == Some(Presence::Offline) {
+        return devices.remove(&message.topic);
+    }
+    let is_new = is_sparkplug_device(&message.topic) && !devices.contains(&message.topic);
+    is_new && devices.len() < DEVICES_MAX && devices.insert(message.topic.clone())
+}
+
 /// The last logged error of a subscription and when it was logged.
 #[derive(Debug, Default)]
 pub(super) struct LogThrottle {
@@ -208,5 +240,32 @@ impl LogThrottle {
             self.logged = Some((error.to_owned(), now));
         }
         is_new
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pervade_bindings::AckWindow;
+    use pervade_journal::Journal;
+
+    #[tokio::test]
+    async fn journal_keeps_the_sparkplug_devices_that_are_online() {
+        let mut window = AckWindow::new();
+        let mut devices = BTreeSet::new();
+        for (topic, presence, is_change) in [
+            ("spBv1.0/plant/DDATA/line-1/lathe", None, true),
+            ("spBv1.0/plant/DDATA/line-1/lathe", None, false),
+            ("spBv1.0/plant/DDATA/line-1/mill", None, true),
+            ("spBv1.0/plant/DDATA/line-1/lathe", Some(Presence::Offline), true),
+            ("plant/line-1/saw", None, false),
+        ] {
+            let message = InboundMessage { topic: topic.to_owned(), presence, ..window.put("".into(), None) };
+            assert_eq!(note_device(&mut devices, &message), is_change, "{topic}");
+        }
+
+        let journal = Journal::in_memory();
+        store_devices(&Feed::default(), &devices, &journal).await.unwrap();
+        assert_eq!(Vec::from_iter(load_devices(&Feed::default(), &journal).await), ["spBv1.0/plant/DDATA/line-1/mill"]);
     }
 }

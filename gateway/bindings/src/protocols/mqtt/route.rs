@@ -136,7 +136,12 @@ impl<'a> Route<'a> {
         for topic in &self.topics {
             connection.subscribe(topic).await?;
         }
-        let rebirths = sink.sparkplug.as_mut().map(|host| host.on_connect(Instant::now()));
+        let devices = std::mem::take(&mut sink.known_devices);
+        let rebirths = sink.sparkplug.as_mut().map(|host| {
+            // The description may have had another topic when a device was stored.
+            devices.iter().filter(|topic| self.filter.captures(topic).is_some()).for_each(|topic| host.remember(topic));
+            host.on_connect(Instant::now())
+        });
         self.handle_events(connection, rebirths.unwrap_or_default(), sink).await.map(drop)
     }
 
