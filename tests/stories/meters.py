@@ -225,14 +225,15 @@ def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(w
         parties = {"supplier": world.accounts[SUPPLIER], "customer": world.accounts[CUSTOMER], "arbiter": world.accounts[ARBITER]}
         renewal = supply(meter, day(10), "10d", currency="EUR", **parties)
 
-        def is_warned():
-            return "already-paid" in codes(deal.review(CUSTOMER, "pervade_draftAgreement", offer=renewal))
+        def warnings():
+            findings = deal.review(CUSTOMER, "pervade_draftAgreement", offer=renewal)["findings"]
+            return {it["severity"] for it in findings if it["code"] == "already-paid"}
 
         deal.propose({"periods": 2}, CUSTOMER)
-        assert is_warned()
+        assert warnings() == {"override"}
         deal.act(CUSTOMER, "decline")
         deal.propose({"periods": 2})
-        assert not is_warned(), "the customer has not signed the supplier's proposal"
+        assert warnings() == {"note"}, "the customer has not signed the supplier's proposal"
         deal.amend({"cancel": True})
     yield START
 

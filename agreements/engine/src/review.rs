@@ -211,10 +211,10 @@ pub(crate) fn examine(
         .deadline
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
-    if let Some(id) = search.twin.filter(|_| protected == offer.customer && !offer.is_amendment()) {
+    if let Some(id) = search.twin.filter(|_| protected == offer.customer) {
         let message = format!(
-            "Offer {id} is open too, and lists one of these devices or fleets for the same time. To be sure not to pay \
-             twice, review the second of them only once your signature on the first is in a block."
+            "Offer {id} or an amendment of it is open too, and lists one of these devices or fleets for the same time. To \
+             be sure not to pay twice, review the second of them only once your signature on the first is in a block."
         );
         let severity = FindingSeverity::Note;
         let code = "already-paid".into();
@@ -331,7 +331,7 @@ struct Search<'a> {
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
-    /// An open offer for one of the same devices that the customer has not signed, or whose acceptance is not in a block yet.
+    /// An open offer or amendment for one of the same devices, whose acceptance by the customer is not in a block yet.
     twin: Option<u64>,
     /// The size of the items of all that are found.
     bytes: usize,
@@ -436,6 +436,8 @@ impl<'a> Search<'a> {
             if !awaited.contains(&offer.customer) {
                 let annex = other.annex_of(engine, pending.hash, self.registry.has_private_role).ok();
                 self.keep(Concurrent { id: other.id, offer, is_pending: true, annex, end: new_end })?;
+            } else if self.offer.boundary(0) < new_end && shares_subject(self.offer, &offer) {
+                self.twin = Some(other.id);
             }
         }
         Ok(())
