@@ -120,12 +120,13 @@ impl SubscriptionTask {
         let started = Instant::now();
         let started_ms = self.to.journal.now_ms();
         let mut was_connected = false;
-        let mut devices_changed_at: Option<Instant> = None;
+        let mut has_unsaved_devices = false;
+        let mut next_save = started;
 
         loop {
-            if devices_changed_at.is_some_and(|changed_at| changed_at.elapsed() >= DEVICES_INTERVAL) {
-                devices_changed_at =
-                    store_devices(&self.feed, devices, &self.to.journal).await.is_err().then(Instant::now);
+            if has_unsaved_devices && Instant::now() >= next_save {
+                has_unsaved_devices = store_devices(&self.feed, devices, &self.to.journal).await.is_err();
+                next_save = Instant::now() + DEVICES_INTERVAL;
             }
 
             let is_connected = messages.is_connected();
@@ -160,9 +161,7 @@ impl SubscriptionTask {
             match next {
                 Ok(message) => {
                     self.clear_error(throttle);
-                    if note_device(devices, &message) {
-                        devices_changed_at.get_or_insert_with(Instant::now);
-                    }
+                    has_unsaved_devices |= note_device(devices, &message);
                     intake.receive(message).await;
                 }
                 Err(Failure { message: Some(message), reason, code, .. }) => {

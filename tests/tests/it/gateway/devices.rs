@@ -122,7 +122,7 @@ async fn long_sparkplug_aliases_resolve_from_birth_and_node_death_marks_device_o
     );
     let data = hex!("08e8d795ffbc31120c100118e8d795ffbc3150fa011801");
     let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     let mut edge_node = mosquitto("mosquitto_sub", &testbed, "spBv1.0/plant/NCMD/line-1");
     let mut edge_node = edge_node.args(["-C", "1", "-W", "90"]).stdout(std::process::Stdio::null()).spawn()?;
     let output = testbed.run(
@@ -130,22 +130,26 @@ async fn long_sparkplug_aliases_resolve_from_birth_and_node_death_marks_device_o
          --mapping models/climate/sparkplug-climate.mapping.json",
     )?;
     let thing = instance_name(printed_id(&output, "fleet")?, "urn:example:freezer");
-    let publish = async |topic: &str, payload: &[u8]| testbed.publish(&format!("spBv1.0/plant/{topic}"), payload).await;
+    let topic = |name: &str| format!("spBv1.0/plant/{name}");
     wait_until("a rebirth request", async || {
-        publish("DDATA/line-1/freezer", &data).await?;
+        testbed.publish(&topic("DDATA/line-1/freezer"), &data[..]).await?;
         Ok(edge_node.try_wait()?.is_some_and(|status| status.success()))
     })
     .await?;
-    let client = testbed.client().await?;
     let node_payload = &birth[..27];
-    let is_offline = async || client.view(THINGS_ADDRESS, &IThings::isOfflineCall { thing }).await;
     for session in 1..=2 {
-        publish("NBIRTH/line-1", node_payload).await?;
-        publish("DBIRTH/line-1/freezer", &birth).await?;
-        publish("DDATA/line-1/freezer", &data).await?;
+        testbed.publish(&topic("NBIRTH/line-1"), node_payload).await?;
+        testbed.publish(&topic("DBIRTH/line-1/freezer"), &birth[..]).await?;
+        testbed.publish(&topic("DDATA/line-1/freezer"), &data[..]).await?;
         wait_until("both values", async || Ok(values(&testbed, thing).await? == [-5.0, -6.0].repeat(session))).await?;
+        // The first death reaches a gateway that has not seen the device since its start.
+        if session == 1 {
+            testbed.restart().await?;
+        }
+        let client = testbed.client().await?;
+        let is_offline = async || client.view(THINGS_ADDRESS, &IThings::isOfflineCall { thing }).await;
         assert!(!is_offline().await?);
-        publish("NDEATH/line-1", node_payload).await?;
+        testbed.publish(&topic("NDEATH/line-1"), node_payload).await?;
         wait_until("the death certificate", &is_offline).await?;
     }
     Ok(())
