@@ -46,5 +46,6 @@ pub fn fingerprint(payload_hash: B256, observed_at_ms: u64) -> u8 {
     const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
     let start = u64::from_be_bytes(payload_hash.first_chunk().copied().unwrap_or_default());
     let mixed = (start ^ observed_at_ms).wrapping_mul(MIXER) >> 32;
-    (mixed % FINGERPRINT_MAX as u64).to_le_bytes()[0].saturating_add(1)
+    let remainder = mixed.checked_rem(FINGERPRINT_MAX.into()).unwrap_or_default();
+    remainder.to_le_bytes()[0].saturating_add(1)
 }
