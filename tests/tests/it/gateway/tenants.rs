@@ -160,6 +160,20 @@ async fn long_copied_or_pushed_thing_neither_commands_the_valve_nor_costs_gas() 
     site.wait_for("failures", "was transferred").await?;
     assert_eq!(site.gateway_transactions().await?, "0x1", "only the tenant's own request is reported");
     assert_eq!(valve.state.lock().requests["/open"], 1);
+
+    // A fleet cannot be accepted if it would make one of the tenant's IDs ambiguous.
+    let model = json!({
+        "@context": "https://www.w3.org/2022/wot/td/v1.1", "@type": "tm:ThingModel", "title": "T",
+        "securityDefinitions": { "none": { "scheme": "nosec" } }, "security": "none",
+    });
+    fs::write(&file, model.to_string())?;
+    let id = "urn:dev:{{N}}".to_owned();
+    let fleet = pervade_contracts::thing_name(outsider, &id);
+    site.attacker.client.things(&IThings::registerFleetCall { id, model: model.to_string().into() }).await?;
+    site.attacker.client.things(&IThings::enrollCall { fleet, instances: vec![vec!["copy".into()]] }).await?;
+    site.attacker.client.things(&IThings::offerTransferCall { thing: fleet, to: owner }).await?;
+    let refused = site.run(&format!("thing accept {fleet} --offer 1 --description {}", file.display()))?;
+    assert!(refused.contains("a device with the ID urn:dev:copy"), "{refused}");
     Ok(())
 }
 
@@ -211,20 +225,6 @@ async fn long_tenant_cannot_copy_a_topic_or_exceed_its_budget_and_share() -> eyr
     site.attacker.client.things(&IThings::acceptTransferCall { thing: level, offer: 1, description }).await?;
     site.attacker.connect(level).await?;
     wait_until("the end of the subscription", async || Ok(site.status().await?["subscriptions"] == 1)).await?;
-
-    // A fleet cannot be accepted if it would make one of the tenant's IDs ambiguous.
-    let model = json!({
-        "@context": "https://www.w3.org/2022/wot/td/v1.1", "@type": "tm:ThingModel", "title": "T",
-        "securityDefinitions": { "none": { "scheme": "nosec" } }, "security": "none",
-    });
-    fs::write(&file, model.to_string())?;
-    let id = "urn:dev:{{N}}".to_owned();
-    let fleet = pervade_contracts::thing_name(attacker, &id);
-    site.attacker.client.things(&IThings::registerFleetCall { id, model: model.to_string().into() }).await?;
-    site.attacker.client.things(&IThings::enrollCall { fleet, instances: vec![vec!["copy".into()]] }).await?;
-    site.attacker.client.things(&IThings::offerTransferCall { thing: fleet, to: owner }).await?;
-    let refused = site.run(&format!("thing accept {fleet} --offer 1 --description {}", file.display()))?;
-    assert!(refused.contains("a device with the ID urn:dev:copy"), "{refused}");
 
     let denied = format!("not on the allow list for owner {owner}");
     let added = site.run(&format!("thing add urn:example:t --mqtt {}", url("attacker/t")))?;
