@@ -1,17 +1,19 @@
 //! Reads and writes keystore files. Every field is validated before the file is decrypted.
 use super::secret::check_mode;
 use crate::{SecretError, read_password};
-use alloy_primitives::{Address, hex};
+use aes::Aes128;
+use alloy_primitives::{Address, B256, hex, keccak256};
 use alloy_signer_local::PrivateKeySigner;
-use k256::elliptic_curve::rand_core::OsRng;
-use serde_json::Value;
+use ctr::{
+    Ctr128BE,
+    cipher::{KeyIvInit, StreamCipher},
+};
+use k256::elliptic_curve::rand_core::{OsRng, RngCore};
+use serde_json::{Value, json};
 use std::{
-    fs::{self, DirBuilder, File, Permissions},
+    fs::{self, File},
     io::{self, PipeReader, Write},
-    os::{
-        fd::AsRawFd,
-        unix::fs::{DirBuilderExt, PermissionsExt},
-    },
+    os::{fd::AsRawFd, unix::fs::OpenOptionsExt},
     path::{Path, PathBuf},
     thread,
 };
@@ -24,6 +26,12 @@ const SCRYPT_BYTES_MAX: u64 = 1 << 30;
 const SCRYPT_LANES_MAX: u64 = 64;
 /// The maximum number of PBKDF2 rounds, which take about ten seconds.
 const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
+/// The logarithm of scrypt's `n` for a password that a person may have chosen.
+const SCRYPT_LOG_N: u8 = 13;
+/// The same for a password that cannot be guessed.
+const LIGHT_SCRYPT_LOG_N: u8 = 4;
+/// The block size of scrypt in the keystores that are written.
+const SCRYPT_R: u32 = 8;
 /// The name under which ethers writes the member `crypto`.
 const ETHERS_CRYPTO: &str = "Crypto";
 
@@ -78,6 +86,19 @@ pub fn stored_address(file: &Path) -> Result<Option<Address>, SecretError> {
 /// # Errors
 /// Returns an error if the file exists or cannot be written.
 pub fn write_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) -> Result<(), SecretError> {
+    write_encrypted(file, signer, password, SCRYPT_LOG_N)
+}
+
+/// Like [`write_keystore`], but with a fast key derivation. A slow one only hinders guessing, so this is for a password
+/// of at least 128 random bits, or a public one.
+///
+/// # Errors
+/// See [`write_keystore`].
+pub fn write_light_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) -> Result<(), SecretError> {
+    write_encrypted(file, signer, password, LIGHT_SCRYPT_LOG_N)
+}
+
+fn write_encrypted(file: &Path, signer: &PrivateKeySigner, password: &str, log_n: u8) -> Result<(), SecretError> {
     if file.exists() {
         return Err(invalid(file, "file", "already exists: choose another path or move the file".into()));
     }
@@ -86,38 +107,52 @@ pub fn write_keystore(file: &Path, signer: &PrivateKeySigner, password: &str) ->
     let parent = file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
     fs::create_dir_all(parent).map_err(SecretError::file("create", parent))?;
 
-    // The keystore library creates a world-readable file, so let it write into a private directory.
-    let private = parent.join(format!(".{name}.{}", std::process::id()));
-    DirBuilder::new().mode(0o700).create(&private).map_err(SecretError::file("create", &private))?;
-    let written = encrypt_in(&private, name, signer, password, file);
-    let linked = written.and_then(|()| {
-        // Unlike a rename, a hard link fails if the target exists.
-        fs::hard_link(private.join(name), file).map_err(SecretError::file("create", file))?;
-        File::open(parent).and_then(|dir| dir.sync_all()).map_err(SecretError::file("sync", parent))
-    });
-    let removed = fs::remove_dir_all(&private).map_err(SecretError::file("remove", &private));
-    linked.and(removed)
+    let json = encrypt(signer, password, log_n).map_err(|reason| invalid(file, "crypto", reason))?;
+    let unfinished = parent.join(format!(".{name}.{}.tmp", std::process::id()));
+    let created = File::options().write(true).create_new(true).mode(0o600).open(&unfinished);
+    let mut created = created.map_err(SecretError::file("create", &unfinished))?;
+    let written = created.write_all(json.to_string().as_bytes()).and_then(|()| created.sync_all());
+    // Unlike a rename, a hard link fails if the target exists.
+    let linked = written.and_then(|()| fs::hard_link(&unfinished, file)).map_err(SecretError::file("create", file));
+    let removed = fs::remove_file(&unfinished).map_err(SecretError::file("remove", &unfinished));
+    linked.and(removed)?;
+    File::open(parent).and_then(|dir| dir.sync_all()).map_err(SecretError::file("sync", parent))
 }
 
-fn encrypt_in(
-    dir: &Path,
-    name: &str,
-    signer: &PrivateKeySigner,
-    password: &str,
-    file: &Path,
-) -> Result<(), SecretError> {
-    let secret = signer.to_bytes();
-    PrivateKeySigner::encrypt_keystore(dir, &mut OsRng, secret, password, Some(name))
-        .map_err(|e| invalid(file, "crypto", e.to_string()))?;
-    let path = dir.join(name);
-    fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(SecretError::file("protect", file))?;
-    let mut json = read_json(&path)?;
-    if let Some(object) = json.as_object_mut() {
-        // geth and other tools store the address without the 0x prefix.
-        object.insert("address".into(), Value::String(hex::encode(signer.address())));
+/// Returns a keystore in the format of Web3 Secret Storage. The keystore library cannot set the cost of scrypt.
+fn encrypt(signer: &PrivateKeySigner, password: &str, log_n: u8) -> Result<Value, String> {
+    let mut salt = [0; 32];
+    let mut iv = [0; 16];
+    let mut id = [0; 16];
+    for random in [&mut salt[..], &mut iv[..], &mut id[..]] {
+        OsRng.fill_bytes(random);
     }
-    fs::write(&path, json.to_string()).map_err(SecretError::file("write", file))?;
-    File::open(&path).and_then(|f| f.sync_all()).map_err(SecretError::file("sync", file))
+
+    let mut derived = [0; 32];
+    let parameters = scrypt::Params::new(log_n, SCRYPT_R, 1).map_err(|error| error.to_string())?;
+    scrypt::scrypt(password.as_bytes(), &salt, &parameters, &mut derived).map_err(|error| error.to_string())?;
+    let (cipher_key, mac_key) = derived.split_at(16);
+    let mut cipher = Ctr128BE::<Aes128>::new_from_slices(cipher_key, &iv).map_err(|error| error.to_string())?;
+    let mut ciphertext: B256 = signer.to_bytes();
+    cipher.apply_keystream(ciphertext.as_mut_slice());
+
+    // The ID is a random UUID, which has the version 4 and the variant 8.
+    let id = hex::encode(id);
+    let id = format!("{}-{}-4{}-8{}-{}", &id[..8], &id[8..12], &id[13..16], &id[17..20], &id[20..]);
+    Ok(json!({
+        // geth and other tools store the address without the 0x prefix.
+        "address": hex::encode(signer.address()),
+        "crypto": {
+            "cipher": "aes-128-ctr",
+            "cipherparams": { "iv": hex::encode(iv) },
+            "ciphertext": hex::encode(ciphertext),
+            "kdf": "scrypt",
+            "kdfparams": { "dklen": 32, "n": 1_u32 << log_n, "p": 1, "r": SCRYPT_R, "salt": hex::encode(salt) },
+            "mac": hex::encode(keccak256([mac_key, ciphertext.as_slice()].concat())),
+        },
+        "id": id,
+        "version": 3,
+    }))
 }
 
 /// Parses a keystore, and adds the member `crypto` to one that ethers has written.
@@ -235,6 +270,7 @@ impl KeystoreValidator<'_> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::os::unix::fs::PermissionsExt;
 
     fn new_keystore() -> (tempfile::TempDir, PathBuf, PrivateKeySigner) {
         let dir = tempfile::tempdir().unwrap();
@@ -251,6 +287,16 @@ mod tests {
         assert_eq!(stored_address(&file).unwrap(), Some(signer.address()));
         let error = read_keystore(&file, "guess").unwrap_err().to_string();
         assert!(error.contains("wrong password") && error.contains("validator.json"), "{error}");
+    }
+
+    #[test]
+    fn only_a_light_keystore_has_a_cheap_key_derivation() {
+        let (dir, standard, signer) = new_keystore();
+        let light = dir.path().join("light.json");
+        write_light_keystore(&light, &signer, "secret").unwrap();
+        assert_eq!(read_keystore(&light, "secret").unwrap().to_bytes(), signer.to_bytes());
+        let cost = |file: &Path| read_json(file).unwrap()["crypto"]["kdfparams"]["n"].as_u64().unwrap();
+        assert_eq!([cost(&standard), cost(&light)], [8_192, 16]);
     }
 
     #[test]

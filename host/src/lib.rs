@@ -15,7 +15,7 @@ mod secret;
 pub mod tls;
 
 pub use development::{DEVELOPMENT_BUILD_NOTICE, IS_DEVELOPMENT_BUILD, version_text, warn_if_development_build};
-pub use keystore::{read_keystore, stored_address, unlock_keystore, write_keystore};
+pub use keystore::{read_keystore, stored_address, unlock_keystore, write_keystore, write_light_keystore};
 pub use password::{read_new_password, read_password};
 pub use process::process_gauges;
 pub use secret::{check_mode, may_be_private_key, read_secret, reject_private_key};

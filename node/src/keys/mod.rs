@@ -8,6 +8,7 @@ mod secret;
 pub(crate) use pervade_host::check_mode;
 pub use pervade_host::{
     read_keystore, read_new_password, read_password, stored_address, unlock_keystore, write_keystore,
+    write_light_keystore,
 };
 pub(crate) use provider::IdentityProvider;
 pub use secret::read_api_keys;
