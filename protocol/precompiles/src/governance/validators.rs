@@ -133,6 +133,8 @@ fn read(frame: &mut Frame<'_>, number: u64) -> Result<Vec<ValidatorConfig>, Prec
 
 /// Returns `set` with one validator added, updated or, if `power` is 0, removed. The inner error explains why the
 /// result would be invalid.
+///
+/// A new account with a validator's key replaces that validator, so that a member can change its voter in one step.
 pub(super) fn changed(
     frame: &mut Frame<'_>,
     set: &[ValidatorConfig],
@@ -142,6 +144,9 @@ pub(super) fn changed(
 ) -> Result<Validation<Vec<ValidatorConfig>>, PrecompileError> {
     let mut after: Vec<_> = set.iter().filter(|validator| validator.account != account).cloned().collect();
     if power > 0 {
+        if after.len() == set.len() {
+            after.retain(|validator| validator.public_key != *public_key);
+        }
         after.push(ValidatorConfig { account, public_key: public_key.clone(), power });
         after.sort_by_key(|validator| validator.account);
     } else if after.len() == set.len() {

@@ -263,10 +263,22 @@ fn small_sets_change_at_once_and_set_of_four_can_rotate_key() {
 }
 
 #[test]
+fn a_new_account_with_a_validators_key_takes_its_seat() {
+    let mut harness = harness(&[1, 1, 1, 1]);
+    let id = propose(&mut harness, 0, Action::SetValidator, (account(9), key(1), 1u64).abi_encode_params()).unwrap();
+    for voter in [2, 3] {
+        vote(&mut harness, voter, id, true).unwrap();
+    }
+    assert_eq!(status(&mut harness, id), ProposalStatus::Enacted);
+    let moved = ValidatorConfig { account: account(9), ..validator(1, 1) };
+    assert_eq!(set(&mut harness, u64::MAX), [validator(0, 1), validator(2, 1), validator(3, 1), moved]);
+}
+
+#[test]
 fn invalid_proposals_report_reason() {
     let mut harness = harness(&[1, 1, 1, 1]);
     let long_key = (account(9), Bytes::from(vec![2; 34]), 1u64).abi_encode_params();
-    let taken_key = (account(9), key(1), 1u64).abi_encode_params();
+    let taken_key = (account(2), key(1), 1u64).abi_encode_params();
     let parameter =
         |name: &str, value: u64| (B256::right_padding_from(name.as_bytes()), U256::from(value)).abi_encode_params();
     for (action, arguments, expected) in [
