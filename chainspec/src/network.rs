@@ -5,7 +5,7 @@ use crate::{
 };
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip7840::BlobParams};
 use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
-use alloy_primitives::{Address, Bytes, U256};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use std::collections::BTreeMap;
 
 /// The parameters of a new network.
@@ -21,6 +21,8 @@ pub struct NetworkParams {
     pub members: Vec<MemberConfig>,
     /// The prefunded accounts and their balances in wei.
     pub funded: Vec<(Address, U256)>,
+    /// The key that rules on disputed agreements for a validator from the first block, by the validator's account.
+    pub agents: BTreeMap<Address, Address>,
     /// The gas limit of every block.
     pub gas_limit: u64,
     /// The maximum gas limit of a transaction.
@@ -59,6 +61,7 @@ impl NetworkParams {
             validators: defaults.validators,
             members: Vec::new(),
             funded: Vec::new(),
+            agents: BTreeMap::new(),
             gas_limit: defaults.gas_limit,
             transaction_gas_limit: defaults.transaction_gas_limit,
             block_period_ms: defaults.block_period_ms,
@@ -101,7 +104,7 @@ impl NetworkParams {
             extra_data: Bytes::from(validator_set_hash(&pervade.validators)),
             gas_limit: self.gas_limit,
             base_fee_per_gas: Some(u128::from(pervade.base_fee.initial())),
-            alloc: alloc(&self.funded, self.create2_deployer),
+            alloc: alloc(&self.funded, &self.agents, self.create2_deployer),
             ..Default::default()
         }
     }
@@ -143,7 +146,17 @@ fn config_with_all_forks(chain_id: u64) -> ChainConfig {
     config
 }
 
-fn alloc(funded: &[(Address, U256)], create2_deployer: bool) -> BTreeMap<Address, GenesisAccount> {
+/// Returns the slot in which the Agreements contract stores an account's agent. See `AGENTS_SLOT` in its source.
+pub(crate) fn agent_slot(account: Address) -> B256 {
+    const AGENTS_SLOT: B256 = B256::new(U256::from_limbs([0x7105, 0, 0, 0]).to_be_bytes());
+    keccak256([account.into_word().0, AGENTS_SLOT.0].concat())
+}
+
+fn alloc(
+    funded: &[(Address, U256)],
+    agents: &BTreeMap<Address, Address>,
+    create2_deployer: bool,
+) -> BTreeMap<Address, GenesisAccount> {
     let mut alloc = BTreeMap::<_, GenesisAccount>::new();
     for (address, balance) in funded {
         let account = alloc.entry(*address).or_default();
@@ -167,5 +180,7 @@ fn alloc(funded: &[(Address, U256)], create2_deployer: bool) -> BTreeMap<Address
     let agreements = alloc.entry(params::AGREEMENTS_ADDRESS).or_default();
     agreements.nonce = Some(1);
     agreements.code = Some(params::AGREEMENTS_CODE.clone());
+    let storage = agents.iter().map(|(account, agent)| (agent_slot(*account), agent.into_word()));
+    agreements.storage = (!agents.is_empty()).then(|| storage.collect());
     alloc
 }

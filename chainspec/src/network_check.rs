@@ -19,7 +19,7 @@ pub(crate) fn check(genesis: &Genesis, pervade: &PervadeConfig, forks: &ForkSche
     check_precompiles(pervade)?;
     check_forks(genesis, pervade, forks)?;
     check_header(genesis, pervade)?;
-    check_accounts(genesis)
+    check_accounts(genesis, pervade)
 }
 
 /// Returns the rules of the version that a genesis file names, if a chain can start with it.
@@ -229,7 +229,7 @@ fn check_header(genesis: &Genesis, pervade: &PervadeConfig) -> Result<(), FieldE
     Ok(())
 }
 
-fn check_accounts(genesis: &Genesis) -> Result<(), FieldError> {
+fn check_accounts(genesis: &Genesis, pervade: &PervadeConfig) -> Result<(), FieldError> {
     // With different code at these addresses, the first block would be invalid, or anyone could write data that light
     // clients trust.
     for SystemContract { address, eip, code } in &SYSTEM_CONTRACTS {
@@ -254,12 +254,16 @@ fn check_accounts(genesis: &Genesis) -> Result<(), FieldError> {
     }
 
     // Other code or initial storage could give the author of the file a claim on everyone's escrows.
+    let agent_slots = Vec::from_iter(pervade.validators.iter().map(|it| crate::network::agent_slot(it.account)));
+    let is_agent =
+        |slot: &B256, value: &B256| agent_slots.contains(slot) && Address::from_word(*value).into_word() == *value;
     let is_genuine = |account: &GenesisAccount| {
         account.non_empty_code() == Some(&params::AGREEMENTS_CODE)
-            && account.storage.iter().flatten().all(|(_, value)| value.is_zero())
+            && account.storage.iter().flatten().all(|(slot, value)| value.is_zero() || is_agent(slot, value))
     };
     if !genesis.alloc.get(&params::AGREEMENTS_ADDRESS).is_some_and(is_genuine) {
-        let reason = "the Agreements contract must have the code of this release and no storage";
+        let reason =
+            "the Agreements contract must have the code of this release, and no storage but the validators' agents";
         return Err(FieldError::new(path(&params::AGREEMENTS_ADDRESS), format!("{reason}; {GENERATE_HINT}")));
     }
 

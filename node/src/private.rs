@@ -13,7 +13,6 @@ use crate::{
     service::Role,
     shutdown::Shutdown,
 };
-use alloy_primitives::Bytes;
 use async_trait::async_trait;
 use metrics::gauge;
 use pervade_agreement_agent::AgentSetup;
@@ -29,7 +28,7 @@ use pervade_private_sync::{
 use pervade_rpc::{ClusterView, LocalCalls, RpcHandle};
 use pervade_storage::{ExecutedBlock, Storage};
 use pervade_txpool::TxPool;
-use serde_json::{Value, json, value::RawValue};
+use serde_json::{Value, value::RawValue};
 use std::{io, path::PathBuf, sync::Arc, thread::JoinHandle};
 use tokio::sync::{Mutex, broadcast};
 
@@ -42,7 +41,6 @@ pub(crate) struct PrivateSetup {
     account: Option<Account<Secp256k1Key>>,
     /// The accounts with which the agent of agreements states: `account`, and that of the node's validator.
     agent_accounts: Vec<Account<Secp256k1Key>>,
-    appointment: Option<Bytes>,
 }
 
 impl PrivateSetup {
@@ -83,10 +81,9 @@ impl PrivateSetup {
         }
         agent_accounts.dedup_by_key(|account| account.address());
 
-        let appointment = private.appointment.clone();
         let lists = datadir.lists();
         match Store::open(&datadir.private()) {
-            Ok(store) => Ok(Some(Self { store, agreements, lists, settings, account, agent_accounts, appointment })),
+            Ok(store) => Ok(Some(Self { store, agreements, lists, settings, account, agent_accounts })),
             // Private streams must not keep a validator from running.
             Err(error) => {
                 tracing::error!(%error, "failed to open the private store; running without private streams");
@@ -118,7 +115,6 @@ impl PrivateSetup {
             settings: self.settings,
             account: self.account,
             agent_accounts: self.agent_accounts,
-            appointment: self.appointment,
             network: cluster.map(|cluster| cluster.network.clone()),
             sync: SyncState { ledger: ledger.clone(), view: cluster.map(|cluster| cluster.view.clone()) },
             heads: heads.subscribe(),
@@ -135,7 +131,6 @@ pub(crate) struct AttachedPrivate {
     settings: SyncSettings,
     account: Option<Account<Secp256k1Key>>,
     agent_accounts: Vec<Account<Secp256k1Key>>,
-    appointment: Option<Bytes>,
     network: Option<NetworkHandle>,
     sync: SyncState,
     heads: broadcast::Receiver<ExecutedBlock>,
@@ -164,9 +159,6 @@ impl AttachedPrivate {
         // Both agents can use the same account, so all senders take their nonces under one lock.
         let nonce_lock = Arc::new(Mutex::new(()));
         let calls: Arc<dyn NodeCalls> = Arc::new(OwnMethods(rpc.local.clone()));
-        if let Some(transaction) = self.appointment {
-            tokio::spawn(submit_appointment(rpc.local.clone(), transaction));
-        }
         let settings = self.settings;
         let sender = |account: Account<Secp256k1Key>| {
             Sender::new(account, nonce_lock.clone(), calls.clone(), pool.clone(), &settings)
@@ -187,15 +179,6 @@ impl AttachedPrivate {
         }
         Ok(RunningPrivate { threads })
     }
-}
-
-/// Submits the transaction of `--private.appointment`.
-///
-/// The pool refuses it at every start after its inclusion, so that is no error. The agent reports a validator that
-/// has not named it.
-async fn submit_appointment(calls: LocalCalls, transaction: Bytes) {
-    let response = calls.call("eth_sendRawTransaction", &json!([transaction])).await;
-    tracing::debug!(?response, "submitted the appointment of the validator's agent");
 }
 
 /// The node's own JSON-RPC methods, through which its transactions enter the pool.

@@ -67,7 +67,7 @@ export class Carriers {
     for (const [node, name] of MEMBERS.entries()) run('member', 'init', name, '--host', '127.0.0.1', '--port', await freePort(), ...places(node));
     const rules = ['--chain-id', CHAIN_ID, '--block-period-ms', 50, '--empty-block-period-ms', 500, '--fund', `${this.outsider.address}=100`];
     run('genesis', 'new', ...rules, '--out', 'genesis.json', ...MEMBERS.map((name) => `${name}.member.json`));
-    for (const node of MEMBERS.keys()) run('member', 'join', 'genesis.json', '--http.port', this.ports[node], ...places(node));
+    for (const node of MEMBERS.keys()) run('member', 'join', 'genesis.json', '--http.port', this.ports[node], '--dir', `node${node}`);
   }
 
   /// Opens one of the members' keystores, such as `keys0/admin`.

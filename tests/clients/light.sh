@@ -16,8 +16,8 @@ eventually() {
 }
 
 port=$("$python" -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
-export PERVADE_RPC=http://127.0.0.1:$port ETH_RPC_URL=http://127.0.0.1:$port PERVADE_PASSWORD=$state/node0/password.txt
-keystore=$state/node0/validator.json device=$state/device.json
+export PERVADE_RPC=http://127.0.0.1:$port ETH_RPC_URL=http://127.0.0.1:$port PERVADE_PASSWORD=$state/keys/member0/voter-password.txt
+keystore=$state/keys/member0/voter.json device=$state/device.json
 things=0x0000000000000000000000000000000000007101 databases=0x0000000000000000000000000000000000007102
 governance=0x0000000000000000000000000000000000007104 friend=0x00000000000000000000000000000000000ca570
 changed='Changed(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key)' table=$(word 1)

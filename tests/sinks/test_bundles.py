@@ -53,7 +53,8 @@ class Bundles(unittest.TestCase):
             subprocess.run([binary(), *init], cwd=scope.path, check=True, capture_output=True)
         home = scope.path / "network/node0"
         cls.node = node = Node(scope, "--config", "node.toml", "--port", cls.peer_port, cwd=home)
-        account = Account.from_key(Account.decrypt((home / "validator.json").read_text(), (home / "password.txt").read_text().strip()))
+        voter, password = [scope.path / "network/keys/member0" / name for name in ["voter.json", "voter-password.txt"]]
+        account = Account.from_key(Account.decrypt(voter.read_text(), password.read_text().strip()))
 
         def transact(*transactions):
             nonce, hashes = int(node.rpc("eth_getTransactionCount", account.address, "pending"), 16), []
@@ -72,7 +73,7 @@ class Bundles(unittest.TestCase):
             until("the change", lambda: node.rpc("pervade_getValidators")["hash"] != before)
 
         until("the first block", lambda: node.head() > 0)
-        keys = ["--key", home / "validator.json", "--password", home / "password.txt"]
+        keys = ["--key", voter, "--password", password]
         published = node.run("mapping", "define", node.write_mapping("air", AIR), *keys)
         [mapping] = [bytes.fromhex(line.split()[1][2:]) for line in published.splitlines() if line.startswith("mapping")]
         reading = lambda value, asset=ASSET: (SEMANTICS, "record(bytes32,bytes32,bytes)", mapping, keccak(text=asset), b'{"temperature": %d}' % value)

@@ -85,9 +85,7 @@ impl NetworkArgs {
             gas_limit: self.gas_limit,
             base_fee: self.base_fee,
             balance_ether: BALANCE_ETHER,
-            public_accounts: true,
             member_accounts: false,
-            separate_keys: false,
             members: self.members.clone(),
             closed: !self.open,
             hosts: Vec::new(),
@@ -119,7 +117,7 @@ pub fn run(command: TestnetCommand) -> Result<(), CliError> {
             validator.dir.display()
         );
     }
-    println!("funded     the accounts of the validators and their agents, {BALANCE_ETHER} ether each");
+    println!("keys       of each member's admin, voter and treasury in {}", args.dir.join("keys").display());
     println!("Start each node in its directory: pervade node --config {CONFIG_FILE}");
     Ok(())
 }

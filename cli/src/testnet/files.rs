@@ -1,27 +1,31 @@
 //! Creates and opens the directory of a test network.
 use super::{
-    AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE,
-    PASSWORD_FILE,
-    settings::{TestnetPlan, compose_yaml, node_toml},
-    sign_appointment,
+    API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE,
+    settings::{TestnetPlan, compose_yaml},
 };
-use crate::CliError;
+use crate::{
+    CliError,
+    commands::{
+        founding::{self, InitArgs, JoinArgs, KeyDirs, LocalSettings, MemberFile},
+        genesis::{self, GenesisFile},
+    },
+    node_dir::NodeDir,
+};
 use alloy_primitives::{Address, U256, hex};
 use alloy_signer_local::PrivateKeySigner;
-use pervade_chainspec::{ChainSpec, MemberConfig, NetworkParams, PrecompileActivations, ValidatorConfig, params};
+use pervade_chainspec::{ChainSpec, NetworkParams, PrecompileActivations};
 use pervade_node::{
     dev::mnemonic_accounts,
-    keys::{compressed_public_key, random_bytes, write_keystore},
+    keys::{random_bytes, write_light_keystore},
 };
-use pervade_p2p::load_or_create_node_key;
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{File, OpenOptions},
     io::{self, Write},
     os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
-/// The number of well-known mnemonic accounts that are funded if [`TestnetPlan::public_accounts`] is set.
+/// The number of well-known mnemonic accounts that are funded.
 pub const FUNDED_ACCOUNTS: u32 = 10;
 /// The number of random bytes in a generated password or API key.
 const SECRET_BYTES: usize = 16;
@@ -52,9 +56,7 @@ impl ValidatorDir {
     /// # Errors
     /// Returns an error if the file cannot be read.
     pub fn api_key(&self) -> Result<String, CliError> {
-        let path = self.dir.join(API_KEYS_FILE);
-        let text = fs::read_to_string(&path).map_err(CliError::file("read", &path))?;
-        Ok(text.split_whitespace().next().unwrap_or_default().to_owned())
+        founding::first_api_key(&self.dir)
     }
 }
 
@@ -68,10 +70,9 @@ pub fn member_keystore(dir: &Path, name: &str) -> PathBuf {
     dir.join("keys").join(format!("{name}.json"))
 }
 
-/// Returns the path of the keystore of a member's voter, which exists if [`TestnetPlan::separate_keys`] was set.
-pub fn voter_keystore(dir: &Path, name: &str) -> PathBuf {
-    // No member's name has an underscore.
-    member_keystore(dir, &format!("{name}_voter"))
+/// Returns the directory with the keys of a member's admin, voter and treasury.
+pub fn member_keys(dir: &Path, name: &str) -> PathBuf {
+    dir.join("keys").join(name)
 }
 
 impl Testnet {
@@ -80,92 +81,44 @@ impl Testnet {
     /// # Errors
     /// Returns an error if the directory already contains a network, the plan is invalid, or a file cannot be written.
     pub fn create(dir: &Path, plan: &TestnetPlan, now: u64) -> Result<Self, CliError> {
-        if !(1..=params::VALIDATORS_MAX).contains(&plan.validators) {
-            let reason = format!("{} is not between 1 and {}", plan.validators, params::VALIDATORS_MAX);
-            return Err(CliError::Setting { setting: "validators", reason });
-        }
-        if !plan.hosts.is_empty() && plan.hosts.len() != plan.validators {
-            let reason = format!(
-                "{} hosts for {} validators: specify one host per validator",
-                plan.hosts.len(),
-                plan.validators
-            );
-            return Err(CliError::Setting { setting: "host", reason });
-        }
         plan.check()?;
         if dir.join(GENESIS_FILE).exists() {
             let reason = format!("{} already contains a network: choose another directory", dir.display());
             return Err(CliError::Setting { setting: "dir", reason });
         }
 
-        // The genesis names every key, so create the keys first.
-        let keys = (0..plan.validators)
-            .map(|index| {
-                let node_dir = validator_dir(dir, index);
-                fs::create_dir_all(&node_dir).map_err(CliError::file("create", &node_dir))?;
-                let node_key = load_or_create_node_key(&node_dir.join(NODE_KEY_FILE))?;
-                Ok((PrivateKeySigner::random(), node_key.public().to_peer_id().to_string()))
-            })
-            .collect::<Result<Vec<_>, CliError>>()?;
-        let voter_of = |signer: &PrivateKeySigner| match plan.separate_keys {
-            true => PrivateKeySigner::random(),
-            false => signer.clone(),
-        };
-        let voters: Vec<_> = keys.iter().map(|(signer, _)| voter_of(signer)).collect();
-        let validators = keys.iter().zip(&voters).map(|((signer, _), voter)| ValidatorConfig {
-            account: voter.address(),
-            public_key: compressed_public_key(signer),
-            power: params::POWER_DEFAULT,
-        });
+        let well_known = mnemonic_accounts(FUNDED_ACCOUNTS)?;
+        let founders = (0..plan.validators).map(|index| create_member(dir, plan, index, &well_known));
+        let founders = founders.collect::<Result<Vec<_>, CliError>>()?;
+        let genesis = assemble(plan, &founders, &well_known, now)?;
 
-        let accounts = if plan.member_accounts { mnemonic_accounts(FUNDED_ACCOUNTS)? } else { Vec::new() };
-        let agents: Vec<_> = keys.iter().map(|_| PrivateKeySigner::random()).collect();
-        let members = keys.iter().zip(&agents).enumerate().map(|(index, ((_, peer_id), agent))| {
-            let voter = &voters[index];
-            let name = plan.members.get(index).cloned().unwrap_or_else(|| format!("member{index}"));
-            let node = peer_id.parse().map_err(|reason| CliError::Setting { setting: "nodekey", reason })?;
-            // The last account is that of the first validator's gateway, which needs its member's share of each block.
-            let gateway = accounts.last().filter(|_| index == 0 && keys.len() < accounts.len());
-            let admin = accounts.get(index).filter(|_| plan.separate_keys).unwrap_or(voter).address();
-            let all = accounts.get(index).into_iter().chain([agent, voter]).chain(gateway);
-            let accounts = all.map(PrivateKeySigner::address).filter(|account| *account != admin).collect();
-            Ok(MemberConfig { nodes: vec![node], accounts, ..MemberConfig::new(name, admin) })
-        });
-        let members = members.collect::<Result<Vec<_>, CliError>>()?;
-        let (spec, genesis) = genesis(plan, validators.collect(), members.clone(), &agents, now)?;
-
-        // Write the keys and settings. Each validator trusts all the others as peers.
-        for (member, account) in members.iter().zip(&accounts) {
-            write_keystore(&member_keystore(dir, &member.name), account, "")?;
-        }
-        let addresses: Vec<String> =
-            keys.iter().enumerate().map(|(index, (_, peer_id))| plan.endpoints(index).multiaddress(peer_id)).collect();
-        let mut dirs = Vec::with_capacity(keys.len());
-        for (index, ((signer, _), agent)) in keys.iter().zip(&agents).enumerate() {
-            let node_dir = validator_dir(dir, index);
-            let others = addresses.iter().enumerate().filter(|(other, _)| *other != index);
-            let others: Vec<_> = others.map(|(_, address)| address.clone()).collect();
-            write_key(&node_dir.join(KEYSTORE_FILE), &node_dir.join(PASSWORD_FILE), signer)?;
-            write_key(&node_dir.join(AGENT_KEYSTORE_FILE), &node_dir.join(AGENT_PASSWORD_FILE), agent)?;
-            write_api_key(&node_dir)?;
-            let voter = &voters[index];
-            let mut appointment = None;
-            if plan.separate_keys {
-                write_keystore(&voter_keystore(dir, &members[index].name), voter, "")?;
-                appointment = Some(sign_appointment(&spec, voter, agent.address())?);
-            }
-            let settings = node_toml(&plan.endpoints(index), &others, plan, appointment.as_ref());
-            write_new(&node_dir.join(CONFIG_FILE), settings.as_bytes(), 0o644)?;
-            write_new(&node_dir.join(GENESIS_FILE), &genesis, 0o644)?;
-            dirs.push(ValidatorDir { dir: node_dir, account: voter.address() });
+        let mut validators = Vec::new();
+        for (index, founder) in founders.iter().enumerate() {
+            let endpoints = plan.endpoints(index);
+            let args = JoinArgs {
+                genesis: dir.join(GENESIS_FILE),
+                checkpoint: None,
+                peers: Vec::new(),
+                tls_cert: None,
+                tls_key: None,
+                http_port: endpoints.http_port,
+                node: NodeDir { dir: validator_dir(dir, index) },
+            };
+            let local = LocalSettings {
+                is_closed: plan.closed,
+                founders: founders.len(),
+                metrics_port: endpoints.metrics_port,
+            };
+            founding::configure(&args, founder, &genesis, Some(&local))?;
+            validators.push(ValidatorDir { dir: args.node.dir, account: founder.validator.account });
         }
 
         let first = validator_dir(dir, 0);
         let owner = first.metadata().map_err(CliError::file("read", &first))?;
         write_new(&dir.join("compose.yaml"), compose_yaml(plan, owner.uid(), owner.gid()).as_bytes(), 0o644)?;
         // Write this file last, because its presence marks the network as complete.
-        write_new(&dir.join(GENESIS_FILE), &genesis, 0o644)?;
-        Ok(Self { dir: dir.to_owned(), spec, validators: dirs })
+        write_new(&dir.join(GENESIS_FILE), &genesis.json, 0o644)?;
+        Ok(Self { dir: dir.to_owned(), spec: genesis.spec, validators })
     }
 
     /// Opens the network in `dir`, or returns `None` if there is none.
@@ -192,52 +145,75 @@ impl Testnet {
     }
 }
 
-fn secret() -> String {
-    hex::encode(random_bytes::<SECRET_BYTES>())
-}
-
-/// Writes a node's first API key, with a wallet key.
-pub(crate) fn write_api_key(node_dir: &Path) -> Result<(), CliError> {
-    let line = format!("{} read,send,private,wallet:{}\n", secret(), secret());
-    write_new(&node_dir.join(API_KEYS_FILE), line.as_bytes(), 0o600)
-}
-
-/// Writes a keystore and a new password for it.
-pub(crate) fn write_key(keystore: &Path, password_file: &Path, key: &PrivateKeySigner) -> Result<(), CliError> {
-    let password = secret();
-    write_new(password_file, format!("{password}\n").as_bytes(), 0o600)?;
-    Ok(write_keystore(keystore, key, &password)?)
-}
-
-fn genesis(
+/// Takes the step `pervade member init` for one member, after it has put any well-known keys in their places.
+fn create_member(
+    dir: &Path,
     plan: &TestnetPlan,
-    validators: Vec<ValidatorConfig>,
-    members: Vec<MemberConfig>,
-    agents: &[PrivateKeySigner],
-    now: u64,
-) -> Result<(ChainSpec, Vec<u8>), CliError> {
-    let balance = U256::from(10).pow(U256::from(18)).saturating_mul(U256::from(plan.balance_ether));
-    let mut funded: Vec<_> = validators.iter().map(|validator| validator.account).collect();
-    funded.extend(agents.iter().map(PrivateKeySigner::address));
-    if plan.public_accounts {
-        funded.extend(mnemonic_accounts(FUNDED_ACCOUNTS)?.iter().map(PrivateKeySigner::address));
+    index: usize,
+    well_known: &[PrivateKeySigner],
+) -> Result<MemberFile, CliError> {
+    let name = plan.member(index);
+    let dirs = KeyDirs { keys: Some(member_keys(dir, &name)), node: NodeDir { dir: validator_dir(dir, index) } };
+    dirs.node.create_dir(&dirs.node.dir)?;
+    dirs.node.create_dir(&dirs.offline(&name))?;
+
+    if plan.member_accounts {
+        let admin = well_known.get(index);
+        // As on a development node, the gateway has the last account.
+        let gateway = well_known.last().filter(|_| index == 0 && plan.validators < well_known.len());
+        for (role, key) in [("admin", admin), ("gateway", gateway)] {
+            let [keystore, password] = dirs.files_of(&name, role);
+            key.map(|key| write_key(&keystore, &password, key)).transpose()?;
+        }
+        admin.map(|key| write_light_keystore(&member_keystore(dir, &name), key, "")).transpose()?;
     }
-    let network = NetworkParams {
+    let endpoints = plan.endpoints(index);
+    founding::create_member(&InitArgs { name, host: endpoints.host, port: endpoints.port, dirs })
+}
+
+/// Takes the step `pervade genesis new`, and also funds the well-known accounts.
+fn assemble(
+    plan: &TestnetPlan,
+    founders: &[MemberFile],
+    well_known: &[PrivateKeySigner],
+    now: u64,
+) -> Result<GenesisFile, CliError> {
+    let balance = U256::from(10).pow(U256::from(18)).saturating_mul(U256::from(plan.balance_ether));
+    let others = well_known.iter().map(PrivateKeySigner::address);
+    let others = others.filter(|account| founders.iter().all(|founder| founder.role(*account).is_none()));
+    let mut network = NetworkParams {
         timestamp: now,
-        members,
-        funded: funded.into_iter().map(|account| (account, balance)).collect(),
+        funded: others.map(|account| (account, balance)).collect(),
         gas_limit: plan.gas_limit,
         base_fee: plan.base_fee,
         block_period_ms: plan.block_period_ms,
         empty_block_period_ms: plan.empty_block_period_ms,
         precompiles: PrecompileActivations::all_from_genesis(),
         create2_deployer: true,
-        ..NetworkParams::new(plan.chain_id, validators)
+        ..NetworkParams::new(plan.chain_id, Vec::new())
     };
-    let mut json = serde_json::to_vec_pretty(&ChainSpec::new_network(network))
-        .map_err(|e| CliError::Stopped { part: "genesis builder", reason: e.to_string() })?;
-    json.push(b'\n');
-    Ok((ChainSpec::from_json("new genesis", &json)?, json))
+    for founder in founders {
+        founder.add_to(&mut network, balance.saturating_mul(U256::from(10)));
+    }
+    genesis::build(network, founders)
+}
+
+/// Generates a password or an API key.
+pub(crate) fn new_secret() -> String {
+    hex::encode(random_bytes::<SECRET_BYTES>())
+}
+
+/// Writes a node's first API key, with a wallet key.
+pub(crate) fn write_api_key(node_dir: &Path) -> Result<(), CliError> {
+    let line = format!("{} read,send,private,wallet:{}\n", new_secret(), new_secret());
+    write_new(&node_dir.join(API_KEYS_FILE), line.as_bytes(), 0o600)
+}
+
+/// Writes a keystore and a new password for it.
+pub(crate) fn write_key(keystore: &Path, password_file: &Path, key: &PrivateKeySigner) -> Result<(), CliError> {
+    let password = new_secret();
+    write_new(password_file, format!("{password}\n").as_bytes(), 0o600)?;
+    Ok(write_light_keystore(keystore, key, &password)?)
 }
 
 /// Writes a new file with the given mode. It never overwrites a file, and the mode applies from creation, so secrets

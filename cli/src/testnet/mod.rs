@@ -1,30 +1,20 @@
-//! Generates everything that a test network needs before its first start.
+//! Founds a network on one machine, by taking the steps of the [ceremony](crate::commands::founding) for each member.
 //!
 //! ```text
 //! DIR/genesis.json       the chain, with a member per validator; a local network also funds ten well-known accounts
 //! DIR/compose.yaml       runs the whole network on one machine with Docker
-//! DIR/keys/              on a devnet, the keystores of each member's admin and voter, which no node has
-//! DIR/node0/             everything that validator 0 needs
-//!     node.toml          settings, with paths relative to this directory
-//!     genesis.json       a copy of the genesis file
-//!     validator.json     keystore of the consensus key
-//!     password.txt       password of the keystore
-//!     agent.json         keystore of the account that reports and challenges for the member's private streams
-//!     agent-password.txt password of that keystore
-//!     api-keys.txt       an API key with the role `private`, and its wallet key
-//!     nodekey            peer-to-peer identity
-//!     data/              data directory, created by the node
+//! DIR/keys/NAME/         the keys of the member's admin, voter and treasury, which no node has
+//! DIR/keys/NAME.json     on a devnet, the admin's key without a password
+//! DIR/node0/             the directory of validator 0, as `pervade member init` and `join` write it
 //! DIR/node1/ ...
 //! ```
-mod appointment;
 mod files;
 mod settings;
 
-pub(crate) use appointment::sign_appointment;
-pub use files::{FUNDED_ACCOUNTS, Testnet, ValidatorDir, member_keystore, validator_dir, voter_keystore};
-pub(crate) use files::{write_api_key, write_key, write_new};
+pub use files::{FUNDED_ACCOUNTS, Testnet, ValidatorDir, member_keys, member_keystore, validator_dir};
+pub(crate) use files::{new_secret, write_api_key, write_key, write_new};
 pub use settings::{NodeEndpoints, TestnetPlan};
-pub(crate) use settings::{check_host, multiaddress, validator_toml};
+pub(crate) use settings::{check_host, multiaddress};
 
 /// The name of the genesis file, in the network's directory and in each node's.
 pub const GENESIS_FILE: &str = "genesis.json";

@@ -1,11 +1,7 @@
-//! The plan of a new network, and the templates for its configuration files.
-use super::{
-    AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE,
-    PASSWORD_FILE,
-};
+//! The plan of a network on one machine.
+use super::DATA_DIR;
 use crate::CliError;
-use alloy_primitives::Bytes;
-use pervade_chainspec::BaseFeeRule;
+use pervade_chainspec::{BaseFeeRule, is_member_name, params};
 use std::net::IpAddr;
 
 /// The parameters of a network to generate.
@@ -23,16 +19,10 @@ pub struct TestnetPlan {
     pub gas_limit: u64,
     /// The rule that determines the base fee.
     pub base_fee: BaseFeeRule,
-    /// The balance of each validator's and agent's account in ether.
+    /// The balance of each funded account in ether. A treasury has ten times as much.
     pub balance_ether: u64,
-    /// Whether to also fund ten accounts of the well-known mnemonic. Their keys are public, so this is only for local
-    /// networks.
-    pub public_accounts: bool,
-    /// Whether each member gets one of those accounts, in order, with a keystore that has no password.
+    /// Whether the members' admins are the well-known accounts, in order, with a keystore that has no password.
     pub member_accounts: bool,
-    /// Whether the roles have separate keys, as on a founded network. That account is then the admin, and a voter is
-    /// the validator's account. Otherwise the consensus key has both roles.
-    pub separate_keys: bool,
     /// The name of each validator's member. If empty, they are `member0`, `member1` and so on.
     pub members: Vec<String>,
     /// Whether the validators accept only the members' nodes and their configured peers.
@@ -53,8 +43,6 @@ pub struct TestnetPlan {
 pub struct NodeEndpoints {
     /// The host name or IP address at which peers reach the node.
     pub host: String,
-    /// The peer-to-peer listen address.
-    pub addr: String,
     /// The peer-to-peer port.
     pub port: u16,
     /// The JSON-RPC HTTP port.
@@ -64,12 +52,31 @@ pub struct NodeEndpoints {
 }
 
 impl TestnetPlan {
-    /// Validates the number of members and the ports.
+    /// Validates the validators, their members and the ports.
     ///
     /// # Errors
     /// Returns an error if a validator has no member, or if there are not enough ports.
     pub(super) fn check(&self) -> Result<(), CliError> {
         let invalid = |setting: &'static str, reason: String| Err(CliError::Setting { setting, reason });
+        if !(1..=params::VALIDATORS_MAX).contains(&self.validators) {
+            return invalid(
+                "validators",
+                format!("{} is not between 1 and {}", self.validators, params::VALIDATORS_MAX),
+            );
+        }
+        if !self.hosts.is_empty() && self.hosts.len() != self.validators {
+            let reason =
+                format!("{} hosts for {} validators: specify one per validator", self.hosts.len(), self.validators);
+            return invalid("host", reason);
+        }
+        for (index, name) in self.members.iter().enumerate() {
+            if !is_member_name(name) || self.members[..index].contains(name) {
+                return invalid(
+                    "member",
+                    format!("`{name}` is not a unique name of lowercase letters, digits, hyphens and dots"),
+                );
+            }
+        }
         if !self.members.is_empty() && self.members.len() != self.validators {
             let reason =
                 format!("{} names for {} validators: specify one per validator", self.members.len(), self.validators);
@@ -87,20 +94,23 @@ impl TestnetPlan {
         Ok(())
     }
 
+    /// Returns the name of the member of node `index`.
+    pub(super) fn member(&self, index: usize) -> String {
+        self.members.get(index).cloned().unwrap_or_else(|| format!("member{index}"))
+    }
+
     /// Returns the addresses and ports of node `index`.
     pub fn endpoints(&self, index: usize) -> NodeEndpoints {
         let offset = |port: u16| port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX));
         match self.hosts.get(index) {
             Some(host) => NodeEndpoints {
                 host: host.clone(),
-                addr: "0.0.0.0".into(),
                 port: self.port,
                 http_port: self.http_port,
                 metrics_port: self.metrics_port,
             },
             None => NodeEndpoints {
                 host: "127.0.0.1".into(),
-                addr: "127.0.0.1".into(),
                 port: offset(self.port),
                 http_port: offset(self.http_port),
                 metrics_port: offset(self.metrics_port),
@@ -134,90 +144,6 @@ pub(crate) fn multiaddress(host: &str, port: u16, peer_id: &str) -> String {
         Err(_) => "dns",
     };
     format!("/{kind}/{host}/tcp/{port}/p2p/{peer_id}")
-}
-
-/// Renders the part of a configuration file that all validators have. `owners` lists the IDs of members.
-pub(crate) fn validator_toml(
-    endpoints: &NodeEndpoints,
-    trusted_peers: &[String],
-    closed: bool,
-    owners: &str,
-    appointment: Option<&Bytes>,
-) -> String {
-    let appointment = appointment.map_or_else(String::new, |transaction| {
-        format!(
-            "# The voter's transaction that lets this account rule on disputed agreements.\n\
-             appointment = \"{transaction}\"\n"
-        )
-    });
-    let peers: String = trusted_peers.iter().map(|peer| format!("    \"{peer}\",\n")).collect();
-    let NodeEndpoints { addr, port, metrics_port, .. } = endpoints;
-    format!(
-        "# Settings of one validator. Paths are relative to this directory, so start the node here with
-# `pervade node --config node.toml`.
-chain = \"{GENESIS_FILE}\"
-datadir = \"{DATA_DIR}\"
-password = \"{PASSWORD_FILE}\"
-# Address for Prometheus metrics and health probes.
-metrics = \"127.0.0.1:{metrics_port}\"
-# IPC socket for `pervade admin`. Only the node's user can connect.
-ipcpath = \"pervade.ipc\"
-
-# The peer-to-peer network: the listen address, this node's identity, and the other validators.
-addr = \"{addr}\"
-port = {port}
-nodekey = \"{NODE_KEY_FILE}\"
-trusted-peers = [
-{peers}]
-# A closed node accepts only the members' nodes (`pervade member list`), its trusted peers and allowed-peers.
-closed = {closed}
-allowed-peers = [
-]
-
-[validator]
-key = \"{KEYSTORE_FILE}\"
-
-# The member's account that reports firings and challenges for private streams. The node stores the streams that
-# `owners` share with it. List only the IDs of the members that you deal with, such as \"2,3\".
-[private]
-owners = \"{owners}\"
-key = \"{AGENT_KEYSTORE_FILE}\"
-password = \"{AGENT_PASSWORD_FILE}\"
-{appointment}"
-    )
-}
-
-/// Renders the configuration file of a node in a test network.
-pub(super) fn node_toml(
-    endpoints: &NodeEndpoints,
-    trusted_peers: &[String],
-    plan: &TestnetPlan,
-    appointment: Option<&Bytes>,
-) -> String {
-    let founders = Vec::from_iter((1..=plan.validators).map(|member| member.to_string())).join(",");
-    let validator = validator_toml(endpoints, trusted_peers, plan.closed, &founders, appointment);
-    let http_port = endpoints.http_port;
-    format!(
-        "{validator}
-# JSON-RPC for local clients only. To expose it, set `auth` and `tls-cert` in [rpc], and give the debug role, which
-# re-executes blocks, only to operators.
-[http]
-addr = \"127.0.0.1\"
-port = {http_port}
-api = \"eth,net,web3,txpool,pervade,debug,trace,ots\"
-
-[ws]
-addr = \"127.0.0.1\"
-port = {http_port}
-
-[rpc]
-# Private readings need a key with the role `private`, even without `auth`. Append /KEY to the URL.
-keys = \"{API_KEYS_FILE}\"
-# Accept transactions without a chain ID, such as the one that deploys Multicall3. They can be replayed on any chain, so
-# remove this if the same accounts hold value on other chains.
-allow-unprotected-txs = true
-"
-    )
 }
 
 /// Renders a Docker Compose file for the whole network. The nodes run as the user and group that own their keys.

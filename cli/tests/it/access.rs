@@ -213,7 +213,8 @@ impl Consortium {
     }
 
     fn as_founder(&self, command: &str) -> String {
-        self.ask(&format!("{command} --key node0/validator.json --password node0/password.txt"))
+        let role = if command.starts_with("governance") { "voter" } else { "admin" };
+        self.ask(&format!("{command} --key keys/founder/{role}.json --password keys/founder/{role}-password.txt"))
     }
 
     fn admit_follower(&self) {

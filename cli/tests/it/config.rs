@@ -71,8 +71,7 @@ fn every_node_flag_has_a_configuration_key() {
     let network = ["--nodekey", "n", "--nat", "extip:192.0.2.1", "--chain", "g", "--checkpoint", &checkpoint];
     let gateway = ["--gateway", "c", "--gateway.key", "k", "--gateway.password", "p"];
     let feeds = ["--gateway.webhooks", "127.0.0.1:2", "--sinks", "s"];
-    let private =
-        ["--private.key", "k", "--private.password", "p", "--private.member", "1", "--private.appointment", "0x01"];
+    let private = ["--private.key", "k", "--private.password", "p", "--private.member", "1"];
     let all = [&optional[..], &network, &gateway, &feeds, &private];
     let table = dump(dir.path(), &all.concat(), &[]).unwrap();
     // These flags conflict with --validator.key and --history.chain, so they need a second run.

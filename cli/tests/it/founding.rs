@@ -63,6 +63,13 @@ fn long_every_change_by_the_assembler_is_rejected_or_shown() {
         fail(dir, "member join changed.json --dir a", reason);
     }
     let mut changed = genesis.clone();
+    let agents =
+        changed["alloc"][format!("{:#x}", pervade_chainspec::params::AGREEMENTS_ADDRESS)]["storage"].as_object_mut();
+    *agents.unwrap().values_mut().next().unwrap() = json!(format!("0x{:0>64}", &OTHER[2..]));
+    fs::write(dir.join("changed.json"), changed.to_string()).unwrap();
+    fail(dir, "member join changed.json --dir a", "agents are not those that the founders signed");
+
+    let mut changed = genesis.clone();
     changed["alloc"][OTHER] = json!({ "balance": "1500000000000000000", "code": "0x00" });
     fs::write(dir.join("changed.json"), changed.to_string()).unwrap();
     let shown = succeed(dir, "genesis check changed.json");
@@ -93,14 +100,10 @@ fn long_founders_and_later_members_get_closed_and_authenticated_settings() {
     let config = settings("a");
     assert!(config.network.closed && config.rpc.auth && config.gateway.is_enabled() && config.http.addr.is_loopback());
     assert!(config.network.trusted_peers.0 == [b] && !config.private.accepts_owner(2));
-    // The transaction that the node submits ends its call with the agent's address.
-    let agent = genesis["founders"][0]["agent"].as_str().unwrap()[2..].to_lowercase();
-    assert!(config.private.appointment.unwrap().to_string().contains(&agent));
 
     fs::write(dir.join("tls.pem"), "").unwrap();
-    let printed = succeed(dir, "member join genesis.json --dir b --tls-cert tls.pem --keys elsewhere");
+    succeed(dir, "member join genesis.json --dir b --tls-cert tls.pem");
     let config = settings("b");
-    assert!(printed.contains("pervade agreement agent 0x") && config.private.appointment.is_none(), "{printed}");
     assert!(
         config.http.addr.is_unspecified() && config.rpc.tls_cert.unwrap().is_absolute() && config.network.port == 7
     );
@@ -112,6 +115,10 @@ fn long_founders_and_later_members_get_closed_and_authenticated_settings() {
         let peers = settings("a").network.trusted_peers.0;
         assert!(peers[0].contains(host) && peers[1..] == [b], "{peers:?}");
     }
+    // A new node key at the same host and port replaces the old one.
+    let rotated = succeed(dir, "keys node other-nodekey --host c.example.org");
+    succeed(dir, &format!("member trust {} --dir a", rotated.trim()));
+    assert_eq!(settings("a").network.trusted_peers.0, [rotated.trim(), b]);
     fail(dir, "member join genesis.json --dir c", "add --checkpoint");
     succeed(dir, &format!("member join genesis.json --dir c --checkpoint 9:0x{}", "11".repeat(32)));
     let network = settings("c").network;

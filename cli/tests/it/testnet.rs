@@ -23,9 +23,7 @@ fn plan(validators: usize, hosts: &[&str]) -> TestnetPlan {
         gas_limit: 200_000_000,
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
         balance_ether: 7,
-        public_accounts: hosts.is_empty(),
         member_accounts: false,
-        separate_keys: false,
         members: Vec::new(),
         closed: true,
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
@@ -52,20 +50,12 @@ fn funded(spec: &ChainSpec) -> BTreeSet<Address> {
 }
 
 #[test]
-fn multi_host_network_funds_only_validators_and_agents() {
-    let dir = tempfile::tempdir().unwrap();
-    let testnet = create(dir.path(), &plan(2, &["192.0.2.1", "192.0.2.2"]));
-    let accounts = testnet.validators.iter().flat_map(|node| [node.account, agent(&node.dir)]);
-    assert_eq!(funded(&testnet.spec), accounts.collect());
-}
-
-#[test]
 fn each_validator_gets_valid_settings_and_its_genesis_key() {
     let dir = tempfile::tempdir().unwrap();
     let testnet = create(dir.path(), &plan(2, &[]));
     let spec = ChainSpec::read(&dir.path().join("genesis.json")).unwrap();
     assert_eq!((spec.chain_id(), spec.genesis_hash()), (4242, testnet.spec.genesis_hash()));
-    assert_eq!(funded(&spec).len(), 14, "two validators, their agents and ten well-known accounts");
+    assert_eq!(funded(&spec).len(), 18, "four accounts of each member, and ten well-known ones");
     assert_eq!(spec.version_of(spec.genesis_header()), ProtocolVersion::LATEST);
     for (index, node) in testnet.validators.iter().enumerate() {
         let config = NodeOptions::default().resolve(Some(&node.dir.join("node.toml"))).unwrap();
@@ -83,7 +73,8 @@ fn each_validator_gets_valid_settings_and_its_genesis_key() {
         let key = read_keystore(&node.dir.join("validator.json"), &password).unwrap();
         let validator = &spec.pervade().unwrap().validators[index];
         assert_eq!((validator.account, &validator.public_key), (node.account, &compressed_public_key(&key)));
-        assert_eq!(spec.pervade().unwrap().members[index].accounts, [agent(&node.dir)]);
+        assert_ne!(key.address(), node.account, "the voter has the consensus key");
+        assert_eq!(spec.pervade().unwrap().members[index].accounts[2], agent(&node.dir));
         let keys = fs::read_to_string(config.rpc.keys.as_ref().map(|file| node.dir.join(file)).unwrap()).unwrap();
         let wallet_key = keys.strip_prefix(&format!("{} read,send,private,wallet:", node.api_key().unwrap()));
         assert_eq!(wallet_key.unwrap().trim_end().len(), node.api_key().unwrap().len());
@@ -181,22 +172,33 @@ fn rejects_invalid_ports() {
 }
 
 #[test]
-fn genesis_new_matches_testnet_genesis() {
+fn a_local_network_differs_from_a_founded_one_only_in_the_documented_settings() {
     let dir = tempfile::tempdir().unwrap();
-    let testnet = create(dir.path(), &plan(1, &["a.example.org"]));
-    let validator = &testnet.spec.pervade().unwrap().validators[0];
-    let named = format!("{}:{}", validator.account, validator.public_key);
-    let fund = format!("{}=7", validator.account);
-    let mut line = vec!["genesis", "new", "--validator", &named, "--fund", &fund, "--out", "new.json"];
-    line.extend(["--chain-id", "4242", "--block-period-ms", "200", "--timestamp", "1800000000"]);
-    let agent = agent(&testnet.validators[0].dir);
-    let node = testnet.spec.pervade().unwrap().members[0].nodes[0];
-    let member = format!("member0:{},{agent},{node}", validator.account);
-    let fund_agent = format!("{agent}=7");
-    line.extend(["--member", &member, "--fund", &fund_agent]);
-    let created = run(dir.path(), &line);
-    assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
-    let spec = ChainSpec::read(&dir.path().join("new.json")).unwrap();
-    let kind = |spec: &ChainSpec| (spec.genesis_hash(), spec.pervade().unwrap().precompiles);
-    assert_eq!(kind(&spec), kind(&testnet.spec));
+    let dir = dir.path();
+    let testnet = create(dir, &TestnetPlan { metrics_port: 9545, ..plan(2, &[]) });
+    let shown = String::from_utf8(run(dir, &["genesis", "check", "genesis.json"]).stdout).unwrap();
+    assert!(shown.matches("signed by its keys").count() == 2 && !shown.contains("warning"), "{shown}");
+
+    let file = testnet.validators[0].dir.join("node.toml");
+    let settings = || BTreeSet::from_iter(fs::read_to_string(&file).unwrap().lines().map(str::to_owned));
+    let local = settings();
+    fs::remove_file(&file).unwrap();
+    assert!(run(dir, &["member", "join", "genesis.json", "--dir", "node0"]).status.success());
+    let founded = settings();
+    let different = local.symmetric_difference(&founded).filter(|line| !line.starts_with('#'));
+    let names = BTreeSet::from_iter(different.map(|line| line.split(' ').next().unwrap()));
+    // docs/operate/run-a-network.md lists these. The last four belong to the gateway.
+    let documented = [
+        "addr",
+        "auth",
+        "access-log",
+        "api",
+        "allow-unprotected-txs",
+        "owners",
+        "[gateway]",
+        "config",
+        "key",
+        "password",
+    ];
+    assert_eq!(names, BTreeSet::from(documented));
 }

@@ -180,9 +180,6 @@ section! {
         member: u32 ["private.member", "PERVADE_PRIVATE_MEMBER", "ID"];
         /// File whose first line is the password for --private.key. If unset, the node prompts for it
         password: PathBuf ["private.password", "PERVADE_PRIVATE_PASSWORD", "FILE"];
-        /// Signed transaction with which the validator's account names --private.key as its agent. `pervade member join`
-        /// writes it, and the node submits it when it starts
-        appointment: alloy_primitives::Bytes ["private.appointment", "PERVADE_PRIVATE_APPOINTMENT", "HEX"];
     }
 }
 

@@ -45,7 +45,7 @@ pub async fn lossy(dir: &Path, devices: usize) -> eyre::Result<LossyReport> {
     let mut cluster = LocalCluster::create_in(dir, &namespaces, 200)?;
     cluster.start_all().await?;
     let node = cluster.node(0);
-    let signers = (0..4).map(|index| cluster.signer(index)).collect::<eyre::Result<Vec<_>>>()?;
+    let signers = (0..4).map(|index| cluster.voter(index)).collect::<eyre::Result<Vec<_>>>()?;
     fund(node, &signers.iter().map(|signer| signer.address()).collect::<Vec<_>>()).await?;
 
     let mut owner = AccountClient::new(node.rpc.url(), dev_account(1)).await?;

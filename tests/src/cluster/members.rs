@@ -28,7 +28,7 @@ pub async fn members(dir: &Path, per_second: u32) -> eyre::Result<StepsReport> {
     let mut cluster = LocalCluster::create(dir, 4, 200)?;
     cluster.start_all().await?;
     cluster.node(0).wait_for_height(1, WAIT).await?;
-    let first = (0..4).map(|index| cluster.signer(index)).collect::<eyre::Result<Vec<_>>>()?;
+    let first = (0..4).map(|index| cluster.voter(index)).collect::<eyre::Result<Vec<_>>>()?;
     let first: Vec<&PrivateKeySigner> = first.iter().collect();
     let added = cluster.prepare_validator()?;
     let newcomer = cluster.signer(added)?;

@@ -5,8 +5,10 @@ use alloy_primitives::B256;
 use alloy_signer_local::PrivateKeySigner;
 use eyre::{Context, bail, eyre};
 use pervade_chainspec::ChainSpec;
-use pervade_cli::testnet::{CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, PASSWORD_FILE, Testnet, TestnetPlan};
-use pervade_node::keys::{read_keystore, write_keystore};
+use pervade_cli::testnet::{
+    CONFIG_FILE, GENESIS_FILE, KEYSTORE_FILE, PASSWORD_FILE, Testnet, TestnetPlan, member_keys,
+};
+use pervade_node::keys::{read_keystore, read_password, write_light_keystore};
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
@@ -167,7 +169,7 @@ impl LocalCluster {
         self.node_dir(index).join("data")
     }
 
-    /// Returns a validator's consensus key, which is also its account key.
+    /// Returns a validator's consensus key. For one from [`Self::prepare_validator`], it is also the account's key.
     ///
     /// # Errors
     /// Returns an error if the keystore cannot be read.
@@ -175,6 +177,27 @@ impl LocalCluster {
         let node_dir = self.node_dir(index);
         let password = std::fs::read_to_string(node_dir.join(PASSWORD_FILE))?;
         Ok(read_keystore(&node_dir.join(KEYSTORE_FILE), password.trim_end())?)
+    }
+
+    /// Returns the keystore and the password file of a founder's `admin`, `voter` or `treasury`.
+    ///
+    /// # Errors
+    /// Returns an error if the genesis has no such founder.
+    pub fn key_files(&self, index: usize, role: &str) -> eyre::Result<[PathBuf; 2]> {
+        let spec = self.spec()?;
+        let member =
+            spec.pervade().and_then(|config| config.members.get(index)).ok_or_else(|| eyre!("no founder {index}"))?;
+        let dir = member_keys(&self.dir, &member.name);
+        Ok([dir.join(format!("{role}.json")), dir.join(format!("{role}-password.txt"))])
+    }
+
+    /// Returns the key of a founder's voter, which is the account of its validator.
+    ///
+    /// # Errors
+    /// Returns an error if the keystore cannot be read.
+    pub fn voter(&self, index: usize) -> eyre::Result<PrivateKeySigner> {
+        let [keystore, password] = self.key_files(index, "voter")?;
+        Ok(read_keystore(&keystore, &read_password(Some(&password))?)?)
     }
 
     /// Creates the directory of a node with a new validator key that is not in the set yet. Returns its index, without
@@ -186,7 +209,7 @@ impl LocalCluster {
         let index = self.nodes.len();
         let node_dir = self.node_dir(index);
         std::fs::create_dir_all(&node_dir)?;
-        write_keystore(&node_dir.join(KEYSTORE_FILE), &PrivateKeySigner::random(), PASSWORD)?;
+        write_light_keystore(&node_dir.join(KEYSTORE_FILE), &PrivateKeySigner::random(), PASSWORD)?;
         write_secret(&node_dir.join(PASSWORD_FILE), PASSWORD)?;
         std::fs::copy(&self.genesis, node_dir.join(GENESIS_FILE))?;
         let settings = format!(
@@ -414,9 +437,7 @@ fn plan(validators: usize, block_period_ms: u64, hosts: Vec<String>, port: u16) 
         gas_limit: 200_000_000,
         base_fee: pervade_chainspec::BaseFeeRule::GENERATED,
         balance_ether: 10_000,
-        public_accounts: true,
         member_accounts: false,
-        separate_keys: false,
         members: Vec::new(),
         // The attackers in these tests need no admission.
         closed: false,

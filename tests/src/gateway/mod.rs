@@ -88,6 +88,10 @@ pub fn write_gateway(dir: &Path, index: u32, config: &str) -> eyre::Result<()> {
     fs::create_dir_all(dir)?;
     fs::write(dir.join(CONFIG_FILE), config)?;
     write_secret(&dir.join(PASSWORD_FILE), "gateway\n")?;
+    // A founder's directory has a gateway key of its own.
+    if dir.join(KEY_FILE).exists() {
+        fs::remove_file(dir.join(KEY_FILE))?;
+    }
     write_keystore(&dir.join(KEY_FILE), &gateway_key(index), "gateway")?;
     Ok(())
 }

@@ -40,7 +40,12 @@ impl Change {
     /// Sets the voting power of a validator whose account key is also its consensus key. A power of 0 removes the
     /// validator.
     pub fn power(validator: &PrivateKeySigner, power: u64) -> Self {
-        let arguments = (validator.address(), compressed_public_key(validator), power).abi_encode_params();
+        Self::seat(validator.address(), validator, power)
+    }
+
+    /// Sets the consensus key and the voting power of a validator's account.
+    pub fn seat(account: Address, key: &PrivateKeySigner, power: u64) -> Self {
+        let arguments = (account, compressed_public_key(key), power).abi_encode_params();
         Self { action: IGovernance::Action::SetValidator, arguments: arguments.into() }
     }
 

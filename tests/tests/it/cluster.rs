@@ -113,14 +113,15 @@ async fn long_snapshot_import_survives_repeated_kills() {
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
     cluster.start_all().await.unwrap();
-    let validator = cluster.signer(0).unwrap();
+    let validator = cluster.voter(0).unwrap();
     let funds = U256::from(10).pow(U256::from(18));
     let node = cluster.node(0);
     let genesis = cluster.genesis();
     let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, validator.address(), funds, Fees::default());
     node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
     node.wait_for_receipt(&hash, WAIT).await.unwrap();
-    let enacted = Change::power(&validator, 2).pass(&node.rpc, &[&validator], WAIT).await.unwrap();
+    let change = Change::seat(validator.address(), &cluster.signer(0).unwrap(), 2);
+    let enacted = change.pass(&node.rpc, &[&validator], WAIT).await.unwrap();
     node.wait_for_height(enacted + 4, WAIT).await.unwrap();
 
     let file = directory.path().join("chain.snapshot");
@@ -274,7 +275,7 @@ async fn slow_idle_chain_builds_blocks_only_for_scheduled_calls() {
     let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
     cluster.start_all().await.unwrap();
     let follower = cluster.follower("follower").await.unwrap();
-    let validator = cluster.signer(0).unwrap();
+    let validator = cluster.voter(0).unwrap();
     let funds = U256::from(10).pow(U256::from(18));
     let node = cluster.node(0);
     let (hash, raw) = sign_transfer(&dev_account(0), DEV_CHAIN_ID, 0, validator.address(), funds, Fees::default());
@@ -332,7 +333,7 @@ async fn slow_new_validator_joins_when_synced_and_its_loss_is_reported() {
     let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
     cluster.start_all().await.unwrap();
     let added = cluster.prepare_validator().unwrap();
-    let validator = cluster.signer(0).unwrap();
+    let validator = cluster.voter(0).unwrap();
     let newcomer = cluster.signer(added).unwrap();
     let funds = U256::from(10).pow(U256::from(18));
     let node = cluster.node(0);

@@ -7,7 +7,7 @@ use pervade_tests::{
 use serde_json::{Value, json};
 use std::{
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     time::{Duration, Instant},
 };
@@ -31,7 +31,7 @@ fn run_failing(arguments: &[&str]) -> String {
 /// Runs `pervade governance` with a validator's account, after that validator's node has caught up.
 async fn govern(cluster: &LocalCluster, index: usize, arguments: &[&str]) -> String {
     cluster.catch_up(index, WAIT).await.unwrap();
-    pervade(&with_account(&cluster.node_dir(index), cluster.node(index).rpc.url(), arguments).as_args())
+    pervade(&with_account(&voter(cluster, index), cluster.node(index).rpc.url(), arguments).as_args())
 }
 
 /// An owned list of command-line arguments.
@@ -43,9 +43,19 @@ impl CommandLine {
     }
 }
 
-fn with_account(directory: &Path, rpc: &str, arguments: &[&str]) -> CommandLine {
-    let file = |name: &str| directory.join(name).display().to_string();
-    let account = ["--rpc", rpc, "--key", &file("validator.json"), "--password", &file("password.txt")];
+/// Returns the keystore and the password file of a founder's voter.
+fn voter(cluster: &LocalCluster, index: usize) -> [PathBuf; 2] {
+    cluster.key_files(index, "voter").unwrap()
+}
+
+/// Returns those of the consensus key in a directory.
+fn consensus_key(directory: &Path) -> [PathBuf; 2] {
+    ["validator.json", "password.txt"].map(|name| directory.join(name))
+}
+
+fn with_account(files: &[PathBuf; 2], rpc: &str, arguments: &[&str]) -> CommandLine {
+    let [key, password] = files.each_ref().map(|file| file.display().to_string());
+    let account = ["--rpc", rpc, "--key", &key, "--password", &password];
     CommandLine([&["governance"], arguments, &account].concat().iter().map(|word| (*word).to_owned()).collect())
 }
 
@@ -73,7 +83,7 @@ async fn long_governance_commands_cast_and_explain_votes() {
     let outsider = cluster.prepare_validator().unwrap();
     cluster.start(&[0, 1, 2, 3]).await.unwrap();
     let rpc = cluster.node(0).rpc.url().to_owned();
-    let accounts: Vec<_> = (0..4).map(|index| cluster.signer(index).unwrap().address()).collect();
+    let accounts: Vec<_> = (0..4).map(|index| cluster.voter(index).unwrap().address()).collect();
 
     let proposed = govern(&cluster, 0, &["propose", "parameter", "emptyBlockPeriodMs", "5s"]).await;
     for part in [
@@ -86,15 +96,16 @@ async fn long_governance_commands_cast_and_explain_votes() {
     }
     assert!(pervade(&["status", "--rpc", &rpc]).contains("  1  emptyBlockPeriodMs becomes 5 s: power 1 of 4"));
 
-    let no_validator = run_failing(&with_account(&cluster.node_dir(outsider), &rpc, &["vote", "1"]).as_args());
+    let no_validator =
+        run_failing(&with_account(&consensus_key(&cluster.node_dir(outsider)), &rpc, &["vote", "1"]).as_args());
     assert!(no_validator.contains("only validator accounts can propose and vote"), "{no_validator}");
-    let again = run_failing(&with_account(&cluster.node_dir(0), &rpc, &["vote", "1"]).as_args());
+    let again = run_failing(&with_account(&voter(&cluster, 0), &rpc, &["vote", "1"]).as_args());
     assert!(again.contains("has already voted, and a vote cannot be changed"), "{again}");
     let unit =
-        run_failing(&with_account(&cluster.node_dir(0), &rpc, &["propose", "parameter", "fetchFee", "1"]).as_args());
+        run_failing(&with_account(&voter(&cluster, 0), &rpc, &["propose", "parameter", "fetchFee", "1"]).as_args());
     assert!(unit.contains("0.01ether"), "{unit}");
     let range =
-        run_failing(&with_account(&cluster.node_dir(0), &rpc, &["propose", "parameter", "gasLimit", "1M"]).as_args());
+        run_failing(&with_account(&voter(&cluster, 0), &rpc, &["propose", "parameter", "gasLimit", "1M"]).as_args());
     assert!(range.contains("gasLimit must be 30000000 to"), "{range}");
 
     assert!(govern(&cluster, 1, &["vote", "1"]).await.contains("1 more needed"));
@@ -102,7 +113,7 @@ async fn long_governance_commands_cast_and_explain_votes() {
     // The chain may reach that block before the command prints.
     let names_block = enacted.contains("takes effect in block") || enacted.contains("in effect since block");
     assert!(enacted.contains("state      enacted") && names_block, "{enacted}");
-    let late = run_failing(&with_account(&cluster.node_dir(3), &rpc, &["vote", "1"]).as_args());
+    let late = run_failing(&with_account(&voter(&cluster, 3), &rpc, &["vote", "1"]).as_args());
     assert!(late.contains("no longer accepts votes, because its status is Enacted"), "{late}");
 
     // Three validators remove the fourth.
@@ -129,13 +140,13 @@ fn move_files(from: &Path, to: &Path, names: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_rotates_validator_key_as_documented() {
+async fn long_rotates_a_validator_key_by_hand_as_for_a_remote_signer() {
     let directory = tempfile::tempdir().unwrap();
     // This is the hardest case, because with two validators every block needs both keys.
     let mut cluster = LocalCluster::create(directory.path(), 2, 200).unwrap();
     cluster.start_all().await.unwrap();
     let own = cluster.node_dir(0);
-    let account = cluster.signer(0).unwrap().address();
+    let account = cluster.voter(0).unwrap().address();
     let next = own.join("next");
     let old = own.join("old");
 
@@ -144,7 +155,7 @@ async fn long_rotates_validator_key_as_documented() {
     let approved = govern(&cluster, 1, &["vote", "1"]).await;
     assert!(approved.contains("vote 1 --key next/validator.json --password next/password.txt"), "{approved}");
     let rpc = cluster.node(0).rpc.url().to_owned();
-    let last = pervade(&with_account(&next, &rpc, &["vote", "1"]).as_args());
+    let last = pervade(&with_account(&consensus_key(&next), &rpc, &["vote", "1"]).as_args());
     assert!(last.contains("the new key is now active"), "{last}");
 
     cluster.stop(0).await.unwrap();
@@ -158,9 +169,7 @@ async fn long_rotates_validator_key_as_documented() {
     };
     let status = until(cluster.node(0), "signing", signed).await;
     assert_eq!(status["cluster"]["validator"], json!(account));
-    // The account is unchanged and still votes with the old keystore.
-    let rpc = cluster.node(0).rpc.url().to_owned();
-    pervade(&with_account(&old, &rpc, &["propose", "parameter", "emptyBlockPeriodMs", "5s"]).as_args());
+    govern(&cluster, 0, &["propose", "parameter", "emptyBlockPeriodMs", "5s"]).await;
 }
 
 /// Prepends top-level settings to a node's `node.toml`.

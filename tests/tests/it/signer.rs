@@ -1,9 +1,10 @@
 //! Tests validators with remote signers, over a Unix socket, over mutual TLS, and with a hardware security module.
-use alloy_primitives::hex;
+use alloy_primitives::{Bytes, U256, hex};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use eyre::eyre;
 use pervade_tests::{
     cluster::{Load, LocalCluster, twins},
+    gateway::AccountClient,
     harness::{
         Change, RunningNode, SIGNER_NEW_KEY, SIGNER_SOCKET, SIGNER_WITH_KEYSTORE, Signer, free_ports, take_key,
         write_secret,
@@ -122,17 +123,21 @@ async fn long_second_node_takes_over_a_remote_signer() {
 async fn long_removed_validator_rejoins_with_remote_signer() {
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::create(directory.path(), 4, 200).unwrap();
-    let keys: Vec<_> = (0..4).map(|index| cluster.signer(index).unwrap()).collect();
+    let keys: Vec<_> = (0..4).map(|index| cluster.voter(index).unwrap()).collect();
+    let consensus_key = cluster.signer(3).unwrap();
     let own = cluster.node_dir(3);
     take_key(&own, &format!("signer = {SIGNER_SOCKET:?}")).unwrap();
     let _signer = Signer::start(&own, &[&SIGNER_WITH_KEYSTORE[..], &SIGNER_NEW_KEY].concat(), &[]).unwrap();
     cluster.start_all().await.unwrap();
     let url = cluster.node(0).rpc.url().to_owned();
+    // The consensus key pays for the transaction with which it accepts its invitation.
+    let mut payer = AccountClient::new(&url, keys[3].clone()).await.unwrap();
+    payer.send(consensus_key.address().into(), Bytes::new(), U256::from(10_u64.pow(18))).await.unwrap();
     let load = Load::start(vec![url.clone()], url, 10);
     until(cluster.node(0), "signed by all", all_sign).await;
     let voters = [&keys[0], &keys[1], &keys[2]];
     for (power, role) in [(0, "follower"), (1, "validator")] {
-        Change::power(&keys[3], power).pass(&cluster.node(0).rpc, &voters, WAIT).await.unwrap();
+        Change::seat(keys[3].address(), &consensus_key, power).pass(&cluster.node(0).rpc, &voters, WAIT).await.unwrap();
         until(cluster.node(3), role, |status| status["cluster"]["role"] == role).await;
     }
     // Kill another validator, so that the quorum depends on the rejoined one.

@@ -101,7 +101,7 @@ fn spawn(dir: &Path, http_port: u16, arguments: &[String]) -> Result<Child, CliE
     Command::new(binary)
         .current_dir(dir)
         .args(["node", "--config", CONFIG_FILE, "--lifeline", "--http.port", &port, "--ws.port", &port])
-        .args(["--http.explorer", "--http.corsdomain", "localhost"])
+        .args(["--http.corsdomain", "localhost"])
         .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())

@@ -1,14 +1,7 @@
 //! The gateway of a local network, which runs inside the first validator.
-use crate::{
-    CliError,
-    testnet::{FUNDED_ACCOUNTS, PASSWORD_FILE, Testnet},
-};
+use crate::{CliError, commands::founding::GATEWAY_KEY, testnet::Testnet};
 use clap::Args;
-use pervade_node::{dev::mnemonic_accounts, keys};
 use std::{net::SocketAddr, path::PathBuf};
-
-/// The name of the gateway's keystore in the validator's directory.
-const KEYSTORE_FILE: &str = "gateway.json";
 
 /// The arguments that enable the gateway.
 #[derive(Debug, Args)]
@@ -27,8 +20,7 @@ pub struct DevnetGatewayArgs {
 }
 
 impl DevnetGatewayArgs {
-    /// Returns the first validator's additional arguments, and writes the gateway's keystore if it needs one. Like a
-    /// development node, the gateway uses the last funded account.
+    /// Returns the first validator's additional arguments.
     pub(super) fn node_arguments(&self, testnet: &Testnet) -> Result<Vec<String>, CliError> {
         let mut arguments = Vec::new();
         if !self.allow.is_empty() {
@@ -39,16 +31,8 @@ impl DevnetGatewayArgs {
             let file = file.canonicalize().map_err(CliError::file("open", file))?;
             arguments.push(format!("--gateway={}", file.display()));
         }
-        let (Some(first), Some(account)) = (testnet.validators.first(), mnemonic_accounts(FUNDED_ACCOUNTS)?.pop())
-        else {
-            return Ok(Vec::new());
-        };
         if arguments.is_empty() {
             return Ok(arguments);
-        }
-        let keystore = first.dir.join(KEYSTORE_FILE);
-        if !keystore.exists() {
-            keys::write_keystore(&keystore, &account, &keys::read_password(Some(&first.dir.join(PASSWORD_FILE)))?)?;
         }
         // Named tenants have a larger gas budget than those that `*` covers.
         let members = testnet.spec.pervade().into_iter().flat_map(|pervade| pervade.members.iter());
@@ -57,7 +41,8 @@ impl DevnetGatewayArgs {
             .map(|account| format!("{account},"))
             .collect();
         arguments.push(format!("--gateway.tenants={tenants}*"));
-        arguments.extend([format!("--gateway.key={KEYSTORE_FILE}"), format!("--gateway.password={PASSWORD_FILE}")]);
+        let [key, password] = GATEWAY_KEY;
+        arguments.extend([format!("--gateway.key={key}"), format!("--gateway.password={password}")]);
         Ok(arguments)
     }
 }

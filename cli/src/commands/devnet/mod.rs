@@ -123,7 +123,7 @@ fn open(args: &DevnetArgs) -> Result<Testnet, CliError> {
     }
     match Testnet::open(&args.dir)? {
         None => {
-            let plan = TestnetPlan { member_accounts: true, separate_keys: true, ..args.network.plan(args.http_port) };
+            let plan = TestnetPlan { member_accounts: true, ..args.network.plan(args.http_port) };
             Testnet::create(&args.dir, &plan, unix_time())
         }
         Some(testnet) if testnet.validators.len() == args.network.validators => Ok(testnet),

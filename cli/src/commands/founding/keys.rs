@@ -26,16 +26,18 @@ pub struct KeyDirs {
 }
 
 impl KeyDirs {
-    pub(super) fn offline(&self, name: &str) -> PathBuf {
+    pub(crate) fn offline(&self, name: &str) -> PathBuf {
         self.keys.clone().unwrap_or_else(|| format!("{name}-keys").into())
     }
 
-    /// Returns the keystore and the password file of each role.
+    /// Returns the keystore and the password file of a role.
+    pub(crate) fn files_of(&self, name: &str, role: &str) -> [PathBuf; 2] {
+        let dir = if ROLES[..OFFLINE_ROLES].contains(&role) { self.offline(name) } else { self.node.dir.clone() };
+        [format!("{role}.json"), format!("{role}-password.txt")].map(|file| dir.join(file))
+    }
+
     fn files(&self, name: &str) -> [[PathBuf; 2]; 5] {
-        ROLES.map(|role| {
-            let dir = if ROLES[..OFFLINE_ROLES].contains(&role) { self.offline(name) } else { self.node.dir.clone() };
-            [format!("{role}.json"), format!("{role}-password.txt")].map(|file| dir.join(file))
-        })
+        ROLES.map(|role| self.files_of(name, role))
     }
 
     /// Generates the keys that do not exist. Returns the consensus key, followed by that of each role.
@@ -63,12 +65,6 @@ impl KeyDirs {
         let keys = [open(consensus)?, open(admin)?, open(voter)?, open(treasury)?, open(agent)?, open(gateway)?];
         [consensus, agent, gateway].into_iter().flatten().try_for_each(|file| node.hand_over(file))?;
         Ok(keys)
-    }
-
-    /// Opens the key of the voter, or returns `None` if it is not on this host.
-    pub(super) fn read_voter(&self, name: &str) -> Result<Option<PrivateKeySigner>, CliError> {
-        let [_, voter, ..] = self.files(name);
-        voter[0].exists().then(|| read(&voter)).transpose()
     }
 
     /// Opens the key of the admin, and those of the other accounts.

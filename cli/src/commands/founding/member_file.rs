@@ -4,7 +4,9 @@ use crate::commands::governance::node_id;
 use alloy_primitives::{Address, Bytes, FixedBytes, Signature, U256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
-use pervade_chainspec::{ChainSpec, MemberConfig, ValidatorConfig, consensus_address, is_member_name, params};
+use pervade_chainspec::{
+    ChainSpec, MemberConfig, NetworkParams, ValidatorConfig, consensus_address, is_member_name, params,
+};
 use pervade_node::keys::compressed_public_key;
 use pervade_p2p::Multiaddr;
 use serde::{Deserialize, Serialize};
@@ -109,6 +111,11 @@ impl MemberFile {
         statement.verify()
     }
 
+    /// Returns the text of the file.
+    pub(super) fn to_json(&self) -> String {
+        format!("{:#}\n", serde_json::json!(self.statement))
+    }
+
     /// Reads and verifies a file.
     pub(crate) fn read(path: &str) -> Result<Self, String> {
         let json = fs::read(path).map_err(|error| error.to_string())?;
@@ -130,6 +137,15 @@ impl MemberFile {
             || !founders.iter().map(|it| &it.validator).eq(config.validators.iter())
         {
             return Err("the members or validators are not those that the founders signed; assemble it again".into());
+        }
+        let agents = founders.iter().map(|it| (it.validator.account, it.agent())).collect();
+        let expected =
+            ChainSpec::new_network(NetworkParams { agents, ..NetworkParams::new(0, config.validators.clone()) });
+        let address = params::AGREEMENTS_ADDRESS;
+        if spec.genesis().alloc.get(&address).map(|it| &it.storage)
+            != expected.alloc.get(&address).map(|it| &it.storage)
+        {
+            return Err("the validators' agents are not those that the founders signed; assemble it again".into());
         }
         let mut nodes = BTreeSet::new();
         if let Some(second) = founders.iter().find(|it| !nodes.insert(it.member.nodes.clone())) {
@@ -154,10 +170,13 @@ impl MemberFile {
         self.member.all_accounts().zip(ROLES).find(|(known, _)| *known == account).map(|(_, role)| role)
     }
 
-    /// Returns the first funds of each account: `amount` for the treasury, and a tenth of it for each other one.
-    pub(crate) fn funds(&self, amount: U256) -> Vec<(Address, U256)> {
-        let share = |account| if account == self.statement.treasury { amount } else { amount / U256::from(10) };
-        self.member.all_accounts().map(|account| (account, share(account))).collect()
+    /// Makes the member a founder of a network. Its treasury gets `balance`, and each other account a tenth of that.
+    pub(crate) fn add_to(&self, network: &mut NetworkParams, balance: U256) {
+        let share = |account| if account == self.statement.treasury { balance } else { balance / U256::from(10) };
+        network.funded.extend(self.member.all_accounts().map(|account| (account, share(account))));
+        network.validators.push(self.validator.clone());
+        network.members.push(self.member.clone());
+        network.agents.insert(self.validator.account, self.agent());
     }
 
     /// Returns the account with which the member's node states bills and rules.

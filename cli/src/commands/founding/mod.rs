@@ -4,6 +4,8 @@
 //!  each host: member init ──► NAME.member.json ──► anyone: genesis new ──► genesis.json ──► each host: member join
 //!                                    └── later ──► validators: propose member, member trust, propose validator
 //! ```
+//!
+//! `pervade devnet` and `pervade testnet init` take the same steps for all members on one machine.
 mod keys;
 mod member_file;
 mod second_node;
@@ -14,6 +16,7 @@ pub use member_file::MemberFile;
 pub(crate) use member_file::{FOUNDERS_FIELD, MEMBER_FILE_SUFFIX};
 pub use second_node::SecondNodeArgs;
 pub(super) use second_node::second_node;
+pub(crate) use settings::{LocalSettings, first_api_key};
 
 use super::{genesis::GenesisFile, print_field};
 use crate::{
@@ -21,7 +24,7 @@ use crate::{
     node_dir::{CLIENT_FILE, NodeDir},
     testnet::{
         AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE, API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE, check_host,
-        multiaddress, sign_appointment, write_api_key,
+        multiaddress, write_api_key,
     },
 };
 use clap::Args;
@@ -34,7 +37,7 @@ use std::{fs, net::IpAddr, path::PathBuf};
 pub(super) const OWN_FILE: &str = "member.json";
 /// The keystores and password files of the node's accounts.
 const AGENT_KEY: [&str; 2] = [AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE];
-const GATEWAY_KEY: [&str; 2] = ["gateway.json", "gateway-password.txt"];
+pub(super) const GATEWAY_KEY: [&str; 2] = ["gateway.json", "gateway-password.txt"];
 
 /// Arguments of `pervade member init`.
 #[derive(Debug, Args)]
@@ -75,9 +78,9 @@ pub struct JoinArgs {
     /// JSON-RPC port; the metrics port is 1000 higher
     #[arg(long = "http.port", value_name = "PORT", default_value_t = 8545)]
     pub http_port: u16,
-    /// The directories of the keys.
+    /// The directory of the node's keys.
     #[command(flatten)]
-    pub dirs: KeyDirs,
+    pub node: NodeDir,
 }
 
 /// Arguments of `pervade member trust`.
@@ -99,7 +102,22 @@ fn peer(text: &str) -> Result<String, String> {
 }
 
 /// Generates the keys that the directories lack, and writes the member file to the working directory.
-pub(super) fn init(InitArgs { name, host, port, dirs }: &InitArgs) -> Result<(), CliError> {
+pub(super) fn init(args: &InitArgs) -> Result<(), CliError> {
+    let InitArgs { name, dirs, .. } = args;
+    let file = create_member(args)?;
+    let public = PathBuf::from(format!("{name}{MEMBER_FILE_SUFFIX}"));
+    pervade_host::fs::replace(&public, file.to_json().as_bytes()).map_err(CliError::file("write", &public))?;
+    print_field("admin", &file.member.admin.to_string());
+    print_field("node", file.address());
+    print_field("secret", &format!("the node's keys in {}", dirs.node.dir.display()));
+    let offline = format!("the keys of the admin, the voter and the treasury in {}", dirs.offline(name).display());
+    print_field("secret", &format!("{offline}. `pervade backup` lacks them, so store them safely, off this host"));
+    print_field("next", &format!("send {}, which is public, to the other members", public.display()));
+    Ok(())
+}
+
+/// Generates the keys that the directories lack, and signs the member file with them.
+pub(crate) fn create_member(InitArgs { name, host, port, dirs }: &InitArgs) -> Result<MemberFile, CliError> {
     let node = &dirs.node;
     check_host(host)?;
     if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
@@ -118,29 +136,35 @@ pub(super) fn init(InitArgs { name, host, port, dirs }: &InitArgs) -> Result<(),
     }
     let file = MemberFile::sign(name, multiaddress(host, *port, &peer_id.to_string()), &keys);
     let file = file.map_err(|reason| CliError::Setting { setting: "host", reason })?;
-    let json = format!("{:#}\n", serde_json::json!(file.statement));
-    let public = PathBuf::from(format!("{name}{MEMBER_FILE_SUFFIX}"));
-    node.write(OWN_FILE, json.as_bytes())?;
-    pervade_host::fs::replace(&public, json.as_bytes()).map_err(CliError::file("write", &public))?;
-    print_field("admin", &file.member.admin.to_string());
-    print_field("node", file.address());
-    print_field("secret", &format!("the node's keys in {}", node.dir.display()));
-    let offline = format!("the keys of the admin, the voter and the treasury in {}", dirs.offline(name).display());
-    print_field("secret", &format!("{offline}. `pervade backup` lacks them, so store them safely, off this host"));
-    print_field("next", &format!("send {}, which is public, to the other members", public.display()));
+    node.write(OWN_FILE, file.to_json().as_bytes())?;
+    Ok(file)
+}
+
+/// Runs `pervade member join`.
+pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
+    let node = &args.node;
+    require_unconfigured(node)?;
+    let own = own_file(node)?;
+    let genesis = GenesisFile::read(&args.genesis)?;
+    configure(args, &own, &genesis, None)?;
+    print_field("genesis", &genesis.spec.genesis_hash().to_string());
+    print_field("settings", &node.dir.join(CONFIG_FILE).display().to_string());
+    print_field("next", "check that every member has this genesis hash, and start the node");
+    print_field("then", &format!("connect your shell to it: . {}", node.dir.join(CLIENT_FILE).display()));
     Ok(())
 }
 
 /// Checks the member's place in a genesis file, and writes the node's settings.
-pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
-    let node = &args.dirs.node;
-    require_unconfigured(node)?;
-    let own = own_file(node)?;
-    let genesis = GenesisFile::read(&args.genesis)?;
+pub(crate) fn configure(
+    args: &JoinArgs,
+    own: &MemberFile,
+    genesis: &GenesisFile,
+    local: Option<&LocalSettings>,
+) -> Result<(), CliError> {
     let invalid = |reason: String| CliError::Argument { name: "GENESIS", reason };
     let config = genesis.spec.pervade().ok_or_else(|| invalid("is not a Pervade network".into()))?;
     let name = &own.member.name;
-    let is_founder = genesis.founders.contains(&own);
+    let is_founder = genesis.founders.contains(own);
     if !is_founder && args.checkpoint.is_none() {
         return Err(invalid(match config.members.iter().any(|member| member.name == *name) {
             true => format!("lists {name}, but not with the file that this host has signed; have it assembled again"),
@@ -157,27 +181,8 @@ pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
     }
     peers.retain(|peer| peer != own.address());
 
-    // A later member's voter has no funds yet, and names its agent with `member activate`.
-    let voter = if is_founder { args.dirs.read_voter(name)? } else { None };
-    let voter = voter.filter(|voter| voter.address() == own.validator.account);
-    let appointment = voter.map(|voter| sign_appointment(&genesis.spec, &voter, own.agent())).transpose()?;
-    node.write(GENESIS_FILE, &genesis.json)?;
-    settings::write(args, &own, &peers, appointment.as_ref())?;
-    if is_founder && appointment.is_none() {
-        let offline = args.dirs.offline(name);
-        let warning = format!(
-            "{} lacks the voter's key, so this node cannot rule on disputed agreements until you run `pervade \
-             agreement agent {} --key voter.json`",
-            offline.display(),
-            own.agent()
-        );
-        print_field("warning", &warning);
-    }
-    print_field("genesis", &genesis.spec.genesis_hash().to_string());
-    print_field("settings", &node.dir.join(CONFIG_FILE).display().to_string());
-    print_field("next", "check that every member has this genesis hash, and start the node");
-    print_field("then", &format!("connect your shell to it: . {}", node.dir.join(CLIENT_FILE).display()));
-    Ok(())
+    args.node.write(GENESIS_FILE, &genesis.json)?;
+    settings::write(args, own, &peers, local)
 }
 
 /// Adds a trusted peer to the node's settings.

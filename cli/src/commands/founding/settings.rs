@@ -1,32 +1,52 @@
 //! The configuration files of a member's node.
-use super::{GATEWAY_KEY, JoinArgs, MemberFile, check_address};
+use super::{AGENT_KEY, GATEWAY_KEY, JoinArgs, MemberFile, check_address};
 use crate::{
     CliError,
     commands::testnet::METRICS_PORT_OFFSET,
     node_dir::CLIENT_FILE,
-    testnet::{API_KEYS_FILE, CONFIG_FILE, NodeEndpoints, ValidatorDir, validator_toml},
+    testnet::{API_KEYS_FILE, CONFIG_FILE, DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE},
 };
-use alloy_primitives::Bytes;
 use serde::Deserialize;
 use std::{fs, path::Path};
 use toml::Spanned;
 
 const GATEWAY_FILE: &str = "gateway.toml";
+/// The access rules of a founded node.
+const ACCESS: &str = "# Every client needs an API key. Append /KEY to the URL.
+auth = true
+access-log = true";
+/// The access rules of a node of a local network.
+const LOCAL_ACCESS: &str = "# Only private readings need an API key. Append /KEY to the URL.
+# Accept transactions without a chain ID, such as the one that deploys Multicall3. They can be replayed on any chain.
+allow-unprotected-txs = true";
+/// The namespaces of a node of a local network, which include those that execute blocks again.
+const LOCAL_NAMESPACES: &str = "api = \"eth,net,web3,txpool,pervade,debug,trace,ots\"\n";
+
+/// What a node of a network on one machine sets differently. It also has open JSON-RPC, and no gateway.
+/// `docs/operate/run-a-network.md` lists the differences.
+#[derive(Debug)]
+pub(crate) struct LocalSettings {
+    /// Whether the node accepts only the members' nodes and its configured peers.
+    pub(crate) is_closed: bool,
+    /// The number of founders, all of whose private streams the node accepts.
+    pub(crate) founders: usize,
+    pub(crate) metrics_port: u16,
+}
 
 /// Writes the settings of a closed node that authenticates its clients, and whose gateway may reach nothing yet.
 pub(super) fn write(
     args: &JoinArgs,
     own: &MemberFile,
     peers: &[String],
-    appointment: Option<&Bytes>,
+    local: Option<&LocalSettings>,
 ) -> Result<(), CliError> {
-    let node = &args.dirs.node;
+    let node = &args.node;
     let http_port = args.http_port;
     let (host, port) = check_address(own.address()).map_err(|reason| CliError::Setting { setting: "host", reason })?;
     let (any, url_host) = if host.contains(':') { ("::", format!("[{host}]")) } else { ("0.0.0.0", host.to_owned()) };
 
     // Without a certificate, API keys would cross the network in the clear, so RPC stays on the loopback address.
-    let (addr, origin, tls) = match &args.tls_cert {
+    let (rpc_addr, origin, tls) = match &args.tls_cert {
         Some(certificate) => {
             let key = quoted(args.tls_key.as_ref().unwrap_or(certificate))?;
             let certificate = quoted(certificate)?;
@@ -35,33 +55,68 @@ pub(super) fn write(
         None => ("127.0.0.1", "http://127.0.0.1".into(), "# tls-cert = \"tls.crt\"\n# tls-key = \"tls.key\"".into()),
     };
 
-    let metrics_port = http_port.saturating_add(METRICS_PORT_OFFSET);
-    let endpoints = NodeEndpoints { host: host.to_owned(), addr: any.into(), port, http_port, metrics_port };
-    let checkpoint = args.checkpoint.map(|block| format!("checkpoint = \"{block}\"\n\n")).unwrap_or_default();
-    let validator = validator_toml(&endpoints, peers, true, "", appointment);
     let [gateway_key, gateway_password] = GATEWAY_KEY;
-    let settings = format!(
-        r#"{checkpoint}{validator}
-[gateway]
-config = "{GATEWAY_FILE}"
-key = "{gateway_key}"
-password = "{gateway_password}"
+    let (gateway, namespaces, access) = match local {
+        Some(_) => (String::new(), LOCAL_NAMESPACES, LOCAL_ACCESS),
+        None => {
+            let key = format!("key = \"{gateway_key}\"\npassword = \"{gateway_password}\"");
+            (format!("[gateway]\nconfig = \"{GATEWAY_FILE}\"\n{key}\n\n"), "", ACCESS)
+        }
+    };
+    let addr = if local.is_some() && host == "127.0.0.1" { host } else { any };
+    let metrics_port = local.map_or(http_port.saturating_add(METRICS_PORT_OFFSET), |local| local.metrics_port);
+    let is_closed = local.is_none_or(|local| local.is_closed);
+    let owners = (1..=local.map_or(0, |local| local.founders)).map(|member| member.to_string());
+    let owners = Vec::from_iter(owners).join(",");
 
-# Set the certificate in [rpc] before you listen on an address other than 127.0.0.1.
-[http]
+    let checkpoint = args.checkpoint.map(|block| format!("checkpoint = \"{block}\"\n\n")).unwrap_or_default();
+    let peers: String = peers.iter().map(|peer| format!("    \"{peer}\",\n")).collect();
+    let [agent_key, agent_password] = AGENT_KEY;
+    let settings = format!(
+        r#"{checkpoint}# Settings of one validator. Paths are relative to this directory, so start the node here with
+# `pervade node --config node.toml`.
+chain = "{GENESIS_FILE}"
+datadir = "{DATA_DIR}"
+password = "{PASSWORD_FILE}"
+# Address for Prometheus metrics and health probes.
+metrics = "127.0.0.1:{metrics_port}"
+# IPC socket for `pervade admin`. Only the node's user can connect.
+ipcpath = "pervade.ipc"
+
+# The peer-to-peer network: the listen address, this node's identity, and the other validators.
 addr = "{addr}"
+port = {port}
+nodekey = "{NODE_KEY_FILE}"
+trusted-peers = [
+{peers}]
+# A closed node accepts only the members' nodes (`pervade member list`), its trusted peers and allowed-peers.
+closed = {is_closed}
+allowed-peers = [
+]
+
+[validator]
+key = "{KEYSTORE_FILE}"
+
+# The member's account that reports firings and challenges for private streams. The node stores the streams that
+# `owners` share with it. List only the IDs of the members that you deal with, such as "2,3".
+[private]
+owners = "{owners}"
+key = "{agent_key}"
+password = "{agent_password}"
+
+{gateway}# Set `auth` and the certificate in [rpc] before you listen on an address other than 127.0.0.1.
+[http]
+addr = "{rpc_addr}"
 port = {http_port}
 vhosts = ["localhost", "{host}"]
 explorer = true
-
+{namespaces}
 [ws]
-addr = "{addr}"
+addr = "{rpc_addr}"
 port = {http_port}
 
-# Every client needs an API key. Append /KEY to the URL.
 [rpc]
-auth = true
-access-log = true
+{access}
 keys = "{API_KEYS_FILE}"
 {tls}
 "#
@@ -83,10 +138,16 @@ keys = "{API_KEYS_FILE}"
         node.write(GATEWAY_FILE, gateway.as_bytes())?;
     }
 
-    let api_key = ValidatorDir { dir: node.dir.clone(), account: admin }.api_key()?;
+    let api_key = first_api_key(&node.dir)?;
     node.write(CLIENT_FILE, format!("export PERVADE_RPC='{origin}:{http_port}/{api_key}'\n").as_bytes())?;
     // This file comes last, because its presence marks the directory as complete.
     node.write(CONFIG_FILE, settings.as_bytes())
+}
+
+/// Reads the first API key in a node's directory. The generated one has the roles `read`, `send` and `private`.
+pub(crate) fn first_api_key(dir: &Path) -> Result<String, CliError> {
+    let keys = pervade_node::keys::read_api_keys(&dir.join(API_KEYS_FILE))?;
+    Ok(keys.into_iter().next().map(|key| key.secret).unwrap_or_default())
 }
 
 /// Returns the absolute path of an existing file as a TOML string. Links stay, because renewals replace them.
@@ -95,7 +156,8 @@ fn quoted(file: &Path) -> Result<String, CliError> {
     Ok(toml::Value::String(path.display().to_string()).to_string())
 }
 
-/// Adds an address to the `trusted-peers` of a configuration file, in place of any other address of that peer.
+/// Adds an address to the `trusted-peers` of a configuration file, in place of an entry with the same peer ID, or
+/// with the same host and port.
 pub(super) fn with_trusted_peer(mut text: String, address: &str) -> Result<String, String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "kebab-case")]
@@ -103,7 +165,10 @@ pub(super) fn with_trusted_peer(mut text: String, address: &str) -> Result<Strin
         trusted_peers: Spanned<Vec<Spanned<String>>>,
     }
     let peers = toml::from_str::<Settings>(&text).map_err(|error| error.to_string())?.trusted_peers;
-    match peers.get_ref().iter().find(|peer| peer.get_ref().rsplit('/').next() == address.rsplit('/').next()) {
+    let (transport, id) = address.rsplit_once('/').unwrap_or((address, address));
+    let same_id = peers.get_ref().iter().find(|peer| peer.get_ref().ends_with(id));
+    let same_transport = peers.get_ref().iter().find(|peer| peer.get_ref().starts_with(transport));
+    match same_id.or(same_transport) {
         Some(known) => text.replace_range(known.span(), &format!("\"{address}\"")),
         None => text.insert_str(peers.span().start + 1, &format!("\n    \"{address}\",")),
     }

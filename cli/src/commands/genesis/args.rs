@@ -88,10 +88,8 @@ impl NewArgs {
         network.timestamp = self.timestamp.unwrap_or(now);
         network.members = self.members;
         network.funded = self.funded;
-        for founder in self.founders {
-            network.funded.extend(founder.funds(self.balance));
-            network.validators.push(founder.validator);
-            network.members.push(founder.member);
+        for founder in &self.founders {
+            founder.add_to(&mut network, self.balance);
         }
         network.gas_limit = self.gas_limit;
         network.transaction_gas_limit = self.transaction_gas_limit;

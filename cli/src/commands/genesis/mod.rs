@@ -18,9 +18,9 @@ use summary::summary;
 
 /// A valid genesis file.
 #[derive(Debug)]
-pub(super) struct GenesisFile {
-    pub(super) spec: ChainSpec,
-    pub(super) json: Vec<u8>,
+pub(crate) struct GenesisFile {
+    pub(crate) spec: ChainSpec,
+    pub(crate) json: Vec<u8>,
     /// The founders, if it was assembled from their files.
     pub(super) founders: Vec<MemberFile>,
 }
@@ -83,7 +83,7 @@ pub fn check(args: CheckArgs) -> Result<(), CliError> {
 }
 
 /// Builds the genesis file, and validates it by parsing it as a node would.
-fn build(network: NetworkParams, founders: &[MemberFile]) -> Result<GenesisFile, CliError> {
+pub(crate) fn build(network: NetworkParams, founders: &[MemberFile]) -> Result<GenesisFile, CliError> {
     const NAME: &str = "new genesis";
     let mut genesis = serde_json::to_value(ChainSpec::new_network(network))
         .map_err(|e| CliError::Stopped { part: "genesis builder", reason: e.to_string() })?;

@@ -19,7 +19,9 @@ pub(super) fn summary(spec: &ChainSpec, founders: &[MemberFile]) -> String {
         ("gas limit", header.gas_limit.to_string()),
     ];
     match spec.pervade() {
-        Some(pervade) => lines.extend([rules(pervade), parties(pervade, founders), accounts(spec, pervade)].concat()),
+        Some(pervade) => {
+            lines.extend([rules(pervade), parties(pervade, founders), accounts(spec, pervade, founders)].concat())
+        }
         None => lines.push(("validators", "none: blocks are imported, then served read-only".to_owned())),
     }
     // No funds are created after genesis.
@@ -107,8 +109,9 @@ fn parties(pervade: &PervadeConfig, founders: &[MemberFile]) -> Vec<(&'static st
 }
 
 /// Lists every balance, and any code, storage or nonce that `pervade genesis new` would not have generated.
-fn accounts(spec: &ChainSpec, pervade: &PervadeConfig) -> Vec<(&'static str, String)> {
+fn accounts(spec: &ChainSpec, pervade: &PervadeConfig, founders: &[MemberFile]) -> Vec<(&'static str, String)> {
     let generated = ChainSpec::new_network(NetworkParams {
+        agents: founders.iter().map(|founder| (founder.validator.account, founder.agent())).collect(),
         create2_deployer: true,
         protocol_version: pervade.protocol_version,
         ..NetworkParams::new(spec.chain_id(), pervade.validators.clone())

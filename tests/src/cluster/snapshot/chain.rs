@@ -59,13 +59,14 @@ fn build(cluster: &LocalCluster, accounts: u64, blocks: u64, progress: &Progress
         signers.push((key.address(), Secp256k1Signer::new(&key.to_bytes())?));
     }
     signers.sort_by_key(|(address, _)| *address);
+    let proposers = (0..QUORUM).map(|index| Ok(cluster.voter(index)?.address())).collect::<eyre::Result<Vec<_>>>()?;
     let mut transactions = account_creation_transactions(accounts)?.into_iter();
     let needed = transactions.len().div_ceil(TRANSACTIONS_MAX) as u64;
     ensure!(blocks >= needed, "--blocks must be at least {needed} to create {accounts} accounts");
     for height in 1..=blocks {
         let attributes = ProposalAttributes {
             timestamp,
-            proposer: signers[height as usize % QUORUM].0,
+            proposer: proposers[height as usize % QUORUM],
             supported_version: ProtocolVersion::LATEST,
             time_max: Duration::MAX,
         };

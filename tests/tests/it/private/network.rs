@@ -5,7 +5,7 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use eyre::{ContextCompat, ensure};
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
-use pervade_cli::testnet::{API_KEYS_FILE, member_keystore, voter_keystore};
+use pervade_cli::testnet::{API_KEYS_FILE, member_keys, member_keystore};
 use pervade_contracts::{IGovernance, JoinMember, digest};
 use pervade_tests::{
     cluster::LocalCluster,
@@ -145,12 +145,14 @@ impl Member {
 
     /// Runs a command with the account of the member's validator.
     pub async fn run_as_voter(&self, line: &str) -> eyre::Result<String> {
-        self.read(&format!("{line} --key {}", voter_keystore(&self.root, self.name).display())).await
+        let dir = member_keys(&self.root, self.name).display().to_string();
+        self.read(&format!("{line} --key {dir}/voter.json --password {dir}/voter-password.txt")).await
     }
 
     /// Returns the key of the account of the member's validator.
     pub fn voter(&self) -> eyre::Result<PrivateKeySigner> {
-        Ok(pervade_node::keys::read_keystore(&voter_keystore(&self.root, self.name), "")?)
+        let dir = member_keys(&self.root, self.name);
+        Ok(pervade_node::keys::unlock_keystore(&dir.join("voter.json"), Some(&dir.join("voter-password.txt")))?)
     }
 
     pub async fn client(&self) -> eyre::Result<AccountClient> {
@@ -203,7 +205,6 @@ pub async fn start(root: &Path, gateways: [&str; 2], settings: &[&str]) -> eyre:
     let mut cluster = LocalCluster::create_with(root, MEMBERS.len(), 250, |plan| {
         plan.members = MEMBERS.map(str::to_owned).to_vec();
         plan.member_accounts = true;
-        plan.separate_keys = true;
     })?;
     for (index, config) in gateways.into_iter().enumerate() {
         write_gateway(&cluster.node_dir(index), index as u32, config)?;

@@ -120,9 +120,7 @@ fn as_old(options: &NodeOptions) -> NodeOptions {
 fn vote(cluster: &LocalCluster) -> eyre::Result<()> {
     let proposal = format!("propose upgrade {NEXT} --in 1s");
     for (index, command) in [proposal.as_str(), "vote 1", "vote 1"].into_iter().enumerate() {
-        let file = |name| cluster.node_dir(index).join(name).display().to_string();
-        let key = file("validator.json");
-        let password = file("password.txt");
+        let [key, password] = cluster.key_files(index, "voter")?.map(|file| file.display().to_string());
         let account = ["--rpc", cluster.node(0).rpc.url(), "--key", &key, "--password", &password];
         pervade(&["governance"].into_iter().chain(command.split(' ')).chain(account).collect::<Vec<_>>())?;
     }
@@ -131,7 +129,7 @@ fn vote(cluster: &LocalCluster) -> eyre::Result<()> {
 
 /// Waits until a validator has proposed a new block, which shows that it takes part again.
 async fn wait_for_proposal(cluster: &LocalCluster, index: usize) -> eyre::Result<()> {
-    let account = json!(cluster.signer(index)?.address());
+    let account = json!(cluster.voter(index)?.address());
     let other = cluster.node((index + 1) % 4);
     let mut number = height(other).await?;
     for _ in 0..100 {
