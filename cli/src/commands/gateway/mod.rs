@@ -2,7 +2,7 @@
 pub(super) mod allowance;
 mod list;
 mod probe;
-mod replace;
+pub(super) mod replace;
 
 pub use allowance::AllowanceArgs;
 pub use probe::TryArgs;
@@ -37,7 +37,8 @@ pub enum GatewayCommand {
     List(RemoteArgs),
     /// As the owner of things, set or show how much a gateway may charge you for the gas of their messages
     Allowance(AllowanceArgs),
-    /// As the owner of things, move all of them and your allowance to a gateway's new key
+    /// As the owner of things, move all of them and your allowance to a gateway's new key, and renew the secrets of
+    /// webhooks
     Replace(ReplaceArgs),
 }
 

@@ -2,7 +2,7 @@
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{governance::format_wei, print_field},
+    commands::{governance::format_wei, print_field, thing::renew_secrets},
 };
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
@@ -36,27 +36,64 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), CliError> {
 
     // Plan every move before sending any, so that a refusal changes nothing.
     let account = Account::open(&args.account).await?;
-    let mut moves = Vec::new();
+    let things = things_to_move(&account, old, new).await?;
+    if things.is_empty() {
+        print_field("moved", &format!("0 things and fleets of {}", account.address()));
+    }
+    Box::pin(move_things(&account, &things, old, new)).await?;
+
+    let balance: U256 = account.node.call("eth_getBalance", json!([new, "latest"])).await?;
+    if balance.is_zero() {
+        print_field("warning", &format!("{new} has no funds for gas"));
+    }
+    print_field("next", "restart the gateway with the new key and the same journal directory, unless you already have");
+    Ok(())
+}
+
+/// Returns the account's things, fleets and private streams that the old gateway serves.
+///
+/// # Errors
+/// Returns an error if one of them cannot move to the new gateway.
+pub(in crate::commands) async fn things_to_move(
+    account: &Account,
+    old: Address,
+    new: Address,
+) -> Result<Vec<RegisteredThing>, CliError> {
+    let mut things = Vec::new();
     let owner = account.address();
-    for thing in candidates(&account, old).await? {
+    for thing in candidates(account, old).await? {
         let found: Option<RegisteredThing> = account.node.call("pervade_getThing", json!([thing])).await?;
         let Some(found) = found.filter(|found| found.owner == owner && found.gateways.contains(&old)) else { continue };
-        let others = found.gateways.iter().filter(|gateway| **gateway != new);
-        let gateways: Vec<_> = others.map(|gateway| if *gateway == old { new } else { *gateway }).collect();
-        if found.private && gateways.len() < found.gateways.len() {
+        if found.private && found.gateways.contains(&new) {
             let reason = format!(
                 "{new} already serves the private stream {thing}, and merging two gateways would lose messages in \
                  transit; use a new account, or hand the devices over with `pervade fleet add`"
             );
             return Err(CliError::Setting { setting: "NEW", reason });
         }
-        moves.push(IThings::assignGatewaysCall { thing, gateways });
+        things.push(found);
     }
+    Ok(things)
+}
 
-    for call in &moves {
-        account.send(THINGS_ADDRESS, call).await?;
+/// Moves things, the secrets of their webhooks and the owner's allowance to the new gateway.
+pub(in crate::commands) async fn move_things(
+    account: &Account,
+    things: &[RegisteredThing],
+    old: Address,
+    new: Address,
+) -> Result<(), CliError> {
+    let owner = account.address();
+    for found in things {
+        // The assignment comes last, because a repeated command skips the things that have it.
+        Box::pin(renew_secrets(account, found, old, new)).await?;
+        let others = found.gateways.iter().filter(|gateway| **gateway != new);
+        let gateways = others.map(|gateway| if *gateway == old { new } else { *gateway }).collect();
+        account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing: found.thing, gateways }).await?;
     }
-    print_field("moved", &format!("{} things and fleets of {owner}", moves.len()));
+    if !things.is_empty() {
+        print_field("moved", &format!("{} things and fleets of {owner}", things.len()));
+    }
 
     // The new gateway gets the larger allowance and not the sum, so repeating an interrupted command adds nothing.
     let allowance = async |gateway| account.view(THINGS_ADDRESS, &IThings::allowanceOfCall { owner, gateway }).await;
@@ -67,12 +104,6 @@ pub(super) async fn run(args: &ReplaceArgs) -> Result<(), CliError> {
         account.send(THINGS_ADDRESS, &IThings::setAllowanceCall { gateway: old, value: 0 }).await?;
         print_field("allowance", &format_wei(value));
     }
-
-    let balance: U256 = account.node.call("eth_getBalance", json!([new, "latest"])).await?;
-    if balance.is_zero() {
-        print_field("warning", &format!("{new} has no funds for gas"));
-    }
-    print_field("next", "restart the gateway with the new key and the same journal directory, unless you already have");
     Ok(())
 }
 

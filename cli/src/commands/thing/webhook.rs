@@ -1,11 +1,13 @@
 //! `--webhook`: describes a thing or fleet whose messages arrive by HTTP POST, and creates its secrets.
-use super::{definitions::define_compiled, names, print_field};
+use super::{definitions::define_compiled, names, print_field, private};
 use crate::{CliError, account::Account, commands::mapping::load};
 use alloy_primitives::{Address, B256};
 use clap::{Args, ValueEnum};
 use pervade_bindings::{SECRETS_TERM, SENDER_TERM, SecretHash, WEBHOOK_BASE, WebhookSender};
-use pervade_contracts::fleet;
-use pervade_rpc_types::GatewayStatus;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IThings, fleet};
+use pervade_private_store::Definition;
+use pervade_rpc_types::{GatewayStatus, PrivateDefinition, RegisteredThing};
 use pervade_semantics::{Format, Mapping};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -155,6 +157,72 @@ pub(super) async fn print(account: &Account, thing: B256, url: &str, secrets: &[
             None => print_field("secret", "unchanged; replace it with --new-secret"),
         }
     }
+}
+
+/// Replaces the secrets that a thing's webhooks have for one gateway with new ones for another, and prints those.
+pub(in crate::commands) async fn renew_secrets(
+    account: &Account,
+    thing: &RegisteredThing,
+    old: Address,
+    new: Address,
+) -> Result<(), CliError> {
+    let mut definition = None;
+    if thing.private {
+        let stored =
+            account.node.call::<Option<PrivateDefinition>>("pervade_getPrivateDefinition", json!([thing.thing])).await;
+        definition = stored.ok().flatten().and_then(|stored| Definition::decode(&stored.definition).ok());
+        if definition.is_none() {
+            let warning = format!(
+                "this node or API key cannot read the definition of {}. If it has a webhook, add it again for a new secret",
+                thing.thing
+            );
+            print_field("warning", &warning);
+        }
+    }
+    let description = definition.as_ref().map_or(&thing.description, |definition| &definition.description);
+    let mut document: Value = serde_json::from_str(description).unwrap_or_default();
+    let renewed = renew_in(&mut document, old, new);
+    if renewed.is_empty() {
+        return Ok(());
+    }
+
+    // The secrets are printed first, so that an interruption cannot leave a hash whose secret no one has.
+    for (url, secret) in renewed {
+        print(account, thing.thing, &url, &[secret]).await;
+    }
+    print_field("warning", "the gateway refuses this webhook's messages until its sender has the new secret");
+    let description = document.to_string();
+    match definition {
+        Some(mut definition) => {
+            let previous = definition.hash();
+            definition.description = description;
+            Box::pin(private::replace(account, previous, &definition)).await
+        }
+        None => {
+            let update = IThings::updateCall { thing: thing.thing, description: description.into_bytes().into() };
+            Box::pin(account.send(THINGS_ADDRESS, &update)).await.map(drop)
+        }
+    }
+}
+
+/// Renews the secrets in each form of a description. Returns them with the URLs of their forms.
+fn renew_in(document: &mut Value, old: Address, new: Address) -> Vec<(String, Secret)> {
+    let kinds = document.as_object_mut().into_iter().flat_map(|members| members.values_mut());
+    let affordances = kinds.filter_map(Value::as_object_mut).flat_map(|by_name| by_name.values_mut());
+    let forms = affordances.filter_map(|affordance| affordance.get_mut("forms")?.as_array_mut()).flatten();
+    let mut renewed = Vec::new();
+    for form in forms {
+        let mut hashes: Vec<SecretHash> = serde_json::from_value(form[SECRETS_TERM].clone()).unwrap_or_default();
+        if hashes.iter().all(|hash| hash.gateway != old) || hashes.iter().any(|hash| hash.gateway == new) {
+            continue;
+        }
+        let (text, hash) = SecretHash::generate(new);
+        hashes.retain(|hash| hash.gateway != old);
+        hashes.push(hash);
+        form[SECRETS_TERM] = json!(hashes);
+        renewed.push((form["href"].as_str().unwrap_or_default().to_owned(), Secret { hash, text: Some(text) }));
+    }
+    renewed
 }
 
 #[cfg(test)]
