@@ -23,13 +23,15 @@ use std::{
 };
 use tokio::{
     sync::mpsc,
-    time::{MissedTickBehavior, interval, timeout},
+    time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
 /// The interval at which the keys of an identity provider are read again.
 const KEY_REFRESH_PERIOD: Duration = Duration::from_secs(60);
 /// The shortest such interval that tokens of unknown signers can cause. Anyone can send those.
 const KEY_REFRESH_PERIOD_MIN: Duration = Duration::from_secs(10);
+/// The time in which the response to a request for a restart leaves, before the shutdown closes its connection.
+const RESTART_DELAY: Duration = Duration::from_millis(200);
 
 /// The sources of a node's settings.
 #[derive(Debug, Clone)]
@@ -58,6 +60,8 @@ pub struct ReloadTargets {
     pub access: AccessLists,
     /// The embedded gateway.
     pub gateway: Option<mpsc::Sender<GatewaySetup>>,
+    /// The signal that stops the node for a restart, or `None` for a development node, whose chain may be temporary.
+    pub restart: Option<Shutdown>,
 }
 
 /// Reloads the settings and applies the changes. Clones share their state.
@@ -197,6 +201,16 @@ impl Reloader {
 impl OperatorControl for Reloader {
     fn reload(&self) -> CommandFuture<'_, Reloaded> {
         Box::pin(async { Self::reload(self).await.map_err(|error| error.to_string()) })
+    }
+
+    fn restart(&self) -> Result<(), String> {
+        let shutdown = self.0.targets.get().and_then(|targets| targets.restart.clone());
+        let shutdown = shutdown.ok_or("a development node, or one that is still starting, cannot restart")?;
+        tokio::spawn(async move {
+            sleep(RESTART_DELAY).await;
+            shutdown.trigger_restart();
+        });
+        Ok(())
     }
 
     fn set_log_level(&self, level: &str) -> Result<(), String> {

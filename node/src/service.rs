@@ -261,7 +261,8 @@ impl Node {
             false => None,
         };
         let (gateway, setups) = gateway.map(|RunningGateway { task, setups }| (task, setups)).unzip();
-        let targets = ReloadTargets { network: network.clone(), access: rpc.access.clone(), gateway: setups };
+        let restart = (!config.dev.enabled).then(|| shutdown.clone());
+        let targets = ReloadTargets { network: network.clone(), access: rpc.access.clone(), gateway: setups, restart };
         reloader.attach(config, targets).await;
         tokio::spawn(reload_on_sighup(reloader.clone(), shutdown.clone()));
         tokio::spawn(reloader.clone().follow_provider(shutdown.clone()));

@@ -3,7 +3,13 @@
 //! The first SIGINT or SIGTERM triggers a graceful shutdown, and the second exits immediately. SIGHUP reopens the log
 //! file and reloads the settings.
 use crate::{NodeError, logging};
-use std::{io::IsTerminal, sync::Arc};
+use std::{
+    io::IsTerminal,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::{Notify, watch},
@@ -14,11 +20,12 @@ use tokio::{
 pub struct Shutdown {
     triggered: watch::Sender<bool>,
     hung_up: Arc<Notify>,
+    is_restart: Arc<AtomicBool>,
 }
 
 impl Default for Shutdown {
     fn default() -> Self {
-        Self { triggered: watch::Sender::new(false), hung_up: Arc::default() }
+        Self { triggered: watch::Sender::new(false), hung_up: Arc::default(), is_restart: Arc::default() }
     }
 }
 
@@ -28,9 +35,20 @@ impl Shutdown {
         self.triggered.send_replace(true);
     }
 
+    /// Triggers the shutdown, and asks the owner of the parent signal to start the process again.
+    pub(crate) fn trigger_restart(&self) {
+        self.is_restart.store(true, Ordering::Release);
+        self.trigger();
+    }
+
+    /// Returns whether a child has stopped for a restart, and nothing has asked this signal to stop for good.
+    pub fn wants_restart(&self) -> bool {
+        self.is_restart.load(Ordering::Acquire) && !self.is_triggered()
+    }
+
     /// Returns a signal that follows this one, but can also be triggered alone. It needs a Tokio runtime.
     pub fn child(&self) -> Self {
-        let child = Self { triggered: watch::Sender::new(self.is_triggered()), hung_up: self.hung_up.clone() };
+        let child = Self { triggered: watch::Sender::new(self.is_triggered()), ..self.clone() };
         let parent = self.clone();
         let follower = child.clone();
         tokio::spawn(async move {

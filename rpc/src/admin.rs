@@ -30,6 +30,10 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         Arguments::new(&params, 0)?;
         json(&operator(&api)?.reload().await.map_err(failed)?)
     })?;
+    light(module, "admin_restart", 0, |api, _| {
+        operator(api)?.restart().map_err(failed)?;
+        json(&true)
+    })?;
     light(module, "admin_setLogLevel", 1, |api, arguments| {
         let level: String = arguments.required(0)?;
         operator(api)?.set_log_level(&level).map_err(failed)?;

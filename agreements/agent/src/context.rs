@@ -177,14 +177,18 @@ impl Context {
         if is_usable && self.keys.contains(&agent) {
             return Ok(None);
         }
-        let remedy = "run `pervade agreement agent` with the key of that account";
+        let remedy = format!(
+            "run `pervade agreement agent` with the key of that account, or with the admin's and `--for {account}`"
+        );
         Ok(if self.is_revoked(account)? {
             Some(format!(
                 "{account} is revoked and has no working agent on this node, so the arbiter decides its periods; \
-                 restore the account only if no one else has its key"
+                 run `pervade agreement agent --for {account}` with the admin's key"
             ))
         } else if !is_usable {
-            Some(format!("{agent}, the agent of {account}, is revoked; set another --private.key, and {remedy}"))
+            Some(format!(
+                "{agent}, the agent of {account}, is revoked; run `pervade member rotate agent`, or set another --private.key and {remedy}"
+            ))
         } else {
             (agent == account).then(|| format!("{account} has no agent; {remedy}"))
         })

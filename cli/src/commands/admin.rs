@@ -1,6 +1,6 @@
 //! `pervade admin`: manages a running node over its IPC socket (`--ipcpath`).
 use super::print_field;
-use crate::{CliError, remote::describe_error};
+use crate::{CliError, node_dir::NodeDir, remote::describe_error};
 use clap::{Args, Subcommand};
 use jsonrpsee::core::client::{ClientBuilder, ReceivedMessage, TransportReceiverT, TransportSenderT};
 use pervade_client::rpc;
@@ -40,6 +40,8 @@ pub enum AdminCommand {
     LogLevel(LogLevelArgs),
     /// Reload the settings, like SIGHUP, and report what changed and what needs a restart
     Reload(SocketArgs),
+    /// Stop the node gracefully and start it again, which loads its keys and all settings
+    Restart(SocketArgs),
 }
 
 /// The location of the node's IPC socket.
@@ -51,6 +53,12 @@ pub struct SocketArgs {
 }
 
 impl SocketArgs {
+    /// Returns the socket of the node that runs in a directory.
+    pub(super) fn path_of(&self, node: &NodeDir) -> PathBuf {
+        let default = if node.service_datadir().is_some() { SOCKETS[2].into() } else { node.dir.join(SOCKETS[0]) };
+        self.ipcpath.clone().unwrap_or(default)
+    }
+
     fn path(&self) -> PathBuf {
         self.ipcpath.clone().unwrap_or_else(|| {
             let in_datadir = std::env::var_os("PERVADE_DATADIR").map(|dir| Path::new(&dir).join(SOCKETS[0]));
@@ -128,6 +136,10 @@ pub fn run(command: AdminCommand) -> Result<(), CliError> {
                 print_field("reloaded", "no changes");
             }
         }
+        AdminCommand::Restart(socket) => {
+            super::block_on(restart(&socket.path()))??;
+            print_field("next", "wait for the node with `pervade status --wait 2m`");
+        }
     }
     Ok(())
 }
@@ -145,22 +157,30 @@ fn describe(peer: &Value) -> String {
     format!("{id}  {direction} {address}, block {head}{trusted}  {name}")
 }
 
-/// Calls a JSON-RPC method over the IPC socket.
+/// Asks a node to restart.
+pub(super) async fn restart(path: &Path) -> Result<(), CliError> {
+    request::<bool>(path, "admin_restart", json!([])).await.map(drop)
+}
+
 fn call<T: DeserializeOwned>(path: &Path, method: &'static str, params: Value) -> Result<T, CliError> {
+    super::block_on(request(path, method, params))?
+}
+
+/// Calls a JSON-RPC method over the IPC socket.
+pub(super) async fn request<T: DeserializeOwned>(
+    path: &Path,
+    method: &'static str,
+    params: Value,
+) -> Result<T, CliError> {
     let failed = |reason: String| CliError::Remote { url: path.display().to_string(), reason };
     let hint = "specify the socket from the node's `ipcpath` setting, and run this command as the node's user";
-    super::block_on(async {
-        let stream =
-            UnixStream::connect(path).await.map_err(|error| failed(format!("cannot connect: {error}; {hint}")))?;
-        let (reader, writer) = stream.into_split();
-        let client = ClientBuilder::default()
-            .request_timeout(RESPONSE_TIME_MAX)
-            .build_with_tokio(OneRequest(writer), OneResponse(Some(reader)));
-        let result = rpc::call_once(&client, method, &params, RESPONSE_TIME_MAX).await;
-        result
-            .and_then(|result| rpc::decode_result(method, &result))
-            .map_err(|error| failed(describe_error(&error, false)))
-    })?
+    let stream = UnixStream::connect(path).await.map_err(|error| failed(format!("cannot connect: {error}; {hint}")))?;
+    let (reader, writer) = stream.into_split();
+    let client = ClientBuilder::default()
+        .request_timeout(RESPONSE_TIME_MAX)
+        .build_with_tokio(OneRequest(writer), OneResponse(Some(reader)));
+    let result = rpc::call_once(&client, method, &params, RESPONSE_TIME_MAX).await;
+    result.and_then(|result| rpc::decode_result(method, &result)).map_err(|error| failed(describe_error(&error, false)))
 }
 
 /// A transport that sends one request and then closes the write half, so that the node closes the socket after its

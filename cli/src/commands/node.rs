@@ -18,7 +18,9 @@ use pervade_node::{
 };
 use std::{
     io::Write as _,
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
+    process::Command,
     sync::Arc,
 };
 
@@ -158,7 +160,18 @@ async fn serve(
         node.run().await?;
     }
     tracing::info!("node stopped");
-    Ok(())
+    if shutdown.wants_restart() { Err(start_again()) } else { Ok(()) }
+}
+
+/// Replaces the process with a new run of the same command, and returns only if that fails. A supervisor such as systemd
+/// sees no exit.
+fn start_again() -> CliError {
+    tracing::info!("restarting at the operator's request");
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+        Err(error) => error,
+    };
+    CliError::Stopped { part: "the restart", reason: error.to_string() }
 }
 
 /// Loads the embedded gateway's settings. On a development network, its key defaults to the last funded account.

@@ -37,8 +37,8 @@ mod work;
 
 pub(crate) use executor::head_of;
 pub(crate) use members::member_peers;
-pub use signing::RESTORED_FILE;
 pub(crate) use signing::restored_head;
+pub use signing::{RESTORED_FILE, ROTATED_FILE};
 pub use start::{Cluster, ClusterSettings};
 pub(crate) use startup_sync::HEAD_AGE_SECONDS_MAX;
 pub use startup_sync::RESTORING_FILE;

@@ -10,6 +10,7 @@
 use crate::{NodeError, shutdown::Shutdown};
 use pervade_consensus::{
     ConsensusFiles, DirectoryStore, MissingSignState, PublicKey, RecoveredState, sign_state::SIGN_STATE_FILE,
+    signing::consensus_address,
 };
 use pervade_p2p::{NetworkEvent, NetworkEvents, PeerId, limits::EXCLUSIVE_CONNECTION_AGE};
 use std::{
@@ -52,6 +53,33 @@ pub(crate) fn restored_head(directory: &Path) -> Result<u64, NodeError> {
         text => text.and_then(|text| text.trim().parse::<u64>().map_err(io::Error::other)),
     };
     number.map_err(NodeError::file("read", path))
+}
+
+/// The file in the data directory in which `pervade member rotate` records the address of a consensus key that it has
+/// just generated, and that has therefore signed nothing.
+pub const ROTATED_FILE: &str = "rotated";
+
+/// Removes the former key's sign state and WAL in `directory`, if [`ROTATED_FILE`] names `key`. Returns whether it does.
+///
+/// [`finish_rotation`] must follow before the key signs, or the next start would forget those signatures.
+pub(super) fn begin_rotation(datadir: &Path, directory: &Path, key: Option<&PublicKey>) -> Result<bool, NodeError> {
+    let path = datadir.join(ROTATED_FILE);
+    let named = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        text => text.map_err(NodeError::file("read", path))?,
+    };
+    let is_new = key.and_then(consensus_address).is_some_and(|address| address.to_string() == named.trim());
+    if is_new && directory.exists() {
+        fs::remove_dir_all(directory).map_err(NodeError::file("remove", directory))?;
+    }
+    Ok(is_new)
+}
+
+/// Durably removes [`ROTATED_FILE`].
+pub(super) fn finish_rotation(datadir: &Path) -> Result<(), NodeError> {
+    let path = datadir.join(ROTATED_FILE);
+    let removed = fs::remove_file(&path).and_then(|()| pervade_host::fs::sync_parent(&path));
+    removed.map_err(NodeError::file("remove", path))
 }
 
 /// The inputs for deciding what to do about a missing sign state.

@@ -108,7 +108,9 @@ impl Cluster {
         // Only a local key has a local sign state.
         let public_key = signer.as_ref().map(Signer::public_key);
         let restored_head = signing::restored_head(&settings.datadir)?;
+        let is_rotated = signing::begin_rotation(&settings.datadir, &settings.directory, public_key.as_ref())?;
         let (missing, early) = match &public_key {
+            Some(_) if is_rotated => (MissingSignState::Create { low_watermark: 0 }, Vec::new()),
             Some(key) if signing::is_missing(&settings.directory) => {
                 let context = signing::RecoveryContext {
                     head: head.number(),
@@ -124,6 +126,9 @@ impl Cluster {
         };
         let (files, recovered) =
             signing::open(&settings.directory, head.number(), restored_head, &chain, public_key.as_ref(), missing)?;
+        if is_rotated {
+            signing::finish_rotation(&settings.datadir)?;
+        }
         let files = Arc::new(Mutex::new(files));
 
         let (broadcast_sender, broadcast_receiver) = mpsc::channel(transactions::BROADCAST_QUEUE_MAX);

@@ -13,6 +13,7 @@ mod monitoring;
 mod operators;
 mod panics;
 mod private;
+mod rotation;
 mod scheduled;
 mod signer;
 mod sim;

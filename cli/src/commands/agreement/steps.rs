@@ -8,10 +8,14 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::private::confirm,
+    commands::{
+        print_field,
+        private::{confirm, node_status},
+    },
 };
 use alloy_primitives::{Address, B256, utils::format_ether};
 use clap::{ArgGroup, Args};
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements::setAgentOfCall};
 use pervade_rpc_types::{
     ActionKind, ActionRequest, AgreementAction, AgreementPeriod, PeriodStage, PreparedTransaction, TrustRequest,
 };
@@ -122,6 +126,9 @@ pub struct AgentArgs {
     /// Account of the agent, which replaces any other in all your agreements [default: the node's agent]
     #[arg(value_name = "ADDRESS")]
     pub agent: Option<Address>,
+    /// As a member's admin, name the agent of another of its accounts or contracts, which may be revoked
+    #[arg(long = "for", value_name = "ACCOUNT")]
+    pub principal: Option<Address>,
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
@@ -214,8 +221,19 @@ pub(super) async fn trust(args: &TrustArgs) -> Result<(), CliError> {
 }
 
 pub(super) async fn agent(args: &AgentArgs) -> Result<(), CliError> {
-    let action = ActionRequest { kind: ActionKind::SetAgent, agent: args.agent, ..Default::default() };
-    take(&Account::open(&args.account).await?, action, args.yes).await
+    let account = Account::open(&args.account).await?;
+    let Some(principal) = args.principal else {
+        let action = ActionRequest { kind: ActionKind::SetAgent, agent: args.agent, ..Default::default() };
+        return take(&account, action, args.yes).await;
+    };
+    let agent = match args.agent {
+        Some(agent) => Some(agent),
+        None => node_status(&account.node).await?.account,
+    };
+    let agent = agent.ok_or_else(|| account.node.error("this node has no agent; pass its ADDRESS".into()))?;
+    account.send(AGREEMENTS_ADDRESS, &setAgentOfCall { account: principal, agent }).await?;
+    print_field("agent", &format!("{agent} now states and rules for {principal}"));
+    Ok(())
 }
 
 pub(super) async fn consent(args: &ConsentArgs) -> Result<(), CliError> {

@@ -40,7 +40,7 @@ pub enum ProposeCommand {
     /// A change that the arguments describe completely.
     #[command(flatten)]
     Change(ChangeCommand),
-    /// Generate a new consensus key for your validator, and propose it
+    /// Generate a new consensus key for a remote signer, and propose it. Otherwise use `pervade member rotate`
     KeyRotation(RotateArgs),
 }
 

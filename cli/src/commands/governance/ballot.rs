@@ -55,6 +55,8 @@ pub(super) struct Ballot {
     /// The latest block when the votes were loaded, or 0 if they were not.
     pub(super) head: u64,
     pub(super) proposed_key: Option<ProposedKey>,
+    /// The validator whose seat an open proposal moves to another account, if the votes were loaded.
+    pub(super) replaced: Option<Address>,
 }
 
 /// Returns the current validators.
@@ -103,6 +105,7 @@ pub(super) async fn load_summary(
         effective_from: None,
         head: 0,
         proposed_key: None,
+        replaced: None,
     })
 }
 
@@ -115,6 +118,11 @@ pub(super) async fn load_details(node: &Remote, id: U256, now_s: u64) -> Result<
         seat.vote = history.votes.get(&seat.account).copied();
     }
     ballot.effective_from = history.effective_from;
+    if let GovernanceChange::Validator { account, public_key, power: 1.. } = &ballot.change {
+        let validators = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::validatorsCall {}).await?;
+        let holder = validators.iter().find(|validator| validator.publicKey == *public_key).map(|it| it.account);
+        ballot.replaced = holder.filter(|holder| holder != account && ballot.is_open());
+    }
     if ballot.waits_for_key()
         && let Some(account) = ballot.change.key().and_then(key_account)
     {
@@ -219,7 +227,7 @@ impl Ballot {
     }
 
     /// Returns whether the validators have approved a key that has not cast its own vote yet.
-    fn waits_for_key(&self) -> bool {
+    pub(super) fn waits_for_key(&self) -> bool {
         self.status == ProposalStatus::Open && self.missing() == 0
     }
 
@@ -251,6 +259,7 @@ impl Ballot {
             ("by", self.proposer.to_string()),
             ("votes", format!("power {} in favor, {} against", self.in_favor, self.against)),
         ];
+        lines.extend(self.replaced.map(|account| ("replaces", format!("validator {account}, which has this key"))));
         let voters = |vote: Option<bool>| {
             let voters = self.seats.iter().filter(move |seat| seat.vote == vote);
             voters.map(|seat| format!("{} (power {})", seat.account, seat.power))
@@ -283,7 +292,10 @@ impl Ballot {
                     GovernanceChange::Validator { account, .. }
                         if self.seats.iter().any(|seat| seat.account == account) =>
                     {
-                        format!("vote with the new key: {}", vote("next/validator.json", "next/password.txt"))
+                        format!(
+                            "`pervade member rotate` continues; for a remote signer, vote with the new key: {}",
+                            vote("next/validator.json", "next/password.txt")
+                        )
                     }
                     _ => {
                         format!("start the node that has the new key: it votes with {account} as soon as it is synced")
@@ -334,6 +346,7 @@ mod tests {
             effective_from: None,
             head: 0,
             proposed_key: None,
+            replaced: None,
         }
     }
 
@@ -369,10 +382,7 @@ mod tests {
         ballot.change = GovernanceChange::Validator { account: seat, public_key: vec![2; 33].into(), power: 1 };
         ballot.proposed_key = Some(ProposedKey { account: Address::repeat_byte(8), balance: U256::ONE, can_pay: true });
         let text = text(&ballot);
-        assert!(
-            text.contains("next vote with the new key: pervade governance vote 3 --key next/validator.json"),
-            "{text}"
-        );
+        assert!(text.contains("vote with the new key: pervade governance vote 3 --key next/validator.json"), "{text}");
     }
 
     #[test]

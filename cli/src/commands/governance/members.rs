@@ -1,5 +1,9 @@
 //! `pervade member`: founds, joins and lists members, and manages a member's accounts and nodes.
-use super::{change::describe_permissions, print_field};
+use super::{
+    change::describe_permissions,
+    print_field,
+    rotation::{self, RotationArgs},
+};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
@@ -42,6 +46,8 @@ pub enum MemberCommand {
     Trust(TrustArgs),
     /// As a member's admin, prepare and list a second node, which holds every private batch too
     SecondNode(SecondNodeArgs),
+    /// Replace one of this member's keys, and take every step that keeps the member working
+    Rotate(RotationArgs),
     /// List the members with their accounts and nodes
     List(RemoteArgs),
     /// As a member's admin, let one of its nodes connect to the closed network
@@ -139,6 +145,7 @@ pub fn run(command: MemberCommand) -> Result<(), CliError> {
             MemberCommand::Activate(args) => Box::pin(activate(&args)).await,
             MemberCommand::Trust(args) => founding::trust(&args),
             MemberCommand::SecondNode(args) => Box::pin(founding::second_node(args)).await,
+            MemberCommand::Rotate(args) => rotation::run(&args).await,
             MemberCommand::List(args) => list(&Remote::new(&args.rpc)).await,
             MemberCommand::AddNode(args) => manage(&args.admin, &IGovernance::addNodeCall { node: args.node.0 }).await,
             MemberCommand::RemoveNode(args) => {
@@ -173,7 +180,7 @@ pub(in crate::commands) async fn all(node: &Remote) -> Result<Vec<IGovernance::M
 }
 
 /// Calls a Governance function on the latest state, as if in the block with this number.
-async fn view_in<C: SolCall>(node: &Remote, number: U64, call: &C) -> Result<C::Return, CliError> {
+pub(super) async fn view_in<C: SolCall>(node: &Remote, number: U64, call: &C) -> Result<C::Return, CliError> {
     let transaction = json!({ "to": GOVERNANCE_ADDRESS, "data": Bytes::from(call.abi_encode()) });
     let output: Bytes = node.call("eth_call", json!([transaction, "latest", {}, { "number": number }])).await?;
     C::abi_decode_returns(&output).map_err(|error| node.error(format!("{}: {error}", C::SIGNATURE)))
@@ -265,7 +272,7 @@ async fn member_id(node: &Remote, name: &str) -> Result<u32, CliError> {
     }
 }
 
-async fn sign_consent(node: &Remote, name: &str, key: &PrivateKeySigner) -> Result<Bytes, CliError> {
+pub(super) async fn sign_consent(node: &Remote, name: &str, key: &PrivateKeySigner) -> Result<Bytes, CliError> {
     let domain: TypedDataDomain = node.call("pervade_signingDomain", json!([])).await?;
     let signature = key.sign_hash_sync(&digest(
         &JoinMember { member: name.to_owned() },

@@ -5,6 +5,7 @@ mod change;
 mod members;
 mod quorum;
 mod rotate;
+mod rotation;
 mod rules;
 mod units;
 mod upgrade;

@@ -1,0 +1,116 @@
+//! The rotations of the keys that people hold: those of the admin, the voter and the treasury.
+use super::{
+    Interruption, KeyRole,
+    member::{Member, Standing},
+    print_field,
+    votes::Motion,
+};
+use crate::{
+    CliError,
+    commands::governance::change::{GovernanceChange, PERMISSIONS},
+};
+use alloy_primitives::Address;
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::IGovernance;
+
+pub(super) async fn treasury(member: &Member<'_>) -> Result<(), Interruption> {
+    let slot = member.slot(KeyRole::Treasury);
+    let change = slot.begin(None)?;
+    if !slot.is_installed() {
+        member.add_account(&change.new).await?;
+        slot.install()?;
+    }
+    member.retire(&slot, &change).await?;
+    Ok(slot.end()?)
+}
+
+pub(super) async fn admin(member: &Member<'_>) -> Result<(), Interruption> {
+    let slot = member.slot(KeyRole::Admin);
+    let entry = member.entry().await?;
+    let change = slot.begin(Some(entry.admin))?;
+    let old = change.old;
+    let admin = change.new.address();
+    if !slot.is_installed() {
+        member.fund(admin).await?;
+        let is_admin = async || member.entry().await.map(|entry| entry.admin == admin);
+        let coming = member.coming_admin().await?;
+        if coming == old && entry.admin == old && slot.current().exists() {
+            member.add_account(&change.new).await?;
+            member.manage(GOVERNANCE_ADDRESS, &IGovernance::setAdminCall { admin }).await?;
+        } else if coming != admin {
+            let permissions = entry.permissions;
+            let names = PERMISSIONS.iter().enumerate().filter(|(bit, _)| permissions & (1_u8 << *bit) != 0);
+            let names = Vec::from_iter(names.map(|(_, (name, _))| *name)).join(",");
+            let arguments = format!("member {} {admin} --permissions {names}", entry.name);
+            let admission = GovernanceChange::Admission { name: entry.name, admin, permissions, nodes: Vec::new() };
+            let motion = Motion { change: admission, arguments, key: &change.new, slot: &slot };
+            print_field(
+                "warning",
+                "if the key was stolen, check `pervade member list` afterward for the thief's accounts and nodes",
+            );
+            Box::pin(motion.pass(member, &is_admin)).await?;
+        }
+        Box::pin(member.advance(&member.account(&change.new).await?, &is_admin)).await?;
+        slot.install()?;
+    }
+
+    member.retire(&slot, &change).await?;
+    // The old key's agreements continue, also if a thief has named another agent for them.
+    if let Some(agent) = own_agent(member, old).await? {
+        member.name_agent(admin, agent).await?;
+        if member.standing(member.agent_of(old).await?).await? != Standing::Active {
+            member.name_agent(old, agent).await?;
+        }
+    }
+    let warning = format!(
+        "the things and agreements of {old} continue, but no one can change them or withdraw their money while it is \
+         revoked. If no one else has that key, `pervade member add-account {old}` restores it"
+    );
+    print_field("warning", &warning);
+    Ok(slot.end()?)
+}
+
+pub(super) async fn voter(member: &Member<'_>) -> Result<(), Interruption> {
+    let slot = member.slot(KeyRole::Voter);
+    let validators = member.validators().await?;
+    let mut on_chain = None;
+    for validator in &validators {
+        if member.standing(validator.account).await? != Standing::Outside {
+            on_chain = Some(validator.account);
+        }
+    }
+    let change = slot.begin(on_chain)?;
+    let old = change.old;
+    let account = change.new.address();
+    if !slot.is_installed() {
+        member.add_account(&change.new).await?;
+        member.fund(account).await?;
+        if let Some(agent) = own_agent(member, old).await? {
+            member.name_agent(account, agent).await?;
+        }
+        if let Some(seat) = validators.iter().find(|validator| validator.account == old) {
+            let arguments = format!("validator {account}:{}:{}", seat.publicKey, seat.power);
+            let moved = GovernanceChange::Validator { account, public_key: seat.publicKey.clone(), power: seat.power };
+            let has_seat = async || member.validators().await.map(|all| all.iter().any(|it| it.account == account));
+            Box::pin(Motion { change: moved, arguments, key: &change.new, slot: &slot }.pass(member, has_seat)).await?;
+        }
+        slot.install()?;
+    }
+    member.retire(&slot, &change).await?;
+    Ok(slot.end()?)
+}
+
+/// Returns the agent in the node's directory. Without that directory, it is the agent that an old account or the voter has
+/// named, if that belongs to the member.
+async fn own_agent(member: &Member<'_>, old: Address) -> Result<Option<Address>, CliError> {
+    let mut candidates = Vec::from_iter(member.slot(KeyRole::Agent).address()?);
+    for account in [Some(old), member.slot(KeyRole::Voter).address()?].into_iter().flatten() {
+        candidates.extend(Some(member.agent_of(account).await?).filter(|agent| *agent != account));
+    }
+    for agent in candidates {
+        if member.standing(agent).await? == Standing::Active {
+            return Ok(Some(agent));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,49 @@
+//! The rotation of a node's API keys. It needs no state of its own, because a repeated command replaces them again.
+use super::{RotationArgs, print_field};
+use crate::{
+    CliError,
+    commands::admin,
+    node_dir::CLIENT_FILE,
+    testnet::{API_KEYS_FILE, new_secret},
+};
+use pervade_node::keys::read_api_keys;
+use serde_json::{Value, json};
+use std::{cmp::Reverse, fs};
+
+pub(super) async fn rotate(args: &RotationArgs) -> Result<(), CliError> {
+    let node = &args.dirs.node;
+    let file = node.dir.join(API_KEYS_FILE);
+    let keys = read_api_keys(&file)?;
+    let mut text = fs::read_to_string(&file).map_err(CliError::file("read", &file))?;
+    let secrets = keys.iter().flat_map(|key| [Some(&key.secret), key.wallet_secret.as_ref()]).flatten();
+    let changes = Vec::from_iter(secrets.map(|old| (old.as_str(), new_secret())));
+    // One key may be a part of another.
+    let mut longest_first = Vec::from_iter(&changes);
+    longest_first.sort_by_key(|(old, _)| Reverse(old.len()));
+    for (old, new) in longest_first {
+        text = text.replace(old, new);
+    }
+    node.write(API_KEYS_FILE, text.as_bytes())?;
+
+    // After an interruption, the script can have a key that the file has lost. It then gets the first one.
+    let script = node.dir.join(CLIENT_FILE);
+    if let Ok(text) = fs::read_to_string(&script)
+        && let Some((start, own)) = text.trim_end().strip_suffix('\'').and_then(|line| line.rsplit_once('/'))
+        && let Some((_, new)) = changes.iter().find(|(old, _)| *old == own).or(changes.first())
+    {
+        node.write(CLIENT_FILE, format!("{start}/{new}'\n").as_bytes())?;
+        print_field("next", &format!("connect your shell again: . {}", script.display()));
+    }
+
+    let socket = args.socket.path_of(node);
+    if socket.exists() {
+        admin::request::<Value>(&socket, "admin_reload", json!([])).await?;
+    } else {
+        print_field("warning", "a running node accepts the old keys until it has this file and you reload it");
+    }
+    print_field(
+        "next",
+        &format!("give the keys in {} to your second node, separate gateways and sinks", file.display()),
+    );
+    Ok(())
+}

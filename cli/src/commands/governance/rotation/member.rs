@@ -1,0 +1,252 @@
+//! The member whose key is rotated, and the steps on chain that the rotations share.
+use super::{
+    KeyRole, POLL_PERIOD, RotationArgs, print_field,
+    slot::{KeyChange, KeySlot},
+};
+use crate::{
+    CliError,
+    account::Account,
+    commands::{
+        founding::own_file,
+        governance::{format_wei, members},
+    },
+    remote::Remote,
+};
+use alloy_primitives::{Address, Bytes, U64, U256};
+use alloy_signer_local::PrivateKeySigner;
+use alloy_sol_types::SolCall;
+use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS};
+use pervade_contracts::{
+    IGovernance,
+    agreements::{
+        AGREEMENTS_ADDRESS,
+        IAgreements::{agentOfCall, setAgentOfCall},
+    },
+};
+use pervade_node::keys::{read_keystore, read_password};
+use serde_json::json;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// The roles of the keys in `--keys`.
+const OFFLINE_ROLES: [KeyRole; 3] = [KeyRole::Admin, KeyRole::Voter, KeyRole::Treasury];
+/// The most that a new account gets before it takes over the funds of the old one, in wei.
+const FIRST_FUNDS_WEI: u64 = 1_000_000_000_000_000_000;
+/// The gas whose price an old account keeps for its last transfer, even if the base fee rises.
+const TRANSFER_RESERVE_GAS: u64 = 200_000;
+
+/// The relation of an account to the member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    Active,
+    Revoked,
+    Outside,
+}
+
+/// A member with its offline keys and its node.
+pub(super) struct Member<'a> {
+    pub(super) args: &'a RotationArgs,
+    pub(super) node: Remote,
+    /// The directory of the offline keys.
+    keys: PathBuf,
+    id: u32,
+}
+
+impl<'a> Member<'a> {
+    /// Finds the member to which the offline keys belong. Any of them may be lost.
+    pub(super) async fn open(args: &'a RotationArgs) -> Result<Self, CliError> {
+        let keys = match &args.dirs.keys {
+            Some(keys) => keys.clone(),
+            None => args.dirs.offline(&own_file(&args.dirs.node)?.member.name),
+        };
+        let node = Remote::new(&args.remote.rpc);
+        for role in OFFLINE_ROLES {
+            let Some(account) = KeySlot::new(&keys, role).address()? else { continue };
+            let id = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?.memberId;
+            if id != 0 {
+                return Ok(Self { args, node, keys, id });
+            }
+        }
+        let reason =
+            format!("{} has no key of a member of this network; name the directory from `member init`", keys.display());
+        Err(CliError::Setting { setting: "keys", reason })
+    }
+
+    pub(super) fn slot(&self, role: KeyRole) -> KeySlot {
+        KeySlot::new(if OFFLINE_ROLES.contains(&role) { &self.keys } else { &self.args.dirs.node.dir }, role)
+    }
+
+    pub(super) async fn account(&self, key: &PrivateKeySigner) -> Result<Account, CliError> {
+        Box::pin(Account::with_key(self.node.clone(), key.clone())).await
+    }
+
+    /// Opens the account of a role, whose key must exist.
+    pub(super) async fn account_of(&self, role: KeyRole) -> Result<Account, CliError> {
+        let slot = self.slot(role);
+        self.account(&slot.key()?.ok_or_else(|| slot.missing())?).await
+    }
+
+    /// Opens every keystore in `--keys` that has a password file: `NAME.json` or `NAME.*.json`, with `NAME-password.txt`.
+    pub(super) fn offline_keys(&self) -> Result<Vec<PrivateKeySigner>, CliError> {
+        let mut keys = Vec::new();
+        for entry in fs::read_dir(&self.keys).map_err(CliError::file("read", &self.keys))? {
+            let file = entry.map_err(CliError::file("read", &self.keys))?.path();
+            if let Some(password) = password_of(&file) {
+                keys.push(read_keystore(&file, &read_password(Some(&password))?)?);
+            }
+        }
+        Ok(keys)
+    }
+
+    pub(super) async fn view<C: SolCall>(&self, call: &C) -> Result<C::Return, CliError> {
+        Box::pin(self.node.view(None, GOVERNANCE_ADDRESS, call)).await
+    }
+
+    /// Returns the member's entry in the latest block.
+    pub(super) async fn entry(&self) -> Result<IGovernance::Member, CliError> {
+        self.view(&IGovernance::memberCall { memberId: self.id }).await
+    }
+
+    /// Returns the member's admin once all enacted changes are in effect.
+    pub(super) async fn coming_admin(&self) -> Result<Address, CliError> {
+        let call = IGovernance::memberCall { memberId: self.id };
+        Ok(self.view_ahead(ENACTMENT_DELAY_BLOCKS, &call).await?.admin)
+    }
+
+    /// Returns the validators that decide the next block.
+    pub(super) async fn validators(&self) -> Result<Vec<IGovernance::Validator>, CliError> {
+        self.view_ahead(1, &IGovernance::validatorsCall {}).await
+    }
+
+    async fn view_ahead<C: SolCall>(&self, blocks: u64, call: &C) -> Result<C::Return, CliError> {
+        let head: U64 = self.node.call("eth_blockNumber", json!([])).await?;
+        Box::pin(members::view_in(&self.node, head.saturating_add(U64::from(blocks)), call)).await
+    }
+
+    pub(super) async fn standing(&self, account: Address) -> Result<Standing, CliError> {
+        let found = self.view(&IGovernance::memberOfCall { account }).await?;
+        Ok(match (found.memberId == self.id, found.active) {
+            (true, true) => Standing::Active,
+            (true, false) => Standing::Revoked,
+            (false, _) => Standing::Outside,
+        })
+    }
+
+    pub(super) async fn agent_of(&self, account: Address) -> Result<Address, CliError> {
+        Box::pin(self.node.view(None, AGREEMENTS_ADDRESS, &agentOfCall { account })).await
+    }
+
+    /// Sends a transaction as the admin.
+    pub(super) async fn manage(&self, to: Address, call: &impl SolCall) -> Result<(), CliError> {
+        let admin = self.account_of(KeyRole::Admin).await?;
+        Box::pin(admin.transact(to, U256::ZERO, call.abi_encode().into())).await.map(drop)
+    }
+
+    pub(super) async fn name_agent(&self, account: Address, agent: Address) -> Result<(), CliError> {
+        if self.agent_of(account).await? != agent {
+            self.manage(AGREEMENTS_ADDRESS, &setAgentOfCall { account, agent }).await?;
+            print_field("agent", &format!("{agent} now states and rules for {account}"));
+        }
+        Ok(())
+    }
+
+    /// Makes a key an account of the member.
+    pub(super) async fn add_account(&self, key: &PrivateKeySigner) -> Result<(), CliError> {
+        let account = key.address();
+        if self.standing(account).await? == Standing::Active {
+            return Ok(());
+        }
+        let consent = Box::pin(members::sign_consent(&self.node, &self.entry().await?.name, key)).await?;
+        self.manage(GOVERNANCE_ADDRESS, &IGovernance::addAccountCall { account, consent }).await
+    }
+
+    async fn balance(&self, account: Address) -> Result<U256, CliError> {
+        self.node.call("eth_getBalance", json!([account, "latest"])).await
+    }
+
+    /// Gives a new account its first funds, from the richest of the offline keys that may still send.
+    pub(super) async fn fund(&self, account: Address) -> Result<(), CliError> {
+        if !self.balance(account).await?.is_zero() {
+            return Ok(());
+        }
+        let mut payers = Vec::new();
+        for role in OFFLINE_ROLES {
+            let Some(payer) = self.slot(role).address()? else { continue };
+            if self.view(&IGovernance::permissionsOfCall { account: payer }).await? != 0 {
+                payers.push((self.balance(payer).await?, role));
+            }
+        }
+        let richest = payers.into_iter().max_by_key(|(balance, _)| *balance);
+        // On a chain with free gas, no one may have any funds.
+        let Some((balance, role)) = richest.filter(|(balance, _)| !balance.is_zero()) else { return Ok(()) };
+        let amount = (balance / U256::from(10)).min(U256::from(FIRST_FUNDS_WEI));
+        transfer(&self.account_of(role).await?, account, amount).await
+    }
+
+    /// Moves the old account's funds to the new one, and revokes it.
+    pub(super) async fn retire(&self, slot: &KeySlot, change: &KeyChange) -> Result<(), CliError> {
+        let old = change.old;
+        let is_active = self.standing(old).await? == Standing::Active;
+        let price: U256 = self.node.call("eth_gasPrice", json!([])).await?;
+        let amount = self.balance(old).await?.saturating_sub(price.saturating_mul(U256::from(TRANSFER_RESERVE_GAS)));
+        if !amount.is_zero() {
+            let funds = format!("{} of {old}", format_wei(amount.saturating_to()));
+            // A thief who spends at the same time must not prevent the revocation.
+            match slot.former_key(old)?.filter(|_| is_active) {
+                Some(key) => match transfer(&self.account(&key).await?, change.new.address(), amount).await {
+                    Ok(()) => print_field("moved", &funds),
+                    Err(error) => print_field("warning", &format!("the {funds} stay frozen: {error}")),
+                },
+                None => print_field("warning", &format!("the {funds} stay frozen, because its key is lost or revoked")),
+            }
+        }
+        if is_active {
+            self.manage(GOVERNANCE_ADDRESS, &IGovernance::revokeAccountCall { account: old }).await?;
+            print_field("revoked", &old.to_string());
+        }
+        Ok(())
+    }
+
+    /// Causes the blocks after which an enacted change is in effect, because an idle chain may not produce them.
+    pub(super) async fn advance(
+        &self,
+        sender: &Account,
+        is_in_effect: &impl AsyncFn() -> Result<bool, CliError>,
+    ) -> Result<(), CliError> {
+        let cause_blocks = async {
+            for _ in 0..=ENACTMENT_DELAY_BLOCKS {
+                if is_in_effect().await? {
+                    return Ok(());
+                }
+                transfer(sender, sender.address(), U256::ZERO).await?;
+            }
+            Err(self.node.error("a later change has undone this one; see `pervade governance list`".into()))
+        };
+        // After a new consensus key has taken effect, there may be no further block until its node runs.
+        let watch = async {
+            loop {
+                tokio::time::sleep(POLL_PERIOD).await;
+                if is_in_effect().await? {
+                    return Ok::<(), CliError>(());
+                }
+            }
+        };
+        tokio::select! {
+            result = Box::pin(cause_blocks) => result,
+            result = Box::pin(watch) => result,
+        }
+    }
+}
+
+async fn transfer(from: &Account, to: Address, amount: U256) -> Result<(), CliError> {
+    Box::pin(from.transact(to, amount, Bytes::new())).await.map(drop)
+}
+
+/// Returns the password file of a keystore in `--keys`, or `None` if the file is something else.
+fn password_of(file: &Path) -> Option<PathBuf> {
+    let name = file.file_name()?.to_str()?.strip_suffix(".json")?;
+    let password = file.with_file_name(format!("{}-password.txt", name.split('.').next()?));
+    password.exists().then_some(password)
+}

@@ -1,0 +1,187 @@
+//! Replaces each key of a member with `pervade member rotate`.
+use alloy_primitives::{Address, Bytes};
+use alloy_sol_types::SolCall;
+use eyre::{ContextCompat, ensure};
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_cli::testnet::{API_KEYS_FILE, member_keys};
+use pervade_contracts::{
+    IGovernance::memberOfCall,
+    agreements::{AGREEMENTS_ADDRESS, IAgreements::agentOfCall},
+};
+use pervade_node::keys::stored_address;
+use pervade_tests::{
+    cluster::LocalCluster,
+    gateway::wait_until,
+    harness::{Rpc, free_port_range, parse_quantity, run_command},
+};
+use serde_json::json;
+use std::{fs, path::PathBuf, time::Duration};
+
+const WAIT: Duration = Duration::from_secs(60);
+
+/// The operator of the first of two members.
+struct Operator {
+    cluster: LocalCluster,
+    dir: PathBuf,
+    keys: PathBuf,
+}
+
+impl Operator {
+    fn url(&self) -> eyre::Result<String> {
+        let keys = fs::read_to_string(self.dir.join(API_KEYS_FILE))?;
+        Ok(format!("{}/{}", self.cluster.node(0).rpc.url(), keys.split_whitespace().next().wrap_err("no API key")?))
+    }
+
+    fn run(&self, line: &str) -> eyre::Result<String> {
+        let output = run_command(format!("{line} --rpc {}", self.url()?).split_whitespace())?;
+        ensure!(
+            output.status.success(),
+            "{line}: {}{}\n{}",
+            output.stdout,
+            output.stderr,
+            self.cluster.node(0).log_tail()
+        );
+        Ok(output.stdout)
+    }
+
+    fn run_as(&self, index: usize, role: &str, line: &str) -> eyre::Result<String> {
+        let [key, password] = self.cluster.key_files(index, role)?;
+        self.run(&format!("{line} --key {} --password {}", key.display(), password.display()))
+    }
+
+    fn attempt(&self, role: &str, flags: &str) -> eyre::Result<String> {
+        self.run(&format!("member rotate {role} --dir {} --keys {} {flags}", self.dir.display(), self.keys.display()))
+    }
+
+    fn rotate(&self, role: &str) -> eyre::Result<String> {
+        let output = self.attempt(role, "")?;
+        ensure!(printed(&output, "rotated") == role, "{output}");
+        Ok(output)
+    }
+
+    /// Rotates a key with the other member's vote. The command is repeated, and must not propose again.
+    fn rotate_by_vote(&self, role: &str) -> eyre::Result<String> {
+        let first = self.attempt(role, "--no-wait")?;
+        let again = self.attempt(role, "--no-wait")?;
+        let proposal = printed(&first, "proposal");
+        ensure!(again.contains("waiting") && printed(&again, "proposal") == proposal, "{first}{again}");
+        let voted = self.run_as(1, "voter", &format!("governance vote {}", proposal.trim_end_matches(':')))?;
+        let last = self.rotate(role)?;
+        ensure!(printed(&last, "new") == printed(&first, "new"), "{first}{voted}{last}");
+        Ok(last)
+    }
+
+    fn account(&self, role: &str) -> eyre::Result<Address> {
+        let dir = if ["agent", "gateway"].contains(&role) { &self.dir } else { &self.keys };
+        stored_address(&dir.join(format!("{role}.json")))?.wrap_err("no address")
+    }
+
+    async fn view<C: SolCall>(&self, to: Address, call: &C) -> eyre::Result<C::Return> {
+        let call = json!([{ "to": to, "data": Bytes::from(call.abi_encode()) }, "latest"]);
+        let output: Bytes = serde_json::from_value(self.cluster.node(0).rpc.call("eth_call", call).await?)?;
+        Ok(C::abi_decode_returns(&output)?)
+    }
+
+    async fn agent_of(&self, account: Address) -> eyre::Result<Address> {
+        self.view(AGREEMENTS_ADDRESS, &agentOfCall { account }).await
+    }
+
+    /// Checks that a role has a new account of the member, and that the old one is revoked.
+    async fn check_replaced(&self, role: &str, output: &str) -> eyre::Result<()> {
+        for (account, is_active) in [(printed(output, "old").parse()?, false), (self.account(role)?, true)] {
+            let found = self.view(GOVERNANCE_ADDRESS, &memberOfCall { account }).await?;
+            ensure!(found.memberId == 1 && found.active == is_active, "{account}: {output}");
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first word of a command's first line with this label.
+fn printed<'a>(output: &'a str, label: &str) -> &'a str {
+    let line = output.lines().find_map(|line| line.strip_prefix(label));
+    line.and_then(|line| line.split_whitespace().next()).unwrap_or_default()
+}
+
+/// Returns the URL and the secret of each webhook in the output of a command.
+fn webhooks(output: &str) -> Vec<[&str; 2]> {
+    let values =
+        |label: &'static str| output.lines().map(move |line| printed(line, label)).filter(|value| !value.is_empty());
+    values("webhook").zip(values("secret")).map(|(url, secret)| [url, secret]).collect()
+}
+
+async fn is_accepted([url, secret]: [&str; 2]) -> eyre::Result<bool> {
+    let client = reqwest::Client::builder().no_proxy().build()?;
+    Ok(client.post(url).bearer_auth(secret).body(r#"{"temperature": 4}"#).send().await?.status().is_success())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> eyre::Result<()> {
+    let root = tempfile::tempdir()?;
+    // With two validators, every block needs this member's node.
+    let mut cluster = LocalCluster::create_with(root.path(), 2, 50, |plan| plan.closed = true)?;
+    // A restart keeps the arguments, so the ports must be fixed.
+    let port = free_port_range(2)?;
+    let listen = format!("--gateway.webhooks=127.0.0.1:{}", port + 1);
+    let gateway = ["--gateway.tenants=*", "--gateway.key=gateway.json", "--gateway.password=gateway-password.txt"];
+    cluster.start_all_at([port, port], &[]).await?;
+    cluster.node(0).wait_for_height(1, WAIT).await?;
+    cluster.stop(0).await?;
+    cluster.set_arguments(0, &[&gateway[..], &[listen.as_str()]].concat());
+    cluster.restart_in_place(0).await?;
+    let operator = Operator { dir: cluster.node_dir(0), keys: member_keys(root.path(), "member0"), cluster };
+    let first_agent = operator.account("agent")?;
+    ensure!(operator.agent_of(operator.account("voter")?).await? == first_agent, "the genesis names no agent");
+
+    let stolen = Rpc::new(operator.url()?);
+    wait_until("the node", async || Ok(stolen.call("pervade_privateStatus", json!([])).await?["isSynced"] == true))
+        .await?;
+    operator.rotate("api")?;
+    ensure!(stolen.call("pervade_privateStatus", json!([])).await.is_err(), "the old API key still works");
+    let api_key = operator.url()?.rsplit('/').next().wrap_err("no API key")?.to_owned();
+    ensure!(fs::read_to_string(operator.dir.join("client.env"))?.contains(&api_key));
+
+    let mut added = String::new();
+    for thing in ["urn:example:public", "urn:example:private --private"] {
+        added += &operator.run_as(0, "admin", &format!("thing add {thing} --webhook"))?;
+    }
+    let rotated = operator.rotate("gateway")?;
+    operator.check_replaced("gateway", &rotated).await?;
+    ensure!(webhooks(&added).len() == 2 && webhooks(&rotated).len() == 2, "{added}{rotated}");
+    for webhook in webhooks(&rotated) {
+        wait_until("a webhook to accept its new secret", async || is_accepted(webhook).await).await?;
+    }
+    for webhook in webhooks(&added) {
+        ensure!(!is_accepted(webhook).await?, "the old secret still works");
+    }
+
+    let rotated = operator.rotate("treasury")?;
+    operator.check_replaced("treasury", &rotated).await?;
+    let balance =
+        operator.cluster.node(0).rpc.call("eth_getBalance", json!([operator.account("treasury")?, "latest"])).await?;
+    // The treasury starts with 100,000 ether.
+    ensure!(parse_quantity(&balance)?.to::<u128>() > 99_990 * 10_u128.pow(18), "{rotated}");
+
+    let first_admin = operator.account("admin")?;
+    operator.run_as(0, "admin", "agreement agent --yes")?;
+    operator.check_replaced("admin", &operator.rotate("admin")?).await?;
+    fs::remove_file(operator.keys.join("admin.json"))?;
+    operator.check_replaced("admin", &operator.rotate_by_vote("admin")?).await?;
+    operator.check_replaced("voter", &operator.rotate_by_vote("voter")?).await?;
+
+    // After a theft, the operator may have revoked the agent first. The first admin can no longer name another.
+    operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;
+    ensure!(operator.agent_of(first_admin).await? == first_agent);
+    operator.check_replaced("agent", &operator.rotate("agent")?).await?;
+    for account in [first_admin, operator.account("admin")?, operator.account("voter")?] {
+        ensure!(operator.agent_of(account).await? == operator.account("agent")?, "{account} has the old agent");
+    }
+
+    operator.rotate_by_vote("validator")?;
+    let rotated = operator.rotate("node")?;
+    let members = operator.run("member list")?;
+    let is_listed = |label: &str| printed(&rotated, label).rsplit('/').next().is_some_and(|id| members.contains(id));
+    ensure!(is_listed("new") && !is_listed("old"), "{rotated}{members}");
+    // This needs the new voter, the new consensus key and the new node key.
+    operator.run_as(0, "voter", "governance propose parameter emptyBlockPeriodMs 5s")?;
+    Ok(())
+}
