@@ -80,9 +80,11 @@ interface ISemantics is IPrecompile {
     event ModelDefined(bytes32 indexed model, string iri);
     event MappingDefined(bytes32 indexed mappingId, bytes32 indexed model, Format format);
     /// @notice Emitted when an event is bound to a mapping. A zero `mappingId` means that the binding was removed.
-    event EventBound(address indexed emitter, bytes32 indexed topic0, bytes32 indexed mappingId);
+    /// @param previous The mapping that was bound until now, or zero.
+    event EventBound(address indexed emitter, bytes32 indexed topic0, bytes32 indexed mappingId, bytes32 previous);
     /// @notice Emitted when a function is bound to a mapping. A zero `mappingId` means that the binding was removed.
-    event CallBound(address indexed target, bytes4 indexed selector, bytes32 indexed mappingId);
+    /// @param previous The mapping that was bound until now, or zero.
+    event CallBound(address indexed target, bytes4 indexed selector, bytes32 indexed mappingId, bytes32 previous);
     /// @notice Emitted once for all values of a payload that have the same subject and time, so usually once per message.
     /// @param source The thing that reported the values, or the account that recorded them, as bytes32.
     /// @param possibleDuplicate Whether a gateway could not rule out that the message has been published before.

@@ -130,6 +130,17 @@ pub fn bindings_of(receipts: &[Receipt]) -> Vec<BindingChange> {
     logs.filter_map(|(log, position)| binding_change(log, position)).collect()
 }
 
+/// Like [`bindings_of`], but each change has the mapping that it has replaced, or zero.
+pub fn replaced_bindings(receipts: &[Receipt]) -> Vec<BindingChange> {
+    let logs = receipts.iter().flat_map(|receipt| &receipt.logs).zip(0u32..);
+    let replaced = |(log, position): (&Log, u32)| {
+        let change = binding_change(log, position)?;
+        // It is the only field of both events that is not indexed.
+        Some(BindingChange { mapping_id: B256::try_from(&log.data.data[..]).ok()?, ..change })
+    };
+    logs.filter_map(replaced).collect()
+}
+
 /// Returns the topics of the events that change bindings.
 pub fn binding_topics() -> [B256; 2] {
     [ISemantics::EventBound::SIGNATURE_HASH, ISemantics::CallBound::SIGNATURE_HASH]

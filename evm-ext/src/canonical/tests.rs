@@ -133,7 +133,12 @@ fn summarize(block: &CanonicalBlock) -> Vec<(ObservationOrigin, Option<u32>, Add
 }
 
 fn bound(contract: Address, mapping_id: B256) -> Log {
-    let event = ISemantics::EventBound { emitter: contract, topic0: Sealed::SIGNATURE_HASH, mappingId: mapping_id };
+    let event = ISemantics::EventBound {
+        emitter: contract,
+        topic0: Sealed::SIGNATURE_HASH,
+        mappingId: mapping_id,
+        previous: B256::ZERO,
+    };
     log(SEMANTICS_ADDRESS, &event)
 }
 
@@ -225,7 +230,7 @@ fn binding_applies_from_its_log_onward() {
     assert_eq!(changes, [(1, SEALED), (3, B256::ZERO)]);
     // A call uses the binding from before its transaction.
     let selector = FixedBytes(sealCall::SELECTOR);
-    let call_bound = ISemantics::CallBound { target: SHOP, selector, mappingId: CALLED };
+    let call_bound = ISemantics::CallBound { target: SHOP, selector, mappingId: CALLED, previous: B256::ZERO };
     let input = sealCall { item: BOX, temperature: 273 }.abi_encode();
     let binding = sent(SHOP, input.clone(), vec![log(SEMANTICS_ADDRESS, &call_bound)]);
     let block = read(&mut context, vec![binding, sent(SHOP, input, Vec::new())]);

@@ -24,13 +24,13 @@ use pervade_chainspec::{
 use pervade_contracts::IThings;
 use pervade_evm_ext::{
     MappingCache, StoredMapping, binding,
-    canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block},
+    canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block, replaced_bindings},
     mapping, mapping_bytes, things,
 };
 use pervade_rpc::ObservedBlock;
 use pervade_storage::{BlockObservations, Enrollment, LogFilter, ObservationOrigin, Receipt, Storage, StorageError};
 use schnellru::{ByLength, LruMap};
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 /// The number of sources whose fleet is cached, at about 80 bytes each. Beyond it, a message can cost one more read.
 const FLEET_CACHE_MAX: u32 = 1 << 18;
@@ -50,6 +50,8 @@ pub struct Observer {
     fleets: LruMap<B256, Option<B256>>,
     /// The blocks whose binding changes [`Self::scan_bindings`] has stored.
     bindings_scanned: Range<u64>,
+    /// For each binding that these blocks change, the mapping that it had before them.
+    replaced: BTreeMap<(Address, B256), B256>,
 }
 
 impl Observer {
@@ -61,6 +63,7 @@ impl Observer {
             mappings: MappingCache::new(),
             fleets: LruMap::new(ByLength::new(FLEET_CACHE_MAX)),
             bindings_scanned: 0..0,
+            replaced: BTreeMap::new(),
         }
     }
 
@@ -122,6 +125,10 @@ impl Observer {
         match self.storage.put_backfilled_observations(number, &records) {
             // An agreement has started another backfill, so the indexing starts over at the new first block.
             Err(StorageError::Inconsistent { .. }) if self.storage.first_block() != first => return Ok(true),
+            // The sink that needed the blocks is gone.
+            Err(StorageError::Inconsistent { .. }) if self.storage.next_backfilled_block().is_none() => {
+                return Ok(false);
+            }
             result => result?,
         }
         if self.storage.next_backfilled_block().is_none() {
@@ -183,6 +190,8 @@ impl Observer {
                 let state = number.max(self.storage.first_state());
                 things::fleet_of(&self.spec, self.storage.view_at(state)?, state, source)
             })?;
+            // A later reindex may have only states that have forgotten it.
+            self.storage.put_enrollments(fleet.map(|fleet| Enrollment { instance: source, fleet }).as_slice())?;
             // If it is already forgotten, a backfill can still bring the enrollment.
             if fleet.is_none() && self.storage.first_state() > number {
                 return Ok(None);
@@ -197,12 +206,16 @@ impl Observer {
         let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![binding_topics().to_vec()] };
         if first <= last && !self.bindings_scanned.contains(&first) {
             self.bindings_scanned = first..first;
+            self.replaced.clear();
         }
         while first <= last && self.bindings_scanned.end <= last {
             let blocks = self.storage.blocks_with_logs(&filter, self.bindings_scanned.end, last, BINDING_BLOCKS)?;
             for number in &blocks {
                 let receipts = self.storage.receipts(*number)?.ok_or(StorageError::UnknownBlock { number: *number })?;
                 self.storage.put_bindings(*number, &bindings_of(&receipts))?;
+                for change in replaced_bindings(&receipts) {
+                    self.replaced.entry((change.contract, change.key)).or_insert(change.mapping_id);
+                }
             }
             self.bindings_scanned.end = blocks.get(BINDING_BLOCKS - 1).unwrap_or(&last) + 1;
         }
@@ -211,19 +224,18 @@ impl Observer {
 
     /// Returns a binding that was made before the first indexed block and is still in effect at block `number`.
     ///
-    /// It is read from the oldest state that can show it. If a later block replaced it before that state, it is lost,
-    /// and the logs and calls until then remain undecoded.
+    /// It is read from the oldest state that can show it. If a later block has replaced it before that state, the log
+    /// of that change names it.
     fn earlier_binding(&mut self, contract: &Address, key: &B256, number: u64) -> Result<Option<B256>, StorageError> {
         let (state, found) = retry_if_pruned(|| {
             let state = number.saturating_sub(1).max(self.storage.first_state());
             Ok((state, binding(&self.spec, self.storage.view_at(state)?, *contract, *key)?))
         })?;
-        if found.is_none() {
-            return Ok(None);
+        if state < number {
+            return Ok(found);
         }
         self.scan_bindings(number, state)?;
-        let is_replaced = self.storage.binding_at(contract, key, state, u32::MAX)?.is_some();
-        Ok(found.filter(|_| !is_replaced))
+        Ok(self.replaced.get(&(*contract, *key)).copied().or(found))
     }
 
     /// Reads a mapping. Mappings are immutable, so the latest state is sufficient.

@@ -48,7 +48,7 @@ pub(crate) const BUCKETS_OF_NAME: u64 = 1;
 /// The directory entries that list the buckets in which a source reports a property of a subject.
 pub(crate) const BUCKETS_OF_SERIES: u64 = 2;
 /// The first byte of the key under which the fleet of an instance is stored.
-const FLEET_OF: u8 = 4;
+pub(crate) const FLEET_OF: u8 = 4;
 /// The first byte of the keys of the blocks with skipped logs or calls.
 pub(crate) const SKIPPED: u8 = 5;
 

@@ -13,7 +13,7 @@ use crate::{
         RecordCursor,
         key::block_key,
         meta,
-        observation::{binding_block, binding_key, epoch_around, fleet_key, key},
+        observation::{FLEET_OF, binding_block, binding_key, epoch_around, fleet_key, key},
     },
     columns::Column,
     directory::Store,
@@ -73,11 +73,14 @@ impl<'a> IndexUpdater<'a> {
         store.observations.next.set(0);
         *writer = IndexWriter::default();
 
+        // The blocks that enrolled the instances of a retired fleet may be gone, and the state has forgotten that fleet.
+        let keeps_fleets = store.first_block() > 1;
         for column in COLUMNS {
+            let kept = (keeps_fleets && matches!(column, Column::ObservationNames)).then_some(FLEET_OF);
             let mut next = Some(Vec::new());
             let mut batches = 0usize;
             while let Some(from) = next {
-                next = delete_batch(database, column, &from)?;
+                next = delete_batch(database, column, &from, kept)?;
                 batches = batches.saturating_add(1);
             }
             // Queries of the new index would have to step through the tombstones.
@@ -227,16 +230,24 @@ fn put_bindings(batch: &mut DatabaseBatch<'_>, block: u64, bindings: &[BindingCh
     Ok(())
 }
 
-/// Deletes one batch of records starting at `from`, and returns the key at which to resume, if any.
+/// Deletes one batch of records starting at `from`, and returns the key at which to resume, if any. It leaves the
+/// keys whose first byte is `kept`.
 ///
 /// Restarting from the first key would make RocksDB skip all earlier tombstones in every batch.
-fn delete_batch(database: &Database, column: Column, from: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+fn delete_batch(
+    database: &Database,
+    column: Column,
+    from: &[u8],
+    kept: Option<u8>,
+) -> Result<Option<Vec<u8>>, StorageError> {
     let mut batch = database.batch();
     let mut count = 0usize;
     let mut records = database.records(column, &[], ReadPattern::Scan)?;
     records.seek(from);
     while let Some(key) = records.key().filter(|_| count < DELETED_PER_BATCH) {
-        batch.delete(column, key)?;
+        if kept.is_none_or(|kept| key.first() != Some(&kept)) {
+            batch.delete(column, key)?;
+        }
         count = count.saturating_add(1);
         records.next();
     }

@@ -25,8 +25,7 @@ pub(super) fn bind_event(
     if hash != call.topic0 {
         return Err(invalid_binding(BindingFault::OtherEvent));
     }
-    set(frame, call.emitter, call.topic0, call.mappingId)?;
-    emit_event_bound(frame, call.emitter, call.topic0, call.mappingId)?;
+    set_event(frame, call.emitter, call.topic0, call.mappingId)?;
     Ok(ISemantics::bindEventReturn {})
 }
 
@@ -40,8 +39,7 @@ pub(super) fn bind_call(
     if hash.get(..4) != Some(call.selector.as_slice()) {
         return Err(invalid_binding(BindingFault::OtherFunction));
     }
-    set(frame, call.target, right_padded(call.selector), call.mappingId)?;
-    emit_call_bound(frame, call.target, call.selector, call.mappingId)?;
+    set_call(frame, call.target, call.selector, call.mappingId)?;
     Ok(ISemantics::bindCallReturn {})
 }
 
@@ -50,8 +48,7 @@ pub(super) fn unbind_event(
     call: ISemantics::unbindEventCall,
 ) -> Result<ISemantics::unbindEventReturn, PrecompileError> {
     authorize(frame, call.emitter, &call.deployment)?;
-    set(frame, call.emitter, call.topic0, B256::ZERO)?;
-    emit_event_bound(frame, call.emitter, call.topic0, B256::ZERO)?;
+    set_event(frame, call.emitter, call.topic0, B256::ZERO)?;
     Ok(ISemantics::unbindEventReturn {})
 }
 
@@ -60,8 +57,7 @@ pub(super) fn unbind_call(
     call: ISemantics::unbindCallCall,
 ) -> Result<ISemantics::unbindCallReturn, PrecompileError> {
     authorize(frame, call.target, &call.deployment)?;
-    set(frame, call.target, right_padded(call.selector), B256::ZERO)?;
-    emit_call_bound(frame, call.target, call.selector, B256::ZERO)?;
+    set_call(frame, call.target, call.selector, B256::ZERO)?;
     Ok(ISemantics::unbindCallReturn {})
 }
 
@@ -122,29 +118,25 @@ fn slot(frame: &mut Frame<'_>, contract: Address, key: B256) -> Result<U256, Pre
     frame.mapping(contracts, key)
 }
 
-fn set(frame: &mut Frame<'_>, contract: Address, key: B256, mapping: B256) -> Result<(), PrecompileError> {
+/// Stores a binding, and returns the one that it replaces.
+fn replace(frame: &mut Frame<'_>, contract: Address, key: B256, mapping: B256) -> Result<B256, PrecompileError> {
     let slot = slot(frame, contract, key)?;
-    frame.store(SEMANTICS_ADDRESS, slot, word(mapping))
+    let previous = frame.load(SEMANTICS_ADDRESS, slot)?;
+    frame.store(SEMANTICS_ADDRESS, slot, word(mapping))?;
+    Ok(B256::from(previous))
 }
 
-fn right_padded(selector: FixedBytes<4>) -> B256 {
-    B256::right_padding_from(selector.as_slice())
+fn set_event(frame: &mut Frame<'_>, emitter: Address, topic0: B256, mapping: B256) -> Result<(), PrecompileError> {
+    let previous = replace(frame, emitter, topic0, mapping)?;
+    frame.emit(SEMANTICS_ADDRESS, &ISemantics::EventBound { emitter, topic0, mappingId: mapping, previous })
 }
 
-fn emit_event_bound(
-    frame: &mut Frame<'_>,
-    emitter: Address,
-    topic0: B256,
-    mapping: B256,
-) -> Result<(), PrecompileError> {
-    frame.emit(SEMANTICS_ADDRESS, &ISemantics::EventBound { emitter, topic0, mappingId: mapping })
-}
-
-fn emit_call_bound(
+fn set_call(
     frame: &mut Frame<'_>,
     target: Address,
     selector: FixedBytes<4>,
     mapping: B256,
 ) -> Result<(), PrecompileError> {
-    frame.emit(SEMANTICS_ADDRESS, &ISemantics::CallBound { target, selector, mappingId: mapping })
+    let previous = replace(frame, target, B256::right_padding_from(selector.as_slice()), mapping)?;
+    frame.emit(SEMANTICS_ADDRESS, &ISemantics::CallBound { target, selector, mappingId: mapping, previous })
 }

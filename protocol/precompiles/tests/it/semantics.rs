@@ -272,7 +272,7 @@ fn only_contract_or_its_deployer_can_bind() {
     let by_salt = bind(salted, (salt, SUBJECT).abi_encode());
     for call in [&by_nonce, &by_salt] {
         chain.send(AUTHOR, SEMANTICS, U256::ZERO, call).unwrap();
-        let event = abi::EventBound { emitter: call.emitter, topic0, mappingId: id };
+        let event = abi::EventBound { emitter: call.emitter, topic0, mappingId: id, previous: B256::ZERO };
         assert_eq!(chain.logs[0].data, event.encode_log_data());
         let bound = abi::bindingOfCall { contract_: call.emitter, topicOrSelector: topic0 };
         assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), id);
@@ -291,6 +291,8 @@ fn only_contract_or_its_deployer_can_bind() {
     let unbind = abi::unbindEventCall { emitter: made, topic0, deployment: by_nonce.deployment.clone() };
     assert!(chain.send(OTHER, SEMANTICS, U256::ZERO, &unbind).is_err());
     chain.send(AUTHOR, SEMANTICS, U256::ZERO, &unbind).unwrap();
+    let event = abi::EventBound { emitter: made, topic0, mappingId: B256::ZERO, previous: id };
+    assert_eq!(chain.logs[0].data, event.encode_log_data());
     let bound = abi::bindingOfCall { contract_: made, topicOrSelector: topic0 };
     assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), B256::ZERO);
     let wrong = abi::bindEventCall { topic0: SUBJECT, ..by_nonce };
@@ -305,7 +307,8 @@ fn calls_are_bound_by_selector() {
     let selector = FixedBytes::<4>::from_slice(&keccak256("seal(bytes32,int32)")[..4]);
     let call = abi::bindCallCall { target: DEVICE, selector, mappingId: id, deployment: Bytes::new() };
     chain.send(DEVICE, SEMANTICS, U256::ZERO, &call).unwrap();
-    assert_eq!(chain.logs[0].data, abi::CallBound { target: DEVICE, selector, mappingId: id }.encode_log_data());
+    let event = abi::CallBound { target: DEVICE, selector, mappingId: id, previous: B256::ZERO };
+    assert_eq!(chain.logs[0].data, event.encode_log_data());
     let key = B256::right_padding_from(selector.as_slice());
     let bound = abi::bindingOfCall { contract_: DEVICE, topicOrSelector: key };
     assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), id);

@@ -298,16 +298,16 @@ fn long_node_without_early_blocks_uses_their_bindings_and_indexes_them_after_a_b
     assert!(retained.len() < whole.len());
     assert_eq!(all_observations(&companies.chain), retained);
 
-    // Neither the blocks nor the state show the carrier's first binding anymore, and the second one must not apply.
+    // Only the log of the second binding still shows the carrier's first one.
     let mut chain = reindex(companies.chain);
     let carrier = companies.carrier.1.into_word();
-    let decodable = |found: &&IndexedObservation| found.block < setup + 2 || found.record.source != carrier;
-    assert_eq!(all_observations(&chain), retained.iter().filter(decodable).cloned().collect::<Vec<_>>());
+    assert!(retained.iter().any(|found: &IndexedObservation| found.record.source == carrier));
+    assert_eq!(all_observations(&chain), retained);
 
     chain.storage().backfill(&early).unwrap();
     while chain.observer.advance_backfill().unwrap() {}
     assert_eq!(chain.storage().retained_history(&Default::default()).unwrap(), None);
-    assert_eq!(all_observations(&chain), whole.iter().filter(decodable).cloned().collect::<Vec<_>>());
+    assert_eq!(all_observations(&chain), whole);
     assert_eq!(all_observations(&reindex(chain)), whole);
 }
 
