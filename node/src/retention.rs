@@ -50,8 +50,21 @@ pub(crate) struct ArchiveHold {
 }
 
 impl ArchiveHold {
-    /// Returns the first block to keep, given the first one that the archive lacks.
-    pub(crate) fn advance(&mut self, unarchived: u64, now: impl FnOnce() -> NeededBlocks) -> u64 {
+    /// Returns the first block to keep, given the first one that the archive lacks and the first that the node has.
+    ///
+    /// A restored node thus downloads what its archive lacks, but nothing older.
+    pub(crate) fn first_held(
+        &mut self,
+        unarchived: Option<u64>,
+        stored: u64,
+        now: impl FnOnce() -> NeededBlocks,
+    ) -> u64 {
+        let obtainable = unarchived.map_or(stored, |unarchived| unarchived.min(stored));
+        self.advance(unarchived.unwrap_or(0), now).max(obtainable)
+    }
+
+    /// Returns the first block that the archiver may still need, given the first one that the archive lacks.
+    fn advance(&mut self, unarchived: u64, now: impl FnOnce() -> NeededBlocks) -> u64 {
         if let Some(passed) = self.waiting.take_if(|needed| needed.head < unarchived) {
             self.first = passed.first;
         }
@@ -75,6 +88,13 @@ mod tests {
         assert_eq!(advance(200, 250, 300), 10);
         assert_eq!(advance(201, 350, 400), 150);
         assert_eq!(advance(120, 450, 500), 120, "the archive was restored from a backup");
+    }
+
+    #[test]
+    fn a_restored_node_claims_the_blocks_that_its_archive_lacks() {
+        let needed = || NeededBlocks { first: 900, head: 1_000 };
+        let first_held = |unarchived| ArchiveHold::default().first_held(unarchived, 500, needed);
+        assert_eq!([None, Some(600), Some(400)].map(first_held), [500, 500, 400]);
     }
 
     #[test]

@@ -91,14 +91,14 @@ impl SinkPositions {
     /// after a restart a position below the first block would mean that the sink has lost events.
     fn hold(&self, stored: &BTreeMap<String, Option<u64>>) {
         let first = self.storage.first_block();
-        // A pruning node does not index the readings of backfilled blocks, so they would be of no use to a sink.
+        // A pruning node downloads only what the archive lacks, because a forgotten sink could claim the whole chain.
         let can_backfill = self.history.blocks_kept().is_none();
         let oldest = stored.values().flatten().copied().filter(|next| can_backfill || *next >= first).min();
         let extension_max = self.history.sinks;
         self.storage.set_hold(Holder::Sinks, oldest.map(|first| BlockHold { first, extension_max }));
         let needed = || NeededBlocks::now(&self.storage, &self.history);
-        let kept = stored.get(ARCHIVE_SINK).map(|next| self.archive.lock().advance(next.unwrap_or(0), needed));
-        self.storage.set_hold(Holder::Archive, kept.map(|kept| BlockHold::unlimited(kept.max(first))));
+        let kept = stored.get(ARCHIVE_SINK).map(|next| self.archive.lock().first_held(*next, first, needed));
+        self.storage.set_hold(Holder::Archive, kept.map(BlockHold::unlimited));
     }
 
     fn save(&self, sinks: BTreeMap<String, Option<u64>>) -> Result<(), NodeError> {
@@ -191,12 +191,17 @@ fn set_gauges(name: &str, lag_blocks: u64, lag_seconds: u64, problem: Option<Sin
     gauge!("pervade_sink_pruned", &labels).set(u8::from(problem == Some(SinkProblem::Pruned)));
 }
 
-/// Returns the first block that the archive lacks, or `None` if the sinks in `directory` include no archive.
+/// Returns the claims of the archive and of the other sinks whose positions are in `directory`, for a node that is not
+/// running. A sink that needs a block before `first` has nothing left to wait for.
 ///
 /// # Errors
 /// Returns an error if the positions cannot be read.
-pub fn unarchived_block(directory: &Path) -> Result<Option<u64>, NodeError> {
-    Ok(read_positions(directory)?.get(ARCHIVE_SINK).map(|next| next.unwrap_or(0)))
+pub fn stored_holds(directory: &Path, first: u64) -> Result<Vec<(Holder, BlockHold)>, NodeError> {
+    let mut positions = read_positions(directory)?;
+    let unarchived = positions.remove(ARCHIVE_SINK).map(|next| next.unwrap_or(0));
+    let undelivered = positions.into_values().flatten().filter(|next| *next >= first).min();
+    let claims = [(Holder::Archive, unarchived), (Holder::Sinks, undelivered)];
+    Ok(claims.into_iter().filter_map(|(holder, block)| Some((holder, BlockHold::unlimited(block?)))).collect())
 }
 
 fn read_positions(directory: &Path) -> Result<BTreeMap<String, Option<u64>>, NodeError> {
@@ -267,4 +272,18 @@ pub fn start(sinks: Vec<Sink>, calls: LocalCalls, shutdown: Shutdown) -> JoinHan
         shutdown.triggered().await;
         tasks.shutdown().await;
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stopped_node_holds_blocks_for_the_sinks_that_can_still_catch_up() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = r#"{"version":1,"sinks":{"archive":30,"erp":20,"kafka":40,"lost":9,"new":null}}"#;
+        fs::write(directory.path().join("positions.json"), file).unwrap();
+        let expected = [(Holder::Archive, BlockHold::unlimited(30)), (Holder::Sinks, BlockHold::unlimited(20))];
+        assert_eq!(stored_holds(directory.path(), 10).unwrap(), expected);
+    }
 }

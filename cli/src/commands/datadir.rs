@@ -9,9 +9,9 @@ use pervade_node::{
     ledger::{Certificates, Ledger},
     observer::Observer,
     reserve,
-    sinks::unarchived_block,
+    sinks::stored_holds,
 };
-use pervade_storage::{BlockHold, CheckProgress, CheckStage, HistoryMode, Holder, Storage, StorageOptions};
+use pervade_storage::{CheckProgress, CheckStage, HistoryMode, Holder, Storage, StorageOptions};
 use std::{
     io::{self, IsTerminal},
     sync::Arc,
@@ -66,6 +66,9 @@ pub struct PruneArgs {
     /// Also delete the blocks that the archive lacks. The archiver then needs another node that has them
     #[arg(long, requires = "keep_blocks")]
     pub ignore_archive: bool,
+    /// Also delete the blocks that sinks have not delivered. They then stop until you skip these with --from-block
+    #[arg(long, requires = "keep_blocks")]
+    pub ignore_sinks: bool,
 }
 
 /// Runs `pervade datadir`.
@@ -201,12 +204,21 @@ fn prune(args: &PruneArgs) -> Result<(), CliError> {
         println!("freed {} blobs ({} bytes)", report.freed.records, report.freed.bytes);
     }
     if let Some(blocks) = args.keep_blocks {
-        let unarchived = if args.ignore_archive { None } else { unarchived_block(&args.data.datadir()?.sinks())? };
-        ledger.storage().set_hold(Holder::Archive, unarchived.map(BlockHold::unlimited));
-        let first = ledger.storage().prune_blocks(blocks)?;
+        let storage = ledger.storage();
+        let is_ignored =
+            |holder: Holder| if holder == Holder::Archive { args.ignore_archive } else { args.ignore_sinks };
+        let mut holds = stored_holds(&args.data.datadir()?.sinks(), storage.first_block())?;
+        holds.retain(|(holder, _)| !is_ignored(*holder));
+        holds.iter().for_each(|(holder, hold)| storage.set_hold(*holder, Some(*hold)));
+
+        let first = storage.prune_blocks(blocks)?;
         println!("blocks {first} and later are kept");
-        if unarchived.is_some_and(|block| block <= first.max(1)) {
-            println!("the archive lacks these blocks; to delete more of them, pass --ignore-archive");
+        for (holder, _) in holds.into_iter().filter(|(_, hold)| hold.first <= first.max(1)) {
+            if holder == Holder::Archive {
+                println!("the archive lacks these blocks; to delete more of them, pass --ignore-archive");
+            } else {
+                println!("a sink has not delivered these blocks; to delete more of them, pass --ignore-sinks");
+            }
         }
     }
     Ok(())

@@ -209,7 +209,11 @@ impl<'a> ObservationIndex<'a> {
         let first = store.first_block().max(1);
         let has_gap = self.next_unindexed_block().is_some() && first < self.first_indexed_block();
         let done = store.observations.backfilled.lock().clone();
-        (has_gap && store.options.blocks_kept.is_none()).then_some(if done.start == first { done.end } else { first })
+        // A pruning node usually has these blocks for an agreement, which does not read the index.
+        let sinks = store.holds.get(crate::Holder::Sinks);
+        let is_awaited = sinks.is_some_and(|hold| (first..self.first_indexed_block()).contains(&hold.first));
+        let is_wanted = store.options.blocks_kept.is_none() || is_awaited;
+        (has_gap && is_wanted).then_some(if done.start == first { done.end } else { first })
     }
 
     /// Implements [`crate::Storage::fleet_of`].

@@ -5,7 +5,8 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Bytes, Log};
 use pervade_storage::{
-    BlockHold, ExecutedBlock, HistoryMode, Holder, LogFilter, StateChanges, Storage, StorageError, StorageOptions,
+    BlockHold, Enrollment, ExecutedBlock, HistoryMode, Holder, LogFilter, StateChanges, Storage, StorageError,
+    StorageOptions,
 };
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -123,6 +124,46 @@ fn a_pruning_node_keeps_backfilled_blocks_while_they_are_held() {
     storage.set_hold(Holder::Agreements, None);
     assert!(storage.prune_blocks(KEPT).unwrap() >= first);
     assert_eq!(storage.check(1, &mut |_| {}).unwrap().problems, Vec::<String>::new());
+}
+
+#[test]
+fn a_pruning_node_indexes_backfilled_blocks_only_for_a_sink() {
+    let chain = Chain::with_options(options());
+    let storage = chain.storage();
+    let mut blocks = Vec::new();
+    for _ in 0..ANCESTORS + 40 {
+        let executed = with_log(storage);
+        blocks.insert(0, (executed.clone(), Bytes::from_static(b"certificate")));
+        storage.commit(executed).unwrap();
+    }
+    let first = storage.prune_blocks(KEPT).unwrap();
+    storage.start_observation_index(first).unwrap();
+    storage.set_hold(Holder::Archive, Some(BlockHold::unlimited(7)));
+    blocks.retain(|(executed, _)| (7..first).contains(&executed.block.number()));
+    storage.backfill(&blocks).unwrap();
+    assert_eq!(storage.next_backfilled_block(), None);
+
+    storage.set_hold(Holder::Sinks, Some(BlockHold::unlimited(7)));
+    while let Some(number) = storage.next_backfilled_block() {
+        storage.put_backfilled_observations(number, &Default::default()).unwrap();
+    }
+    assert_eq!(storage.first_indexed_block(), 7);
+}
+
+#[test]
+fn a_reindex_keeps_the_fleets_that_only_pruned_blocks_have_enrolled() {
+    let chain = Chain::with_options(options());
+    let storage = chain.storage();
+    let enrollment = Enrollment { instance: B256::repeat_byte(1), fleet: B256::repeat_byte(2) };
+    for (blocks, fleet) in [(1, None), (ANCESTORS + 40, Some(enrollment.fleet))] {
+        for _ in 0..blocks {
+            storage.commit(with_log(storage)).unwrap();
+        }
+        storage.prune_blocks(KEPT).unwrap();
+        storage.put_enrollments(&[enrollment]).unwrap();
+        storage.clear_observations().unwrap();
+        assert_eq!(storage.fleet_of(&enrollment.instance).unwrap(), fleet);
+    }
 }
 
 #[test]
