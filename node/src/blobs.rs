@@ -15,6 +15,9 @@
 //! checks the blobs at startup and delays the start until the missing ones are restored. Meanwhile, the node serves the
 //! blobs that it has. Checking every blob would slow down each start of a large node, so storage checks a subset unless
 //! it has reason to distrust the rest.
+//!
+//! Peers delete a blob with the last state that references it. If none of them has it, the node therefore starts anyway.
+//! Usually only an old state needs such a blob. A block that does read it stops the node with an error.
 use crate::{NodeError, cluster::head_of, shutdown::Shutdown};
 use alloy_primitives::{B256, Bytes, keccak256};
 use pervade_chainspec::ChainSpec;
@@ -37,6 +40,8 @@ const UNAVAILABLE: u32 = u32::MAX;
 const CHECK_BYTES_MAX: u64 = 256 << 20;
 /// The interval between two rounds of requests to all peers.
 const ROUND_PERIOD: Duration = Duration::from_secs(1);
+/// The number of consecutive rounds in which peers respond without a missing blob, after which the node starts anyway.
+const FRUITLESS_ROUNDS_MAX: u32 = 15;
 /// The number of attempts to bind the socket of the temporary network. They take 20 s in total, several times what QUIC
 /// needs to close connections to unreachable peers.
 const BIND_ATTEMPTS: u32 = 200;
@@ -105,8 +110,8 @@ fn decode_response(hashes: &[B256], mut response: &[u8]) -> Result<Vec<Bytes>, I
 #[derive(Debug, PartialEq, Eq)]
 struct InvalidResponse;
 
-/// Checks the blobs that the state references, and downloads missing or corrupt ones from peers until all are restored
-/// or the node shuts down.
+/// Checks the blobs that the state references, and downloads missing or corrupt ones from peers until all are restored,
+/// the peers have none of the rest, or the node shuts down.
 ///
 /// # Errors
 /// Returns an error if blobs are missing and `network` is `None`, or if the database cannot be read or written.
@@ -180,32 +185,45 @@ async fn serve_peers(storage: &Storage, events: &mut NetworkEvents) -> Result<()
     Ok(())
 }
 
-/// Requests the missing blobs from each peer in turn until none is missing.
+/// Requests the missing blobs from each peer in turn until none is missing, or no peer has them.
 async fn fetch(storage: &Storage, network: &NetworkHandle, mut report: ContentReport) -> Result<(), NodeError> {
     let mut period = tokio::time::interval(ROUND_PERIOD);
+    let mut fruitless_rounds = 0;
     while !report.bad.is_empty() {
         period.tick().await;
         let peers = network.peers().await?;
         let mut missing: BTreeSet<B256> = report.bad.iter().copied().collect();
+        let mut has_response = false;
         for peer in &peers {
-            fetch_from(storage, network, peer.peer, &mut missing).await?;
+            has_response |= fetch_from(storage, network, peer.peer, &mut missing).await?;
         }
         tracing::info!(peers = peers.len(), still_missing = missing.len(), "requested missing blobs");
+        let has_progress = missing.len() < report.bad.len();
+        fruitless_rounds = if has_response && !has_progress { fruitless_rounds + 1 } else { 0 };
+        if fruitless_rounds == FRUITLESS_ROUNDS_MAX {
+            tracing::error!(
+                missing = missing.len(),
+                "no peer has the missing blobs; starting without them. If a block needs one, sync the node again"
+            );
+            return Ok(());
+        }
         if missing.is_empty() {
             report = check_blobs(storage).await?;
+        } else {
+            report.bad = missing.into_iter().collect();
         }
     }
     tracing::info!(values = report.records, bytes = report.bytes, "all blobs restored");
     Ok(())
 }
 
-/// Requests all missing blobs from one peer and stores those that it returns.
+/// Requests all missing blobs from one peer and stores those that it returns. Returns whether it has responded to all.
 async fn fetch_from(
     storage: &Storage,
     network: &NetworkHandle,
     peer: PeerId,
     missing: &mut BTreeSet<B256>,
-) -> Result<(), NodeError> {
+) -> Result<bool, NodeError> {
     let all: Vec<_> = missing.iter().copied().collect();
     for hashes in all.chunks(REQUEST_HASHES_MAX) {
         let request: Vec<u8> = hashes.iter().flat_map(|hash| hash.0).collect();
@@ -213,13 +231,13 @@ async fn fetch_from(
             Ok(response) => response,
             Err(error) => {
                 tracing::debug!(%peer, %error, "blob request failed");
-                return Ok(());
+                return Ok(false);
             }
         };
         let Ok(blobs) = decode_response(hashes, &response) else {
             tracing::warn!(%peer, "peer sent a blob that does not match its hash");
             network.report(peer, Offense::Forgery);
-            return Ok(());
+            return Ok(false);
         };
         for content in &blobs {
             missing.remove(&keccak256(content));
@@ -227,7 +245,7 @@ async fn fetch_from(
         let storage = storage.clone();
         blocking(move || storage.restore_content(&blobs)).await?;
     }
-    Ok(())
+    Ok(true)
 }
 
 async fn check_blobs(storage: &Storage) -> Result<ContentReport, NodeError> {

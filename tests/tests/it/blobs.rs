@@ -357,6 +357,26 @@ async fn fetches_lost_blobs_from_honest_peer_and_ignores_forger() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_starts_without_a_blob_that_no_peer_has() {
+    let chain = populated_chain();
+    chain.ledger.sync().unwrap();
+    let spec = chain.network.spec.clone();
+    let storage = chain.storage();
+    // Only an earlier state references this blob.
+    let lost = keccak256(value(30));
+    storage.corrupt_content(&lost, None).unwrap();
+
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let source = storage.clone();
+    let respond = move |request: NetworkBytes| blobs::handle_request(&source, &request).unwrap().unwrap();
+    let (other, address) = peer(&spec, directories[0].path(), respond).await;
+    let network = settings(directories[1].path(), vec![address]);
+    blobs::ensure(&spec, storage, Some(network), &Shutdown::default()).await.unwrap();
+    assert_eq!(storage.check_content().unwrap().bad, [lost]);
+    other.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn slow_nodes_recover_lost_blobs_despite_a_forger() {
     let directory = tempfile::tempdir().unwrap();
     println!("{}", lost_content(directory.path()).await.unwrap());
