@@ -76,6 +76,9 @@ interface IPrivateStreams is IPrecompile {
     event PrivateStreamRegistered(bytes32 indexed stream, address indexed owner, bool isFleet, bytes32 definitionHash, address[] gateways);
     event DefinitionUpdated(bytes32 indexed stream, bytes32 definitionHash);
     event ReaderSet(bytes32 indexed stream, uint32 indexed member, bytes32 device, uint64 fromTime, uint64 toTime);
+    /// @notice Emitted when members lose all or part of this span. Their sinks then report what their nodes have not fetched.
+    /// @param isHold Whether an agreement had granted the span, instead of setReader.
+    event AccessEnded(bytes32 indexed stream, bytes32 device, uint64 fromTime, uint64 toTime, bool isHold, uint32[] members);
     event RetentionSet(bytes32 indexed stream, uint32 retentionDays);
     /// @param batch The number of the batch, or zero for a heartbeat.
     event Committed(bytes32 indexed stream, address indexed gateway, uint64 batch, uint64 sequence, bytes32 root, uint32 count);

@@ -33,7 +33,7 @@ use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use crossbeam_channel::{Receiver, bounded};
 use pervade_chainspec::ChainSpec;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     ops::RangeInclusive,
     path::Path,
@@ -760,12 +760,24 @@ impl Storage {
     ) -> Result<Option<RangeInclusive<u64>>, StorageError> {
         SkippedItems::new(&self.store().database).period(source, blocks)
     }
+
+    /// Returns the first `limit` of these blocks in which the index skipped items, each with their sources in order.
+    ///
+    /// # Errors
+    /// Returns an error if a record cannot be read.
+    pub fn skipped_sources(
+        &self,
+        blocks: RangeInclusive<u64>,
+        limit: usize,
+    ) -> Result<BTreeMap<u64, Vec<B256>>, StorageError> {
+        SkippedItems::new(&self.store().database).sources(blocks, limit)
+    }
 }
 
 /// Writing the observation index.
 impl Storage {
-    /// Deletes the whole index. If the call is interrupted, the index counts as absent and the next call finishes the
-    /// deletion.
+    /// Deletes the whole index, except for the fleets of instances if the node lacks early blocks. If the call is
+    /// interrupted, the index counts as absent and the next call finishes the deletion.
     ///
     /// # Errors
     /// Returns [`StorageError::ReadOnly`], or a fatal error if a write fails.

@@ -323,8 +323,7 @@ def check_mistakes(node):
     assert "will lack private data" in archiver(node, "run", "--once")
     archiver(node, "run", "--once", "--archive", empty, "--start-late")
     command = [node.program, "readings", "export", "private.csv", "--private", "--retained", "--from", "2100-01-01"]
-    exported = subprocess.run(command, env=node.environment(), cwd=node.scope.path, capture_output=True, text=True, check=True)
-    assert "are left out" in exported.stderr
+    subprocess.run(command, env=node.environment(), cwd=node.scope.path, capture_output=True, text=True, check=True)
 
 
 def check_directory(scope):

@@ -21,7 +21,7 @@ use pervade_rpc_types::{
     ObservationPage, ProofBundle, SinkProblem,
 };
 use pervade_sinks::{
-    Body, Event, EventId, ExportFormat, Feed, NodeClient, ReadingFilter, ReadingWriter, SinkError, format_time,
+    Batch, Body, Event, EventId, ExportFormat, Feed, NodeClient, ReadingFilter, ReadingWriter, SinkError, format_time,
 };
 use serde_json::json;
 use std::{
@@ -190,7 +190,7 @@ fn read_error(error: SinkError) -> CliError {
 }
 
 async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, CliError> {
-    let node = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
+    let node: Arc<dyn NodeClient> = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
     let extent = Feed::current_extent(&*node).await.map_err(sink_error)?;
     let named = args.filter.resolve(&*node).await.map_err(sink_error)?;
     let named_private = named.private;
@@ -209,54 +209,58 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     let mut writer = ReadingWriter::new(output, format).map_err(CliError::file("write", &args.file))?;
     let earliest = extent.from_block.to::<u64>();
     let head = extent.head.to::<u64>();
-    let mut next = EventId::start_of(if args.period.retained { earliest } else { 1 });
-    if filter.private && next.block > 1 {
-        eprintln!(
-            "warning: private readings from before block {earliest} are left out, even if the node holds them; \
-             `pervade thing history` and `pervade readings prove` include those"
-        );
+    let is_pruned = filter.private && earliest > 1;
+    if is_pruned && !args.period.retained {
+        check_public_history(node.clone(), &args.filter, &filter).await?;
     }
 
-    let start = next;
-    let mut unseen = BTreeSet::from_iter(filter.subject.iter().chain(&filter.property).copied());
-    let mut feed = Feed::new(node.clone(), filter.clone());
-    let mut count = 0;
-    let progress = progress_bar(earliest, head);
-    let mut advanced = Instant::now();
-    loop {
-        let batch = feed.read(next).await.map_err(read_error)?;
-        if batch.next > next {
-            advanced = Instant::now();
-        } else if advanced.elapsed() > BATCH_WAIT_MAX {
-            let reason = format!("the node still lacks a private batch of block {}; retry later", next.block);
-            return Err(CliError::Call { reason });
-        } else if next.block <= head {
-            tokio::time::sleep(BATCH_POLL_PERIOD).await;
-        }
+    // The private store outlasts the blocks, so the private readings of pruned blocks are a part of their own.
+    let mut parts = Vec::new();
+    if is_pruned {
+        parts
+            .push((1, EventFilter { without_blocks: true, to_block: Some(U64::from(earliest - 1)), ..filter.clone() }));
+    }
+    parts.push((if args.period.retained || is_pruned { earliest } else { 1 }, filter.clone()));
 
-        progress.suspend(|| batch.rejected.iter().for_each(warn_of));
-        progress.suspend(|| batch.skipped.iter().for_each(warn_of_skipped));
-        let disputed = batch.events.iter().filter(|event| !event.is_reading()).count();
-        if disputed > 0 {
-            progress.suspend(|| eprintln!("warning: {disputed} disputed private batches are missing"));
-        }
-        for event in &batch.events {
-            if let Body::Reading(reading) = &event.body {
-                unseen.remove(&reading.subject);
-                unseen.remove(&reading.field.property);
+    let mut unseen = BTreeSet::from_iter(filter.subject.iter().chain(&filter.property).copied());
+    let mut count = 0;
+    let start = if is_pruned { 1 } else { earliest };
+    let progress = progress_bar(start, head);
+    for (first, part) in &parts {
+        let last: u64 = part.to_block.unwrap_or_default().to();
+        let mut next = EventId::start_of(*first);
+        let mut feed = Feed::new(node.clone(), part.clone());
+        let mut advanced = Instant::now();
+        loop {
+            let batch = feed.read(next).await.map_err(read_error)?;
+            if batch.next > next {
+                advanced = Instant::now();
+            } else if advanced.elapsed() > BATCH_WAIT_MAX {
+                let reason = format!("the node still lacks a private batch of block {}; retry later", next.block);
+                return Err(CliError::Call { reason });
+            } else if next.block <= last {
+                tokio::time::sleep(BATCH_POLL_PERIOD).await;
+            }
+
+            progress.suspend(|| warn_of_omissions(&batch));
+            for event in &batch.events {
+                if let Body::Reading(reading) = &event.body {
+                    unseen.remove(&reading.subject);
+                    unseen.remove(&reading.field.property);
+                    count += 1;
+                }
+            }
+
+            writer.write(&batch.events).map_err(CliError::file("write", &args.file))?;
+            next = batch.next;
+            progress.set_message(format!("{count} readings"));
+            progress.set_position(next.block.saturating_sub(start));
+            if next.block > last {
+                break;
             }
         }
-
-        writer.write(&batch.events).map_err(CliError::file("write", &args.file))?;
-        count = count + batch.events.len() - disputed;
-        next = batch.next;
-        progress.set_message(format!("{count} readings"));
-        progress.set_position(next.block.saturating_sub(earliest));
-        if next.block > head {
-            progress.finish_and_clear();
-            break;
-        }
     }
+    progress.finish_and_clear();
 
     // Any text is a valid name, so only the readings outside the export can tell a mistake from a quiet period.
     let all = EventFilter {
@@ -272,7 +276,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     let properties =
         properties.map(|(iri, hash)| ("property", iri, EventFilter { property: vec![*hash], ..all.clone() }));
     for (setting, name, only) in subjects.chain(properties) {
-        if has_no_readings(node.clone(), only, start, head).await? {
+        if has_no_readings(&node, &only, &parts).await? {
             let reason = format!("the selected things have no reading with {name} in any period; check the full name");
             return Err(CliError::Setting { setting, reason });
         }
@@ -280,20 +284,48 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     Ok(count)
 }
 
-/// Returns whether no reading from `next` to the block `head` matches. A missing private batch counts as a match.
-async fn has_no_readings(
+/// Fails if the node has pruned public readings that an export with private ones would have too.
+async fn check_public_history(
     node: Arc<dyn NodeClient>,
-    filter: EventFilter,
-    mut next: EventId,
-    head: u64,
-) -> Result<bool, CliError> {
-    let mut feed = Feed::new(node, filter);
-    while next.block <= head {
-        let batch = feed.read(next).await.map_err(read_error)?;
-        if batch.next == next || batch.events.iter().any(Event::is_reading) {
-            return Ok(false);
+    names: &ReadingFilter,
+    filter: &EventFilter,
+) -> Result<(), CliError> {
+    let mut public = EventFilter { private: false, limit: Some(U64::from(1)), ..filter.clone() };
+    public.source.clear();
+    public.fleet.clear();
+    for name in &names.thing {
+        let one = ReadingFilter { thing: vec![name.clone()], ..names.clone() };
+        let resolved = one.resolve(&*node).await.map_err(sink_error)?;
+        if !resolved.private {
+            public.source.extend(resolved.source);
+            public.fleet.extend(resolved.fleet);
         }
-        next = batch.next;
+    }
+    if names.thing.is_empty() || !public.source.is_empty() || !public.fleet.is_empty() {
+        Feed::new(node, public).read(EventId::start_of(1)).await.map_err(read_error)?;
+    }
+    Ok(())
+}
+
+/// Returns whether no reading matches in the parts of an export, each of which follows its first block. A missing
+/// private batch counts as a match.
+async fn has_no_readings(
+    node: &Arc<dyn NodeClient>,
+    filter: &EventFilter,
+    parts: &[(u64, EventFilter)],
+) -> Result<bool, CliError> {
+    for (first, part) in parts {
+        let last: u64 = part.to_block.unwrap_or_default().to();
+        let within = EventFilter { without_blocks: part.without_blocks, to_block: part.to_block, ..filter.clone() };
+        let mut feed = Feed::new(node.clone(), within);
+        let mut next = EventId::start_of(*first);
+        while next.block <= last {
+            let batch = feed.read(next).await.map_err(read_error)?;
+            if batch.next == next || batch.events.iter().any(Event::is_reading) {
+                return Ok(false);
+            }
+            next = batch.next;
+        }
     }
     Ok(true)
 }
@@ -325,9 +357,23 @@ fn warn_of(gap: &HistoryGap) {
     eprintln!("warning: readings of {device} from {from} to {to} are {}", gap.reason.describe());
 }
 
-fn warn_of_skipped(gap: &HistoryGap) {
-    let [from, to] = [gap.from_time_ms, gap.to_time_ms].map(|time| format_time(time.to()));
-    eprintln!("warning: readings of contract events from {from} to {to} are missing, because they used too little gas");
+/// Prints what a page of an export lacks.
+fn warn_of_omissions(batch: &Batch) {
+    batch.rejected.iter().for_each(warn_of);
+    let (skipped, private): (Vec<_>, Vec<_>) =
+        batch.events.iter().filter(|event| !event.is_reading()).partition(|event| event.is_public_gap());
+    if let Some((first, last)) = skipped.first().zip(skipped.last()) {
+        let [from, to] = [first.time_ms, last.time_ms].map(format_time);
+        eprintln!(
+            "warning: readings of contract events from {from} to {to} are missing, because they used too little gas"
+        );
+    }
+    if !private.is_empty() {
+        eprintln!(
+            "warning: private batches are missing in {} places; they are disputed, or the access has ended",
+            private.len()
+        );
+    }
 }
 
 /// Writes the bundles, and returns what they cover, if anything.

@@ -84,7 +84,7 @@ pub enum RecordKind {
     Contract,
     /// A tombstone of a private stream.
     Erasure,
-    /// A disputed private batch.
+    /// Private batches that the node lacks, or contract events that it has skipped.
     Gap,
 }
 
@@ -110,6 +110,11 @@ impl Event {
         matches!(self.body, Body::Reading(_))
     }
 
+    /// Returns whether the event is a gap in the readings of a contract, and not in those of a private stream.
+    pub fn is_public_gap(&self) -> bool {
+        matches!(&self.body, Body::Record(RecordKind::Gap, members) if members.get("stream").is_none_or(Value::is_null))
+    }
+
     /// Returns the key whose events must stay in order: the thing's ID if it has one, or else its identifier, the
     /// contract, the requester, the trigger or the agreement. Other events can pass delayed private readings and gaps
     /// that have the same key.
@@ -119,7 +124,7 @@ impl Event {
             (Some(source), Body::Reading(Reading { batch: Some(_), field, .. })) => {
                 field.fleet.unwrap_or(source.thing).to_string()
             }
-            (_, Body::Record(RecordKind::Erasure | RecordKind::Gap, members)) => {
+            (_, Body::Record(RecordKind::Erasure | RecordKind::Gap, members)) if !self.is_public_gap() => {
                 members.get("stream").and_then(Value::as_str).unwrap_or_default().to_owned()
             }
             (Some(source), _) => source.id.clone().unwrap_or_else(|| source.thing.to_string()),

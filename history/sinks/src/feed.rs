@@ -83,8 +83,6 @@ pub struct Batch {
     pub stalled: BTreeMap<B256, u64>,
     /// The periods of the private messages that were rejected.
     pub rejected: Vec<HistoryGap>,
-    /// The periods in which the node's index skipped contract events, because their transactions used too little gas.
-    pub skipped: Vec<HistoryGap>,
 }
 
 impl Batch {
@@ -100,7 +98,6 @@ impl Batch {
             slow_owner: None,
             stalled: BTreeMap::new(),
             rejected: Vec::new(),
-            skipped: Vec::new(),
         }
     }
 
@@ -281,7 +278,6 @@ impl Feed {
             head: page.head.to(),
             delayed: BTreeMap::new(),
             rejected: page.rejected,
-            skipped: page.skipped,
             waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
             slow_owner: page.slow_owner,
             stalled: page.stalled.iter().map(|(stream, block)| (*stream, block.to::<u64>())).collect(),
@@ -350,7 +346,7 @@ impl Feed {
             }
             EventDetail::Gap { stream, batch, first_time_ms, last_time_ms } => {
                 let members = json!({
-                    "stream": stream, "batch": batch.to::<u64>(), "firstTime": format_time(first_time_ms.to()),
+                    "stream": stream, "batch": batch.map(|batch| batch.to::<u64>()), "firstTime": format_time(first_time_ms.to()),
                     "lastTime": format_time(last_time_ms.to()),
                 });
                 (RecordKind::Gap, members)

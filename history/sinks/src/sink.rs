@@ -168,10 +168,6 @@ impl Sink {
                 if let Some(gap) = batch.rejected.first() {
                     tracing::warn!(sink = self.name, block = batch.next.block, reason = ?gap.reason, "skipping rejected private messages");
                 }
-                if let Some(gap) = batch.skipped.first() {
-                    let from = crate::format_time(gap.from_time_ms.to());
-                    tracing::warn!(sink = self.name, %from, "readings are missing, because the node has skipped contract events that used too little gas");
-                }
 
                 let cursor = target.cursor().unwrap_or_default();
                 let end = batch.end();

@@ -155,7 +155,7 @@ async fn query_reports_the_skipped_events_that_it_could_have_matched() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn feed_reports_skipped_events_on_the_page_with_the_start_of_their_block() {
+async fn feed_reports_skipped_events_as_a_gap_at_the_end_of_their_block() {
     let node = observed().await;
     let contract = B256::repeat_byte(0xc0);
     node.storage.put_skipped(2, 2, [contract].into()).unwrap();
@@ -165,13 +165,15 @@ async fn feed_reports_skipped_events_on_the_page_with_the_start_of_their_block()
         (json!({"source": [contract], "fromBlock": "0x2", "toBlock": "0x2"}), true),
         (json!({"toBlock": "0x1"}), false),
         (json!({"fromBlock": "0x3"}), false),
-        (json!({"fromEvent": within}), false),
+        (json!({"fromEvent": within}), true),
         (json!({"source": [BOX]}), false),
         (json!({"kinds": ["firing"]}), false),
     ] {
         filter.as_object_mut().unwrap().entry("kinds").or_insert(json!(["reading"]));
         let page = node.call("pervade_getEvents", json!([filter])).await;
-        assert_eq!(page["skipped"][0]["fromTimeMs"] == "0x7d0", is_reported, "{filter}");
+        let logs = page["blocks"].as_array().unwrap().iter().flat_map(|block| block["logs"].as_array().unwrap());
+        let gaps = Vec::from_iter(logs.filter(|log| log["detail"]["gap"].is_object()).map(|log| log["thing"].clone()));
+        assert_eq!(gaps, Vec::from_iter(is_reported.then(|| json!(contract))), "{filter}");
     }
 }
 

@@ -57,6 +57,10 @@ pub struct EventFilter {
     /// Whether to include the private readings that the node holds. With it, a page can end within a block.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub private: bool,
+    /// Whether to return only private readings, and to find them without their blocks, which the node may have pruned.
+    /// Their positions then have a block number, but not the true transaction and log.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub without_blocks: bool,
     /// The members whose private readings to leave out, so that the page does not wait for their batches.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub except_owners: Vec<u32>,
@@ -116,9 +120,6 @@ pub struct EventPage {
     /// The periods of the private messages on this page that were rejected, and so have no readings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected: Vec<HistoryGap>,
-    /// The periods of the blocks that start on this page, and in which the index skipped contract events that may match.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub skipped: Vec<HistoryGap>,
     /// The latest block whose events the node can return.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub head: U64,
@@ -387,18 +388,19 @@ pub enum EventDetail {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         spared: Vec<SparedDays>,
     },
-    /// The commitment to a batch whose readings are left out, because it was not delivered and is disputed.
+    /// Readings that are left out: a disputed batch, batches that the node may no longer fetch, or the contract events
+    /// that its index has skipped in a block. The last kind follows the block's logs, and has no transaction.
     Gap {
-        /// The stream.
-        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
-        stream: B256,
-        /// The number of the batch.
-        #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
-        batch: U64,
-        /// The time of the batch's first message, in Unix milliseconds.
+        /// The private stream, or `None` for contract events.
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+        stream: Option<B256>,
+        /// The number of the first missing batch, or `None` for contract events.
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Quantity>"))]
+        batch: Option<U64>,
+        /// The start of the gap, in Unix milliseconds.
         #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         first_time_ms: U64,
-        /// The time of its last message.
+        /// Its end, which is included.
         #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         last_time_ms: U64,
     },

@@ -7,7 +7,7 @@ use crate::{
 };
 use alloy_primitives::B256;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     ops::{Range, RangeInclusive},
 };
 
@@ -41,6 +41,27 @@ impl<'a> SkippedItems<'a> {
         }
         batch.put(Column::ObservationNames, &skipped_key(None, block), &record)?;
         self.database.write(batch, false)
+    }
+
+    /// Implements [`crate::Storage::skipped_sources`].
+    pub(crate) fn sources(
+        &self,
+        blocks: RangeInclusive<u64>,
+        limit: usize,
+    ) -> Result<BTreeMap<u64, Vec<B256>>, StorageError> {
+        let [from, to] = [*blocks.start(), *blocks.end()].map(|block| skipped_key(None, block));
+        let mut found = BTreeMap::new();
+        let mut records =
+            self.database.records(Column::ObservationNames, &from[..PREFIX_BYTES], ReadPattern::Lookup)?;
+        records.seek(&from);
+        while let Some((key, record)) = records.item().filter(|(key, _)| *key <= to.as_slice() && found.len() < limit) {
+            let block = meta::decode_u64(key.get(PREFIX_BYTES..).unwrap_or_default())?;
+            let (sources, _) = record.get(TIMESTAMP_BYTES..).unwrap_or_default().as_chunks();
+            found.insert(block, Vec::from_iter(sources.iter().map(|source| B256::new(*source))));
+            records.next();
+        }
+        records.status().map_err(StorageError::database("read observations"))?;
+        Ok(found)
     }
 
     /// Implements [`crate::Storage::skipped_period`].

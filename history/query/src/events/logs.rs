@@ -6,7 +6,7 @@ use alloy_primitives::{B256, Log, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IPrivateStreams::{Committed, Erased},
+    IPrivateStreams::{AccessEnded, Committed, Erased},
     IThings::{Operation, Requested, StatusChanged, Triggered, reportCall},
     addresses::AGREEMENTS_ADDRESS,
 };
@@ -31,13 +31,19 @@ const DATA_BYTES_MAX: usize = 64 * 1024;
 const FIRING_KINDS: [&str; 9] =
     ["triggered", "cleared", "dropped", "skipped", "suspended", "resumed", "reconfigured", "ended", "backlog"];
 
-/// The log that commits to a batch of a private stream.
-#[derive(Clone, Copy)]
-pub(super) struct Commitment {
+/// A log that concerns the readings of a private stream.
+pub(super) struct PrivateLog {
     pub(super) id: EventId,
     pub(super) transaction_hash: B256,
     pub(super) stream: B256,
-    pub(super) batch: u64,
+    pub(super) change: PrivateChange,
+}
+
+/// The contents of a [`PrivateLog`].
+pub(super) enum PrivateChange {
+    /// The commitment to the batch with this number.
+    Batch(u64),
+    AccessEnded(AccessEnded),
 }
 
 /// The logs of a range of blocks, in chain order.
@@ -45,11 +51,11 @@ pub(super) struct Commitment {
 pub(super) struct Logs {
     /// The matching events, each with its block and its weight against a page's limit.
     pub(super) events: Vec<(u64, usize, LoggedEvent)>,
-    pub(super) commitments: Vec<Commitment>,
+    pub(super) private: Vec<PrivateLog>,
 }
 
 /// Returns the blocks from `first` to `last` that can have matching logs, and lowers `last` if there are too many. With
-/// `is_private`, commitments match too.
+/// `is_private`, private logs match too.
 pub(super) fn candidates(
     storage: &Storage,
     agreements: &dyn AgreementFeed,
@@ -64,8 +70,8 @@ pub(super) fn candidates(
         (EventKind::Erasure, Erased::SIGNATURE_HASH),
     ];
     let wanted = signatures.into_iter().filter(|(kind, _)| filter.kinds.contains(kind));
-    let commitments = is_private.then_some(Committed::SIGNATURE_HASH);
-    let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).chain(commitments).collect();
+    let private = [Committed::SIGNATURE_HASH, AccessEnded::SIGNATURE_HASH].into_iter().filter(|_| is_private);
+    let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).chain(private).collect();
     let searches = [
         (!signatures.is_empty()).then(|| LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![signatures] }),
         filter
@@ -121,10 +127,18 @@ pub(super) fn read(
                     LoggedEvent { transaction, log: index, transaction_hash, thing, detail },
                 ));
             }
+            let id = EventId::of_log(number, transaction, index);
             // A heartbeat has no batch.
             if let Some(Committed { stream, batch: batch @ 1.., .. }) = decode_log(log) {
-                let id = EventId::of_log(number, transaction, index);
-                found.commitments.push(Commitment { id, transaction_hash, stream, batch });
+                found.private.push(PrivateLog { id, transaction_hash, stream, change: PrivateChange::Batch(batch) });
+            } else if let Some(ended) = decode_log::<AccessEnded>(log) {
+                let stream = ended.stream;
+                found.private.push(PrivateLog {
+                    id,
+                    transaction_hash,
+                    stream,
+                    change: PrivateChange::AccessEnded(ended),
+                });
             }
         }
 
@@ -134,6 +148,38 @@ pub(super) fn read(
         }
     }
     Ok(found)
+}
+
+/// Returns a gap for each selected source and block up to `last` of which the index has skipped contract events, and
+/// lowers `last` if there are too many. The gaps follow the logs of their block, so that they have positions of their own.
+pub(super) fn skipped(
+    storage: &Storage,
+    filter: &EventFilter,
+    first: u64,
+    last: &mut u64,
+) -> Result<Vec<(u64, LoggedEvent)>, StorageError> {
+    // A contract belongs to no fleet.
+    if !filter.fleet.is_empty() {
+        return Ok(Vec::new());
+    }
+    let blocks = storage.skipped_sources(first..=*last, CANDIDATES_MAX)?;
+    *last = blocks.keys().nth(CANDIDATES_MAX - 1).copied().unwrap_or(*last);
+
+    let is_selected = |source: &B256| filter.source.is_empty() || filter.source.contains(source);
+    let mut gaps = Vec::new();
+    for (number, sources) in blocks.into_iter().filter(|(_, sources)| sources.iter().any(is_selected)) {
+        let header = storage.header(number)?.ok_or_else(|| missing_block(storage, number))?;
+        let receipts = storage.receipts(number)?.ok_or_else(|| missing_block(storage, number))?;
+        let transaction = receipts.len() as u32;
+        let logs = receipts.iter().map(|receipt| receipt.logs.len() as u32).sum::<u32>();
+        let time_ms = U64::from(header.timestamp.saturating_mul(1_000));
+        for (source, log) in sources.into_iter().zip(logs..).filter(|(source, _)| is_selected(source)) {
+            let detail = EventDetail::Gap { stream: None, batch: None, first_time_ms: time_ms, last_time_ms: time_ms };
+            let thing = Some(source);
+            gaps.push((number, LoggedEvent { transaction, log, transaction_hash: B256::ZERO, thing, detail }));
+        }
+    }
+    Ok(gaps)
 }
 
 /// The contents of a matching log.

@@ -9,7 +9,6 @@ pub use blocks::archive_blocks;
 use crate::{
     HistoryError, HistoryStores,
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
-    observations::skipped_gaps,
     private::PrivateView,
 };
 use alloy_primitives::{B256, Log, U64};
@@ -98,11 +97,15 @@ pub fn page(
     let limit = filter.limit.map_or(EVENTS_MAX, |limit| limit.saturating_to::<usize>().clamp(1, EVENTS_MAX));
 
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
-    let candidates = logs::candidates(storage, agreements, filter, view.is_some(), first, &mut last)?;
+    let candidates = match filter.without_blocks {
+        true => Vec::new(),
+        false => logs::candidates(storage, agreements, filter, view.is_some(), first, &mut last)?,
+    };
     let mut public = Vec::new();
-    let has_public_readings =
-        filter.kinds.contains(&EventKind::Reading) && filter.only_owner.is_none() && filter.only_stream.is_none();
-    if has_public_readings {
+    let mut skipped = Vec::new();
+    let is_only_private = filter.without_blocks || filter.only_owner.is_some() || filter.only_stream.is_some();
+    if filter.kinds.contains(&EventKind::Reading) && !is_only_private {
+        skipped = logs::skipped(storage, filter, first.max(storage.first_indexed_block()), &mut last)?;
         let filter = ObservationFilter {
             subjects: filter.subject.clone(),
             sources: filter.source.clone(),
@@ -118,12 +121,17 @@ pub fn page(
         public = numbered.found;
         last = numbered.last_block;
     }
-    let logs::Logs { events: mut logged, commitments } =
+    let logs::Logs { events: mut logged, private: mut private_logs } =
         logs::read(stores, agreements, filter, &candidates, limit, &mut last)?;
-    let found = view.as_mut().map(|view| private::read(stores, view, filter, &commitments, from, limit)).transpose()?;
+    let mut block_times = BTreeMap::new();
+    if let Some(view) = view.as_mut().filter(|_| filter.without_blocks) {
+        private_logs = private::commitments_in_state(view, filter, first, &mut last, &mut block_times)?;
+    }
+    let found =
+        view.as_mut().map(|view| private::read(stores, view, filter, &private_logs, from, limit)).transpose()?;
     let PrivateEvents { readings: private, gaps, end: private_end, waiting_for, slow_owner } =
         found.unwrap_or_default();
-    logged.extend(gaps.into_iter().map(|(block, gap)| (block, 1, gap)));
+    logged.extend(gaps.into_iter().chain(skipped).map(|(block, gap)| (block, 1, gap)));
     logged.sort_by_key(|(block, _, log)| (*block, log.log));
 
     let mut end = private_end.unwrap_or(EventId::start_of(last.saturating_add(1)));
@@ -158,14 +166,13 @@ pub fn page(
         blocks.entry(batch[0].id.block).or_default().batches.push(packed);
     }
     for (number, events) in blocks {
-        let header = storage.header(number)?.ok_or_else(|| missing_block(storage, number))?;
-        page.blocks.push(BlockEvents { number: U64::from(number), timestamp: U64::from(header.timestamp), ..events });
+        let time = match block_times.get(&number) {
+            Some(time) => *time,
+            None => storage.header(number)?.ok_or_else(|| missing_block(storage, number))?.timestamp,
+        };
+        page.blocks.push(BlockEvents { number: U64::from(number), timestamp: U64::from(time), ..events });
     }
     page.rejected = view.as_mut().map(PrivateView::take_rejected).unwrap_or_default();
-    if has_public_readings {
-        let [first, after] = [from, end].map(|id| id.block.saturating_add((id > EventId::start_of(id.block)).into()));
-        page.skipped = skipped_gaps(storage, &filter.source, &filter.fleet, first..=after.saturating_sub(1))?;
-    }
     page.device_ids = device_ids.into_iter().collect();
     page.waiting_for = waiting_for.filter(|_| private_end == Some(end));
     if let Some((view, stream)) = view.as_mut().zip(page.waiting_for) {

@@ -1,18 +1,25 @@
 //! Finds the private readings of the commitments in a range of blocks.
-use super::{BYTES_PER_EVENT, logs::Commitment};
+use super::{
+    BYTES_PER_EVENT,
+    logs::{PrivateChange, PrivateLog},
+};
 use crate::{
     HistoryError, HistoryStores,
     private::{PrivateView, SCAN_TIME_MAX, Scan, ScanCursor, Selection, Visit, latest_state},
 };
 use alloy_primitives::{B256, U64};
-use pervade_private_store::Position;
+use pervade_contracts::{IPrivateStreams::AccessEnded, Rules, private::Period};
+use pervade_private_store::{Access, Position, Scope};
 use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
 use pervade_storage::ObservationRecord;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
+
+/// The number of a stream's batches after which a page without logs ends with the current block.
+const STATE_BATCHES_MAX: u64 = 1_024;
 
 /// A private reading and its position.
 pub(super) struct PrivateReading {
@@ -26,7 +33,7 @@ pub(super) struct PrivateReading {
 #[derive(Default)]
 pub(super) struct PrivateEvents {
     pub(super) readings: Vec<PrivateReading>,
-    /// The disputed batches, each with its block.
+    /// The batches that the node will not get, each with the block in which it reports them.
     pub(super) gaps: Vec<(u64, LoggedEvent)>,
     /// The position at which the page must end, if it cannot cover all commitments.
     pub(super) end: Option<EventId>,
@@ -62,7 +69,7 @@ fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Res
     let is_whole = filter.source.is_empty() || filter.source.contains(&stream);
     let has_fleet = filter.fleet.is_empty() || filter.fleet.contains(&stream);
     let has_stream = filter.only_stream.is_none_or(|only| only == stream) && !filter.except_streams.contains(&stream);
-    if !has_fleet || !has_stream || !view.is_reader(stream) {
+    if !has_fleet || !has_stream {
         return Ok(None);
     }
     let record = view.stream(stream)?;
@@ -78,6 +85,121 @@ fn select(view: &mut PrivateView<'_>, filter: &EventFilter, stream: B256) -> Res
     Ok(Some(Selection { stream, devices, subjects: filter.subject.clone(), properties: filter.property.clone() }))
 }
 
+/// Stands in for the logs of the commitments up to block `last`, and lowers `last` if there are too many. It numbers
+/// them within each block, and notes the times of these blocks.
+pub(super) fn commitments_in_state(
+    view: &mut PrivateView<'_>,
+    filter: &EventFilter,
+    first: u64,
+    last: &mut u64,
+    block_times: &mut BTreeMap<u64, u64>,
+) -> Result<Vec<PrivateLog>, HistoryError> {
+    let mut found = BTreeSet::new();
+    for stream in Vec::from_iter(view.progress.streams.keys().copied()) {
+        if select(view, filter, stream)?.is_none() {
+            continue;
+        }
+        let before = view.batches_through(stream, first - 1)?;
+        for batch in before + 1..=view.stream(stream)?.batches {
+            let header = view.header(stream, batch)?;
+            if header.blockNumber > *last {
+                break;
+            }
+            if batch - before == STATE_BATCHES_MAX {
+                *last = header.blockNumber;
+            }
+            block_times.insert(header.blockNumber, header.blockTime);
+            found.insert((header.blockNumber, stream, batch));
+        }
+    }
+
+    let mut logs: Vec<PrivateLog> = Vec::new();
+    for (block, stream, batch) in found.into_iter().filter(|(block, ..)| *block <= *last) {
+        let previous = logs.last().filter(|log| log.id.block == block).and_then(|log| log.id.log);
+        let id = EventId::of_log(block, 0, previous.map_or(0, |log| log + 1));
+        logs.push(PrivateLog { id, transaction_hash: B256::ZERO, stream, change: PrivateChange::Batch(batch) });
+    }
+    Ok(logs)
+}
+
+/// The result of a search for what a member has missed.
+enum Missed {
+    Nothing,
+    /// This batch and perhaps later ones, with messages in this period.
+    Batches {
+        first: u64,
+        period: Period,
+    },
+    /// The time is up. The store remembers what has been checked, so the next search gets further.
+    Unknown,
+}
+
+/// Finds what the node has not fetched of the messages that its member could read until a block.
+fn missed(
+    view: &mut PrivateView<'_>,
+    ended: &AccessEnded,
+    scan: &Scan,
+    block: u64,
+    deadline: Instant,
+) -> Result<Missed, HistoryError> {
+    let stream = ended.stream;
+    let selected = &scan.selection.devices;
+    let scope = match (ended.device.is_zero(), selected.is_empty()) {
+        (true, true) => Scope::Whole,
+        (true, false) => Scope::Devices(selected.iter().copied().collect()),
+        (false, is_any) if is_any || selected.contains(&ended.device) => Scope::Devices(BTreeSet::from([ended.device])),
+        (false, _) => return Ok(Missed::Nothing),
+    };
+    // No device has the zero tag, so it passes only the batches that are held entirely.
+    let tags = if let Scope::Devices(tags) = &scope { tags.clone() } else { BTreeSet::from([B256::ZERO]) };
+    let from_time = ended.fromTime.max(scan.times_ms.start() / 1_000);
+    let to_time = ended.toTime.min(scan.times_ms.end() / 1_000 + 1);
+    let access = Access::during(from_time, to_time);
+    let period = Period { from_ms: from_time.saturating_mul(1_000), to_ms: to_time.saturating_mul(1_000) };
+
+    let record = view.stream(stream)?;
+    let count = view.batches_through(stream, block)?;
+    let before = view.count_early(stream, count, |it| period.is_after_block(it.blockTime, record.maxLeadSeconds))?;
+    let last = view.count_early(stream, count, |it| !period.is_before_block(it.blockTime, record.maxDelaySeconds))?;
+    let store = view.store();
+    let mut next = before + 1;
+    while let Some(batch) = store.first_unchecked(stream, next..=last, &tags) {
+        next = batch + 1;
+        let header = view.header(stream, batch)?;
+        if !header.overlaps(from_time, to_time) {
+            continue;
+        }
+        if store.missing(stream, batch, &scope, &access)?.is_some() {
+            // The stream's longest delay and lead bound the times of this batch and the later ones.
+            let earliest_ms = header.blockTime.saturating_sub(record.maxDelaySeconds).saturating_mul(1_000);
+            let latest_time = view.header(stream, last)?.blockTime.saturating_add(record.maxLeadSeconds);
+            let latest_ms =
+                latest_time.saturating_mul(1_000).saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
+            let from_ms = period.from_ms.max(earliest_ms);
+            let to_ms = period.to_ms.min(latest_ms.saturating_add(1));
+            return Ok(Missed::Batches { first: batch, period: Period { from_ms, to_ms } });
+        }
+        if Instant::now() >= deadline && store.first_unchecked(stream, batch..=batch, &tags).is_none() {
+            return Ok(Missed::Unknown);
+        }
+    }
+    Ok(Missed::Nothing)
+}
+
+/// Returns the event that reports a gap at the position of a log, with its block.
+fn gap_at(log: &PrivateLog, batch: u64, first_time_ms: u64, last_time_ms: u64) -> (u64, LoggedEvent) {
+    let [batch, first_time_ms, last_time_ms] = [batch, first_time_ms, last_time_ms].map(U64::from);
+    let stream = Some(log.stream);
+    let event = LoggedEvent {
+        transaction: log.id.transaction,
+        log: log.id.log.unwrap_or_default(),
+        transaction_hash: log.transaction_hash,
+        thing: stream,
+        detail: EventDetail::Gap { stream, batch: Some(batch), first_time_ms, last_time_ms },
+    };
+    (log.id.block, event)
+}
+
 /// Reads the batches of commitments from the position `from` on. It stops with the message that reaches `limit`.
 ///
 /// An owner decides what its messages cost, so the page also has a time limit, and names the owner that has used it up.
@@ -85,7 +207,7 @@ pub(super) fn read(
     stores: &HistoryStores,
     view: &mut PrivateView<'_>,
     filter: &EventFilter,
-    commitments: &[Commitment],
+    logs: &[PrivateLog],
     from: EventId,
     limit: usize,
 ) -> Result<PrivateEvents, HistoryError> {
@@ -94,12 +216,43 @@ pub(super) fn read(
     let mut deadline = None;
     let mut times = BTreeMap::<u32, Duration>::new();
     let [from_time_ms, to_time_ms] = [filter.from_time_ms, filter.to_time_ms].map(|time| time.map(|time| time.to()));
+    let time_max = stores.call_time_max.min(SCAN_TIME_MAX);
 
-    for &Commitment { id, transaction_hash, stream, batch } in commitments {
-        if id < (EventId { private: None, ..from }) {
+    for log in logs {
+        let PrivateLog { id, stream, .. } = *log;
+        let is_relevant = match &log.change {
+            PrivateChange::Batch(_) => view.is_reader(stream),
+            // Any owner can name the member as a reader, but only an agreement has its consent.
+            PrivateChange::AccessEnded(ended) => {
+                let is_named = view.progress.member.is_some_and(|member| ended.members.contains(&member));
+                is_named && (ended.isHold || view.is_reader(stream))
+            }
+        };
+        if !is_relevant || id < (EventId { private: None, ..from }) {
             continue;
         }
         let Some(selection) = select(view, filter, stream)? else { continue };
+        let batch = match &log.change {
+            PrivateChange::Batch(batch) => *batch,
+            // A node that was down has passed the commitments without knowing that it could have fetched their batches.
+            PrivateChange::AccessEnded(ended) => {
+                let started = Instant::now();
+                let scan = Scan::new(selection, 1..=u64::MAX, from_time_ms, to_time_ms);
+                let found = missed(view, ended, &scan, id.block, *deadline.get_or_insert(started + time_max))?;
+                *times.entry(view.stream(stream)?.member).or_default() += started.elapsed();
+                match found {
+                    Missed::Nothing => {}
+                    Missed::Batches { first, period } => {
+                        events.gaps.push(gap_at(log, first, period.from_ms, period.to_ms.saturating_sub(1)));
+                    }
+                    Missed::Unknown => {
+                        events.end = Some(id.max(from));
+                        break;
+                    }
+                }
+                continue;
+            }
+        };
         let header = view.header(stream, batch)?;
         let mut scan = Scan::new(selection, batch..=batch, from_time_ms, to_time_ms);
         if header.lastMs < *scan.times_ms.start() || header.firstMs > *scan.times_ms.end() {
@@ -115,15 +268,9 @@ pub(super) fn read(
         }
 
         let started = Instant::now();
-        scan.deadline = *deadline.get_or_insert(started + stores.call_time_max.min(SCAN_TIME_MAX));
+        scan.deadline = *deadline.get_or_insert(started + time_max);
         if view.is_missing(stream, batch) {
-            let [batch, first_time_ms, last_time_ms] = [batch, header.firstMs, header.lastMs].map(U64::from);
-            let detail = EventDetail::Gap { stream, batch, first_time_ms, last_time_ms };
-            let transaction = id.transaction;
-            let log = id.log.unwrap_or_default();
-            events
-                .gaps
-                .push((id.block, LoggedEvent { transaction, log, transaction_hash, thing: Some(stream), detail }));
+            events.gaps.push(gap_at(log, batch, header.firstMs, header.lastMs));
         }
 
         let id_of = |Position { device, index: message, .. }, value| EventId {

@@ -93,7 +93,7 @@ impl<'a> PrivateView<'a> {
     }
 
     /// Returns how many of the first `count` batches are early. No early batch may follow one that is not.
-    pub(super) fn count_early(
+    pub(crate) fn count_early(
         &mut self,
         stream: B256,
         count: u64,
@@ -116,7 +116,7 @@ impl<'a> PrivateView<'a> {
     }
 
     /// Returns the number of a stream's batches up to and including a block.
-    pub(super) fn batches_through(&mut self, stream: B256, block: u64) -> Result<u64, HistoryError> {
+    pub(crate) fn batches_through(&mut self, stream: B256, block: u64) -> Result<u64, HistoryError> {
         let count = self.stream(stream)?.batches;
         self.count_early(stream, count, |header| header.blockNumber <= block)
     }

@@ -3,7 +3,7 @@ use super::*;
 use crate::observations::record;
 use alloy_primitives::U64;
 use pervade_rpc_types::{EventFilter, EventKind};
-use pervade_sinks::{Backlog, Cursor, Event, EventId, ExportFormat, Feed, ReadingWriter};
+use pervade_sinks::{Backlog, Body, Cursor, Event, EventId, ExportFormat, Feed, ReadingWriter, RecordKind};
 use pervade_storage::{ObservationOrigin, ObservationRecord};
 
 /// Reads until the feed stops, and returns the events of each page.
@@ -90,6 +90,57 @@ async fn feed_waits_for_a_batch_until_it_arrives_or_is_disputed() {
         json!({"stream": stream, "device": fixture.tag(1), "firstDay": DAY, "lastDay": DAY, "throughBatch": "0x4"});
     assert_eq!(json!(details), json!([{"gap": gap}, {"erasure": erasure}]));
     assert!(!page.to_string().contains("secret"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_reports_the_batches_that_the_node_had_not_fetched_when_its_access_ended() {
+    for is_withheld in [true, false] {
+        let mut fixture = Fixture::start(READER).await;
+        fixture.add_reader(Some(1), 0).await;
+        fixture.withheld.extend(is_withheld.then_some(2));
+        for value in 1..=3 {
+            fixture.commit(&[(1, 0, value)]).await;
+        }
+        let stream = fixture.stream;
+        let device = fixture.tag(1);
+        fixture.send(&IPrivateStreams::setReaderCall { stream, member: READER, device, fromTime: 0, toTime: 0 }).await;
+
+        let filter = EventFilter { kinds: vec![EventKind::Reading], private: true, ..Default::default() };
+        let events = pages(&fixture, filter, &mut EventId::default()).await.concat();
+        let gaps = events.iter().filter_map(|event| match &event.body {
+            Body::Record(RecordKind::Gap, members) => members["batch"].as_u64(),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(gaps), Vec::from_iter(is_withheld.then_some(2)));
+        assert_eq!(lines(&events).len(), if is_withheld { 4 } else { 6 });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_finds_the_same_private_readings_without_their_blocks() {
+    let mut fixture = Fixture::start(OWNER).await;
+    for value in 1..=3 {
+        fixture.commit(&[(1, 0, value), (2, 1, value)]).await;
+    }
+    let without_position = |mut line: Value| {
+        ["id", "transactionIndex", "logIndex"].into_iter().for_each(|name| line[name] = Value::Null);
+        line
+    };
+    let expected =
+        Vec::from_iter(export(&fixture, 100, &mut EventId::default()).await.into_iter().map(without_position));
+    assert_eq!(expected.len(), 12);
+    add_public(&fixture);
+    fixture.follow();
+
+    let filter = EventFilter {
+        kinds: vec![EventKind::Reading],
+        private: true,
+        without_blocks: true,
+        limit: Some(U64::from(1)),
+        ..Default::default()
+    };
+    let found = lines(&pages(&fixture, filter, &mut EventId::default()).await.concat());
+    assert_eq!(Vec::from_iter(found.into_iter().map(without_position)), expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]

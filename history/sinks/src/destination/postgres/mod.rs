@@ -244,9 +244,8 @@ impl PostgresTarget {
             events = &events[events.partition_point(|event| Some(event.id) < next)..];
         }
 
-        let is_private = |event: &Event| {
-            event.id.private.is_some() || matches!(event.body, Body::Record(RecordKind::Erasure | RecordKind::Gap, _))
-        };
+        let is_private =
+            |event: &Event| event.id.private.is_some() || matches!(event.body, Body::Record(RecordKind::Erasure, _));
         if events.iter().any(is_private) {
             schema::add_private(&transaction, schema).await.map_err(explain)?;
         }

@@ -162,15 +162,16 @@ const GAPS: Table = Table {
     name: "gaps",
     columns: &[
         RECORD,
+        THING,
         &[
-            required("stream", "text"),
-            required("batch", "bigint"),
+            optional("stream", "text"),
+            optional("batch", "bigint"),
             required("first_time", TIME),
             required("last_time", TIME),
         ],
     ],
 };
-const TABLES: [Table; 7] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, AGREEMENT_EVENTS, CONTRACT_EVENTS];
+const TABLES: [Table; 8] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, AGREEMENT_EVENTS, CONTRACT_EVENTS, GAPS];
 /// The table of each kind of record.
 pub(super) const RECORD_TABLES: [(RecordKind, Table); 6] = [
     (RecordKind::Firing, FIRINGS),
@@ -299,7 +300,6 @@ pub(super) async fn add_private(transaction: &Transaction<'_>, schema: &str) -> 
         format!("ALTER TABLE {schema}.{} {};", READING_VALUES.name, columns.join(", ")),
         format!("CREATE INDEX ON {schema}.series (fleet);"),
         ERASURES.create(schema),
-        GAPS.create(schema),
         // The prefix is null for a public reading, and `concat_ws` skips nulls.
         VIEW.replace("{schema}", schema).replace("{index}", &format!("{PRIVATE_PREFIX}, {PUBLIC_INDEX}")),
     ];

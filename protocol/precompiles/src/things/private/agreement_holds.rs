@@ -9,7 +9,7 @@
 //! +19  mapping(device => table of holds), in which zero is the whole stream
 //! +20  mapping(day => table of the devices with holds that start on it), +21 the set of those days
 //! ```
-use super::{Key, Reader, Row, StreamRecord, Table};
+use super::{Key, Reader, Row, StreamRecord, Table, abi};
 use crate::{
     Frame,
     error::check_limit,
@@ -77,6 +77,19 @@ impl AgreementHold {
 
     fn last_day(&self) -> u32 {
         day_of(self.to_time.saturating_sub(1))
+    }
+
+    /// Announces the members that lose some of this hold's time when `next` replaces it, or when it is released.
+    fn end_access(&self, frame: &mut Frame<'_>, stream: B256, device: B256, next: Option<&Self>) -> Result<()> {
+        let wider = next.filter(|next| next.from_time <= self.from_time && self.to_time <= next.to_time);
+        let losers = self.members.iter().filter(|member| wider.is_none_or(|next| !next.members.contains(*member)));
+        let members = Vec::from_iter(losers.copied());
+        if members.is_empty() {
+            return Ok(());
+        }
+        let event =
+            abi::AccessEnded { stream, device, fromTime: self.from_time, toTime: self.to_time, isHold: true, members };
+        frame.emit(THINGS_ADDRESS, &event)
     }
 }
 
@@ -273,6 +286,7 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
             table.remove(frame, released.key())?;
             holds.remove_start(frame, device, released.first_day())?;
             stream.retain_again(frame, released.first_day())?;
+            released.end_access(frame, stream.name, device, None)?;
             stream.revise(frame)?;
             frame.emit(THINGS_ADDRESS, &HoldReleased { stream: stream.name, id, device })?;
         }
@@ -295,6 +309,7 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
                     HoldSet { stream: stream.name, member: 0, id, device, fromTime: from_time, toTime: to_time };
                 frame.emit(THINGS_ADDRESS, &event)?;
             }
+            replaced.end_access(frame, stream.name, device, Some(&hold))?;
             if hold.first_day() != replaced.first_day() {
                 holds.add_start(frame, device, hold.first_day())?;
                 holds.remove_start(frame, device, replaced.first_day())?;

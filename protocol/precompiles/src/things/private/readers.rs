@@ -80,6 +80,17 @@ pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Res
     let device = stream.selection(frame, call.device)?;
     let table = stream.reader_table();
     let reader = Reader { member, device, from_time: fromTime, to_time: toTime };
+    if let Some(old) = table.get(frame, reader.key())?.filter(|old| !reader.covers(&(old.from_time..old.to_time))) {
+        let event = abi::AccessEnded {
+            stream: stream.name,
+            device,
+            fromTime: old.from_time,
+            toTime: old.to_time,
+            isHold: false,
+            members: vec![member],
+        };
+        frame.emit(THINGS_ADDRESS, &event)?;
+    }
     if fromTime < toTime {
         table.put(frame, &reader)?;
         check_limit(Limit::Readers, table.count(frame)?, frame.rules().limits.private_readers_max)?;

@@ -1,6 +1,7 @@
 //! The holds of agreements. A forwarding contract stands at the address of the Agreements contract.
 use super::{OTHER, OWNER, RELAYER, send};
 use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolEvent;
 use pervade_chainspec::{MemberConfig, PervadeConfig};
 use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded, NotAuthorized},
@@ -112,6 +113,21 @@ fn a_hold_grants_only_its_device_and_time_until_it_is_replaced() {
     fleet.hold(1, 7, 11..12, &[OTHER]).unwrap();
     fleet.hold(2, 0, 12..13, &[]).unwrap();
     assert_eq!([fleet.scope(2, 10), fleet.scope(2, 11), fleet.scope(3, 12)], [Scope::None, truck(), Scope::None]);
+}
+
+#[test]
+fn members_learn_when_a_hold_no_longer_lets_them_read() {
+    let mut fleet = Fleet::new();
+    let mut ended = |days: Range<u64>, readers: &[Address]| {
+        fleet.hold(1, 7, days, readers).unwrap();
+        let event = fleet.harness.logs.iter().find_map(|log| abi::AccessEnded::decode_log_data(&log.data).ok());
+        event.map(|it| (it.members, it.fromTime / DAY_SECONDS..it.toTime / DAY_SECONDS))
+    };
+    assert_eq!(ended(10..12, &[OTHER]), None);
+    assert_eq!(ended(10..14, &[OTHER, ARBITER]), None);
+    assert_eq!(ended(10..14, &[OTHER]), Some((vec![3], 10..14)));
+    assert_eq!(ended(10..13, &[OTHER]), Some((vec![2], 10..14)));
+    assert_eq!(ended(10..13, &[]), Some((vec![2], 10..13)));
 }
 
 #[test]
