@@ -1,7 +1,8 @@
 //! The loop that cuts a node's history into segments. All of its state is in the archive.
 use crate::{
     Archive, Manifest, bills, blocks, erasure,
-    error::{ArchiveError, Result, invalid, malformed},
+    error::{Result, invalid, malformed},
+    fleets,
     manifest::Contents,
     table::{self, Row},
 };
@@ -58,9 +59,8 @@ impl Archiver {
     /// Adds a segment after each interval, and retries after every error. The future can be dropped at any time.
     pub async fn run(mut self, interval: Duration) {
         loop {
-            match self.catch_up(interval).await {
+            match self.catch_up_or_retry(interval).await {
                 Ok(()) => self.problem = None,
-                Err(ArchiveError::Overtaken) => tracing::info!("another archiver has written the segment"),
                 Err(error) => {
                     tracing::error!(%error, "cannot archive; retrying");
                     self.problem = Some(error.problem());
@@ -69,6 +69,26 @@ impl Archiver {
                 }
             }
             tokio::time::sleep(interval.min(PAUSE_MAX)).await;
+        }
+    }
+
+    /// Like [`Self::catch_up`], but tries again at once. Another archiver can take the segment, delete its staged files,
+    /// and let the node prune its blocks, none of which is a fault.
+    ///
+    /// # Errors
+    /// Returns the second error in a row between which the archive has not advanced.
+    pub async fn catch_up_or_retry(&mut self, interval: Duration) -> Result<()> {
+        let mut failed_at = self.problem.map(|_| self.archive.progress());
+        loop {
+            let Err(error) = self.catch_up(interval).await else { return Ok(()) };
+            // If the store has failed, so has the attempt.
+            let _ = self.archive.refresh().await;
+            let progress = self.archive.progress();
+            if failed_at.is_some_and(|before| progress <= before) {
+                return Err(error);
+            }
+            tracing::debug!(%error, "attempting the segment again");
+            failed_at = Some(progress);
         }
     }
 
@@ -140,11 +160,13 @@ impl Archiver {
                 "the node has blocks before {first}, where this archive starts; use a new one"
             )));
         }
-        if first_block > last.next_block {
+        let needed = last.next_block.min(last.cursor()?.first_block());
+        if first_block > needed {
+            // The report makes the node download the blocks.
+            self.report(Some(needed)).await?;
             let detail = format!(
-                "the archive needs block {}; use a node that has it, or run this node without --history.days and \
-                 --history.chain until it has fetched that block from its peers",
-                last.next_block
+                "the archive needs block {needed}; wait until the node has fetched it from its peers, or use a node \
+                 that has it"
             );
             return Err(SinkError { problem: SinkProblem::Pruned, detail }.into());
         }
@@ -180,6 +202,7 @@ impl Archiver {
             let contents = Contents::Readings { day, streams: rows.iter().filter_map(Row::stream).collect() };
             next.files.push(archive.stage(next.segment, contents, table::encode(rows).map_err(malformed)?).await?);
         }
+        fleets::record(node, archive, &mut next, &events).await?;
         bills::copy(node, archive, &mut next, &events).await?;
         erasure::apply(archive, &mut next, &events).await?;
         self.archive.commit(&next).await?;
@@ -206,12 +229,13 @@ impl Archiver {
             let before = cursor.clone();
             for batch in feed.advance(&mut cursor).await? {
                 next.private_gaps += batch.rejected.len();
-                next.has_skipped_events |= !batch.skipped.is_empty();
                 for event in batch.events {
                     let row = Row::of(&event);
                     days.extend(row.map(|row| row.day()));
                     bytes += row.map_or(RECORD_BYTES, |row| size_of::<Event>() + row.reading.text.len());
-                    next.private_gaps += usize::from(matches!(event.body, Body::Record(RecordKind::Gap, _)));
+                    let is_gap = matches!(event.body, Body::Record(RecordKind::Gap, _));
+                    next.has_skipped_events |= event.is_public_gap();
+                    next.private_gaps += usize::from(is_gap && !event.is_public_gap());
                     events.push(event);
                 }
             }

@@ -23,6 +23,7 @@ mod bills;
 mod blocks;
 mod erasure;
 mod error;
+mod fleets;
 mod manifest;
 mod proof;
 mod query;

@@ -174,7 +174,7 @@ async fn run(args: RunArgs, archive: Archive) -> Result<()> {
     let archiver = Archiver::new(Arc::new(node.with_timeout(PAGE_TIMEOUT)), archive);
     let mut archiver = archiver.with_private(args.private).with_late_start(args.start_late);
     if args.once {
-        return Ok(archiver.catch_up(Duration::ZERO).await?);
+        return Ok(archiver.catch_up_or_retry(Duration::ZERO).await?);
     }
     pervade_host::warn_if_development_build();
     // The first process of a container ignores the signals that it does not handle.

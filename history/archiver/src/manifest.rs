@@ -42,7 +42,7 @@ pub struct Manifest {
     pub(crate) caught_up_at: Option<u64>,
     /// Whether private data was requested.
     pub(crate) private: bool,
-    /// The number of disputed private batches, and of periods with rejected private messages.
+    /// The number of gaps in the private batches, and of periods with rejected private messages.
     pub(crate) private_gaps: usize,
     /// Whether the node's index has skipped contract events of these blocks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -118,6 +118,10 @@ pub(crate) enum Contents {
         day: u32,
         streams: BTreeSet<B256>,
     },
+    /// The IDs of private fleets.
+    Fleets {
+        streams: BTreeSet<B256>,
+    },
     /// Bills as of `block`, which are private or confidential if there is a set of `streams`.
     Bills {
         agreement: u64,
@@ -139,6 +143,7 @@ impl ArchivedFile {
                 let root = if streams.is_empty() { "" } else { PRIVATE };
                 format!("{root}readings/date={}/{name}.parquet", format_day(PARTITION_DAY_MAX.min(*day)))
             }
+            Contents::Fleets { .. } => format!("{PRIVATE}fleets/{name}.json"),
             Contents::Bills { agreement, streams, .. } => {
                 format!("{}bills/{agreement}/{name}.json.gz", if streams.is_none() { "" } else { PRIVATE })
             }

@@ -2,6 +2,7 @@
 use crate::{
     Archive,
     error::{Result, invalid, malformed},
+    fleets,
     manifest::Contents,
     table::{self, Row},
 };
@@ -98,7 +99,9 @@ impl ReadingQuery {
         let mut things = Vec::new();
         for name in &self.filter.thing {
             let identifier = name.parse().ok().or(self.filter.owner.map(|owner| thing_name(owner, name)));
-            things.push(NamedThing { name, identifier, is_bare: identifier.is_none(), is_found: false });
+            let is_bare = identifier.is_none();
+            let fleet = if is_bare && self.private { fleets::find(archive, name).await? } else { None };
+            things.push(NamedThing { name, identifier: identifier.or(fleet), is_bare, is_found: false });
         }
 
         // The manifests name the day of each file, so the files of other days are never read.
@@ -139,8 +142,8 @@ impl ReadingQuery {
         match things.iter().find(|thing| !thing.is_found) {
             None => Ok(()),
             Some(NamedThing { name, .. }) => Err(invalid(format!(
-                "--thing: the archive has no reading of {name} on these days. The ID of a fleet needs --owner, that \
-                 of its device must be without, and private readings can only be exported, with --private"
+                "--thing: the archive has no reading of {name} on these days. The ID of a public fleet needs --owner, \
+                 that of a device or a private fleet must be without, and private readings can only be exported, with --private"
             ))),
         }
     }

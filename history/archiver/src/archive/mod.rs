@@ -100,6 +100,11 @@ impl Archive {
         &self.manifests
     }
 
+    /// Returns a number that grows with each commit and each publication, as far as they have been read.
+    pub(crate) fn progress(&self) -> usize {
+        self.manifests.len() + self.published
+    }
+
     /// Returns the last manifest.
     ///
     /// # Errors

@@ -7,7 +7,12 @@ use pervade_archiver::{Archive, ArchiveError, Archiver, BillId, ReadingQuery, Tr
 use pervade_proofs::BundleVerifier;
 use pervade_sinks::{ExportFormat, ReadingFilter};
 use pervade_terms::proof::BillFile;
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    path::Path,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
 
 /// The node with a registry of sinks, which the fixture lacks. It checks that no position is ahead of the archive.
 struct Registered(Arc<dyn NodeClient>, String);
@@ -155,6 +160,10 @@ async fn erasure_of_a_fleet_spares_the_billed_device_in_bills_proofs_and_the_arc
     let private = readings.iter().filter(|it| it["private"] == true).map(|it| it["thing"].as_str().unwrap());
     assert_eq!(BTreeSet::from_iter(private), BTreeSet::from([billed.to_string().as_str()]));
 
+    let filter = ReadingFilter { thing: vec![market.fixture.definition.id.clone()], ..Default::default() };
+    let of_fleet = exported(&archive, &ReadingQuery { filter, ..query }).await.unwrap();
+    assert_eq!(of_fleet, Vec::from_iter(readings.iter().filter(|it| it["private"] == true).cloned()));
+
     for (tag, is_erased) in [(billed, false), (other, true)] {
         let checkpoint = head(&market);
         let request = json!({"source": tag, "fleet": market.fixture.stream, "checkpoint": hex_of(checkpoint.number)});
@@ -163,5 +172,31 @@ async fn erasure_of_a_fleet_spares_the_billed_device_in_bills_proofs_and_the_arc
         let count: usize = bundles.iter().map(|bundle| verifier.verify(bundle).unwrap().len()).sum();
         let erased_batches = verifier.completeness().unwrap().unwrap().erased_batches;
         assert_eq!([count == 0, erased_batches > 0], [is_erased; 2]);
+    }
+}
+
+/// A node that fails a number of requests first.
+struct Failing(Registered, AtomicUsize);
+
+#[async_trait::async_trait]
+impl NodeClient for Failing {
+    async fn request(&self, method: &'static str, params: &Value) -> Result<Box<RawValue>, ClientError> {
+        if self.1.load(Ordering::Relaxed) == 0 {
+            return self.0.request(method, params).await;
+        }
+        self.1.fetch_sub(1, Ordering::Relaxed);
+        Err(ClientError::Transport { method, reason: "the connection was closed".into() })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn archiver_reports_only_an_error_that_the_next_attempt_repeats() {
+    let fixture = Fixture::start(OWNER).await;
+    for failures in [1, 2] {
+        let directory = tempfile::tempdir().unwrap();
+        let location = directory.path().to_str().unwrap();
+        let node = Arc::new(Failing(Registered(fixture.local(), location.into()), AtomicUsize::new(failures)));
+        let mut archiver = Archiver::new(node, Archive::at(location, None).unwrap());
+        assert_eq!(Box::pin(archiver.catch_up_or_retry(Duration::ZERO)).await.is_ok(), failures == 1);
     }
 }
