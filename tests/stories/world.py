@@ -23,7 +23,6 @@ MAPPINGS = {
         ROW | {"property": QUDT + "Temperature", "value": "@[1]", "unit": "Cel"},
         ROW | {"property": "https://gs1.org/voc/geo", "position": {"latitude": "@[2]", "longitude": "@[3]"}},
     ]),
-    "clock": ("cold-chain", [{"property": QUDT + "Temperature", "value": "$.value", "unit": "Cel"}]),
 }
 
 
@@ -61,7 +60,6 @@ class World:
         self.period_ends = set()
         self.numbers = itertools.count(1)
         self.now = 0
-        self.clock = Device(self, "clock", [], is_private=False)
 
     def rpc(self, method, *params):
         response = json.loads(post(self.url, {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}))
@@ -101,9 +99,6 @@ class World:
     def deliver(self):
         """Sends the rows that are due, and waits until they are on chain."""
         devices = [it for it in self.devices if it.due(self.now)]
-        if devices:
-            # The gateway learns the time from blocks, and refuses readings from its future. It dates this one itself.
-            until("the gateway's clock", lambda: self.clock.post({"value": 0}) or self.has_reading(self.clock, self.now))
         for device, time in [(it, it.send_until(self.now)) for it in devices]:
             until(f"the readings of {device.id}", lambda: self.has_reading(device, time))
 

@@ -83,8 +83,15 @@ impl Market {
 
     /// Adds a meter of the referee, which sends rows of the day's hour and the register in Wh.
     async fn meter(&self, name: &str, rows: impl Iterator<Item = [u64; 2]>) {
-        let added =
-            self.prints("referee", &format!("thing add urn:example:{name} --webhook --mapping mapping.json"), "");
+        self.report(name, &self.add_meter(name), rows).await;
+    }
+
+    /// Returns the output with the meter's webhook.
+    fn add_meter(&self, name: &str) -> String {
+        self.prints("referee", &format!("thing add urn:example:{name} --webhook --mapping mapping.json"), "")
+    }
+
+    async fn report(&self, name: &str, added: &str, rows: impl Iterator<Item = [u64; 2]>) {
         let field = |label: &str| added.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next());
         let rows: Vec<_> = rows.map(|[hour, value]| [self.start + hour * 3_600, value]).collect();
         let post = reqwest::Client::new().post(field("webhook").unwrap()).bearer_auth(field("secret").unwrap());
@@ -231,12 +238,14 @@ async fn long_a_customer_funds_further_periods_and_ends_an_escrow() {
 #[tokio::test]
 async fn transactions_are_tried_at_the_time_of_a_node_that_has_skipped_ahead() {
     let mut market = Market::open();
-    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
-    for (method, params) in [("evm_increaseTime", json!([10 * 365 * 86_400])), ("evm_mine", json!([]))] {
-        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-        let post = reqwest::Client::new().post(&market.url).header("content-type", "application/json");
-        post.body(body).send().await.unwrap().error_for_status().unwrap();
-    }
+    let added = market.add_meter("old");
+    let skipped = 10 * 365 * 86_400;
+    let body = json!({"jsonrpc": "2.0", "id": 1, "method": "evm_increaseTime", "params": [skipped]}).to_string();
+    let post = reqwest::Client::new().post(&market.url).header("content-type", "application/json");
+    post.body(body).send().await.unwrap().error_for_status().unwrap();
+    // No block has the new time yet, but the gateway takes its readings.
+    market.start += skipped;
+    market.report("old", &added, (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
     market.offer["start"] = json!("now");
     market.agree();
     market.prints("referee", "thing add urn:example:room --http http://127.0.0.1:1/ --no-check", "");

@@ -1,7 +1,7 @@
 //! The clock that dates arriving messages. It works without a node.
 use super::spans::{Boot, Spans};
 use crate::CLOCK_SKEW_MAX;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 /// A reading of the host's wall clock and of its monotonic clock.
 #[derive(Debug, Clone, Copy)]
@@ -12,8 +12,8 @@ struct HostTime {
 
 impl HostTime {
     fn now() -> Self {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self { unix_ms: since.as_millis() as u64, instant: Instant::now() }
+        // This includes the time that a development node has skipped.
+        Self { unix_ms: pervade_host::clock::unix_ms(), instant: Instant::now() }
     }
 }
 
