@@ -15,8 +15,8 @@ pub(crate) fn warning(engine: &Agreements, timing: &Timing, offered_at: u64) -> 
     })
 }
 
-/// Returns a warning if the node has already pruned blocks that an offer's first bill needs.
-pub(crate) fn pruned_warning(engine: &Agreements, offer: &Offer) -> Result<Option<String>> {
+/// Returns the reason to refuse an offer, if the node has already pruned blocks that its first bill needs.
+pub(crate) fn pruned_problem(engine: &Agreements, offer: &Offer) -> Result<Option<String>> {
     if engine.host.as_ref().is_none_or(|host| host.retained_blocks().is_none()) {
         return Ok(None);
     }
@@ -24,7 +24,8 @@ pub(crate) fn pruned_warning(engine: &Agreements, offer: &Offer) -> Result<Optio
     Ok(missing_history(engine, offer, time)?.map(|first| {
         format!(
             "The first bill needs the blocks of {} hours before the start, but this node has pruned those before block \
-             {first}. It cannot bill the agreement unless a peer still has them. Check that, or start later.",
+             {first}, so it could not bill the agreement. Start later, or get those blocks with --backfill and keep \
+             more history.",
             lead_seconds(offer).div_ceil(3_600)
         )
     }))

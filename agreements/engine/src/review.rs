@@ -287,10 +287,16 @@ fn add_own_findings(
         add_finding(review, "wrong-invoice", message, overrides);
     }
 
-    let pruned = if replaced.is_none() { retention::pruned_warning(engine, offer)? } else { None };
     let is_longer = replaced.is_none_or(|it| offer.end() > it.offer.end());
-    for warning in pruned.into_iter().chain(retention::warning(engine, &offer.timing, offered_at).filter(|_| is_longer))
-    {
+    let pruned = if replaced.is_none() { retention::pruned_problem(engine, offer)? } else { None };
+    if let Some(message) = pruned {
+        // No override can bring the readings back, whereas the operator can still raise the limit of the next check.
+        let severity = FindingSeverity::Error;
+        let finding =
+            ReviewFinding { code: "short-retention".into(), severity, message, is_overridden: false, trust: None };
+        review.findings.insert(0, finding);
+        review.is_approved = false;
+    } else if let Some(warning) = retention::warning(engine, &offer.timing, offered_at).filter(|_| is_longer) {
         add_finding(review, "short-retention", warning, overrides);
     }
     Ok(())

@@ -204,13 +204,14 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         // The note and the correction give the agreement further turns, which store their logs.
         tokio::time::sleep(Duration::from_secs(2)).await;
         let before = documents(&market.north, deal.id).await?;
-        let warns_of_pruned_blocks = async || {
+        let refuses_for_pruned_blocks = async || {
             let parties = json!({ "supplier": market.north.address(), "customer": market.retailer.address() });
             let draft = json!([{ "offer": with(truck.supply(), parties), "account": market.north.address() }]);
             let review = market.north.rpc.call("pervade_draftAgreement", draft).await?;
-            eyre::Ok(review["findings"].to_string().contains("this node has pruned"))
+            let first = &review["findings"][0];
+            eyre::Ok(first["severity"] == "error" && first["message"].to_string().contains("this node has pruned"))
         };
-        ensure!(!warns_of_pruned_blocks().await?, "the review warns although the node has all blocks");
+        ensure!(!refuses_for_pruned_blocks().await?, "the review refuses although the node has all blocks");
 
         let records = root.join("data/agreements");
         let backup = root.join("records");
@@ -233,7 +234,7 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         let mut node = RunningNode::start_at(&node_options(root, &PRUNING), ports).await?;
         let after = documents(&market.north, deal.id).await?;
         ensure!(after == before && after[0][0]["isPaid"] == true, "{after:?} instead of {before:?}");
-        ensure!(warns_of_pruned_blocks().await?, "the review is silent although the first bill lacks blocks");
+        ensure!(refuses_for_pruned_blocks().await?, "the review allows the offer although the first bill lacks blocks");
 
         // The backup lacks the note of the refund. Without any records, the node cannot even read its agreements.
         let lack = "this node lacks the blocks before";
