@@ -104,7 +104,7 @@ pub struct Entry {
     /// The time at which the gateway received the message, or the one that the device signed, in Unix milliseconds.
     pub time_ms: u64,
     /// The number of seconds by which the device may have sent the message before that time. The chain ignores it.
-    /// Other gateways use it to find the message in their journals.
+    /// The signers of a quorum may date the message that much earlier.
     pub delay_seconds: u32,
     /// Whether the gateway could not rule out that the message has been published before.
     pub possible_duplicate: bool,

@@ -70,6 +70,10 @@ pub struct JournaledMessage {
     pub is_retained: bool,
     /// Whether this gateway may have journaled the same message before.
     pub is_possible_duplicate: bool,
+    /// Whether a message of another gateway with the same payload is bound to be the same measurement.
+    pub is_unique: bool,
+    /// Whether the source delivers a message to only one of the thing's gateways.
+    pub is_exclusive: bool,
 }
 
 /// The Protocol Buffers encoding of a [`JournaledMessage`]. Fields with their usual value are left out.
@@ -108,6 +112,10 @@ struct EntryRecord {
     is_possible_duplicate: bool,
     #[prost(fixed32, tag = "14")]
     feed: u32,
+    #[prost(bool, tag = "15")]
+    is_unique: bool,
+    #[prost(bool, tag = "16")]
+    is_exclusive: bool,
 }
 
 /// The subscription that delivered an entry: its [`JournaledMessage::source`] and [`JournaledMessage::feed`].
@@ -153,6 +161,8 @@ impl JournaledMessage {
             earliest_ms: self.earliest_ms,
             is_retained: self.is_retained,
             is_possible_duplicate: self.is_possible_duplicate,
+            is_unique: self.is_unique,
+            is_exclusive: self.is_exclusive,
         }
         .encode_to_vec()
     }
@@ -182,6 +192,8 @@ impl JournaledMessage {
                 earliest_ms: record.earliest_ms,
                 is_retained: record.is_retained,
                 is_possible_duplicate: record.is_possible_duplicate,
+                is_unique: record.is_unique,
+                is_exclusive: record.is_exclusive,
             })
         };
         decode().ok_or(JournalError::Corrupt("entry"))

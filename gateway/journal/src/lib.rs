@@ -323,6 +323,25 @@ impl Journal {
         }
     }
 
+    /// Waits until no public entry of a source up to `number` is left. Returns the number up to which that holds.
+    ///
+    /// This method is cancel safe.
+    pub async fn wait_for_removal(&self, source: B256, number: u64) -> u64 {
+        loop {
+            let committed = self.shared.committed.notified();
+            let last_number = self.last_number();
+            let removed_until = self.transact(move |transaction| {
+                let mut oldest = transaction.of_source(EntryKind::Unsigned, source, Page { after: 0, limit: 1 })?;
+                oldest.extend(transaction.of_source(EntryKind::Signed, source, Page { after: 0, limit: 1 })?);
+                Ok(oldest.iter().map(|entry| entry.number.saturating_sub(1)).fold(last_number, u64::min))
+            });
+            if let Some(until) = removed_until.await.ok().filter(|until| *until >= number) {
+                return until;
+            }
+            committed.await;
+        }
+    }
+
     /// Records that the chain has batches of this gateway which the journal lacks.
     pub fn note_restore(&self) {
         let now_ms = self.now_ms();

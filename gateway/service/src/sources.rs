@@ -43,6 +43,10 @@ impl SourceEntry {
         }
     }
 
+    pub(super) fn is_connected(&self) -> bool {
+        self.sources.0.lock().get(&self.key) == Some(&(self.version, SourceState::Connected))
+    }
+
     fn record(&self, is_failing: bool) {
         let labels = [("thing", self.key.0.to_string()), ("affordance", self.key.1.clone())];
         gauge!("pervade_gateway_source_failing", &labels).set(u8::from(is_failing));

@@ -293,12 +293,14 @@ async fn format_is_stable() {
         earliest_ms: 7,
         is_retained: true,
         is_possible_duplicate: true,
+        is_unique: true,
+        is_exclusive: true,
     };
     let [tenant, owner] = ["11", "22"].map(|byte| byte.repeat(20));
     let [source, thing, mapping] = ["33", "55", "66"].map(|byte| byte.repeat(32));
     let golden = format!(
         "08011214{tenant}1a14{owner}2220{source}2a20{thing}3201643a016e3a01764220{mapping}4a026f6e\
-         510800000000000000590700000000000000600168017504000000"
+         5108000000000000005907000000000000006001680175040000007801800101"
     );
     assert_eq!((checkpoint::FORMAT_VERSION, hex::encode(entry.encode())), (3, golden));
     let state = FeedState {
@@ -334,7 +336,7 @@ async fn format_is_stable() {
         format!("{feed} 090100000000000000100218032001280530063807"),
         format!("{feed}0000000000000003 00000000000000080000000000000009"),
         format!("{feed}000000000000000a 000000000000000b"),
-        format!("{tenant} 0000000000000001000000000000011c"),
+        format!("{tenant} 00000000000000010000000000000121"),
     ];
     assert_eq!(journal.transact(dump).await.unwrap(), golden);
 }

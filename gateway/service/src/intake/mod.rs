@@ -4,6 +4,8 @@
 //!  message ──► publishable? ──yes──► journaled before? ──no, or uncertain──► journal ──► fsync ──► acknowledged
 //!                  └──no──► dead letter, acknowledged  └──yes──► acknowledged
 //! ```
+//!
+//! If the thing has a standby gateway that does not receive the message, the acknowledgment also waits for the chain.
 mod decoding;
 mod formats;
 pub(super) mod gaps;
@@ -12,6 +14,7 @@ mod redelivery;
 mod repeats;
 mod replay;
 mod split;
+mod withheld;
 
 pub(crate) use decoding::{Decoded, decode};
 pub use replay::ReplayOrder;
@@ -40,7 +43,7 @@ use pervade_journal::{
 };
 use pervade_private_store::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
-use repeats::Repeats;
+use repeats::{Repeats, has_own_time};
 use std::{
     ops::Range,
     sync::{
@@ -48,6 +51,7 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
 };
+use withheld::Withheld;
 
 /// The payload of the message that reports a device as online again. Like any message, it clears the offline state.
 pub(crate) const ONLINE_PAYLOAD: &[u8] = b"pervade:online";
@@ -62,6 +66,10 @@ const FLAWED: &str = "only a part of the payload counts; try one with `pervade m
 const OTHER_MAPPING: &str =
     "the device signs for another mapping than the thing has; if that one is wrong, run `pervade thing replay`";
 const UNMATCHED: &str = "the payload matches no rule of the mapping";
+
+/// The rejection reason for a message that the gateways of a quorum could not tell from an earlier one.
+const AMBIGUOUS: &str = "the payload repeats an earlier one, but a quorum needs an ID, counter or timestamp in each; add \
+                         one, or use the gateways as standbys with --min-trust gateway";
 
 /// The rejection reason for a message whose timestamp is too far in the future.
 const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; check the device's clock";
@@ -110,6 +118,8 @@ pub(super) struct Intake {
     latest: LatestValues,
     gaps: Gaps,
     repeats: Repeats,
+    /// The acknowledgments that wait for the chain, once there has been one.
+    withheld: Option<Withheld>,
     /// Whether the broker may still have messages from a period in which this subscription had ended.
     has_stale_backlog: bool,
     /// The warning that is due if the broker turns out to have a backlog.
@@ -142,6 +152,7 @@ impl Intake {
             latest,
             gaps,
             repeats: Repeats::new(),
+            withheld: None,
             has_stale_backlog,
             backlog_warning,
             unsynced: Arc::default(),
@@ -264,12 +275,13 @@ impl Intake {
         let values = message.variables.iter().map(|(_, value)| value.as_bytes());
         let topic = fingerprint(values.chain([[u8::from(message.presence.is_some())].as_slice()]));
         let is_retained = message.delivery == Delivery::Retained;
+        let is_withheld = converted.is_exclusive && self.feed.has_standby();
         let delivered = Delivered {
             identity: message.identity,
             digest: fingerprint([topic.to_be_bytes().as_slice(), self.content(&message).0]),
             is_retained,
             follows_loss: message.loss.is_some(),
-            is_in_backlog: waited_ms > gaps::DELAY_MS_MAX,
+            is_in_backlog: waited_ms > gaps::DELAY_MS_MAX || is_withheld,
             arrived_ms,
         };
         if self.redeliveries.connect(&delivered) && !delivered.identity.connection.is_resumed {
@@ -284,7 +296,25 @@ impl Intake {
         if let Some(latest) = latest.take_if(|_| self.feed.private.is_some()) {
             verdict = self.latest.replace(latest);
         }
-        if self.repeats.is_repeat(&self.feed, delivered.digest, &message.body, &converted) {
+        let is_retry = |withheld: &Withheld| withheld.may_be_retry(delivered.digest);
+        if message.identity.id == MessageId::None && self.withheld.as_ref().is_some_and(is_retry) {
+            verdict = DeliveryStatus::Uncertain;
+        }
+
+        // The gateways of a thing recognize each other's messages by their payloads.
+        let is_compared = self.feed.has_peers.load(Ordering::Relaxed)
+            && converted.kind == EntryKind::Unsigned
+            && message.presence.is_none();
+        let is_uplink = matches!(message.identity.id, MessageId::Keyed(_)) && message.identity.connection.is_resumed;
+        let is_unique = is_compared && (is_uplink || has_own_time(&self.feed, &converted.payload, arrived_ms));
+        let is_quorum = is_compared && self.feed.needs_quorum.load(Ordering::Relaxed);
+        let is_repeat = match is_quorum {
+            true => !self.repeats.insert(delivered.digest),
+            false => self.repeats.is_repeat(&self.feed, delivered.digest, &message.body, &converted),
+        };
+        let is_same_measurement = is_unique || is_retained || self.feed.drops_repeats;
+        let is_ambiguous = is_quorum && is_repeat && verdict == DeliveryStatus::New && !is_same_measurement;
+        if is_repeat {
             verdict = DeliveryStatus::Duplicate;
         }
 
@@ -317,6 +347,7 @@ impl Intake {
             match verdict {
                 DeliveryStatus::New => "received",
                 DeliveryStatus::Uncertain => "possible-duplicate",
+                DeliveryStatus::Duplicate if is_ambiguous => "rejected",
                 DeliveryStatus::Duplicate => "duplicate",
             },
             1,
@@ -327,7 +358,14 @@ impl Intake {
         state.arrived_at_ms = arrived_ms;
         state.complete_until_ms = self.gaps.complete_until_ms();
         let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest };
-        let acknowledge = self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms);
+        let mut acknowledge = match is_ambiguous {
+            true => self.refuse_repeat(message, arrived_ms),
+            false => self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms),
+        };
+        if is_withheld {
+            let start = || Withheld::start(self.to.journal.clone(), self.feed.source);
+            acknowledge = self.withheld.get_or_insert_with(start).before(acknowledge, delivered.digest, received_at);
+        }
         let feed = self.feed.clone();
         let unsynced = self.unsynced.clone();
         let on_synced = Box::new(move || {
@@ -339,6 +377,7 @@ impl Intake {
         let entry = (verdict != DeliveryStatus::Duplicate).then_some(JournaledMessage {
             earliest_ms: if is_retained { 0 } else { earliest_ms },
             is_possible_duplicate: converted.is_possible_duplicate || verdict == DeliveryStatus::Uncertain,
+            is_unique,
             ..converted
         });
 
@@ -449,6 +488,7 @@ impl Intake {
             payload: Bytes::copy_from_slice(payload),
             arrived_at_ms,
             is_retained: message.delivery == Delivery::Retained,
+            is_exclusive: self.is_exclusive(message),
             ..JournaledMessage::default()
         };
 
@@ -520,6 +560,15 @@ impl Intake {
             || verdict != DeliveryStatus::New
             || matches!(decoded, Decoded::TooLarge | Decoded::Unknown | Decoded::OtherMapping);
         self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count)
+    }
+
+    /// Reports a repeated payload of a quorum, and returns the acknowledgment that first stores its dead letter.
+    fn refuse_repeat(&self, message: InboundMessage, arrived_ms: u64) -> Acknowledge {
+        self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), AMBIGUOUS);
+        self.count(AMBIGUOUS.to_owned());
+        let letter = self.letter(&message, arrived_ms);
+        let ack_handle = message.ack_handle;
+        self.to.dead_letters.before(Box::new(move || ack_handle.accept()), &self.feed, letter, false)
     }
 
     /// Counts a message that is published, and reports it if it yields no readings.

@@ -9,6 +9,17 @@ use schnellru::{ByLength, LruMap};
 /// The number of a subscription's different messages that are remembered.
 pub(super) const REMEMBERED_MAX: u32 = 4_096;
 
+/// Returns whether a payload dates all of its readings, so that an equal payload is the same measurement.
+pub(super) fn has_own_time(feed: &Feed, payload: &[u8], arrived_ms: u64) -> bool {
+    let Some(mapping) = feed.decoder.get() else { return false };
+    let [now, later] = [arrived_ms, arrived_ms + 1_000].map(|ms| {
+        let decoded =
+            mapping.read_message(feed.source, payload, EventTime::of_message(ms, ms), &mut WorkCounter::default());
+        decoded.map(|decoded| decoded.observations).unwrap_or_default()
+    });
+    !now.is_empty() && now == later
+}
+
 /// The hashes of the recent messages, with their devices.
 pub(super) struct Repeats(LruMap<u64, ()>);
 
@@ -32,20 +43,11 @@ impl Repeats {
         }) {
             return !self.insert(digest);
         }
-        let Some(mapping) = feed.decoder.get().filter(|_| feed.drops_repeats) else { return false };
-        if self.insert(digest) {
-            return false;
-        }
-        let [now, later] = [arrived_ms, arrived_ms + 1_000].map(|ms| {
-            let decoded =
-                mapping.read_message(feed.source, payload, EventTime::of_message(ms, ms), &mut WorkCounter::default());
-            decoded.map(|decoded| decoded.observations).unwrap_or_default()
-        });
-        !now.is_empty() && now == later
+        feed.drops_repeats && !self.insert(digest) && has_own_time(feed, payload, arrived_ms)
     }
 
     /// Remembers a message, and returns whether it is new.
-    fn insert(&mut self, digest: u64) -> bool {
+    pub(super) fn insert(&mut self, digest: u64) -> bool {
         let is_new = self.0.get(&digest).is_none();
         self.0.insert(digest, ());
         is_new

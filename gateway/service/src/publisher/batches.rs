@@ -6,7 +6,7 @@ use super::{
     Context, DropCause, Dropped, Exception, Ingested,
     lanes::Mark,
     limits::SUBMITTED_MAX,
-    matching::{ChainEntry, Doubts},
+    matching::{ChainEntry, source_of},
     outbound::Outbound,
     store::{Result, Store, decode, read, write},
 };
@@ -98,7 +98,7 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
                 cx.output.dropped.extend(cx.ledger.remove(cx.store, number)?.map(|entry| Dropped { entry, cause }));
             }
             (Some(_), Some(Exception::WrongStream)) => {
-                cx.stale_routes.insert(ChainEntry::new(entry, false).source);
+                cx.stale_routes.insert(source_of(entry));
             }
             (Some(_), Some(Exception::TooEarly)) => {
                 if let Some(time_ms) = cx.input.latest_ms.filter(|latest_ms| *latest_ms < entry.time_ms) {
@@ -108,14 +108,13 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
             }
             (None, None | Some(Exception::Rejected { .. })) => {
                 let mut published = ChainEntry::new(entry, batch.stream.is_quorum);
-                let mut doubts = cx.ledger.doubts(published.source);
                 // The batch is from a state of the journal that was lost. Its messages may or may not come again.
                 if *submitter == cx.own && !published.is_quorum {
-                    published.is_flagged = true;
-                    doubts = Doubts::default();
+                    published.is_doubtful = true;
+                    published.is_restored = true;
                     cx.ledger.doubt(published.source, published.time_ms);
                 }
-                cx.ledger.reconcile(cx.store, published, doubts)?;
+                cx.ledger.reconcile(cx.store, published)?;
             }
             _ => {}
         }

@@ -27,6 +27,8 @@ pub(crate) struct Input {
     pub(crate) progress: Option<BTreeMap<B256, u64>>,
     /// The sources that have a message waiting for space in the journal.
     pub(crate) waiting: BTreeSet<B256>,
+    /// The sources with several gateways whose subscriptions are all connected.
+    pub(crate) connected: BTreeSet<B256>,
     /// The point at which to continue, if the node has pruned the blocks after the cursor.
     pub(crate) gap: Option<Start>,
     /// The new cursor.

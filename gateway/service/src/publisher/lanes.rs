@@ -75,7 +75,7 @@ impl Lanes {
 
     /// Returns the time with which to publish a message that arrived at `arrived_at_ms`.
     pub(super) fn time_of(&self, store: &dyn Store, lane: Lane, pending: &Pending, arrived_at_ms: u64) -> Result<u64> {
-        match pending.state.overtaken_at_ms {
+        match pending.overtaken_at_ms {
             Some(successor_ms) => Ok(arrived_at_ms.min(successor_ms.saturating_sub(1))),
             None => Ok(arrived_at_ms.max(self.mark(store, lane)?.time_ms)),
         }
@@ -88,7 +88,7 @@ impl Lanes {
         mark.map_or(Ok(()), |mark| write(store, MARKS, &lane.key(), mark))
     }
 
-    /// Records that `entry`, which has left the journal, is on chain with the time `time_ms`.
+    /// Records that `entry` is on chain with the time `time_ms`.
     pub(super) fn advance(&mut self, store: &mut dyn Store, entry: &JournaledMessage, time_ms: u64) -> Result<()> {
         let lane = Lane::of(entry);
         let before = self.mark(store, lane)?;
@@ -104,8 +104,8 @@ impl Lanes {
                 after = earlier.number;
                 if earlier.feed == entry.feed {
                     let mut pending = Pending::load(store, &earlier)?;
-                    pending.state.overtaken_at_ms.get_or_insert(time_ms);
-                    pending.save(store)?;
+                    pending.overtaken_at_ms.get_or_insert(time_ms);
+                    pending.save(store, &earlier)?;
                 }
             }
         }

@@ -3,19 +3,23 @@
 //! An entry of either side can be *doubtful*: it may be a second copy of a message. Doubt is passed on, never resolved
 //! by guessing, so that it ends as a flag instead of a lost or an unmarked duplicate message.
 //!
-//! | journal entry | chain entry | result                                                         |
-//! |---------------|-------------|----------------------------------------------------------------|
-//! | certain       | certain     | Both are settled.                                              |
-//! | doubtful      | certain     | The journal entry is settled. The chain entry becomes doubtful. |
-//! | certain       | doubtful    | The chain entry is settled. The journal entry becomes doubtful. |
-//! | doubtful      | doubtful    | They do not match.                                             |
+//! | journal entry | chain entry | result                                             |
+//! |---------------|-------------|----------------------------------------------------|
+//! | certain       | certain     | They are paired.                                   |
+//! | doubtful      | certain     | They are paired. The chain entry becomes doubtful. |
+//! | certain       | doubtful    | The journal entry becomes doubtful.                |
+//! | doubtful      | doubtful    | Nothing changes.                                   |
+//!
+//! A paired journal entry is settled if it was waiting before the block came, or if its content identifies it.
+//! Otherwise it stays as a copy, on which [`super::inquiries`] decides. Times never pair entries or keep them apart.
+//! They only limit how far a doubt reaches.
 use super::{
     lanes::{Lane, Lanes},
     limits::{
-        ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_PAUSE, SOURCES_MAX,
-        TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
+        ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_MS, REMEMBERED_PAUSE,
+        SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
     },
-    matching::{ChainEntry, Doubts, Key, Match, Pending, PendingState, REMEMBERED, Remembered},
+    matching::{ChainEntry, Content, Pending, REMEMBERED, Standing},
     reception::Reception,
     store::{Result, Store, decode, next_of_source, read, write},
 };
@@ -86,6 +90,9 @@ pub(super) struct SourceState {
     /// The time at which that last changed.
     #[prost(uint64, tag = "8")]
     reassigned_at_ms: u64,
+    /// The number of pending entries that are [`Standing::Paired`].
+    #[prost(uint64, tag = "9")]
+    copies: u64,
 }
 
 /// The durable state of the comparison. [`Ledger::save`] must end each transaction that changes it.
@@ -98,6 +105,8 @@ pub(super) struct Ledger {
     pub(super) backlog_at_ms: u64,
     /// The number of journal entries that were found on chain since this was last reset.
     pub(super) settled: usize,
+    /// The last entry that was admitted while the gateway had read the latest block.
+    pub(super) current_until: u64,
     pub(super) reception: Reception,
     sources: BTreeMap<B256, SourceState>,
     changed: BTreeSet<B256>,
@@ -128,6 +137,7 @@ impl Ledger {
             now_ms,
             backlog_at_ms: now_ms,
             settled: 0,
+            current_until: position.admitted,
             reception: Reception::default(),
             sources,
             changed: BTreeSet::new(),
@@ -169,6 +179,10 @@ impl Ledger {
     /// Returns the state of a source that has pending entries.
     pub(super) fn source(&self, source: B256) -> Option<&SourceState> {
         self.sources.get(&source).filter(|state| state.pending > 0)
+    }
+
+    pub(super) fn has_copies(&self, source: B256) -> bool {
+        self.source(source).is_some_and(|state| state.copies > 0)
     }
 
     pub(super) fn tried_until(&self, source: B256) -> u64 {
@@ -249,18 +263,17 @@ impl Ledger {
     }
 
     /// Returns whether a message must be published as a possible duplicate.
-    pub(super) fn needs_flag(&self, source: B256, pending: &Pending, has_peers: bool) -> bool {
-        let doubts = self.doubts(source);
-        let state = doubts.apply(*pending).state;
-        // Without other gateways, only the batches from before a restore are remembered, and can be forgotten.
-        let is_forgotten = |known: &SourceState| doubts.arrived_ms > 0 && state.earliest_ms < known.horizon_ms;
-        state.is_doubtful || (state.is_uncovered && (has_peers || self.sources.get(&source).is_some_and(is_forgotten)))
-    }
-
-    pub(super) fn doubts(&self, source: B256) -> Doubts {
+    pub(super) fn needs_flag(&self, entry: &JournaledMessage, pending: &Pending, has_peers: bool) -> bool {
+        let source = self.sources.get(&entry.source);
         let until_ms = |state: &SourceState| if state.stand_in.is_some() { u64::MAX } else { state.doubtful_until_ms };
-        let arrived_ms = self.sources.get(&source).map_or(0, until_ms);
-        Doubts { number: self.position.unverifiable_until, arrived_ms, horizon_ms: self.position.horizon_ms }
+        let doubtful_until_ms = source.map_or(0, until_ms);
+        let is_doubtful = pending.standing != Standing::Certain
+            || entry.number <= self.position.unverifiable_until
+            || entry.arrived_at_ms <= doubtful_until_ms;
+        let is_uncovered = pending.is_uncovered || entry.earliest_ms < self.position.horizon_ms;
+        // Without other gateways, only the batches from before a restore are remembered, and can be forgotten.
+        let is_forgotten = doubtful_until_ms > 0 && source.is_some_and(|state| entry.earliest_ms < state.horizon_ms);
+        is_doubtful || (is_uncovered && (has_peers || is_forgotten))
     }
 
     /// Admits a page of the journal's entries up to the number `until`. Returns whether more are left.
@@ -285,69 +298,105 @@ impl Ledger {
         let horizon_ms = self.position.horizon_ms;
         let source = self.source_mut(entry.source);
         source.pending += 1;
-        let state = PendingState {
-            earliest_ms: entry.earliest_ms,
-            is_doubtful: entry.is_possible_duplicate,
+        let pending = Pending {
+            standing: if entry.is_possible_duplicate { Standing::Doubtful } else { Standing::Certain },
             is_uncovered: entry.earliest_ms < horizon_ms.max(source.horizon_ms),
-            is_retained: entry.is_retained,
             overtaken_at_ms: None,
         };
-        let mut pending = Pending { key: Key::of(entry), state };
-        let Some(mut remembered) = Remembered::find(store, &pending)? else { return pending.save(store) };
-        let published = remembered.entry;
-        if published.is_doubtful() && !entry.is_retained {
-            if !pending.is_flagged() {
-                pending.state.is_doubtful = true;
-                remembered.delete(store)?;
-            }
-            return pending.save(store);
-        }
-        self.recalled_at_ms = self.now_ms;
-        if pending.is_flagged() && !published.is_quorum {
-            remembered.entry.is_flagged = true;
-            remembered.save(store)?;
-        } else {
-            remembered.delete(store)?;
-        }
-        self.settle(store, entry.number, Some(published.time_ms)).map(drop)
-    }
+        pending.save(store, entry)?;
 
-    /// Settles an entry of another gateway's batch against the journal, or remembers it.
-    pub(super) fn reconcile(&mut self, store: &mut dyn Store, entry: ChainEntry, doubts: Doubts) -> Result<()> {
-        let Some(Match { mut found, passed_over }) = Pending::find(store, &entry, doubts, None)? else {
-            // After a miss, gateways can disagree about which repeat of a payload is the one that is not on chain.
-            if !entry.is_quorum
-                && !entry.is_flagged
-                && let Some(mut repeat) = Pending::first_certain(store, &entry.content)?
-            {
-                repeat.state.is_doubtful = true;
-                repeat.save(store)?;
+        let Some(published) = ChainEntry::recall(store, entry)? else { return Ok(()) };
+        let is_flagged = entry.is_possible_duplicate || pending.is_uncovered;
+        if !published.pairs_with(entry) {
+            if !is_flagged {
+                published.delete(store)?;
+                pending.move_to(store, entry, Standing::Doubtful)?;
             }
-            return self.remember(store, entry);
-        };
-        // A late copy of a redelivered message is not the device's next message, however wide the window of that is.
-        if entry.is_quorum
-            && entry.is_flagged
-            && found.state.overtaken_at_ms.is_none()
-            && let Some(own) = store.entry(found.key.number)?
-            && entry.time_ms < self.lanes.mark(store, Lane::of(&own))?.time_ms
-        {
             return Ok(());
         }
-        if entry.is_doubtful() && !found.state.is_retained {
-            found.state.is_doubtful = true;
-            return found.save(store);
+        self.recalled_at_ms = self.now_ms;
+        published.delete(store)?;
+        if is_flagged && !published.is_quorum {
+            ChainEntry { is_doubtful: true, ..published }.save(store)?;
         }
-        // A quorum would not confirm a second copy, so its entries need no flag.
-        for mut pending in passed_over.into_iter().filter(|_| !entry.is_quorum) {
-            pending.state.is_doubtful = true;
-            pending.save(store)?;
+        self.pair(store, entry, pending, &published)
+    }
+
+    /// Returns the journal entry after the number `after` that is the partner of a chain entry with a content.
+    pub(super) fn find(
+        &self,
+        store: &dyn Store,
+        content: &Content,
+        after: u64,
+    ) -> Result<Option<(JournaledMessage, Pending)>> {
+        let first = |after| Pending::first(store, &[Standing::Certain, Standing::Doubtful], content, after);
+        let Some((entry, pending)) = first(after)? else { return Ok(None) };
+        if pending.overtaken_at_ms.is_none() {
+            return Ok(Some((entry, pending)));
         }
-        self.settle(store, found.key.number, Some(entry.time_ms))?;
-        if found.is_flagged() && !entry.is_quorum && !entry.is_flagged {
-            return self.reconcile(store, ChainEntry { is_flagged: true, ..entry }, doubts);
+        // The other gateway has missed this message. Taking it would shift all further pairs by one.
+        let in_order = first(self.lanes.mark(store, Lane::of(&entry))?.number.max(entry.number))?;
+        Ok(in_order.or(Some((entry, pending))))
+    }
+
+    /// Pairs an entry of another gateway's batch with one of the journal, or remembers it.
+    pub(super) fn reconcile(&mut self, store: &mut dyn Store, published: ChainEntry) -> Result<()> {
+        let Some((entry, pending)) = self.find(store, &published.content, 0)? else {
+            return self.remember(store, published);
+        };
+        if !published.pairs_with(&entry) {
+            return self.cast_doubt(store, published);
+        }
+        let is_flagged = self.needs_flag(&entry, &pending, true);
+        self.pair(store, &entry, pending, &published)?;
+        if is_flagged && !published.is_quorum && !published.is_doubtful {
+            return self.reconcile(store, ChainEntry { is_doubtful: true, ..published });
         }
         Ok(())
+    }
+
+    /// Settles the partner of a chain entry, or keeps it as a copy if it may be a later message.
+    fn pair(
+        &mut self,
+        store: &mut dyn Store,
+        entry: &JournaledMessage,
+        pending: Pending,
+        published: &ChainEntry,
+    ) -> Result<()> {
+        if entry.number <= self.current_until || published.identifies(entry) {
+            return self.settle(store, entry.number, Some(published.time_ms)).map(drop);
+        }
+        pending.move_to(store, entry, Standing::Paired)?;
+        self.source_mut(entry.source).copies += 1;
+        self.lanes.advance(store, entry, published.time_ms.max(entry.earliest_ms))
+    }
+
+    /// Flags one more journal entry that a chain entry may be a copy of, or remembers the chain entry.
+    fn cast_doubt(&mut self, store: &mut dyn Store, published: ChainEntry) -> Result<()> {
+        let until_ms = if published.is_doubtful { published.time_ms.saturating_add(TOLERANCE_MS) } else { u64::MAX };
+        for _ in 0..PAGE_ROWS {
+            let first = Pending::first(store, &[Standing::Certain], &published.content, 0)?;
+            let Some((entry, pending)) = first.filter(|(entry, _)| entry.earliest_ms <= until_ms) else {
+                return self.remember(store, published);
+            };
+            pending.move_to(store, &entry, Standing::Doubtful)?;
+            // After a restore, the entries that are flagged anyway are the ones that were published.
+            if published.is_restored || !self.needs_flag(&entry, &pending, true) {
+                return Ok(());
+            }
+        }
+        self.doubt(published.source, self.now_ms);
+        self.remember(store, published)
+    }
+
+    /// Deletes a page of a source's copies up to the number `until`. Returns whether more may be left.
+    pub(super) fn delete_copies(&mut self, store: &mut dyn Store, source: B256, until: u64) -> Result<bool> {
+        for _ in 0..PAGE_ROWS {
+            let first = Pending::first_number(store, Standing::Paired, source.as_slice(), 0)?;
+            let Some(number) = first.filter(|number| *number <= until) else { return Ok(false) };
+            self.settle(store, number, None)?;
+        }
+        Ok(true)
     }
 
     fn remember(&mut self, store: &mut dyn Store, entry: ChainEntry) -> Result<()> {
@@ -357,7 +406,7 @@ impl Ledger {
         }
         self.remembered += 1;
         self.position.serial += 1;
-        Remembered { entry, serial: self.position.serial }.save(store)
+        ChainEntry { serial: self.position.serial, ..entry }.save(store)
     }
 
     /// Ensures that a message is flagged if it arrives although its chain entry is no longer remembered.
@@ -385,10 +434,11 @@ impl Ledger {
     /// Removes an admitted entry from the journal.
     pub(super) fn remove(&mut self, store: &mut dyn Store, number: u64) -> Result<Option<JournaledMessage>> {
         let Some(entry) = store.remove(number)? else { return Ok(None) };
-        Pending::delete(store, &entry)?;
+        let is_copy = Pending::delete(store, &entry)? == Some(Standing::Paired);
         self.reception.on_space(entry.source);
         let source = self.source_mut(entry.source);
         source.pending = source.pending.saturating_sub(1);
+        source.copies = source.copies.saturating_sub(is_copy.into());
         if source.pending == 0 {
             source.stand_in = None;
         }
@@ -427,12 +477,14 @@ impl Ledger {
         let unsubscribed_ms = self.now_ms.checked_sub(UNSUBSCRIBED_KEPT_MS).filter(|time| *time >= self.started_at_ms);
         let mut expired = 0;
         for row in &rows {
-            let remembered = Remembered::decode(row)?;
-            let complete_until_ms = self.reception.complete_until_ms(remembered.entry.source);
-            let end_ms = remembered.entry.time_ms.saturating_add(TOLERANCE_MS + ABSENT_AFTER_MS);
+            let remembered = ChainEntry::decode(row)?;
+            let complete_until_ms = self.reception.complete_until_ms(remembered.source);
+            // Only the other entries could end as a second copy without any flag.
+            let kept_ms = if remembered.is_doubtful || remembered.is_quorum { ABSENT_AFTER_MS } else { REMEMBERED_MS };
+            let end_ms = remembered.time_ms.saturating_add(TOLERANCE_MS + kept_ms);
             if complete_until_ms.or(unsubscribed_ms).is_some_and(|time_ms| time_ms > end_ms) {
                 remembered.delete(store)?;
-                self.forget(&remembered.entry);
+                self.forget(&remembered);
                 expired += 1;
             }
         }

@@ -2,12 +2,12 @@
 use crate::limits::TAKEOVER;
 
 /// The amount by which the times of one message may differ between gateways, in addition to their known delays. It
-/// covers the skew of their clocks and the latency of their sources.
+/// covers the skew of their clocks and the latency of their sources, and only decides which messages get a flag.
 pub(super) const TOLERANCE_MS: u64 = 3_000;
-/// The same for the times that a gateway confirms. It is lower, so that the gateways that did not sign an entry match
-/// it too. Otherwise a hostile proposer could leave them with copies to confirm later.
+/// The amount by which a time that a gateway confirms may differ from its own.
 pub(super) const SIGNING_TOLERANCE_MS: u64 = TOLERANCE_MS / 2;
-/// The time for which a gateway leaves a message to each gateway that ranks before it.
+/// The time for which a gateway leaves a message to each gateway that ranks before it. It is half as long if the
+/// message's sender waits for the publication.
 pub(super) const TAKEOVER_MS: u64 = TAKEOVER.as_millis() as u64;
 /// The time for which a gateway leaves the stream to a leader that makes progress but stays behind.
 pub(super) const PATIENCE_MS: u64 = 30_000;
@@ -25,7 +25,7 @@ pub(super) const URGENT_PIPELINE_MAX: usize = PIPELINE_MAX * 3 / 4;
 pub(super) const URGENT_DELAY_MS: u64 = 20;
 /// The interval at which a signer checks a proposal again while no message arrives.
 pub(super) const RECHECK_MS: u64 = 100;
-/// The time for which a signer expects a proposed message to arrive even if its source has no backlog.
+/// The time for which a message that one gateway has is expected at another, even if its source has no backlog.
 pub(super) const GRACE_MS: u64 = 1_000;
 /// The age of an unconfirmed batch at which no further ones are added behind it.
 pub(super) const STALLED_AFTER_MS: u64 = 2_000;
@@ -61,8 +61,8 @@ pub(super) const CLEANUP_MS: u64 = 1_000;
 pub(super) const UNSUBSCRIBED_KEPT_MS: u64 = 60 * 60 * 1_000;
 /// The maximum number of rows that one operation of a step reads.
 pub(super) const PAGE_ROWS: usize = 1_024;
-/// The maximum number of rows with the same payload that are compared with one message.
-pub(super) const CANDIDATES_MAX: usize = 256;
+/// The time for which a standby remembers a chain entry after its source seems to have delivered everything.
+pub(super) const REMEMBERED_MS: u64 = 60 * 60 * 1_000;
 /// The number of remembered chain entries at which the gateway waits for its sources before it reads more blocks.
 pub(super) const REMEMBERED_PAUSE: u64 = 1 << 19;
 /// The maximum number of remembered chain entries, at about 100 bytes of disk each.

@@ -1,22 +1,18 @@
-//! Decides whether a journal entry and a chain entry are the same message.
+//! Indexes the journal entries and the chain entries that have no partner yet.
 //!
-//! Gateways share no message IDs. Each knows a message's content and a *window* of time in which the device sent it.
-//! Two entries match if their contents are equal and their windows overlap. Of several candidates, the earliest is
-//! taken. This pairs as many entries as possible, so repeated payloads are counted correctly even in a burst.
-//!
-//! Two tables index the entries that have no partner yet, by content and time.
+//! Gateways share no message IDs, but each receives a device's messages in the same order. The first chain entry with
+//! some content is therefore paired with the first journal entry that has the same content, whatever their times.
 use super::{
-    limits::{CANDIDATES_MAX, TOLERANCE_MS},
-    store::{Result, Store, decode, read, write},
+    limits::TOLERANCE_MS,
+    store::{Result, Store},
 };
 use alloy_primitives::{B256, Keccak256};
 use pervade_contracts::batch::{self, Device};
 use pervade_journal::{JournalError, JournaledMessage, Row, Table};
-use prost::Message;
 
-/// The journal's unsigned entries. The values are [`PendingState`]s.
+/// The [`Pending`] state of the journal's unsigned entries.
 const PENDING: Table = Table("stream_pending");
-/// The chain entries that this gateway has not received. The values are [`RememberedState`]s.
+/// The [`ChainEntry`]s that this gateway has not received.
 pub(super) const REMEMBERED: Table = Table("stream_remembered");
 
 /// A truncated hash of a message's thing, mapping and payload.
@@ -28,49 +24,30 @@ fn content(thing: B256, mapping: B256, payload: &[u8]) -> Content {
     hasher.finalize().first_chunk().copied().unwrap_or_default()
 }
 
-/// Returns the start of a batch entry's window.
-pub(super) fn earliest_ms(entry: &batch::Entry) -> u64 {
-    entry.time_ms.saturating_sub(u64::from(entry.delay_seconds) * 1_000)
+/// Returns a key of either table, or the start of one. `name` is a content or a source.
+fn key(standing: Standing, name: &[u8], numbers: &[u64]) -> Vec<u8> {
+    let numbers = numbers.iter().flat_map(|number| number.to_be_bytes());
+    [standing as u8].into_iter().chain(name.iter().copied()).chain(numbers).collect()
 }
 
-/// Returns the length of a window as a batch entry states it.
-pub(super) fn delay_seconds(earliest_ms: u64, time_ms: u64) -> u32 {
-    time_ms.saturating_sub(earliest_ms).div_ceil(1_000).try_into().unwrap_or(u32::MAX)
+/// Returns the thing or fleet whose subscription delivers a batch entry.
+pub(super) fn source_of(entry: &batch::Entry) -> B256 {
+    match entry.device {
+        Device::Thing(thing) => thing,
+        Device::Instance { fleet, .. } => fleet,
+    }
 }
 
-/// The key of both tables.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Key {
-    pub(super) content: Content,
-    /// The end of the window.
-    pub(super) time_ms: u64,
-    /// The number of a journal entry, or a serial number for a chain entry.
-    pub(super) number: u64,
-}
-
-impl Key {
-    pub(super) fn of(entry: &JournaledMessage) -> Self {
-        let content = content(entry.thing, entry.mapping, &entry.payload);
-        Self { content, time_ms: entry.arrived_at_ms, number: entry.number }
-    }
-
-    /// Returns the key that precedes all entries whose windows can overlap with one that starts at `earliest_ms`.
-    fn before(content: Content, earliest_ms: u64) -> Self {
-        Self { content, time_ms: earliest_ms.saturating_sub(TOLERANCE_MS), number: 0 }
-    }
-
-    pub(super) fn encode(self) -> Vec<u8> {
-        [self.content.as_slice(), &self.time_ms.to_be_bytes(), &self.number.to_be_bytes()].concat()
-    }
-
-    fn decode(bytes: &[u8]) -> Result<Self> {
-        let decode = || {
-            let (content, rest) = bytes.split_first_chunk()?;
-            let ([time_ms, number], []) = rest.as_chunks() else { return None };
-            Some(Self { content: *content, time_ms: u64::from_be_bytes(*time_ms), number: u64::from_be_bytes(*number) })
-        };
-        decode().ok_or(JournalError::Corrupt("stream key"))
-    }
+/// What is known about a second copy of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// Nothing suggests that there is one.
+    Certain,
+    /// The message may be on chain, or in the journal, a second time.
+    Doubtful,
+    /// The journal entry is a *copy*: it has a partner on chain, which may however be an older message with the same
+    /// content that this gateway has missed.
+    Paired,
 }
 
 /// A message in a batch.
@@ -78,223 +55,162 @@ impl Key {
 pub(super) struct ChainEntry {
     pub(super) content: Content,
     pub(super) source: B256,
-    pub(super) earliest_ms: u64,
     pub(super) time_ms: u64,
-    pub(super) is_flagged: bool,
-    /// Whether a quorum confirms the entry, in which case it is a message of its own even if it is flagged.
+    /// Whether the entry may be a second copy of another one. A quorum would not confirm that.
+    pub(super) is_doubtful: bool,
     pub(super) is_quorum: bool,
+    /// Whether this gateway has published the entry from a state of its journal that was lost.
+    pub(super) is_restored: bool,
+    /// The number that tells remembered entries with the same content and time apart.
+    pub(super) serial: u64,
 }
 
 impl ChainEntry {
     pub(super) fn new(entry: &batch::Entry, is_quorum: bool) -> Self {
-        let thing = entry.device.thing();
         Self {
-            content: content(thing, entry.mapping, &entry.payload),
-            source: match entry.device {
-                Device::Thing(_) => thing,
-                Device::Instance { fleet, .. } => fleet,
-            },
-            earliest_ms: earliest_ms(entry),
+            content: content(entry.device.thing(), entry.mapping, &entry.payload),
+            source: source_of(entry),
             time_ms: entry.time_ms,
-            is_flagged: entry.possible_duplicate,
+            is_doubtful: entry.possible_duplicate && !is_quorum,
             is_quorum,
+            is_restored: false,
+            serial: 0,
         }
     }
 
-    /// Returns whether the entry may be a second copy of another one. It then proves nothing about a journal entry.
-    pub(super) fn is_doubtful(&self) -> bool {
-        self.is_flagged && !self.is_quorum
-    }
-}
-
-/// What the publisher has learned about a journal entry.
-#[derive(Clone, Copy, Message)]
-pub(super) struct PendingState {
-    #[prost(uint64, tag = "1")]
-    pub(super) earliest_ms: u64,
-    /// Whether the message may be on chain, or in the journal a second time.
-    #[prost(bool, tag = "2")]
-    pub(super) is_doubtful: bool,
-    /// Whether another gateway may have published the message at a time of which this gateway has no record.
-    #[prost(bool, tag = "3")]
-    pub(super) is_uncovered: bool,
-    #[prost(bool, tag = "4")]
-    pub(super) is_retained: bool,
-    /// The time of the first later message of the same device that is on chain.
-    #[prost(uint64, optional, tag = "5")]
-    pub(super) overtaken_at_ms: Option<u64>,
-}
-
-/// The entries of a source that may be on chain because of something that the gateway learned after admitting them.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Doubts {
-    /// Those up to this number.
-    pub(super) number: u64,
-    /// Those that arrived up to this time.
-    pub(super) arrived_ms: u64,
-    /// Those whose windows start before this time.
-    pub(super) horizon_ms: u64,
-}
-
-impl Doubts {
-    pub(super) fn apply(self, mut pending: Pending) -> Pending {
-        pending.state.is_doubtful |= pending.key.number <= self.number || pending.key.time_ms <= self.arrived_ms;
-        pending.state.is_uncovered |= pending.state.earliest_ms < self.horizon_ms;
-        pending
-    }
-}
-
-/// An indexed journal entry.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Pending {
-    pub(super) key: Key,
-    pub(super) state: PendingState,
-}
-
-/// The journal entry that a chain entry matches.
-pub(super) struct Match {
-    pub(super) found: Pending,
-    /// Earlier candidates that are less likely.
-    pub(super) passed_over: Vec<Pending>,
-}
-
-impl Pending {
-    pub(super) fn load(store: &dyn Store, entry: &JournaledMessage) -> Result<Self> {
-        let key = Key::of(entry);
-        Ok(Self { key, state: read(store, PENDING, &key.encode())?.ok_or(JournalError::Corrupt(PENDING.0))? })
+    /// Returns whether a journal entry with the same content is bound to be the same measurement.
+    pub(super) fn identifies(&self, entry: &JournaledMessage) -> bool {
+        self.is_quorum || entry.is_unique || entry.is_retained
     }
 
-    pub(super) fn save(&self, store: &mut dyn Store) -> Result<()> {
-        write(store, PENDING, &self.key.encode(), &self.state)
-    }
-
-    pub(super) fn delete(store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
-        store.delete(PENDING, &Key::of(entry).encode())
-    }
-
-    /// Returns whether a duplicate cannot be ruled out in a stream with several gateways.
-    pub(super) fn is_flagged(&self) -> bool {
-        self.state.is_doubtful || self.state.is_uncovered
-    }
-
-    /// Returns the earliest entry with a content that is not flagged, whatever its window.
-    pub(super) fn first_certain(store: &dyn Store, content: &Content) -> Result<Option<Self>> {
-        let all = Self::after(store, Key::before(*content, 0), CANDIDATES_MAX)?;
-        Ok(all.into_iter().find(|one| !one.is_flagged()))
-    }
-
-    fn after(store: &dyn Store, start: Key, limit: usize) -> Result<Vec<Self>> {
-        let rows = store.rows(PENDING, &start.content, Some(&start.encode()), limit)?;
-        rows.iter().map(|row| Ok(Self { key: Key::decode(&row.key)?, state: decode(PENDING, &row.value)? })).collect()
-    }
-
-    /// Returns the journal entry that is the same message as a chain entry. Entries up to `after` are left out.
-    pub(super) fn find(
-        store: &dyn Store,
-        entry: &ChainEntry,
-        doubts: Doubts,
-        after: Option<Key>,
-    ) -> Result<Option<Match>> {
-        let start = Key::before(entry.content, entry.earliest_ms).max(after.unwrap_or(Key::before(entry.content, 0)));
-        let read = |limit| {
-            Self::after(store, start, limit).map(|all| Vec::from_iter(all.into_iter().map(|one| doubts.apply(one))))
-        };
-        let overlaps = |one: &Self| one.state.earliest_ms <= entry.time_ms.saturating_add(TOLERANCE_MS);
-        let is_plain = |one: &Self| !one.is_flagged() && !entry.is_flagged && one.state.overtaken_at_ms.is_none();
-        match read(1)?.pop() {
-            None => return Ok(None),
-            Some(found) if overlaps(&found) && is_plain(&found) => {
-                return Ok(Some(Match { found, passed_over: Vec::new() }));
-            }
-            Some(_) => {}
-        }
-        let mut candidates: Vec<Self> = read(CANDIDATES_MAX)?.into_iter().filter(overlaps).collect();
-        if entry.is_doubtful() {
-            candidates.retain(|one| !one.is_flagged() || one.state.is_retained);
-        } else if entry.is_quorum && candidates.iter().any(|one| one.is_flagged() == entry.is_flagged) {
-            candidates.retain(|one| one.is_flagged() == entry.is_flagged);
-        }
-        Ok(choose(candidates, entry))
-    }
-}
-
-/// Chooses the earliest candidate, unless a later message has overtaken it and the next one in order is closer in time.
-/// The other gateway has then missed a message, and taking it would shift all further matches by one.
-fn choose(mut candidates: Vec<Pending>, entry: &ChainEntry) -> Option<Match> {
-    let distance = |one: &Pending| one.key.time_ms.abs_diff(entry.time_ms);
-    let is_precise = |one: &Pending| {
-        one.key.time_ms.saturating_sub(one.state.earliest_ms).max(entry.time_ms - entry.earliest_ms) <= TOLERANCE_MS
-    };
-    let in_order = candidates.iter().enumerate().find(|(_, one)| one.state.overtaken_at_ms.is_none());
-    let in_order = in_order.filter(|(index, next)| {
-        is_precise(next) && candidates.iter().take(*index).all(|overtaken| distance(next) < distance(overtaken))
-    });
-    candidates.truncate(in_order.map_or(0, |(index, _)| index) + 1);
-    Some(Match { found: candidates.pop()?, passed_over: candidates })
-}
-
-#[derive(Message)]
-struct RememberedState {
-    #[prost(bytes = "vec", tag = "1")]
-    source: Vec<u8>,
-    #[prost(uint64, tag = "2")]
-    earliest_ms: u64,
-    #[prost(bool, tag = "3")]
-    is_flagged: bool,
-    #[prost(bool, tag = "4")]
-    is_quorum: bool,
-}
-
-/// A chain entry that this gateway has not received yet.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Remembered {
-    pub(super) entry: ChainEntry,
-    pub(super) serial: u64,
-}
-
-impl Remembered {
-    pub(super) fn decode(row: &Row) -> Result<Self> {
-        let Key { content, time_ms, number } = Key::decode(&row.key)?;
-        let RememberedState { source, earliest_ms, is_flagged, is_quorum } = decode(REMEMBERED, &row.value)?;
-        let source = B256::try_from(source.as_slice()).map_err(|_| JournalError::Corrupt(REMEMBERED.0))?;
-        Ok(Self { entry: ChainEntry { content, source, earliest_ms, time_ms, is_flagged, is_quorum }, serial: number })
+    /// Returns whether a journal entry with the same content can be the partner of this entry.
+    pub(super) fn pairs_with(&self, entry: &JournaledMessage) -> bool {
+        self.identifies(entry) || !(self.is_doubtful || entry.is_exclusive)
     }
 
     fn key(&self) -> Vec<u8> {
-        Key { content: self.entry.content, time_ms: self.entry.time_ms, number: self.serial }.encode()
+        let standing = if self.is_doubtful { Standing::Doubtful } else { Standing::Certain };
+        key(standing, &self.content, &[self.time_ms, self.serial])
+    }
+
+    pub(super) fn decode(row: &Row) -> Result<Self> {
+        let decode = || {
+            let (standing, rest) = row.key.split_first()?;
+            let (content, rest) = rest.split_first_chunk::<16>()?;
+            let ([time_ms, serial], []) = rest.as_chunks::<8>() else { return None };
+            let (is_quorum, source) = row.value.split_first()?;
+            Some(Self {
+                content: *content,
+                source: B256::try_from(source).ok()?,
+                time_ms: u64::from_be_bytes(*time_ms),
+                is_doubtful: *standing == Standing::Doubtful as u8,
+                is_quorum: *is_quorum != 0,
+                is_restored: false,
+                serial: u64::from_be_bytes(*serial),
+            })
+        };
+        decode().ok_or(JournalError::Corrupt(REMEMBERED.0))
     }
 
     pub(super) fn save(&self, store: &mut dyn Store) -> Result<()> {
-        let ChainEntry { source, earliest_ms, is_flagged, is_quorum, .. } = self.entry;
-        let state = RememberedState { source: source.to_vec(), earliest_ms, is_flagged, is_quorum };
-        write(store, REMEMBERED, &self.key(), &state)
+        let value: Vec<u8> = [u8::from(self.is_quorum)].into_iter().chain(self.source.0).collect();
+        store.put(REMEMBERED, &self.key(), &value)
     }
 
     pub(super) fn delete(&self, store: &mut dyn Store) -> Result<()> {
         store.delete(REMEMBERED, &self.key())
     }
 
-    /// Returns the earliest chain entry that is the same message as a journal entry, preferring one without doubt.
-    pub(super) fn find(store: &dyn Store, pending: &Pending) -> Result<Option<Self>> {
-        let Key { content, time_ms, .. } = pending.key;
-        let start = Key::before(content, pending.state.earliest_ms).encode();
-        let mut doubtful = None;
-        for limit in [1, CANDIDATES_MAX] {
-            let rows = store.rows(REMEMBERED, &content, Some(&start), limit)?;
-            for row in &rows {
-                let one = Self::decode(row)?;
-                if one.entry.earliest_ms > time_ms.saturating_add(TOLERANCE_MS) {
-                    continue;
-                }
-                if !one.entry.is_doubtful() {
-                    return Ok(Some(one));
-                }
-                doubtful = doubtful.or(Some(one));
-            }
-            if rows.is_empty() {
-                break;
+    /// Returns the first remembered entry with the content of a journal entry, preferring one without doubt. A doubtful
+    /// one casts no doubt on a message that was sent after it.
+    pub(super) fn recall(store: &dyn Store, entry: &JournaledMessage) -> Result<Option<Self>> {
+        let content = content(entry.thing, entry.mapping, &entry.payload);
+        let doubtful_since_ms = entry.earliest_ms.saturating_sub(TOLERANCE_MS);
+        for (standing, since_ms) in [(Standing::Certain, 0), (Standing::Doubtful, doubtful_since_ms)] {
+            let after = key(standing, &content, &[since_ms]);
+            if let Some(row) = store.rows(REMEMBERED, &key(standing, &content, &[]), Some(&after), 1)?.first() {
+                return Self::decode(row).map(Some);
             }
         }
-        Ok(doubtful)
+        Ok(None)
+    }
+}
+
+/// What the publisher has learned about a journal entry.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Pending {
+    pub(super) standing: Standing,
+    /// Whether another gateway may have published the message at a time of which this gateway has no record.
+    pub(super) is_uncovered: bool,
+    /// The time of the first later message of the same device that is on chain.
+    pub(super) overtaken_at_ms: Option<u64>,
+}
+
+impl Pending {
+    /// Returns the key of an entry. Copies are listed by source, because they take no other partner.
+    fn key(standing: Standing, entry: &JournaledMessage) -> Vec<u8> {
+        match standing {
+            Standing::Paired => key(standing, entry.source.as_slice(), &[entry.number]),
+            _ => key(standing, &content(entry.thing, entry.mapping, &entry.payload), &[entry.number]),
+        }
+    }
+
+    pub(super) fn load(store: &dyn Store, entry: &JournaledMessage) -> Result<Self> {
+        for standing in [Standing::Certain, Standing::Doubtful, Standing::Paired] {
+            if let Some(value) = store.get(PENDING, &Self::key(standing, entry))?
+                && let Some((is_uncovered, overtaken)) = value.split_first()
+            {
+                let overtaken_at_ms = overtaken.first_chunk().copied().map(u64::from_be_bytes);
+                return Ok(Self { standing, is_uncovered: *is_uncovered != 0, overtaken_at_ms });
+            }
+        }
+        Err(JournalError::Corrupt(PENDING.0))
+    }
+
+    pub(super) fn save(&self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
+        let overtaken = self.overtaken_at_ms.into_iter().flat_map(u64::to_be_bytes);
+        let value: Vec<u8> = [u8::from(self.is_uncovered)].into_iter().chain(overtaken).collect();
+        store.put(PENDING, &Self::key(self.standing, entry), &value)
+    }
+
+    /// Deletes the state of an entry, and returns the standing that it had.
+    pub(super) fn delete(store: &mut dyn Store, entry: &JournaledMessage) -> Result<Option<Standing>> {
+        for standing in [Standing::Certain, Standing::Doubtful, Standing::Paired] {
+            let key = Self::key(standing, entry);
+            if store.get(PENDING, &key)?.is_some() {
+                store.delete(PENDING, &key)?;
+                return Ok(Some(standing));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn move_to(self, store: &mut dyn Store, entry: &JournaledMessage, standing: Standing) -> Result<()> {
+        store.delete(PENDING, &Self::key(self.standing, entry))?;
+        Self { standing, ..self }.save(store, entry)
+    }
+
+    /// Returns the number of the first entry after `after` that has a standing. `name` is the entry's content, or the
+    /// source of a copy.
+    pub(super) fn first_number(store: &dyn Store, standing: Standing, name: &[u8], after: u64) -> Result<Option<u64>> {
+        let rows = store.rows(PENDING, &key(standing, name, &[]), Some(&key(standing, name, &[after])), 1)?;
+        Ok(rows.first().and_then(|row| row.key.last_chunk()).copied().map(u64::from_be_bytes))
+    }
+
+    /// Returns the first entry after `after` that has a content and one of `standings`.
+    pub(super) fn first(
+        store: &dyn Store,
+        standings: &[Standing],
+        content: &Content,
+        after: u64,
+    ) -> Result<Option<(JournaledMessage, Self)>> {
+        let mut numbers = Vec::new();
+        for standing in standings {
+            numbers.extend(Self::first_number(store, *standing, content, after)?);
+        }
+        let Some(number) = numbers.into_iter().min() else { return Ok(None) };
+        let entry = store.entry(number)?.ok_or(JournalError::Corrupt(PENDING.0))?;
+        let pending = Self::load(store, &entry)?;
+        Ok(Some((entry, pending)))
     }
 }

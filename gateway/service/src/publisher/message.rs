@@ -1,5 +1,5 @@
 //! The messages that the gateways of a stream exchange through their nodes. The first byte is the kind.
-use alloy_primitives::{B256, Bytes, FixedBytes};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PeerMessage {
@@ -15,6 +15,19 @@ pub(crate) enum PeerMessage {
     Release,
     /// Announces that the sender has started or is receiving a backlog, and may now confirm what it could not before.
     Returned,
+    /// Asks whether the others have published all that they have received. Each source has a number for the answer.
+    Inquiry(Vec<(B256, u64)>),
+    /// States that the sender is connected to the sources, and has published all that it had when it was asked.
+    Assurance { asker: Address, sources: Vec<(B256, u64)> },
+}
+
+fn encode_sources(sources: &[(B256, u64)]) -> impl Iterator<Item = u8> {
+    sources.iter().flat_map(|(source, number)| source.0.into_iter().chain(number.to_be_bytes()))
+}
+
+fn decode_sources(bytes: &[u8]) -> Option<Vec<(B256, u64)>> {
+    let (pairs, []) = bytes.as_chunks::<40>() else { return None };
+    pairs.iter().map(|pair| Some((B256::new(*pair.first_chunk()?), u64::from_be_bytes(*pair.last_chunk()?)))).collect()
 }
 
 impl PeerMessage {
@@ -30,6 +43,10 @@ impl PeerMessage {
             Self::Claim => vec![4],
             Self::Release => vec![5],
             Self::Returned => vec![6],
+            Self::Inquiry(sources) => [7].into_iter().chain(encode_sources(sources)).collect(),
+            Self::Assurance { asker, sources } => {
+                [8].into_iter().chain(asker.into_array()).chain(encode_sources(sources)).collect()
+            }
         };
         bytes.into()
     }
@@ -53,6 +70,11 @@ impl PeerMessage {
             (4, []) => Self::Claim,
             (5, []) => Self::Release,
             (6, []) => Self::Returned,
+            (7, rest) => Self::Inquiry(decode_sources(rest)?),
+            (8, rest) => {
+                let (asker, rest) = rest.split_first_chunk::<20>()?;
+                Self::Assurance { asker: Address::new(*asker), sources: decode_sources(rest)? }
+            }
             _ => return None,
         })
     }
@@ -74,13 +96,17 @@ mod tests {
             (PeerMessage::Claim, "04".to_owned()),
             (PeerMessage::Release, "05".to_owned()),
             (PeerMessage::Returned, "06".to_owned()),
+            (PeerMessage::Inquiry(vec![(batch, 5)]), format!("07{hash}0000000000000005")),
+            (
+                PeerMessage::Assurance { asker: Address::repeat_byte(0xcc), sources: vec![(batch, 5)] },
+                format!("08{}{hash}0000000000000005", "cc".repeat(20)),
+            ),
         ] {
             let golden: Bytes = golden.parse().unwrap();
             assert_eq!(message.encode(), golden);
             assert_eq!(PeerMessage::decode(&golden), Some(message));
         }
-        for malformed in ["".to_owned(), "07".to_owned(), "0400".to_owned(), format!("02{hash}"), format!("03{hash}00")]
-        {
+        for malformed in ["", "09", "0400", "0700", "08", &format!("02{hash}"), &format!("03{hash}00")] {
             assert_eq!(PeerMessage::decode(&malformed.parse().unwrap()), None, "{malformed}");
         }
     }

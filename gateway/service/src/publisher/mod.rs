@@ -23,6 +23,7 @@
 //! - The work of a step and the memory between steps do not depend on the size of the backlog.
 mod batches;
 mod gas;
+mod inquiries;
 mod io;
 mod lanes;
 mod ledger;
@@ -236,13 +237,16 @@ impl Publisher {
 
         // The chain comes first, so that nothing is proposed or submitted that a block already has.
         follow(cx, streams)?;
+        if input.latest_ms.is_some() {
+            cx.ledger.current_until = cx.ledger.position.admitted;
+        }
         self.routes.update(cx, streams, &self.accounts)?;
 
         let peers = streams.values().filter(|stream| stream.needs_confirmations());
         let bytes_max = PROPOSAL_BYTES_MAX / peers.map(|stream| stream.stream.gateways.len()).sum::<usize>().max(1);
         for Incoming { stream, sender, message } in input.messages.iter().filter(|one| one.sender != *own) {
             if let Some(stream) = streams.get_mut(stream).filter(|stream| stream.stream.gateways.contains(sender)) {
-                stream.on_message(*sender, message, bytes_max, now_ms);
+                stream.on_message(cx, *sender, message, bytes_max);
             }
         }
 

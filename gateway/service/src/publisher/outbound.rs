@@ -1,11 +1,18 @@
 //! One of this gateway's batches, from its creation until it is on chain, and the verdicts of the other gateways on it.
-use super::{
-    limits::{RENEGES_MAX, RESEND_MS, RESEND_MS_MAX, SIGNING_TOLERANCE_MS},
-    matching::{delay_seconds, earliest_ms},
-};
+use super::limits::{RENEGES_MAX, RESEND_MS, RESEND_MS_MAX, SIGNING_TOLERANCE_MS};
 use alloy_primitives::{Address, B256, Bytes, FixedBytes};
 use pervade_contracts::batch::{self, Batch};
 use std::{cmp::Reverse, collections::BTreeMap};
+
+/// Returns the earliest time at which the device can have sent a batch entry. Signers may not date it before that.
+fn earliest_ms(entry: &batch::Entry) -> u64 {
+    entry.time_ms.saturating_sub(u64::from(entry.delay_seconds) * 1_000)
+}
+
+/// Returns the delay with which a batch entry states that time.
+pub(super) fn delay_seconds(earliest_ms: u64, time_ms: u64) -> u32 {
+    time_ms.saturating_sub(earliest_ms).div_ceil(1_000).try_into().unwrap_or(u32::MAX)
+}
 
 /// The journal entry behind an entry of a batch.
 #[derive(Debug, Clone, Copy)]

@@ -304,8 +304,10 @@ impl SignedQueue {
         let entry = cx.store.of_source(EntryKind::Signed, id, Page { after: *cursor, limit: 1 })?.pop();
         let entry = entry.filter(|entry| entry.number <= source.last_number);
         let wait_ms = u64::from(source.rank) * (TAKEOVER_MS + cx.input.delay_ms);
+        // The sender of a message that no other gateway has received is waiting for it to be published.
         if entry
             .as_ref()
+            .filter(|one| !one.is_exclusive)
             .is_some_and(|one| cx.input.now_ms.abs_diff(one.arrived_at_ms.max(self.opened_at_ms)) < wait_ms)
         {
             return Ok(None);

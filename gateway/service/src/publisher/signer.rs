@@ -7,7 +7,7 @@ use super::{
     Context, PeerMessage,
     lanes::{Lane, Mark},
     limits::{ABSENT_AFTER_MS, PAGE_ROWS, PIPELINE_MAX, RECHECK_MS, SIGNING_TOLERANCE_MS},
-    matching::{ChainEntry, Content, Key, Pending},
+    matching::{ChainEntry, Content, Pending},
     store::{Result, next_of_thing},
 };
 use alloy_primitives::{B256, Bytes};
@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 /// A journal entry that a proposal would settle.
 #[derive(Debug, Clone, Copy)]
 struct Consumed {
-    key: Key,
+    content: Content,
+    number: u64,
     lane: Lane,
     time_ms: u64,
 }
@@ -26,15 +27,15 @@ struct Consumed {
 /// The effect of the entries that precede the one being checked.
 #[derive(Default)]
 struct Predecessors {
-    last_keys: BTreeMap<Content, Key>,
+    last_numbers: BTreeMap<Content, u64>,
     marks: BTreeMap<Lane, Mark>,
 }
 
 impl Predecessors {
-    fn add(&mut self, Consumed { key, lane, time_ms }: Consumed) {
-        self.last_keys.insert(key.content, key);
+    fn add(&mut self, Consumed { content, number, lane, time_ms }: Consumed) {
+        self.last_numbers.insert(content, number);
         let mark = self.marks.entry(lane).or_default();
-        *mark = Mark { number: key.number, time_ms }.max(*mark);
+        *mark = Mark { number, time_ms }.max(*mark);
     }
 }
 
@@ -166,13 +167,8 @@ fn check(
     proposed: &ChainEntry,
     predecessors: &Predecessors,
 ) -> Result<Check> {
-    let after = predecessors.last_keys.get(&proposed.content).copied();
-    let Some(pending) =
-        Pending::find(cx.store, proposed, cx.ledger.doubts(proposed.source), after)?.map(|matched| matched.found)
-    else {
-        return Ok(Check::Missing);
-    };
-    let Some(own) = cx.store.entry(pending.key.number)? else { return Ok(Check::Missing) };
+    let after = predecessors.last_numbers.get(&proposed.content).copied().unwrap_or_default();
+    let Some((own, pending)) = cx.ledger.find(cx.store, &proposed.content, after)? else { return Ok(Check::Missing) };
     let is_same_device = match &entry.device {
         Device::Thing(_) => own.device.is_none(),
         // The chain would reject the message for good.
@@ -183,7 +179,7 @@ fn check(
             own.device.as_ref().is_some_and(|device| enroll.is_empty() || *enroll == device.values())
         }
     };
-    if cx.ledger.needs_flag(own.source, &pending, true) && !entry.possible_duplicate {
+    if cx.ledger.needs_flag(&own, &pending, true) && !entry.possible_duplicate {
         return Ok(Check::Missing);
     }
     let lane = Lane::of(&own);
@@ -192,24 +188,24 @@ fn check(
     let is_acceptable = is_same_device
         && (own.source, own.owner, &own.payload) == (proposed.source, stream.owner, &entry.payload)
         && is_next(cx, &own, mark)?;
-    Ok(match acceptable_time(&pending, mark, entry.time_ms).filter(|_| is_acceptable) {
-        Some(time_ms) => Check::Acceptable(Consumed { key: pending.key, lane, time_ms }),
+    Ok(match acceptable_time(&own, &pending, mark, entry.time_ms).filter(|_| is_acceptable) {
+        Some(time_ms) => Check::Acceptable(Consumed { content: proposed.content, number: own.number, lane, time_ms }),
         None => Check::Unacceptable,
     })
 }
 
 /// Returns `proposed_ms` if it lies in a message's window and keeps the order of its lane, this gateway's own time if it
 /// is later than that, and `None` if it is earlier.
-fn acceptable_time(pending: &Pending, mark: Mark, proposed_ms: u64) -> Option<u64> {
-    let (floor_ms, ceiling_ms) = match pending.state.overtaken_at_ms {
+fn acceptable_time(own: &JournaledMessage, pending: &Pending, mark: Mark, proposed_ms: u64) -> Option<u64> {
+    let (floor_ms, ceiling_ms) = match pending.overtaken_at_ms {
         Some(successor_ms) => (0, successor_ms.saturating_sub(1)),
-        None if pending.key.number < mark.number => (0, mark.time_ms.saturating_sub(1)),
+        None if own.number < mark.number => (0, mark.time_ms.saturating_sub(1)),
         None => (mark.time_ms, u64::MAX),
     };
     let in_order = |time_ms: u64| time_ms.clamp(floor_ms, ceiling_ms);
-    let is_too_late = proposed_ms > in_order(pending.key.time_ms.saturating_add(SIGNING_TOLERANCE_MS));
-    (proposed_ms >= in_order(pending.state.earliest_ms.saturating_sub(SIGNING_TOLERANCE_MS)))
-        .then(|| if is_too_late { in_order(pending.key.time_ms) } else { proposed_ms })
+    let is_too_late = proposed_ms > in_order(own.arrived_at_ms.saturating_add(SIGNING_TOLERANCE_MS));
+    (proposed_ms >= in_order(own.earliest_ms.saturating_sub(SIGNING_TOLERANCE_MS)))
+        .then(|| if is_too_late { in_order(own.arrived_at_ms) } else { proposed_ms })
 }
 
 /// Returns whether no earlier message of the same lane must be published first. Those that this gateway has proposed

@@ -14,14 +14,15 @@ use super::{
     BatchId, Capacity, Context, Exception, Hold, Ingested, Outgoing, PeerMessage, Refusal, Route, Submission,
     TRANSFERRED,
     gas::{BATCH_GAS, GasModel, HEADER_BYTES, encoded_bytes},
+    inquiries::Inquiries,
     lanes::Lane,
     ledger::Ledger,
     limits::{
         ABSENT_AFTER_MS, BACKOFF_MS, BACKOFF_MS_MAX, DENIED_KEPT_MS, DENIED_REPEAT_KEPT_MS, HELD_BACK_AFTER_MS,
         PAGE_ROWS, PATIENCE_MS, PIPELINE_MAX, RESEND_MS, RETRY_MS, RETRY_MS_MAX, STALLED_AFTER_MS, TAKEOVER_MS,
     },
-    matching::{self, Pending},
-    outbound::{Member, Outbound, SignerReply},
+    matching::Pending,
+    outbound::{self, Member, Outbound, SignerReply},
     pace::Pace,
     signer::Proposals,
     store::{Result, next_of_source},
@@ -85,6 +86,8 @@ struct Oldest {
     due_at_ms: u64,
     /// The time since which it has been the oldest. While the leader works off a backlog, this keeps advancing.
     since_ms: u64,
+    /// The time for which it is left to each gateway that ranks before this one.
+    takeover_ms: u64,
 }
 
 #[derive(Debug)]
@@ -103,6 +106,7 @@ pub(super) struct StreamState {
     /// The batches that descend from the head, in order.
     pipeline: VecDeque<Outbound>,
     quorum: Quorum,
+    inquiries: Inquiries,
     oldest: Option<Oldest>,
     /// The time since which the oldest entry has always been overdue.
     behind_since_ms: Option<u64>,
@@ -135,6 +139,7 @@ impl StreamState {
             served: 0,
             pipeline: VecDeque::new(),
             quorum: Quorum::default(),
+            inquiries: Inquiries::default(),
             oldest: None,
             behind_since_ms: None,
             pace: Pace::default(),
@@ -187,6 +192,9 @@ impl StreamState {
         let Some(own) = self.pipeline.pop_front().filter(|outbound| outbound.hash == ingested.hash) else {
             self.pipeline.clear();
             self.turns.on_batch(ingested.submitter);
+            if ingested.submitter != cx.own {
+                self.inquiries.on_foreign_batch(cx.input, ingested);
+            }
             return Ok(());
         };
         // Anyone who has the confirmations can submit the batch, but that does not make them the leader.
@@ -220,6 +228,7 @@ impl StreamState {
     /// Restarts the timers after the clock was set back.
     pub(super) fn on_clock_set_back(&mut self) {
         self.pipeline.retain(|outbound| outbound.is_submitted);
+        self.inquiries.on_clock_set_back();
         self.paused_until_ms = 0;
         self.oldest = None;
         self.behind_since_ms = None;
@@ -242,6 +251,10 @@ impl StreamState {
             return Ok(());
         };
         self.is_draining &= self.unfinished > 0;
+        let inquiry = self.inquiries.ask(cx, &self.stream, &self.sources)?;
+        for message in self.inquiries.answer(cx)?.into_iter().chain(inquiry) {
+            self.send(cx, message);
+        }
         self.answer_proposals(cx, head)?;
         self.revise(cx)?;
         self.find_oldest(cx)?;
@@ -257,10 +270,11 @@ impl StreamState {
 
     fn find_oldest(&mut self, cx: &Context<'_>) -> Result<()> {
         let now_ms = cx.input.now_ms;
-        if let Some(oldest) = self.oldest
-            && (oldest.number <= cx.ledger.tried_until(oldest.source) || cx.store.entry(oldest.number)?.is_none())
-        {
-            self.oldest = None;
+        if let Some(oldest) = self.oldest {
+            match cx.store.entry(oldest.number)?.filter(|_| oldest.number > cx.ledger.tried_until(oldest.source)) {
+                Some(entry) if !self.inquiries.holds_back(cx, &entry)? => {}
+                _ => self.oldest = None,
+            }
         }
         if self.oldest.is_none() {
             for source in self.sources.keys() {
@@ -269,10 +283,16 @@ impl StreamState {
                 };
                 if let Some(entry) = next_of_source(cx.store, *source, state.tried_until)?
                     && self.oldest.is_none_or(|oldest| entry.number < oldest.number)
+                    && !self.inquiries.holds_back(cx, &entry)?
                 {
-                    let number = entry.number;
-                    let due_at_ms = entry.arrived_at_ms + cx.input.delay_ms;
-                    self.oldest = Some(Oldest { number, source: *source, due_at_ms, since_ms: now_ms });
+                    let is_awaited = entry.is_exclusive && self.has_peers() && !self.needs_confirmations();
+                    self.oldest = Some(Oldest {
+                        number: entry.number,
+                        source: *source,
+                        due_at_ms: entry.arrived_at_ms + if is_awaited { 0 } else { cx.input.delay_ms },
+                        since_ms: now_ms,
+                        takeover_ms: if is_awaited { TAKEOVER_MS / 2 } else { TAKEOVER_MS },
+                    });
                 }
             }
         }
@@ -287,7 +307,9 @@ impl StreamState {
         let has_waited =
             |since_ms: u64, per_rank_ms: u64| cx.input.now_ms.saturating_sub(since_ms) >= rank * per_rank_ms;
         self.oldest.is_some_and(|oldest| {
-            has_waited(oldest.due_at_ms.clamp(oldest.since_ms, oldest.since_ms + cx.input.delay_ms), TAKEOVER_MS)
+            let since_ms = oldest.due_at_ms.clamp(oldest.since_ms, oldest.since_ms + cx.input.delay_ms);
+            // A leader that asks about its copies publishes nothing behind them.
+            has_waited(since_ms, oldest.takeover_ms) || self.inquiries.is_awaited_by(self.turns.leader())
         }) || self.behind_since_ms.is_some_and(|since_ms| has_waited(since_ms, PATIENCE_MS))
     }
 
@@ -448,6 +470,9 @@ impl StreamState {
             let Some(span) = spans.get_mut(&source) else { continue };
             let entry = next_of_source(cx.store, source, span.after)?;
             let Some(entry) = entry.filter(|entry| entry.number <= span.until.min(until)) else { continue };
+            if self.inquiries.holds_back(cx, &entry)? {
+                continue;
+            }
             let number = entry.number;
             if entry.owner == self.stream.owner {
                 let proposed = self.entry_for_batch(cx, &entry)?;
@@ -491,7 +516,9 @@ impl StreamState {
         let mut delay_seconds = 0;
         if self.has_peers() {
             time_ms = cx.ledger.lanes.time_of(cx.store, Lane::of(entry), &pending, time_ms)?;
-            delay_seconds = matching::delay_seconds(entry.earliest_ms, time_ms);
+        }
+        if self.needs_confirmations() {
+            delay_seconds = outbound::delay_seconds(entry.earliest_ms, time_ms);
         }
         let device = entry.device.as_ref().map_or(Device::Thing(entry.thing), |device| Device::Instance {
             fleet: entry.source,
@@ -503,7 +530,7 @@ impl StreamState {
             mapping: entry.mapping,
             time_ms,
             delay_seconds,
-            possible_duplicate: cx.ledger.needs_flag(entry.source, &pending, self.has_peers()),
+            possible_duplicate: cx.ledger.needs_flag(entry, &pending, self.has_peers()),
             signed: None,
             payload: entry.payload.clone(),
         })
@@ -516,7 +543,8 @@ impl StreamState {
     }
 
     /// Handles a message of another gateway. `bytes_max` limits the proposals that are held for it.
-    pub(super) fn on_message(&mut self, sender: Address, message: &PeerMessage, bytes_max: usize, now_ms: u64) {
+    pub(super) fn on_message(&mut self, cx: &Context<'_>, sender: Address, message: &PeerMessage, bytes_max: usize) {
+        let now_ms = cx.input.now_ms;
         self.quorum.absent.remove(&sender);
         let (batch, verdict) = match message {
             PeerMessage::Confirmation { batch, signature } => (batch, SignerReply::Confirmed(*signature)),
@@ -530,6 +558,18 @@ impl StreamState {
             PeerMessage::Release => return self.turns.release(sender),
             PeerMessage::Returned => {
                 self.quorum.retries = 0;
+                return;
+            }
+            PeerMessage::Inquiry(sources) => {
+                for (source, number) in sources.iter().filter(|(source, _)| self.sources.contains_key(source)) {
+                    self.inquiries.on_inquiry(sender, *source, *number, cx.input.vetted_until);
+                }
+                return;
+            }
+            PeerMessage::Assurance { asker, sources } => {
+                for (source, number) in sources.iter().filter(|_| *asker == cx.own) {
+                    self.inquiries.on_assurance(*source, *number);
+                }
                 return;
             }
         };

@@ -6,7 +6,7 @@ use pervade_bindings::{FailureCode, Tenant, Unpacker};
 use pervade_journal::{FeedId, JournaledMessage};
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU64},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 /// The data that all messages of one subscription share.
@@ -43,6 +43,8 @@ pub(crate) struct Feed {
     pub(crate) accepts_unsigned: AtomicBool,
     /// Whether the source's trust level currently requires a quorum of gateways.
     pub(crate) needs_quorum: AtomicBool,
+    /// Whether the source is public and currently has other gateways too.
+    pub(crate) has_peers: AtomicBool,
     pub(crate) is_urgent: AtomicBool,
     /// Whether a message that needs a quorum is waiting for space in the journal.
     pub(crate) is_waiting: AtomicBool,
@@ -58,6 +60,11 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
+    /// Returns whether the source has several gateways, of which one suffices.
+    pub(crate) fn has_standby(&self) -> bool {
+        self.has_peers.load(Ordering::Relaxed) && !self.needs_quorum.load(Ordering::Relaxed)
+    }
+
     /// Returns the reason for a failure as the status and the log may show it. The details of a private stream can name
     /// its broker, topics, devices or values, so they are only logged at the level `debug`.
     pub(crate) fn conceal(&self, code: FailureCode, reason: String) -> String {

@@ -172,9 +172,11 @@ impl SubscriptionManager {
         self.unpublished.keep(entries, &self.things, &self.destinations).await;
     }
 
-    /// Returns the things, fleets and private streams that are urgent.
+    /// Returns the things, fleets and private streams that are urgent, or whose senders wait for the publication.
     pub(crate) fn urgent(&self) -> BTreeSet<B256> {
-        self.things.iter().filter(|(_, subscribed)| subscribed.registered.urgent).map(|(id, _)| *id).collect()
+        let is_awaited = |feed: &Feed| feed.has_standby() && feed.exclusive_at_ms.load(Ordering::Relaxed) > 0;
+        let urgent = self.things.iter().filter(|(_, thing)| thing.registered.urgent || thing.feeds().any(is_awaited));
+        urgent.map(|(id, _)| *id).collect()
     }
 
     /// Returns whether the description version from [`Feed::cache_version`] is still subscribed to.
@@ -305,7 +307,9 @@ impl SubscriptionManager {
                 subscribed.registered.gateways = registered.gateways;
                 subscribed.registered.trust_level = registered.trust_level;
                 subscribed.registered.urgent = registered.urgent;
+                let has_peers = private.is_none() && subscribed.registered.gateways.len() > 1;
                 for running in &subscribed.tasks {
+                    running.feed.has_peers.store(has_peers, Ordering::Relaxed);
                     running.feed.is_urgent.store(registered.urgent, Ordering::Relaxed);
                     running
                         .feed
@@ -397,6 +401,7 @@ impl SubscriptionManager {
                 cache_version: cache_version.then_some(subscribed.version),
                 accepts_unsigned: subscribed.registered.trust_level.accepts_attestations().into(),
                 needs_quorum: (subscribed.registered.trust_level == TrustLevel::Quorum).into(),
+                has_peers: (private.is_none() && subscribed.registered.gateways.len() > 1).into(),
                 is_urgent: subscribed.registered.urgent.into(),
                 is_waiting: AtomicBool::new(false),
                 complete_until_ms: AtomicU64::new(0),
@@ -440,6 +445,13 @@ impl SubscriptionManager {
     pub(crate) fn waiting(&self) -> BTreeSet<B256> {
         let feeds = self.things.values().flat_map(SubscribedThing::feeds);
         feeds.filter(|feed| feed.is_waiting.load(Ordering::Relaxed)).map(|feed| feed.source).collect()
+    }
+
+    /// Returns the public things and fleets with several gateways whose subscriptions are all connected.
+    pub(crate) fn connected(&self) -> BTreeSet<B256> {
+        let is_connected = |feed: &Feed| feed.has_peers.load(Ordering::Relaxed) && feed.state.is_connected();
+        let connected = self.things.iter().filter(|(_, thing)| thing.is_complete && thing.feeds().all(is_connected));
+        connected.map(|(id, _)| *id).collect()
     }
 
     /// Returns the things with several gateways or a handover that have all their subscriptions, and would keep their

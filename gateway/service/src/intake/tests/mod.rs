@@ -3,6 +3,7 @@ mod abandoned;
 mod dead_letters;
 mod lost_session;
 mod model;
+mod peers;
 mod private;
 
 use super::*;

@@ -32,6 +32,9 @@ pub(super) struct Gateway {
     pub(super) clock_offset_ms: i64,
     pub(super) delay_ms: u64,
     pub(super) has_urgent_source: bool,
+    pub(super) is_connected: bool,
+    /// Whether its sources deliver each message to only one gateway.
+    pub(super) is_exclusive: bool,
     pub(super) queue: VecDeque<Sent>,
     /// The number of further messages that the journal accepts.
     pub(super) space: usize,
@@ -68,6 +71,8 @@ impl Gateway {
             clock_offset_ms: 0,
             delay_ms: crate::limits::BATCH_DELAY_MS,
             has_urgent_source: false,
+            is_connected: true,
+            is_exclusive: false,
             queue: VecDeque::new(),
             space: usize::MAX,
             arrivals_ms: VecDeque::new(),
@@ -100,6 +105,8 @@ impl Gateway {
             arrived_at_ms: window_ms.end,
             earliest_ms: window_ms.start,
             is_possible_duplicate: self.redelivered > 0,
+            is_unique: sent.payload.contains(&b'@'),
+            is_exclusive: self.is_exclusive,
             ..JournaledMessage::default()
         });
     }
@@ -189,6 +196,7 @@ impl Gateway {
             urgent: sources.first().copied().filter(|_| self.has_urgent_source).into_iter().collect(),
             progress,
             waiting: if self.space == 0 { sources.clone() } else { BTreeSet::new() },
+            connected: if self.is_connected { sources.clone() } else { BTreeSet::new() },
             vetted_until: self.store.last_number,
             ..Input::default()
         };

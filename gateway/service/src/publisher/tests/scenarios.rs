@@ -94,7 +94,8 @@ fn missed_message_is_published_as_a_late_reading_and_shifts_nothing() {
         world.send_next(1, |gateway| gateway == 1 || count != 1);
         world.run(500);
     }
-    world.drain(1_000);
+    // The gateway that has missed the message asks about its last copy.
+    world.drain(3_000);
     let mut entries: Vec<_> = published(&world, 1).iter().map(|one| &one.entry).collect();
     entries.sort_by_key(|entry| entry.time_ms);
     assert!(entries.iter().map(|entry| &entry.payload).eq(world.sent[1].iter().map(|sent| &sent.payload)));
@@ -111,19 +112,6 @@ fn message_is_not_dated_before_a_predecessor_that_was_delayed() {
     world.crash(1, 20_000);
     world.drain(30_000);
     assert_exact(&world);
-}
-
-#[test]
-fn chain_entry_that_never_arrives_expires_and_swallows_nothing() {
-    let mut world = World::new(0, 2, false);
-    world.send_to(1, "open", |gateway| gateway == 0);
-    world.run(5_000);
-    world.crash(0, DAY_MS);
-    world.gateways[0].queue.clear();
-    world.send_to(1, "open", |gateway| gateway == 1);
-    assert_eq!(remembered(&world, 1), 1);
-    world.run(15_000);
-    assert_eq!((payloads(&world, 1), remembered(&world, 1), flagged(&world)), (vec!["open"; 2], 0, 0));
 }
 
 #[test]

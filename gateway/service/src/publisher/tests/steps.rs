@@ -103,29 +103,6 @@ fn urgent_message_ends_the_delay_within_limits() {
 }
 
 #[test]
-fn late_flagged_entry_of_a_quorum_does_not_settle_the_next_message_of_a_backlog() {
-    let mut store = MemoryStore::default();
-    let mut publisher = open(&mut store);
-    let stream = Stream { owner: Address::ZERO, gateways: vec![OWN, Address::repeat_byte(0xa2)], is_quorum: true };
-    (0..2).for_each(|_| store.push(JournaledMessage { earliest_ms: 10_000, ..entry(1, Address::ZERO, "open") }));
-    let published = |time_ms, possible_duplicate| batch::Entry {
-        device: Device::Thing(B256::repeat_byte(1)),
-        mapping: B256::ZERO,
-        time_ms,
-        delay_seconds: 1,
-        signed: None,
-        possible_duplicate,
-        payload: Bytes::from_static(b"open"),
-    };
-    let submitter = Address::repeat_byte(0xa2);
-    let batch = Batch { stream, parent: B256::ZERO, entries: vec![published(50_000, false), published(35_000, true)] };
-    let batches = vec![Ingested { batch, hash: B256::ZERO, submitter, exceptions: BTreeMap::new() }];
-    let input = Input { block: 2, batches, ..input(&store, &publisher, NOW_MS) };
-    publisher.step(&mut store, &input).unwrap();
-    assert!(store.entries.keys().eq([&2]));
-}
-
-#[test]
 fn signer_waits_longer_for_a_source_that_its_journal_holds_up() {
     let mut store = MemoryStore::default();
     let source = B256::repeat_byte(1);
@@ -195,11 +172,12 @@ fn stores_golden_bytes() {
     let golden = [
         format!("stream_lanes {thing}00000000 080210a08d06"),
         format!("stream_leaders {id:x} {}", "a2".repeat(20)),
-        format!("stream_pending {}00000000000186a00000000000000001 089f8d0628a08d06", content("overtaken")),
+        format!("stream_pending 00{}0000000000000001 0000000000000186a0", content("overtaken")),
+        format!("stream_pending 02{thing}0000000000000002 00"),
         "stream_position  0802100218022801".to_owned(),
-        format!("stream_remembered {}00000000000186a00000000000000001 0a20{thing}10b88506", content("new")),
-        format!("stream_sources {thing} 08012220{id:x}"),
-        format!("stream_submitted {id:x}{hash:x} 0a20{}120101", "00".repeat(32)),
+        format!("stream_remembered 00{}00000000000186a00000000000000001 00{thing}", content("new")),
+        format!("stream_sources {thing} 08022220{id:x}4801"),
+        format!("stream_submitted {id:x}{hash:x} 0a20{}12020102", "00".repeat(32)),
     ];
     assert_eq!(store.dump().lines().collect::<Vec<_>>(), golden);
 }

@@ -48,6 +48,8 @@ pub(super) struct World {
     pub(super) hostile: Option<Hostile>,
     /// The messages of each device.
     pub(super) sent: [Vec<Sent>; DEVICES],
+    /// Whether [`Self::send_next`] puts a timestamp into each payload.
+    pub(super) has_timestamps: bool,
     pub(super) halted_until_ms: u64,
     /// The gas limit that the base fee allows.
     pub(super) gas_max: u64,
@@ -80,6 +82,7 @@ impl World {
             chain: Chain::new(stream, START_MS),
             hostile: None,
             sent: Default::default(),
+            has_timestamps: false,
             halted_until_ms: 0,
             gas_max: TRANSACTION_GAS_MAX,
             relay_loss: 0.0,
@@ -89,6 +92,10 @@ impl World {
         };
         world.run(1_000);
         world
+    }
+
+    pub(super) fn with_timestamps(self, has_timestamps: bool) -> Self {
+        Self { has_timestamps, ..self }
     }
 
     /// Sends a message that reaches the queues of the gateways that `reaches` accepts.
@@ -113,6 +120,7 @@ impl World {
             2 => count.to_string(),
             _ => self.random.random_range(0..3).to_string(),
         };
+        let payload = if self.has_timestamps { format!("{payload}@{count}") } else { payload };
         self.send_to(device, &payload, reaches);
     }
 

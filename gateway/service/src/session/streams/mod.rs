@@ -176,7 +176,8 @@ impl Streams {
         let private = receivers.private.hand_over();
         let waiting = receivers.subscriptions.waiting();
         let urgent = receivers.subscriptions.urgent();
-        let input = Input { progress, signed, private, outcomes, waiting, urgent, ..input };
+        let connected = receivers.subscriptions.connected();
+        let input = Input { progress, signed, private, outcomes, waiting, connected, urgent, ..input };
         let (mut publisher, input, output, unpublished) = context
             .journal
             .transact(move |transaction| {
