@@ -29,6 +29,8 @@ const PROBE: [&[u8]; 3] = [&hex!("78daedc13101000000c2a0f54f6d0d0fa0"), &[0; 1_0
 /// The connection that all devices of a scenario share.
 pub(super) struct Devices {
     count: usize,
+    /// Whether each payload has a counter besides its value, as a quorum requires.
+    has_counters: bool,
     signers: Vec<(SimulatedDevice, B256)>,
     connection: BrokerConnection,
 }
@@ -67,7 +69,8 @@ impl Devices {
                 BrokerConnection::Amqp { channel, sent: 0, _connection: connection }
             }
         };
-        Ok(Self { count: testbed.things.len(), signers: testbed.signers.clone(), connection })
+        let has_counters = testbed.scenario.is_quorum();
+        Ok(Self { count: testbed.things.len(), has_counters, signers: testbed.signers.clone(), connection })
     }
 
     /// Waits until every gateway receives the messages of every device. A broker drops what is published before that.
@@ -109,7 +112,8 @@ impl Devices {
                 for _ in 0..burst.min(workload.messages - sent) {
                     let value = next_value(device, published[device].len() as i64, random);
                     published[device].push(Published { value, sent_ms: now_ms() });
-                    let mut payload = format!(r#"{{"value":{value}}}"#);
+                    let counter = if self.has_counters { format!(r#","counter":{sent}"#) } else { String::new() };
+                    let mut payload = format!(r#"{{"value":{value}{counter}}}"#);
                     if let Some((signer, mapping)) = self.signers.get(device) {
                         let sequence = published[device].len() as u64;
                         payload = signer.signed_json(sequence, now_ms(), *mapping, payload.as_bytes()).to_string();

@@ -33,6 +33,10 @@ const FILLER_FEES: Fees = Fees { max_fee: 60_000_000_000, tip: 1_000_000_000 };
 /// The development account that sends them.
 const FILLER_ACCOUNT: u32 = 9;
 const FILLER_PERIOD: Duration = Duration::from_millis(100);
+/// The time for which the devices keep sending after the destruction of a disk has begun.
+const AFTER_DESTRUCTION: Duration = Duration::from_secs(8);
+/// The time for which the chain halts first. It is longer than a gateway's pipeline of batches lasts.
+const BEFORE_DESTRUCTION: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FaultKind {
@@ -47,6 +51,8 @@ enum FaultKind {
     FullDisk,
     /// The connections between a gateway and the broker break, and data in transit is lost.
     CutLink,
+    /// The active gateway loses its disk, which holds acknowledged messages that are in no transaction yet.
+    DestroyDisk,
     Site(SiteFault),
 }
 
@@ -90,6 +96,13 @@ pub(super) fn plan(count: usize, duration: Duration, is_site: bool, random: &mut
         }
     };
     (0..count).map(&mut next).collect()
+}
+
+/// Returns the destruction of a disk for a run of `duration`. It comes last, because a gateway with a new journal marks
+/// its messages for two minutes, which would leave no calm period.
+pub(super) fn destruction(duration: Duration) -> Fault {
+    let start = duration.saturating_sub(AFTER_DESTRUCTION);
+    Fault { kind: FaultKind::DestroyDisk, target: 0, start, duration: AFTER_DESTRUCTION }
 }
 
 /// Injects the faults at their times. Returns when each began, and when its target responded again.
@@ -157,6 +170,7 @@ impl Fault {
                 wait_until("a gateway to recover", gateway_responds).await?;
                 (start_ms, gateway)
             }
+            FaultKind::DestroyDisk => Box::pin(self.destroy_disk(testbed)).await?,
             FaultKind::CutLink => {
                 let link = testbed.gateways[gateway].link.lock().await;
                 let start_ms = now_ms();
@@ -167,6 +181,30 @@ impl Fault {
             }
         };
         Ok(FaultPeriod { name: format!("{:?} {target}", self.kind), start_ms, end_ms: now_ms() })
+    }
+
+    /// Returns the time at which the fault began, and the gateway.
+    async fn destroy_disk(self, testbed: &Testbed) -> eyre::Result<(u64, usize)> {
+        let active = testbed.active_gateway().await.unwrap_or_default();
+        let mut process = testbed.gateway_process(active).lock().await;
+        let validator = testbed.nodes[1].process.lock().await;
+        let start_ms = now_ms();
+        validator.signal(Signal::STOP)?;
+        sleep(BEFORE_DESTRUCTION).await;
+        process.kill()?;
+        process.destroy_journal()?;
+        validator.signal(Signal::CONT)?;
+        drop(validator);
+
+        // The standby alone must publish everything. The replacement then receives what its broker has queued.
+        sleep(self.duration).await;
+        wait_until("the standby", async || Ok(super::is_empty(&testbed.gateway_status(1 - active).await))).await?;
+        process.restart()?;
+        wait_until("the replacement to subscribe", async || {
+            Ok(testbed.gateway_status(active).await["sources"][0]["state"] == "connected")
+        })
+        .await?;
+        Ok((start_ms, active))
     }
 
     async fn kill(self, mut process: MutexGuard<'_, FaultyProcess>) -> eyre::Result<u64> {

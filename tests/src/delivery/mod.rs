@@ -172,7 +172,8 @@ async fn run(dir: &Path, scenario: Scenario, workload: Workload) -> eyre::Result
     devices.await_subscriptions(&testbed).await?;
     let mut reader = LogReader::start(&testbed);
     let duration = Duration::from_secs_f64(workload.messages as f64 / f64::from(workload.rate));
-    let plan = faults::plan(workload.faults, duration, scenario.is_site(), &mut random);
+    let mut plan = faults::plan(workload.faults, duration, scenario.is_site(), &mut random);
+    plan.extend(scenario.has_standby().then(|| faults::destruction(duration)));
     let started = Instant::now();
     let (published, faults) = tokio::try_join!(devices.publish(workload, &mut random), faults::inject(&testbed, plan))?;
     let mut expected = published.iter().map(Vec::len).sum();

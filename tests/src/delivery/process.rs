@@ -34,6 +34,11 @@ impl FaultyProcess {
         self.process.kill()
     }
 
+    /// Deletes the journal of a standalone gateway that has been killed.
+    pub(super) fn destroy_journal(&self) -> io::Result<()> {
+        std::fs::remove_dir_all(self.dir.join("journal"))
+    }
+
     pub(super) fn restart(&mut self) -> eyre::Result<()> {
         self.process = spawn(&self.dir, &self.arguments)?;
         Ok(())

@@ -8,7 +8,7 @@ use std::fmt;
 pub enum Scenario {
     /// MQTT, one standalone gateway
     MqttSingle,
-    /// MQTT, two standalone gateways of which one suffices
+    /// MQTT, an active gateway and a standby. In the end, the active one loses its disk
     MqttFailover,
     /// MQTT, a quorum of four standalone gateways
     MqttQuorum,
@@ -16,7 +16,7 @@ pub enum Scenario {
     AmqpSingle,
     /// MQTT, one gateway inside a validator
     MqttEmbedded,
-    /// AMQP, two standalone gateways of which one suffices
+    /// AMQP, an active gateway and a standby. In the end, the active one loses its disk
     AmqpFailover,
     /// AMQP, a quorum of four standalone gateways
     AmqpQuorum,
@@ -59,6 +59,10 @@ impl Scenario {
     /// Returns whether the devices form a fleet. Otherwise each is a thing with its own connection to every gateway.
     pub(super) fn is_fleet(self) -> bool {
         self.protocol() == BrokerProtocol::Mqtt && self != Self::MqttSigned
+    }
+
+    pub(super) fn has_standby(self) -> bool {
+        matches!(self, Self::MqttFailover | Self::AmqpFailover)
     }
 
     pub(super) fn is_quorum(self) -> bool {

@@ -154,6 +154,13 @@ impl Testbed {
         }
     }
 
+    /// Returns the gateway that has published last, according to the first one that responds.
+    pub(super) async fn active_gateway(&self) -> Option<usize> {
+        let statuses = self.gateway_statuses().await;
+        let leader = statuses.iter().map(|status| &status["streams"][0]["leader"]).find(|leader| !leader.is_null())?;
+        (0..self.gateways.len()).find(|index| *leader == json!(gateway_key(*index as u32).address()))
+    }
+
     pub(super) async fn gateway_statuses(&self) -> Vec<Value> {
         let mut statuses = Vec::new();
         for index in 0..self.gateways.len() {
@@ -207,7 +214,7 @@ async fn register(dir: &Path, scenario: Scenario, node: &Rpc, port: u16) -> eyre
     std::fs::write(dir.join("model.json"), MODEL)?;
     std::fs::write(&mapping, MAPPING)?;
     let trust = if scenario.is_quorum() {
-        " --min-trust quorum"
+        " --min-trust quorum --drop-repeats"
     } else if scenario == Scenario::MqttPrivate {
         " --private"
     } else {

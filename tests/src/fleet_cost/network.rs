@@ -178,7 +178,7 @@ impl Network {
         let topic = format!("{}/air/{{{{NAME}}}}", self.broker_url());
         add.args(["--mqtt", &topic, "--mapping", "air.mapping.json"]);
         if gateways > 1 {
-            add.args(["--min-trust", "quorum"]);
+            add.args(["--min-trust", "quorum", "--drop-repeats"]);
         }
         for index in 0..gateways {
             add.args(["--gateway", &gateway_key(index.into()).address().to_string()]);

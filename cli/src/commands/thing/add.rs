@@ -82,7 +82,8 @@ pub struct AddArgs {
     /// Log in to the broker with the credentials in the gateway's configuration
     #[arg(long)]
     pub login: bool,
-    /// Count a message once if the device repeats it with the same timestamp, as radio sensors do
+    /// Count a message once if the device repeats it with the same timestamp, as radio sensors do. With a quorum, an ID or
+    /// counter in the payload suffices
     #[arg(long, requires = "mapping", conflicts_with_all = ["description", "modbus", "opcua"])]
     pub drop_repeats: bool,
     /// Format of encrypted telegrams, which gateways decrypt with the keys in their configuration
@@ -152,9 +153,9 @@ impl AddArgs {
 /// The minimum trust level for a thing's unsigned messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TrustLevel {
-    /// One of the thing's gateways attests the message
+    /// One of the thing's gateways attests the message, and the others stand by
     Gateway,
-    /// More than two thirds of the thing's gateways attest the same message
+    /// More than two thirds of the thing's gateways attest the same message, which needs an ID, counter or timestamp
     Quorum,
 }
 
@@ -206,6 +207,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     print_field("account", &account.address().to_string());
     let mut private = Registration::prepare(&account, args, &draft).await?;
     let gateways = gateways(&account, args).await?;
+    super::quorum::check(args, &gateways)?;
     check::probe(&account, &draft, &gateways, &args.check).await?;
     let mapping = match (&args.mapping, args.webhook.server()) {
         (Some(file), Some(server)) => {

@@ -16,6 +16,7 @@ mod options;
 mod plant;
 mod presets;
 mod private;
+mod quorum;
 mod rejections;
 mod replay;
 mod show;

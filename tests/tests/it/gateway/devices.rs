@@ -170,11 +170,15 @@ async fn long_quorum_of_gateways_enrolls_a_device_and_delivers_messages_once_in_
     let accounts: String = (0..3).map(|index| format!(" --gateway {}", gateway_key(index).address())).collect();
     let silent = alloy_primitives::Address::repeat_byte(1);
     let fleet = "fleet add urn:example:{{N}} --mqtt BROKER/door/{{N}} --admit 1 --min-trust quorum";
-    let output = testbed.run(&format!("{fleet} {JSON}{accounts} --gateway {silent}"))?;
+    let add = format!("{fleet} {JSON}{accounts} --gateway {silent}");
+    let refusal = testbed.run(&add).unwrap_err().to_string();
+    assert!(refusal.contains("the mapping reads no timestamp"), "{refusal}");
+    let output = testbed.run(&format!("{add} --drop-repeats"))?;
     let thing = instance_name(printed_id(&output, "fleet")?, "urn:example:1");
     wait_until("the retained value", async || Ok(values(&testbed, thing).await? == [1.0])).await?;
     let all = [1.0, 2.0, 3.0, 2.0, 3.0, 2.0, 2.0, 2.0, 4.0];
-    let messages = all[1..].iter().map(|degrees| json!({ "temperature": degrees }).to_string().into_bytes());
+    let payload = |(degrees, counter): (&f64, u8)| json!({ "temperature": degrees, "counter": counter }).to_string();
+    let messages = all[1..].iter().zip(1..).map(payload).map(String::into_bytes);
     testbed.broker.publish("door/1", messages.collect()).await?;
     wait_until("the last value", async || Ok(values(&testbed, thing).await?.contains(&4.0))).await?;
     assert_eq!(values(&testbed, thing).await?, all);

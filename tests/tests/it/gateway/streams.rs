@@ -1,10 +1,12 @@
-//! Follows unsigned messages through failover, a missing quorum and fee caps, with a real node and broker.
+//! Follows unsigned messages through failover, a handover, a missing quorum and fee caps, with a real node and broker.
 use alloy_primitives::{Address, B256, U256};
+use pervade_contracts::fleet::instance_name;
 use pervade_tests::gateway::{
-    AlarmProbe, BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, printed_id, wait_until,
+    AlarmProbe, BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, now_ms, printed_id, wait_until,
+    write_gateway,
 };
 use serde_json::{Value, json};
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 alloy_sol_types::sol! {
     function alarms() external view returns (uint256);
@@ -55,7 +57,7 @@ impl Deployment {
             wait_until("the broker", is_connected).await?;
             let head = self.testbed.node.rpc.call("eth_blockNumber", json!([])).await?;
             let head = serde_json::from_value::<U256>(head)?.to::<u64>();
-            self.testbed.node.wait_for_height(head + 6, std::time::Duration::from_secs(60)).await?;
+            self.testbed.node.wait_for_height(head + 6, Duration::from_secs(60)).await?;
             let is_done = |status: Value| status["messages"] == 0;
             wait_until("an empty journal", async || Ok(is_done(gateway.status().await?))).await?;
         }
@@ -118,15 +120,75 @@ async fn long_fallback_gateway_adds_no_alarm_after_a_burst_and_takes_over_withou
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_second_fleet_moves_from_a_gateway_that_keeps_messages_of_the_first() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port());
+    let rpc = testbed.node.rpc.url();
+    let old_dir = dir.path().join("old");
+    // With this delay, every message but the first stays in the journal.
+    let mut old = GatewayProcess::start(&old_dir, 0, rpc, &format!("{config}[batch]\ndelay_ms = 600000\n")).await?;
+    let _new = GatewayProcess::start(&dir.path().join("new"), 1, rpc, &config).await?;
+    let add = |name: &str, gateway: u32| {
+        format!(
+            "fleet add urn:{name}:{{{{N}}}} --mqtt BROKER/{name}/{{{{N}}}} --admit 1 --no-check --gateway {} \
+             --mapping models/climate/json-sensor.mapping.json",
+            gateway_key(gateway).address()
+        )
+    };
+    let payload = |count: usize| json!({ "temperature": count as f64 / 10.0 }).to_string();
+    let first = instance_name(printed_id(&testbed.run(&add("first", 0))?, "fleet")?, "urn:first:1");
+    testbed.publish_until_observed(first, "first/1", &payload(0)).await?;
+    testbed.publish("first/1", payload(1)).await?;
+    wait_until("a waiting message", async || Ok(old.status().await?["messages"].as_u64() > Some(0))).await?;
+    testbed.run(&format!("{} --no-handover", add("first", 1)))?;
+    old.kill()?;
+    write_gateway(&old_dir, 0, &config)?;
+    old.restart().await?;
+    let second = instance_name(printed_id(&testbed.run(&add("second", 0))?, "fleet")?, "urn:second:1");
+    testbed.publish_until_observed(second, "second/1", &payload(0)).await?;
+
+    // The device keeps sending during the handover.
+    let started_ms = now_ms();
+    let mut command = testbed.command(&add("second", 1))?;
+    let handover = tokio::task::spawn_blocking(move || command.output());
+    let mut sent = 0;
+    while !handover.is_finished() {
+        assert!(now_ms() < started_ms + 120_000, "the handover does not end");
+        sent += 1;
+        testbed.publish("second/1", payload(sent)).await?;
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+    let output = handover.await??;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(String::from_utf8(output.stdout)?.contains("to publish its backlog"));
+    wait_until("every reading", async || {
+        let readings = testbed.temperatures(second).await?;
+        let has = |count: usize| {
+            readings.iter().any(|entry| entry["observation"]["value"].as_f64() == Some(count as f64 / 10.0))
+        };
+        Ok((1..=sent).all(has))
+    })
+    .await?;
+
+    // As a control, a handover that waited for the whole journal would still be waiting.
+    let journal = old.status().await?["journal"].clone();
+    assert!(journal["oldestMs"].as_u64().is_some_and(|oldest_ms| oldest_ms < started_ms), "{journal}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_backlog_without_a_quorum_is_shown_and_confirmed_when_gateways_return() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut deployment = Deployment::start(dir.path(), 4, "quorum").await?;
+    let mut deployment = Deployment::start(dir.path(), 4, "quorum --drop-repeats").await?;
     let leader = deployment.leader().await?;
     let before = deployment.transactions(leader).await?;
     let away = [(leader + 1) % 4, (leader + 2) % 4];
     away.iter().try_for_each(|index| deployment.gateways[*index].kill())?;
     let backlog = [1, 2, 1, 1, 2].repeat(6);
-    send(&deployment.testbed, &backlog).await?;
+    let payload = |(degrees, counter): (&i64, u8)| json!({ "temperature": degrees, "counter": counter }).to_string();
+    let messages = backlog.iter().zip(1..).map(payload).map(String::into_bytes);
+    deployment.testbed.broker.publish("t", messages.collect()).await?;
     let stream = async || eyre::Ok(deployment.gateways[leader].status().await?["streams"][0].clone());
     wait_until("the report", async || Ok(stream().await?["heldBack"] == "quorum")).await?;
     assert_eq!((stream().await?["unconfirmed"].clone(), deployment.transactions(leader).await?), (json!(30), before));

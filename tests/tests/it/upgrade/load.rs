@@ -2,7 +2,7 @@
 use alloy_primitives::{Address, B256, U256};
 use eyre::{ContextCompat, ensure};
 use pervade_tests::{
-    gateway::{Broker, BrokerProtocol, GatewayProcess, allow, gateway_key, printed_id, wait_until},
+    gateway::{Broker, BrokerProtocol, GatewayProcess, allow, gateway_key, now_ms, printed_id, wait_until},
     harness::{DEV_CHAIN_ID, Fees, Rpc, dev_account, parse_quantity, pervade_binary, sign_transfer},
 };
 use serde_json::{Value, json};
@@ -110,7 +110,7 @@ impl Device {
         std::fs::write(dir.join("model.json"), MODEL)?;
         std::fs::write(dir.join("mapping.json"), MAPPING)?;
         let port = broker.port();
-        let trust = if gateways.len() > 1 { "quorum" } else { "gateway" };
+        let trust = if gateways.len() > 1 { "quorum --drop-repeats" } else { "gateway" };
         let line = format!(
             "thing add urn:example:{topic} --mqtt mqtt://127.0.0.1:{port}/{topic} --rpc {} --min-trust {trust} --mapping",
             node.url()
@@ -158,7 +158,8 @@ impl Device {
 }
 
 fn payload(value: u64) -> Vec<u8> {
-    json!({ "value": value }).to_string().into_bytes()
+    // A quorum takes equal payloads for one message, and the value 0 repeats.
+    json!({ "value": value, "id": now_ms() }).to_string().into_bytes()
 }
 
 async fn publish(broker: Arc<Broker>, topics: Vec<String>, is_stopped: Arc<AtomicBool>) -> eyre::Result<u64> {
