@@ -305,8 +305,8 @@ impl Intake {
         let is_compared = self.feed.has_peers.load(Ordering::Relaxed)
             && converted.kind == EntryKind::Unsigned
             && message.presence.is_none();
-        let is_uplink = matches!(message.identity.id, MessageId::Keyed(_)) && message.identity.connection.is_resumed;
-        let is_unique = is_compared && (is_uplink || has_own_time(&self.feed, &converted.payload, arrived_ms));
+        let is_unique =
+            is_compared && (is_uplink(&message) || has_own_time(&self.feed, &converted.payload, arrived_ms));
         let is_quorum = is_compared && self.feed.needs_quorum.load(Ordering::Relaxed);
         let is_repeat = match is_quorum {
             true => !self.repeats.insert(delivered.digest),
@@ -362,6 +362,7 @@ impl Intake {
             true => self.refuse_repeat(message, arrived_ms),
             false => self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms),
         };
+        self.feed.is_withholding.store(is_withheld, Ordering::Relaxed);
         if is_withheld {
             let start = || Withheld::start(self.to.journal.clone(), self.feed.source);
             acknowledge = self.withheld.get_or_insert_with(start).before(acknowledge, delivered.digest, received_at);
@@ -488,7 +489,7 @@ impl Intake {
             payload: Bytes::copy_from_slice(payload),
             arrived_at_ms,
             is_retained: message.delivery == Delivery::Retained,
-            is_exclusive: self.is_exclusive(message),
+            is_exclusive: self.is_exclusive(message) && !is_uplink(message),
             ..JournaledMessage::default()
         };
 
@@ -645,6 +646,12 @@ impl Intake {
             ..Letter::default()
         }
     }
+}
+
+/// Returns whether a message is the uplink of a LoRaWAN server. It has a frame counter, and the server posts it to all
+/// gateways because it does not retry.
+fn is_uplink(message: &InboundMessage) -> bool {
+    matches!(message.identity.id, MessageId::Keyed(_)) && message.identity.connection.is_resumed
 }
 
 /// Counts a rejected message and returns the reason.

@@ -46,6 +46,8 @@ pub(crate) struct Feed {
     /// Whether the source is public and currently has other gateways too.
     pub(crate) has_peers: AtomicBool,
     pub(crate) is_urgent: AtomicBool,
+    /// Whether the acknowledgment of the last message has had to wait for the chain.
+    pub(crate) is_withholding: AtomicBool,
     /// Whether a message that needs a quorum is waiting for space in the journal.
     pub(crate) is_waiting: AtomicBool,
     /// The time before which every message of the source has been journaled or will never arrive, in Unix milliseconds.

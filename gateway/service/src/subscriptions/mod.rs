@@ -174,7 +174,7 @@ impl SubscriptionManager {
 
     /// Returns the things, fleets and private streams that are urgent, or whose senders wait for the publication.
     pub(crate) fn urgent(&self) -> BTreeSet<B256> {
-        let is_awaited = |feed: &Feed| feed.has_standby() && feed.exclusive_at_ms.load(Ordering::Relaxed) > 0;
+        let is_awaited = |feed: &Feed| feed.is_withholding.load(Ordering::Relaxed);
         let urgent = self.things.iter().filter(|(_, thing)| thing.registered.urgent || thing.feeds().any(is_awaited));
         urgent.map(|(id, _)| *id).collect()
     }
@@ -403,6 +403,7 @@ impl SubscriptionManager {
                 needs_quorum: (subscribed.registered.trust_level == TrustLevel::Quorum).into(),
                 has_peers: (private.is_none() && subscribed.registered.gateways.len() > 1).into(),
                 is_urgent: subscribed.registered.urgent.into(),
+                is_withholding: AtomicBool::new(false),
                 is_waiting: AtomicBool::new(false),
                 complete_until_ms: AtomicU64::new(0),
                 exclusive_at_ms: AtomicU64::new(0),
