@@ -8,7 +8,7 @@ from commands import field
 from meter import STEP_SECONDS
 from waiting import Refused, until
 
-PERIOD_SECONDS = 120
+PERIOD_SECONDS = 15 * STEP_SECONDS
 PERIODS_MAX = 120
 # An agent states a period once four readings have followed it.
 NEIGHBOR_SECONDS = 4 * STEP_SECONDS
@@ -17,7 +17,9 @@ PRICE_PER_KWH = Decimal("10.00")
 ADDRESS = {"street": "Kai 1", "postalCode": "20457", "city": "Hamburg", "country": "DE"}
 INVOICE = {"vatPercent": "19", "seller": ADDRESS | {"name": "Supplier", "vatId": "DE123456789"}, "buyer": ADDRESS | {"name": "Customer"}}
 # The review rightly objects to these offers: the supplier owns the meters, and bills each of them several times.
-accepted_risks = {"unknown-mapping"}
+# A refusal adds to this set, but costs a second review.
+accepted_risks = {"already-paid", "high-rating", "no-referee", "short-retention", "unknown-mapping", "unknown-party",
+                  "unsigned-source", "unusual-timing", "unverified-source"}
 
 
 def sign(node, line):
@@ -46,14 +48,14 @@ class Agreement:
         # Validators keep the blocks of the open agreements that they arbitrate, and then could prune nothing.
         has_default_arbiter = periods == 1 and not meter.is_private
 
-        register = {"counter": {"maxPerHour": "43", "maxStepSeconds": "15s"}, "prices": [{"value": str(PRICE_PER_KWH)}]}
+        register = {"counter": {"maxPerHour": "144", "maxStepSeconds": f"{STEP_SECONDS + 1}s"}, "prices": [{"value": str(PRICE_PER_KWH)}]}
         offer = {
             "terms": "metered", "currency": "EUR", "invoice": INVOICE,
             "supplier": supplier.name, "customer": outsider.address if outsider else customer.name,
             "arbiter": "validators" if has_default_arbiter else consortium.auditor.name,
             "start": datetime.fromtimestamp(start, timezone.utc).isoformat(), "period": f"{PERIOD_SECONDS}s", "periods": periods,
-            # With the default of four days, every agreement would keep all blocks of a run from being pruned.
-            "margin": "1m",
+            # The default of four days would reach back beyond the first block.
+            "margin": f"{2 * NEIGHBOR_SECONDS}s",
             "sources": [{"device": meter.id, "property": "ActiveEnergy"}], "parameters": {"registers": [register]}, **changes,
         }
         file = supplier.workstation / "offer.json"
@@ -61,8 +63,10 @@ class Agreement:
         self.id = int(field(sign(supplier.node, f"offer {file} {supplier.admin}"), "agreement"))
 
         signers = [(consortium.bystander.node, outsider) if outsider else (customer.node, customer.admin)]
+        if not has_default_arbiter:
+            signers.append((consortium.auditor.node, consortium.auditor.admin))
         if meter.is_private:
-            signers += [(consortium.auditor.node, consortium.auditor.admin), (supplier.node, consortium.site.owner)]
+            signers.append((supplier.node, consortium.site.owner))
         for node, key in signers:
             # The node may still be fetching the offer.
             until(f"agreement {self.id} can be accepted", lambda: sign(node, f"accept {self.id} {key}"))

@@ -12,6 +12,8 @@ from waiting import Refused, until
 
 # The auditor is the arbiter of private agreements, and keeps the whole history. The bystander only validates.
 NAMES = ["supplier", "customer", "auditor", "bystander"]
+# Most procedures wait for several transactions in a row, and a node prunes nothing before it has 256 blocks.
+BLOCK_PERIOD_MS = 20
 
 
 class Consortium:
@@ -27,11 +29,14 @@ class Consortium:
         path = self.scope.path
         self.members = {name: Member(self.scope, name) for name in NAMES}
         self.supplier, self.customer, self.auditor, self.bystander = self.members.values()
-        pervade(path, f"genesis new --chain-id 4242 --out genesis.json {' '.join(f'{name}.member.json' for name in NAMES)}")
+        files = " ".join(f"{name}.member.json" for name in NAMES)
+        pervade(path, f"genesis new --chain-id 4242 --block-period-ms {BLOCK_PERIOD_MS} --out genesis.json {files}")
         for name, member in self.members.items():
             pervade(path, f"member join genesis.json --dir {name} --http.port {member.node.rpc_port}")
         for member in self.supplier, self.customer:
             member.sink = Sink(self.scope, member.node)
+        # This party's restored and second nodes prune from their first start.
+        [self.supplier, self.customer][self.seed % 2].node.keep_few_blocks()
         for node in self.nodes():
             node.start()
         for node in self.nodes():
@@ -44,7 +49,8 @@ class Consortium:
         for meter in self.site.meters:
             self.agreements.append(Agreement(self, meter, self.supply_start, PERIODS_MAX))
             self.agree_on_the_past(meter)
-        self.await_block(self.customer.node, self.supplier.node.head())
+        self.founded_block = self.supplier.node.head()
+        self.await_block(self.customer.node, self.founded_block)
         # A sink does not go back for the readings that it had passed before its member became a reader.
         self.customer.sink.first_private_time = int(time.time()) + 1
         for member in self.members.values():
@@ -79,6 +85,17 @@ class Consortium:
     def await_effect(self, node):
         """Waits for the changes of governance that a node has seen, which take effect two blocks later."""
         self.await_block(node, node.head() + 2)
+
+    def grow_to(self, number):
+        """Lets the validators make empty blocks as fast as they can, up to a block."""
+        node = self.auditor.node
+        if node.head() < number:
+            voters = self.others(self.bystander)
+            self.decide(voters, f"parameter emptyBlockPeriodMs {BLOCK_PERIOD_MS}ms")
+            self.await_block(node, number)
+            self.decide(voters, "parameter emptyBlockPeriodMs 10s")
+        for node in self.nodes():
+            self.await_block(node, number)
 
     def alerts(self):
         """Returns the alerts, except those that name a retired gateway for a day."""

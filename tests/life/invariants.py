@@ -5,7 +5,7 @@ from decimal import Decimal
 
 from agreement import NEIGHBOR_SECONDS, PERIOD_SECONDS
 from commands import field
-from meter import REGISTER
+from meter import REGISTER, STEP_SECONDS
 from waiting import Refused, eventually, until
 
 READINGS = "every acknowledged reading is in each entitled member's queries and sinks, or a gap is reported"
@@ -14,14 +14,14 @@ SAYS_SO = "a node that cannot do its duty says so, and names the remedy"
 QUIET = "a healthy node raises no alert"
 
 
-def check(consortium):
+def check(consortium, is_final=False):
     for node in consortium.nodes():
         node.await_ready()
     now = time.time()
     # Only a new reading shows that the whole path still works.
     until("the meters report", lambda: consortium.site.acknowledged_until() > now)
     last = check_readings(consortium)
-    eventually(BILLS, lambda: find_wrong_bill(consortium, last))
+    eventually(BILLS, lambda: find_wrong_bill(consortium, last, is_final))
     until("Prometheus reaches every program", lambda: consortium.prometheus.has_evaluated_after(now))
     eventually(QUIET, lambda: consortium.alerts() or [it for node in consortium.nodes() for it in node.problems()])
 
@@ -32,8 +32,16 @@ def check_at_the_end(consortium):
     end = now + (consortium.supply_start - now) % PERIOD_SECONDS
     until("the last period ends", lambda: consortium.site.acknowledged_until() >= end + NEIGHBOR_SECONDS)
     for node in consortium.nodes():
-        node.checked_periods.clear()
-    check(consortium)
+        node.settled_periods.clear()
+        node.proved_periods.clear()
+    check(consortium, is_final=True)
+
+
+def check_records(consortium, member):
+    """Checks that a node without old blocks can still invoice and prove the first period of each agreement."""
+    for agreement in consortium.agreements:
+        if member in agreement.parties:
+            eventually(BILLS, lambda: find_wrong_amount(member.node, agreement, [1]) or find_wrong_document(member.node, agreement, [1]))
 
 
 def check_readings(consortium):
@@ -97,34 +105,47 @@ def seconds(milliseconds):
     return int(milliseconds, 16) // 1_000
 
 
-def find_wrong_bill(consortium, last):
+def find_wrong_bill(consortium, last, is_final):
+    """Checks the amount of every due period. Documents are expensive, so until the end each process issues only those of
+    one period per agreement."""
     for agreement in consortium.agreements:
+        due = agreement.due_periods(last)
         for node in [node for party in agreement.parties for node in party.nodes()]:
-            for period in agreement.due_periods(last):
-                if (agreement.id, period) in node.checked_periods:
-                    continue
-                if problem := find_wrong_amount(node, agreement, period):
-                    return f"period {period} of agreement {agreement.id} on {node.name}: {problem}"
-                node.checked_periods.add((agreement.id, period))
+            # A repeated attempt must pick the same period.
+            sample = [due[last // STEP_SECONDS % len(due)]] if due and not node.proved_periods[agreement.id] else []
+            problem = find_wrong_amount(node, agreement, due) or find_wrong_document(node, agreement, due if is_final else sample)
+            if problem:
+                return f"agreement {agreement.id} on {node.name}: {problem}"
 
 
-def find_wrong_amount(node, agreement, period):
-    details = node.rpc("pervade_getAgreement", {"agreement": agreement.id})
-    shown = details["periods"][period - 1]
-    if shown["stage"] != "settled":
-        return f"it is {shown['stage']}. {details['nextStep']}"
+def find_wrong_amount(node, agreement, periods):
+    settled = node.settled_periods[agreement.id]
+    unchecked = sorted(set(periods) - settled)
+    details = unchecked and node.rpc("pervade_getAgreement", {"agreement": agreement.id})
+    for period in unchecked:
+        shown = details["periods"][period - 1]
+        if shown["stage"] != "settled":
+            return f"period {period} is {shown['stage']}. {details['nextStep']}"
+        if Decimal(shown["due"]) != agreement.amount(period):
+            return f"period {period} has settled at {shown['due']} instead of {agreement.amount(period)}"
+        settled.add(period)
 
+
+def find_wrong_document(node, agreement, periods):
+    proved = node.proved_periods[agreement.id]
     documents = node.scope.path / "documents"
-    shutil.rmtree(documents, ignore_errors=True)
-    try:
-        invoice = node.cli(f"agreement invoice {agreement.id} --period {period} --dir {documents}")
-        node.cli(f"agreement prove {agreement.id} {documents}/proof.json --period {period}")
-        proof = node.cli(f"verify {documents}/proof.json --from-genesis genesis.json")
-    except Refused as refusal:
-        return refusal
-    amounts = {"settled": shown["due"], "invoiced": field(invoice, "net"), "proved": field(proof, "due")}
-    if any(Decimal(it) != agreement.amount(period) for it in amounts.values()):
-        return f"{amounts} instead of {agreement.amount(period)}"
+    for period in sorted(set(periods) - proved):
+        shutil.rmtree(documents, ignore_errors=True)
+        try:
+            invoice = node.cli(f"agreement invoice {agreement.id} --period {period} --dir {documents}")
+            node.cli(f"agreement prove {agreement.id} {documents}/proof.json --period {period}")
+            proof = node.cli(f"verify {documents}/proof.json --from-genesis genesis.json")
+        except Refused as refusal:
+            return refusal
+        amounts = {"invoiced": field(invoice, "net"), "proved": field(proof, "due")}
+        if any(Decimal(it) != agreement.amount(period) for it in amounts.values()):
+            return f"period {period} is {amounts} instead of {agreement.amount(period)}"
+        proved.add(period)
 
 
 def check_says_so(consortium, node, alert, remedy):

@@ -4,7 +4,7 @@ import subprocess
 
 from commands import field
 
-STEP_SECONDS = 10
+STEP_SECONDS = 3
 ALARM_ABOVE = 80
 REGISTER = "http://qudt.org/vocab/quantitykind/ActiveEnergy"
 INCREASE = "urn:pervade:meter/SessionEnergy"
@@ -47,7 +47,7 @@ class Meter:
 
     def measure(self, time):
         before = time - STEP_SECONDS
-        is_excursion = self.random.random() < 0.15 and before not in self.excursions
+        is_excursion = self.random.random() < 0.1 and before not in self.excursions
         increase = ALARM_ABOVE + 10 if is_excursion else self.random.randrange(10, ALARM_ABOVE - 10)
         if is_excursion:
             self.excursions.append(time)

@@ -8,7 +8,7 @@ from meter import ALARM_ABOVE, MAPPING, STEP_SECONDS, Meter
 from testkit import start_mosquitto
 
 # The meters start with a backlog, so that an agreement can already have ended.
-BACKLOG_SECONDS = 600
+BACKLOG_SECONDS = 30 * STEP_SECONDS
 
 
 class Site:

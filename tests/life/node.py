@@ -1,9 +1,12 @@
 """A node's directory and process."""
 import signal
+from collections import defaultdict
 
 from commands import fetch_json, pervade
 from testkit import Process, binary, free_port
 from waiting import Broken, Refused, eventually
+
+KEPT_BLOCKS = 16
 
 
 class Node:
@@ -15,15 +18,20 @@ class Node:
         self.rpc_port = free_port()
         self.metrics_port = free_port()
         self.process = None
-        # The bills that this process has shown. A new process may have lost them.
-        self.checked_periods = set()
+        self.has_been_ready = False
+        # The periods that this process has shown as settled, and those that it has invoiced and proved, by agreement.
+        self.settled_periods = defaultdict(set)
+        self.proved_periods = defaultdict(set)
 
     def start(self, flags=""):
         # All nodes share one host. Reviews can exceed the default time for a call in a development build.
         line = (f"node --config node.toml --addr 127.0.0.1 --http.port {self.rpc_port} --ws.port {self.rpc_port} "
                 f"--metrics 127.0.0.1:{self.metrics_port} --rpc.evmtimeout 120s {flags}")
         self.process = Process(self.scope, self.name, [binary(), *line.split()], cwd=self.directory)
-        self.checked_periods.clear()
+        self.has_been_ready = False
+        # A new process may have lost records.
+        self.settled_periods.clear()
+        self.proved_periods.clear()
 
     def stop(self):
         if code := self.process.kill(signal.SIGTERM):
@@ -40,7 +48,9 @@ class Node:
         def find_problem():
             if self.process.child.poll() is not None:
                 raise Broken(f"{self.name} has exited: {self.process.log()[-1_000:]}")
-            self.cli("status --wait 1ms")
+            if not self.has_been_ready:
+                self.cli("status --wait 5s")
+                self.has_been_ready = True
 
         eventually(f"{self.name} becomes ready", find_problem)
 
@@ -59,12 +69,24 @@ class Node:
     def head(self):
         return int(self.rpc("eth_blockNumber"), 16)
 
+    def has_block(self, number):
+        try:
+            return self.rpc("eth_getBlockByNumber", hex(number), False) is not None
+        except Refused as refusal:
+            if "pruned" not in str(refusal):
+                raise
+            return False
+
     def address(self):
         return pervade(self.directory, f"keys node nodekey --host 127.0.0.1 --port {self.peer_port}").strip()
 
     def edit_settings(self, edit):
         file = self.directory / "node.toml"
         file.write_text(edit(file.read_text()))
+
+    def keep_few_blocks(self):
+        history = f"\n[history]\nblocks = {KEPT_BLOCKS}\nchain = {KEPT_BLOCKS}\n"
+        self.edit_settings(lambda text: text if "[history]" in text else text + history)
 
     def distrust(self, address):
         self.edit_settings(lambda text: text.replace(f'"{address}",', "").replace(f'"{address}"', ""))

@@ -7,6 +7,8 @@ from testkit import ROOT, Process, free_port
 
 # These alerts describe the machine, or remember for minutes what the checker has done on purpose.
 IGNORED = {"PervadeDiskFull", "PervadeDiskSlow", "PervadeClockSkew", "PervadeRestarts", "PervadeValidatorMissing"}
+SCRAPE_SECONDS = 3
+EVALUATION_SECONDS = 1
 
 
 class Prometheus:
@@ -14,7 +16,7 @@ class Prometheus:
         self.targets = scope.path / "targets.json"
         self.watch([])
         settings = {
-            "global": {"scrape_interval": "5s", "evaluation_interval": "5s"},
+            "global": {"scrape_interval": f"{SCRAPE_SECONDS}s", "evaluation_interval": f"{EVALUATION_SECONDS}s"},
             "rule_files": [str(ROOT / "deploy/monitoring/alerts.yaml")],
             "scrape_configs": [{"job_name": "pervade", "file_sd_configs": [{"files": [str(self.targets)]}]}],
         }
@@ -36,8 +38,8 @@ class Prometheus:
 
     def has_evaluated_after(self, time):
         """Returns whether the alerts follow from metrics that all programs have served after a time."""
-        scraped = {it["metric"]["instance"] for it in self.query(f"timestamp(up == 1) > {time + 5}")}
-        return scraped >= self.names
+        scraped = self.query(f"timestamp(up offset {EVALUATION_SECONDS}s) > {time} and up == 1")
+        return {it["metric"]["instance"] for it in scraped} >= self.names
 
     def alerts(self, instance=None):
         """Returns the labels of the raised alerts. A pending one counts, because promtool tests the delays."""

@@ -2,9 +2,10 @@
 import http.client
 import time
 
-# Development builds on a busy machine are slow, and polling slows them further.
+# Development builds on a busy machine are slow, and polling slows them further, so the pauses grow.
 WAIT_SECONDS_MAX = 300
-POLL_SECONDS = 2
+FIRST_PAUSE_SECONDS = 0.2
+PAUSE_SECONDS_MAX = 2
 
 
 class Broken(Exception):
@@ -18,6 +19,7 @@ class Refused(Broken):
 def eventually(claim, find_problem):
     """Polls until `find_problem` returns nothing, or else raises the claim with its last problem."""
     deadline = time.monotonic() + WAIT_SECONDS_MAX
+    pause_seconds = FIRST_PAUSE_SECONDS
     while True:
         try:
             problem = find_problem()
@@ -27,7 +29,8 @@ def eventually(claim, find_problem):
             return
         if time.monotonic() > deadline:
             raise Broken(f"{claim}: {problem}")
-        time.sleep(POLL_SECONDS)
+        time.sleep(pause_seconds)
+        pause_seconds = min(1.25 * pause_seconds, PAUSE_SECONDS_MAX)
 
 
 def until(claim, test):

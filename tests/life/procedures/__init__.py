@@ -22,11 +22,19 @@ def apply(consortium, name):
 
 
 def choose(consortium, count):
-    """Yields random events. Preconditions depend only on the earlier events, so a seed always gives the same ones."""
+    """Yields random events, in which every possible procedure has a turn before the next round begins.
+
+    Preconditions depend only on the earlier events, so a seed always gives the same ones.
+    """
     chance = random.Random(consortium.seed)
+    used = set()
     for _ in range(count):
         by_procedure = {}
         for name, event in EVENTS.items():
             if is_possible(consortium, name):
                 by_procedure.setdefault(event.procedure, []).append(name)
-        yield chance.choice(chance.choice(list(by_procedure.values())))
+        if used >= by_procedure.keys():
+            used.clear()
+        procedure = chance.choice([it for it in by_procedure if it not in used])
+        used.add(procedure)
+        yield chance.choice(by_procedure[procedure])

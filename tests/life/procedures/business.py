@@ -18,7 +18,7 @@ def end_private_agreement(consortium):
 def dispute(consortium):
     """A customer without a node states nothing, so the default arbiter must rule."""
     outsider = consortium.bystander.new_key("outsider")
-    consortium.agree_on_the_past(consortium.site.public, outsider=outsider, waitingTime="10s", responseTime="10s")
+    consortium.agree_on_the_past(consortium.site.public, outsider=outsider, waitingTime="3s", responseTime="10s")
 
 
 @procedure(of=PARTIES)

@@ -5,14 +5,14 @@ import shutil
 import invariants
 from commands import pervade
 from consortium import NAMES
-from node import Node
+from node import KEPT_BLOCKS, Node
 from waiting import Refused, until
 
 from .registry import PARTIES, PRUNERS, procedure
 
-KEPT_BLOCKS = 16
-# A node never deletes the 256 ancestors of a block whose state it keeps.
-PRUNABLE_HEAD = KEPT_BLOCKS + 256 + 32
+# A node never deletes the 256 ancestors of a block whose state it keeps, and writes that state some blocks late.
+UNPRUNABLE_BLOCKS = KEPT_BLOCKS + 256 + 16
+PRUNE = f"datadir prune --datadir data --keep {KEPT_BLOCKS} --keep-blocks"
 # This is what the default does on a chain with more than 50,000 blocks.
 SNAPSHOT = "--syncmode snap"
 
@@ -66,19 +66,40 @@ def sync_from_snapshot(consortium, member):
 def prune(consortium, member):
     """Deletes as many blocks as the command allows, and lets the node go on pruning."""
     node = member.node
-    while node.head() < PRUNABLE_HEAD:
-        node.cli(f"fund 1wei {member.voter.address} {member.treasury}")
+    consortium.grow_to(consortium.founded_block + UNPRUNABLE_BLOCKS)
     node.stop()
-    line = f"datadir prune --datadir data --keep {KEPT_BLOCKS} --keep-blocks"
     try:
-        node.cli(f"{line} {KEPT_BLOCKS}")
+        node.cli(f"{PRUNE} {KEPT_BLOCKS}")
     except Refused as refusal:
         if not (needed := re.search(r"need the latest (\d+) blocks", str(refusal))):
             raise
-        node.cli(f"{line} {needed[1]}")
-    history = f"\n[history]\nblocks = {KEPT_BLOCKS}\nchain = {KEPT_BLOCKS}\n"
-    node.edit_settings(lambda text: text if history in text else text + history)
+        node.cli(f"{PRUNE} {needed[1]}")
+    node.keep_few_blocks()
     node.start()
+    node.await_ready()
+    if member.name not in PARTIES:
+        await_pruned(consortium, node)
+    member.back_up()
+
+
+@procedure(of=PARTIES)
+def prune_too_much(consortium, member):
+    """Deletes the blocks of open and ended agreements, as on a full disk. The node may fetch them again only later."""
+    node = member.node
+    consortium.grow_to(consortium.founded_block + UNPRUNABLE_BLOCKS)
+    node.stop()
+    node.cli(f"{PRUNE} {KEPT_BLOCKS} --ignore-agreements")
+    node.keep_few_blocks()
+    node.start("--history.agreements 0")
+    node.await_ready()
+    await_pruned(consortium, node)
+    invariants.check_records(consortium, member)
+    node.restart()
+    member.back_up()
+
+
+def await_pruned(consortium, node):
+    until(f"{node.name} prunes the first offers", lambda: not node.has_block(consortium.founded_block))
 
 
 @procedure(of=PARTIES, only_if=lambda member: not member.second_node)
