@@ -91,10 +91,9 @@ impl SinkPositions {
     /// after a restart a position below the first block would mean that the sink has lost events.
     fn hold(&self, stored: &BTreeMap<String, Option<u64>>) {
         let first = self.storage.first_block();
-        // A pruning node downloads only what the archive lacks, because a forgotten sink could claim the whole chain.
-        let can_backfill = self.history.blocks_kept().is_none();
-        let oldest = stored.values().flatten().copied().filter(|next| can_backfill || *next >= first).min();
         let extension_max = self.history.sinks;
+        let reach = self.history.blocks_kept().map_or(u64::MAX, |kept| kept.saturating_add(extension_max));
+        let oldest = oldest_position(stored, first, self.storage.head().number(), reach);
         self.storage.set_hold(Holder::Sinks, oldest.map(|first| BlockHold { first, extension_max }));
         let needed = || NeededBlocks::now(&self.storage, &self.history);
         let kept = stored.get(ARCHIVE_SINK).map(|next| self.archive.lock().first_held(*next, first, needed));
@@ -174,6 +173,13 @@ impl SinkRegistry for SinkPositions {
         };
         sinks.into_iter().map(status).collect()
     }
+}
+
+/// Returns the oldest position from which a sink can catch up. The node has the blocks from `first` to `head`, and may
+/// download older ones until it has `reach` blocks, for example after a restore.
+fn oldest_position(positions: &BTreeMap<String, Option<u64>>, first: u64, head: u64, reach: u64) -> Option<u64> {
+    let obtainable = head.saturating_add(1).saturating_sub(reach).min(first);
+    positions.values().flatten().copied().filter(|next| *next >= obtainable).min()
 }
 
 pub(crate) fn describe_metrics() {
@@ -277,6 +283,14 @@ pub fn start(sinks: Vec<Sink>, calls: LocalCalls, shutdown: Shutdown) -> JoinHan
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_restored_pruning_node_claims_the_blocks_that_its_sinks_lack() {
+        // The snapshot is of block 128, and the backup of block 79. Blocks 79 to 150 are 72.
+        let positions = BTreeMap::from([("erp".to_owned(), Some(79)), ("kafka".to_owned(), Some(130))]);
+        let oldest = |reach| oldest_position(&positions, 128, 150, reach);
+        assert_eq!([u64::MAX, 72, 71, 1].map(oldest), [Some(79), Some(79), Some(130), Some(130)]);
+    }
 
     #[test]
     fn a_stopped_node_holds_blocks_for_the_sinks_that_can_still_catch_up() {

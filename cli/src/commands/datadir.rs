@@ -66,7 +66,7 @@ pub struct PruneArgs {
     /// Also delete the blocks that the archive lacks. The archiver then needs another node that has them
     #[arg(long, requires = "keep_blocks")]
     pub ignore_archive: bool,
-    /// Also delete the blocks that sinks have not delivered. They then stop until you skip these with --from-block
+    /// Also delete the blocks that sinks have not delivered. The node downloads them again within --history.sinks
     #[arg(long, requires = "keep_blocks")]
     pub ignore_sinks: bool,
 }
