@@ -203,8 +203,8 @@ impl Agenda {
         let Some(standing) = &self.standing else { return Vec::new() };
         let revoked = standing.revoked_agent.map(|agent| {
             format!(
-                "the agent's account {agent} is revoked, or its member is expelled; add another account with `pervade \
-                 member add-account`, set it as --private.key, and name it with `pervade agreement agent`"
+                "the agent's account {agent} is revoked, or its member is expelled; replace a revoked key with \
+                 `pervade member rotate agent`"
             )
         });
         let unrepresented = standing.unrepresented.filter(|_| self.block > FOUNDING_BLOCKS).map(|account| {
