@@ -89,8 +89,9 @@ test-stories: build ## Take agreements through moves, outages and corrections, o
 	python3 tests/stories/main.py $(DEBUG_BIN)/pervade $(ONLY)
 
 EVENTS ?= 30
-test-life: test-deps build ## Take a founded consortium through random restarts, restores and rotations: SEED=N EVENTS=N, or EVENTS='halt kill:customer'
-	python3 tests/life/main.py $(DEBUG_BIN)/pervade --events '$(EVENTS)' $(SEED:%=--seed %)
+test-life: SEEDS = 1
+test-life: test-deps pervade ## Take a founded consortium through random restarts, restores and rotations: SEED=N SEEDS=N EVENTS=N RELEASE=1, or EVENTS='halt kill:customer'
+	python3 tests/life/main.py $(RUN_BIN)/pervade --events '$(EVENTS)' --seeds $(SEEDS) $(SEED:%=--seed %) $(JOBS:%=--jobs %)
 
 test-sinks: test-deps build ## Test sinks, exports and proof bundles against PostgreSQL, a mock Kafka cluster and webhook SDKs
 	tests/sinks/run.sh $(DEBUG_BIN)/pervade

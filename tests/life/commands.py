@@ -45,11 +45,15 @@ class Key:
     def __init__(self, directory, name):
         self.file = directory / f"{name}.json"
         self.password = directory / f"{name}-password.txt"
-        self.address = "0x" + json.loads(self.file.read_text())["address"]
+
+    @property
+    def address(self):
+        """A rotation replaces the file."""
+        return "0x" + json.loads(self.file.read_text())["address"]
 
     @classmethod
-    def generate(cls, directory, role):
-        name = f"{role}-{secrets.token_hex(4)}"
+    def generate(cls, directory, name):
+        directory.mkdir(exist_ok=True)
         write_secret(directory / f"{name}-password.txt", secrets.token_hex(16))
         pervade(directory, f"keys new {name}.json --password {name}-password.txt")
         return cls(directory, name)

@@ -68,16 +68,18 @@ class Consortium:
         return [it for it in self.members.values() if it is not member]
 
     def watch(self):
-        self.prometheus.watch([*self.nodes(), self.site.gateway])
+        self.prometheus.watch([*self.nodes(), *self.site.gateways()])
 
     def decide(self, voters, proposal):
-        """Lets the first member propose a change and the others vote for it, and returns the proposal's number."""
+        """Lets the first member propose a change and the others vote for it."""
         proposer = voters[0]
         number = field(proposer.node.cli(f"governance propose {proposal} {proposer.voter}"), "proposal").strip(":")
-        for member in voters[1:]:
+        self.vote(proposer, voters[1:], number)
+
+    def vote(self, proposer, voters, number):
+        for member in voters:
             self.await_block(member.node, proposer.node.head())
             member.node.cli(f"governance vote {number} {member.voter}")
-        return number
 
     def await_block(self, node, number):
         until(f"{node.name} reaches block {number}", lambda: node.head() >= number)

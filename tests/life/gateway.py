@@ -9,15 +9,16 @@ from waiting import until
 class Gateway:
     def __init__(self, site):
         self.site = site
-        self.key = site.supplier.new_account("gateway")
         self.metrics_port = free_port()
         self.name = f"gateway-{self.metrics_port}"
+        self.directory = site.scope.path / self.name
+        self.key = site.supplier.new_account(self.directory, "gateway")
         self.start()
 
     def start(self):
         site = self.site
         urls = ",".join(node.url() for node in site.supplier.nodes())
-        line = (f"gateway --rpc {urls} {self.key} --journal-dir {self.name} --metrics 127.0.0.1:{self.metrics_port} "
+        line = (f"gateway --rpc {urls} {self.key} --journal-dir {self.name}/journal --metrics 127.0.0.1:{self.metrics_port} "
                 f"--allow mqtt://localhost:{site.broker_port} --tenants {site.owner.address}")
         self.process = Process(site.scope, self.name, [binary(), *line.split()])
 
@@ -28,11 +29,11 @@ class Gateway:
         self.stop()
         self.start()
 
-    def await_subscriptions(self):
+    def await_subscriptions(self, count):
         def has_subscribed():
             status = fetch_json(f"http://127.0.0.1:{self.metrics_port}/status")
             is_connected = all(source["state"] == "connected" for source in status.get("sources", []))
-            return status["subscriptions"] == len(self.site.meters) and is_connected
+            return status["subscriptions"] == count and is_connected
 
         until("the gateway subscribes", has_subscribed)
 

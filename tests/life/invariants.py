@@ -47,10 +47,14 @@ def check_records(consortium, member):
 def check_readings(consortium):
     """Checks the readings that are acknowledged by now, and returns the time of the last."""
     last = consortium.site.acknowledged_until()
-    for member in consortium.members.values():
-        for meter in consortium.site.meters:
-            eventually(READINGS, lambda: find_lost_reading(consortium, member, meter, last))
+    for meter in consortium.site.meters:
+        check_meter(consortium, meter, last)
     return last
+
+
+def check_meter(consortium, meter, last):
+    for member in consortium.members.values():
+        eventually(READINGS, lambda: find_lost_reading(consortium, member, meter, last))
 
 
 def find_lost_reading(consortium, member, meter, last):

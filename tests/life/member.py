@@ -18,8 +18,6 @@ class Member:
         self.admin = Key(self.workstation, "admin")
         self.voter = Key(self.workstation, "voter")
         self.treasury = Key(self.workstation, "treasury")
-        self.agent = Key(self.node.directory, "agent").address
-        self.has_revoked_admin = False
 
     def nodes(self):
         return [self.node, self.second_node] if self.second_node else [self.node]
@@ -28,13 +26,19 @@ class Member:
         shutil.rmtree(self.backup, ignore_errors=True)
         self.node.cli(f"backup {self.backup} --dir .")
 
-    def new_key(self, role):
-        key = Key.generate(self.workstation, role)
+    def rotate(self, arguments, directory="."):
+        return self.node.cli(f"member rotate {arguments} --dir {directory} --keys {self.workstation}")
+
+    def revoke(self, address):
+        self.node.cli(f"member revoke-account {address} {self.admin}")
+
+    def new_key(self, directory, name):
+        key = Key.generate(directory, name)
         self.node.cli(f"fund 10ether {key.file} {self.treasury}")
         return key
 
-    def new_account(self, role):
-        key = self.new_key(role)
+    def new_account(self, directory, name):
+        key = self.new_key(directory, name)
         consent = self.node.cli(f"member consent {self.name} {key}")
         self.node.cli(f"member add-account {consent} {self.admin}")
         return key

@@ -32,10 +32,11 @@ class Meter:
         self.first_time = first_time
         self.acknowledged_until = first_time
 
-    def register(self, node, owner, gateway):
-        """Adds the thing, or hands it over to another gateway."""
+    def register(self, node, owner, gateways):
+        """Adds the thing, or hands it over to other gateways."""
+        serving = " ".join(f"--gateway {it.key.address}" for it in gateways)
         output = node.cli(f"thing add {self.id} --mqtt mqtt://localhost:{self.broker_port}/{self.name} --no-check "
-                          f"--mapping ../meter.json --gateway {gateway.key.address} {'--private' * self.is_private} {owner}")
+                          f"--mapping ../meter.json {serving} {'--private' * self.is_private} {owner}")
         self.thing = field(output, "thing")
 
     def report(self, now):

@@ -28,8 +28,11 @@ class Node:
         line = (f"node --config node.toml --addr 127.0.0.1 --http.port {self.rpc_port} --ws.port {self.rpc_port} "
                 f"--metrics 127.0.0.1:{self.metrics_port} --rpc.evmtimeout 120s {flags}")
         self.process = Process(self.scope, self.name, [binary(), *line.split()], cwd=self.directory)
+        self.note_start()
+
+    def note_start(self):
+        """Forgets what the node has shown, because a new process may have lost records."""
         self.has_been_ready = False
-        # A new process may have lost records.
         self.settled_periods.clear()
         self.proved_periods.clear()
 

@@ -17,7 +17,7 @@ def end_private_agreement(consortium):
 @procedure()
 def dispute(consortium):
     """A customer without a node states nothing, so the default arbiter must rule."""
-    outsider = consortium.bystander.new_key("outsider")
+    outsider = consortium.bystander.new_key(consortium.scope.path / "outsiders", f"outsider-{len(consortium.agreements)}")
     consortium.agree_on_the_past(consortium.site.public, outsider=outsider, waitingTime="3s", responseTime="10s")
 
 

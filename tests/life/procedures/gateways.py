@@ -1,28 +1,46 @@
-"""What happens to the gateway. See docs/reference/delivery.md."""
+"""What happens to the gateways. See docs/reference/delivery.md."""
+import shutil
+
+import invariants
 from gateway import Gateway
 
-from .keys import revoke
 from .nodes import miss_a_reading
 from .registry import procedure
+
+
+def do_without(consortium, gateway):
+    """Kills a gateway, and checks that the other one publishes the public meter's readings."""
+    gateway.process.kill()
+    miss_a_reading(consortium)
+    invariants.check_meter(consortium, consortium.site.public, consortium.site.acknowledged_until())
 
 
 @procedure()
 def kill_gateway(consortium):
     gateway = consortium.site.gateway
-    gateway.process.kill()
-    miss_a_reading(consortium)
+    do_without(consortium, gateway)
+    gateway.start()
+
+
+@procedure()
+def lose_gateway_disk(consortium):
+    """Destroys the journal of the public meter's second gateway. A private meter has only one."""
+    gateway = consortium.site.second_gateway
+    do_without(consortium, gateway)
+    shutil.rmtree(gateway.directory / "journal")
     gateway.start()
 
 
 @procedure()
 def rotate_gateway_key(consortium):
-    site = consortium.site
-    old = site.gateway.key
-    site.gateway.key = site.supplier.new_account("gateway")
-    site.gateway.restart()
+    supplier = consortium.supplier
+    gateway = consortium.site.gateway
+    consortium.retired_gateways.add(gateway.key.address)
+    supplier.rotate("gateway --no-wait", gateway.directory)
+    gateway.restart()
     miss_a_reading(consortium)
-    site.supplier.node.cli(f"gateway replace {old.address} {site.gateway.key.address} {site.owner}")
-    retire(consortium, old)
+    supplier.rotate("gateway", gateway.directory)
+    supplier.back_up()
 
 
 @procedure()
@@ -33,13 +51,9 @@ def replace_gateway(consortium):
     site.gateway = Gateway(site)
     site.gateway.await_contact()
     for meter in site.meters:
-        meter.register(site.supplier.node, site.owner, site.gateway)
+        site.register(meter)
     old.stop()
     consortium.watch()
-    retire(consortium, old.key)
-
-
-def retire(consortium, key):
-    revoke(consortium.supplier, key.address)
-    consortium.retired_gateways.add(key.address)
+    consortium.supplier.revoke(old.key.address)
+    consortium.retired_gateways.add(old.key.address)
     consortium.supplier.back_up()

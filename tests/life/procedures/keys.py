@@ -1,110 +1,84 @@
-"""The replacement of each key in docs/operate/run-a-network.md, as after a theft. A backup follows each one."""
-import secrets
+"""The replacement of each key in docs/operate/run-a-network.md. A backup follows each one that the node holds."""
 import shutil
 
 import invariants
-from commands import write_secret
+from commands import Key, field
 from consortium import NAMES
 
-from .network import add_validator, remove_validator
 from .registry import PARTIES, procedure
 
+ROTATION_REMEDY = "pervade member rotate agent"
 
-def revoke(member, address):
-    member.node.cli(f"member revoke-account {address} {member.admin}")
+
+def rotate_by_vote(consortium, member, role):
+    number = field(member.rotate(f"{role} --no-wait"), "proposal").strip(":")
+    consortium.vote(member, consortium.others(member)[:2], number)
+    member.rotate(role)
 
 
 @procedure(of=NAMES)
 def rotate_validator_key(consortium, member):
-    node = member.node
-    voters = [member, *consortium.others(member)[:2]]
-    number = consortium.decide(voters, "key-rotation --dir next")
-    consortium.await_block(node, voters[-1].node.head())
-    node.cli(f"governance vote {number} --key next/validator.json --password next/password.txt")
-    node.stop()
-    shutil.rmtree(node.directory / "data/consensus")
-    for name in "validator.json", "password.txt":
-        (node.directory / "next" / name).replace(node.directory / name)
-    (node.directory / "next").rmdir()
-    node.start()
-    node.await_ready()
+    rotate_by_vote(consortium, member, "validator")
+    member.node.note_start()
     member.back_up()
 
 
 @procedure(of=NAMES)
 def rotate_voter_key(consortium, member):
-    remove_validator(consortium, member)
-    revoke(member, member.voter.address)
-    member.voter = member.new_account("voter")
-    member.node.cli(f"agreement agent --yes {member.voter}")
-    add_validator(consortium, member)
+    rotate_by_vote(consortium, member, "voter")
+
+
+@procedure(of=[*PARTIES, "auditor"])
+def rotate_admin_key(consortium, member):
+    """The open agreements stay with the old key, and must go on settling."""
+    member.rotate("admin")
 
 
 @procedure(of=PARTIES)
-def rotate_admin_key(consortium, member):
-    """The open agreements stay with the old key, and must go on settling."""
-    old = member.admin
-    member.admin = member.new_account("admin")
-    consortium.decide(consortium.others(member), f"member {member.name} {member.admin.address}")
-    consortium.await_block(member.node, consortium.others(member)[-1].node.head() + 2)
-    revoke(member, old.address)
-    member.has_revoked_admin = True
+def lose_admin_key(consortium, member):
+    member.admin.file.unlink()
+    rotate_by_vote(consortium, member, "admin")
 
 
 @procedure(of=PARTIES)
 def rotate_treasury_key(consortium, member):
-    old = member.treasury
-    member.treasury = member.new_account("treasury")
-    balance = int(member.node.rpc("eth_getBalance", old.address, "latest"), 16)
-    member.node.cli(f"fund {balance // 10**18 - 1}ether {member.treasury.address} {old}")
-    revoke(member, old.address)
+    member.rotate("treasury")
 
 
-# A revoked admin cannot name the new agent for its agreements, which is a known fault.
-@procedure(of=PARTIES, only_if=lambda member: not member.has_revoked_admin)
+@procedure(of=PARTIES)
 def rotate_agent_key(consortium, member):
-    revoke(member, member.agent)
-    invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", "pervade agreement agent")
-    invariants.check_explains(member.node, consortium.agreements[0], "pervade agreement agent")
+    """Revokes the key first, as after a theft."""
+    member.revoke(Key(member.node.directory, "agent").address)
+    invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", ROTATION_REMEDY)
+    invariants.check_explains(member.node, consortium.agreements[0], ROTATION_REMEDY)
 
-    agent = member.new_account("agent")
-    member.agent = agent.address
+    member.rotate("agent")
+    if second := member.second_node:
+        shutil.copy(member.node.directory / "agent.json", second.directory)
+        second.cli("admin restart")
     for node in member.nodes():
-        node.stop()
-        shutil.copy(agent.file, node.directory / "agent.json")
-        shutil.copy(agent.password, node.directory / "agent-password.txt")
-        node.start()
-        node.await_ready()
-    for key in member.admin, member.voter:
-        member.node.cli(f"agreement agent --yes {key}")
+        node.note_start()
     member.back_up()
 
 
 @procedure(of=NAMES)
 def rotate_node_key(consortium, member):
-    node = member.node
-    old = node.address()
-    (node.directory / "nodekey").unlink()
-    new = node.address()
-    node.cli(f"member add-node {new} {member.admin}")
-    node.cli(f"member remove-node {old} {member.admin}")
+    address = field(member.rotate("node"), "new")
+    member.node.note_start()
     for peer in consortium.nodes():
-        if peer is not node:
-            peer.distrust(old)
-            peer.cli(f"member trust {new} --dir .")
+        if peer is not member.node:
+            peer.cli(f"member trust {address} --dir .")
             peer.cli("admin reload")
-    node.restart()
-    node.await_ready()
     for each in consortium.members.values():
         each.back_up()
 
 
 @procedure(of=PARTIES)
 def rotate_api_key(consortium, member):
-    line = f"{secrets.token_hex(24)} read,send,private\n"
-    for node in member.nodes():
-        write_secret(node.directory / "api-keys.txt", line)
-        node.cli("admin reload")
+    member.rotate("api")
+    if second := member.second_node:
+        shutil.copy(member.node.directory / "api-keys.txt", second.directory)
+        second.cli("admin reload")
     if member is consortium.supplier:
-        consortium.site.gateway.restart()
+        consortium.site.restart_gateways()
     member.back_up()

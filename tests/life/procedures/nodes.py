@@ -107,8 +107,6 @@ def add_second_node(consortium, member):
     second = Node(consortium.scope, f"{member.name}-second")
     member.node.cli(f"member second-node {second.directory} --host 127.0.0.1 --port {second.peer_port} --dir . {member.admin}")
     member.node.cli("admin reload")
-    member.back_up()
-    shutil.copytree(member.backup / "data/agreements", second.directory / "data/agreements")
     second.start(SNAPSHOT)
     member.second_node = second
     second.await_ready()
@@ -130,6 +128,6 @@ def lose_second_node(consortium, member):
 
 def announce_nodes(consortium, member):
     if member is consortium.supplier:
-        consortium.site.gateway.restart()
+        consortium.site.restart_gateways()
     consortium.watch()
     member.back_up()
