@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import confluent_kafka
 import kills
 import servers
-from chain import FLEET, HUMIDITY, SEMANTICS, TEMPERATURE, Node, Reading, check_at_least_once, check_exactly_once, property_id, reading_of, stored_readings
+from chain import AIR, FLEET, HUMIDITY, SEMANTICS, TEMPERATURE, Node, Reading, check_at_least_once, check_exactly_once, property_id, reading_of, stored_readings
 from testkit import ROOT, Scope, free_port, until
 
 DEVICES, MESSAGES = 60, 120
@@ -416,6 +416,30 @@ class Pruning(unittest.TestCase):
         self.assertGreater(free_bytes(), before + 5_000_000)
         node.start()
         self.assertGreater(int(node.transact(transaction())["blockNumber"], 16), head)
+
+    def test_pruning_by_hand_waits_for_a_sink_and_leaves_private_readings_to_an_export(self):
+        node = Node(self.enterContext(Scope()))
+        secret = "urn:example:secret"
+        node.add("thing", secret, "secret", node.write_mapping("secret", AIR), "--private")
+        node.publish("secret", {"temperature": 21.5}, retain=True)
+        export = lambda *flags, **options: node.run("readings", "export", "-", *flags, **options)
+        until("the reading", lambda: "21.50" in export("--thing", secret))
+        node.publish("secret", b"", retain=True)
+        position = node.head() + 1
+        node.rpc("pervade_submitSinkStatus", {"name": "erp", "nextBlock": hex(position)})
+        # A node always keeps 256 blocks before its oldest state.
+        node.rpc("hardhat_mine", hex(300))
+        node.kill()
+
+        prune = ["datadir", "prune", "--datadir", "node", "--keep", 1, "--keep-blocks", 1, "--ignore-agreements"]
+        self.assertRegex(node.run(*prune), f"(?s)blocks {position} and later are kept.*--ignore-sinks")
+        self.assertNotIn(f"blocks {position} and later are kept", node.run(*prune, "--ignore-sinks"))
+
+        node.start()
+        until("the private store", lambda: node.rpc("pervade_privateStatus")["isSynced"])
+        for flags in [["--thing", secret], ["--thing", secret, "--property", TEMPERATURE], ["--private", "--retained"]]:
+            self.assertEqual(export(*flags).count("21.50"), 1, flags)
+        self.assertIn("--retained", export("--private", succeeds=False))
 
     def test_node_holds_blocks_for_a_stopped_sink_up_to_the_limit(self):
         scope = self.enterContext(Scope())

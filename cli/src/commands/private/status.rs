@@ -9,6 +9,8 @@ use crate::{
     remote::{Remote, RemoteArgs},
 };
 use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{IPrivateStreams::tombstoneOfCall, private::Tombstone};
 use pervade_rpc_types::PrivateStreamStatus;
 
 /// Arguments of `pervade private status`.
@@ -95,6 +97,11 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     }
     if stream.tombstones != 0 {
         print_field("erasures", &format!("{} of {} applied on this node", status.erased, stream.tombstones));
+        let call = tombstoneOfCall { stream: status.stream, index: stream.tombstones - 1 };
+        let latest = node.view(None, THINGS_ADDRESS, &call).await?;
+        if let Some(days) = days_spared_for_all(&latest).filter(|_| stream.isFleet) {
+            print_field("kept", &format!("the last erasure has left all devices {days}, because of agreements"));
+        }
     }
     for erasure in &status.pending_erasures {
         let device = describe_device(node, erasure.device).await?;
@@ -104,8 +111,34 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     Ok(())
 }
 
+/// Describes the days on which a tombstone for all devices has spared them all, and not only the billed ones.
+fn days_spared_for_all(tombstone: &Tombstone) -> Option<String> {
+    let days = tombstone.firstDay..=tombstone.lastDay;
+    let spared = tombstone.spared.iter().filter(|it| it.device.is_zero() && it.touches(&days));
+    let first = spared.clone().map(|it| it.firstDay).min()?.max(tombstone.firstDay);
+    let last = spared.map(|it| it.lastDay).max()?.min(tombstone.lastDay);
+    tombstone.device.is_zero().then(|| describe_days(first, last))
+}
+
 fn describe_batches(status: &PrivateStreamStatus) -> String {
     let problems = [(status.missing, "missing"), (status.challenged, "challenged"), (status.disputed, "disputed")];
     let problems = problems.iter().filter(|(count, _)| *count != 0).map(|(count, label)| format!(", {count} {label}"));
     format!("{} on chain, {} on this node{}", status.batches, status.held, problems.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::B256;
+    use pervade_contracts::private::SparedDays;
+
+    #[test]
+    fn only_an_exception_for_all_devices_is_pointed_out() {
+        let described = |device, first| {
+            let spared = vec![SparedDays { device, firstDay: first, lastDay: u32::MAX }];
+            days_spared_for_all(&Tombstone { firstDay: 1, lastDay: 5, spared, ..Tombstone::default() })
+        };
+        assert_eq!(described(B256::ZERO, 3).unwrap(), "from 1970-01-04 through 1970-01-06 UTC");
+        assert_eq!([described(B256::ZERO, 6), described(B256::repeat_byte(1), 3)], [None, None]);
+    }
 }

@@ -5,7 +5,7 @@ use super::{
 };
 use pervade_archiver::{Archive, ArchiveError, Archiver, BillId, ReadingQuery, TrustedBlock};
 use pervade_proofs::BundleVerifier;
-use pervade_sinks::{ExportFormat, ReadingFilter};
+use pervade_sinks::{ExportFormat, ReadingFilter, Sink, SinkConfig};
 use pervade_terms::proof::BillFile;
 use std::{
     fs,
@@ -199,4 +199,24 @@ async fn archiver_reports_only_an_error_that_the_next_attempt_repeats() {
         let mut archiver = Archiver::new(node, Archive::at(location, None).unwrap());
         assert_eq!(Box::pin(archiver.catch_up_or_retry(Duration::ZERO)).await.is_ok(), failures == 1);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_erasure_of_a_fleet_spares_the_billed_device_in_postgres() {
+    let server = crate::private::postgres::Postgres::start();
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let url = format!("postgres://test@/postgres?host={}", server.0.path().display());
+    let config = SinkConfig { url, private: true, ..SinkConfig::default() };
+    let billed = market.fixture.tag(1);
+    market.agree(PRIVATE, &[1], |offer| offer.streams[0].device = billed).await;
+    market.wait_until(61);
+    market.deliver(1, [2]).await;
+    market.deliver(SIGNING, [3]).await;
+
+    let devices = "SELECT DISTINCT thing FROM pervade.readings WHERE fleet IS NOT NULL";
+    Sink::new(config.clone(), None).unwrap().catch_up(market.fixture.local()).await.unwrap();
+    assert_eq!(server.query(devices).len(), 2);
+    market.fixture.erase(None, (FUTURE / 86_400) as u32).await;
+    Sink::new(config, None).unwrap().catch_up(market.fixture.local()).await.unwrap();
+    assert_eq!(server.query(devices), [billed.to_string()]);
 }
