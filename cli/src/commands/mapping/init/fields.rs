@@ -42,6 +42,8 @@ const NUMBERED_PARTS: [&str; 5] = ["evse", "probe", "sensor", "outlet", "socket"
 const NUMBER_SUFFIXES: [&str; 7] = ["id", "no", "nr", "num", "number", "idx", "index"];
 /// The names that do so if their values are not numbers, which would be the measurements themselves.
 const TEXT_PARTS: [&str; 5] = ["probe", "sensor", "register", "obis", "phase"];
+/// The names that also do so if their values are single digits.
+const DIGIT_PARTS: [&str; 2] = ["probe", "sensor"];
 /// The prefix and suffix of LwM2M record names, with their meaning.
 const RESOURCES: [(&str, &str, &str); 14] = [
     ("3303/", "/5700", "temperature"),
@@ -153,10 +155,12 @@ impl Field {
         let is_word = |value: &DocumentValue| value.as_text().is_some_and(|text| Decimal::parse(text).is_err());
         let is_code =
             |value: &DocumentValue| is_word(value) || number(value).is_some_and(|it| !it.to_string().contains('.'));
+        let is_digit = |value: &DocumentValue| number(value).is_some_and(|it| it.to_string().len() == 1);
         let mut stems = NUMBER_SUFFIXES.iter().filter_map(|suffix| name.strip_suffix(*suffix));
         let is_numbered = stems.any(|stem| PARTS.contains(&stem) || NUMBERED_PARTS.contains(&stem));
         let is_part = (is_numbered || PARTS.contains(&name.as_str())) && self.values.iter().all(is_code)
-            || TEXT_PARTS.contains(&name.as_str()) && self.values.iter().all(is_word);
+            || TEXT_PARTS.contains(&name.as_str()) && self.values.iter().all(is_word)
+            || DIGIT_PARTS.contains(&name.as_str()) && self.values.iter().all(is_digit);
         is_part && !self.values.is_empty()
     }
 

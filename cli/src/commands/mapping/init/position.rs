@@ -62,7 +62,10 @@ impl<'a> Position<'a> {
         for field in fields.iter().filter(|field| series(field) == series(self.latitude)) {
             let mut values = Vec::new();
             let mut words = Vec::new();
-            if has_name(field, &FIX_NAMES) {
+            if is_fix_mode(field, fields) {
+                values.extend([json!(0), json!(1)]);
+                words.push("0 or 1");
+            } else if has_name(field, &FIX_NAMES) {
                 values.extend([json!(false), json!(0)]);
                 words.push("false or 0");
             } else if has_name(field, &NO_FIX_NAMES) {
@@ -83,6 +86,12 @@ impl<'a> Position<'a> {
         }
         (json!({"not": {"any": faults}}), line)
     }
+}
+
+/// Returns whether a field is the mode of NMEA 0183 and gpsd, which is 2 or 3 with a fix. Other devices have modes too.
+fn is_fix_mode(field: &Field, fields: &[&Field]) -> bool {
+    let is_report = |other: &&Field| other.name == "class" && other.values.iter().any(|it| it.as_text() == Some("TPV"));
+    has_name(field, &["fixmode"]) || has_name(field, &["mode"]) && (resembles(field) || fields.iter().any(is_report))
 }
 
 /// Returns whether a field could belong to a position, whether or not its name is a known one.

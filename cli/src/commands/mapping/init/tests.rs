@@ -273,11 +273,19 @@ fn a_drafted_position_needs_a_fix_and_keeps_its_accuracy() {
         ("fix", json!("3d"), json!("none")),
         ("fixType", json!(3), json!(0)),
         ("numSV", json!(9), json!(0)),
+        ("gps_mode", json!(3), json!(1)),
     ] {
         let messages = [with_fix, without].map(|state| json!({"lat": 52.5, "lon": 13.4, name: state}).to_string());
         let draft = proposed(&messages[0]);
         let fixes = messages.map(|it| readings(&draft, &it).iter().any(|line| line.starts_with("geo=")));
         assert_eq!(fixes, [true, false], "{name}");
+    }
+
+    for (class, expected) in [("TPV", [true, false]), ("eco", [true, true])] {
+        let messages = [3, 1].map(|mode| json!({"class": class, "mode": mode, "lat": 52.5, "lon": 13.4}).to_string());
+        let draft = proposed(&messages[0]);
+        let fixes = messages.map(|it| readings(&draft, &it).iter().any(|line| line.starts_with("geo=")));
+        assert_eq!(fixes, expected, "{class}");
     }
 
     let point = r#"{"type":"Point","coordinates":[13.4,52.5]}"#;
@@ -303,7 +311,7 @@ fn each_connector_and_probe_has_a_series_of_its_own() {
         Vec::from_iter(found.iter().filter(|it| it.1 != "0").map(|it| it.0))
     };
     assert_eq!(subjects(r#"{"connectorId":1,"energy_wh":5}"#, r#"{"connectorId":2,"energy_wh":7}"#), [part("2")]);
-    for name in ["probe_no", "probeIndex", "sensorNumber", "channel_nr"] {
+    for name in ["probe", "probe_no", "probeIndex", "sensorNumber", "channel_nr"] {
         let message = |number: u8| format!(r#"{{"{name}":{number},"temperature":5}}"#);
         assert_eq!(subjects(&message(1), &message(2)), [part("2")], "{name}");
     }
@@ -312,7 +320,7 @@ fn each_connector_and_probe_has_a_series_of_its_own() {
     let listed = proposed(r#"[{"connectorId":1,"v":5},{"connectorId":2,"v":6}]"#);
     assert_eq!(readings(&listed, r#"[{"connectorId":2,"v":7}]"#), ["2.connectorId=2", "2.v=7"]);
 
-    // A number is the probe's measurement, and not its name.
+    // A larger number is the probe's measurement, and not its name.
     let logger = r#"{"temperature":5,"probe":14}"#;
     assert_eq!(subjects(logger, logger), [B256::ZERO; 2]);
     assert_reports(&proposed(logger), "Temperature is only $.temperature; if one of $.probe measures the goods");
