@@ -142,7 +142,7 @@ pub(crate) fn show(evaluator: &Evaluator<'_>, item: usize, billed: &Billed) -> R
             count: inside.iter().filter(|it| it.time > period.start).count() as u64,
             points: points.into_iter().map(point).collect(),
             limits: chart_limits(engine, offer, annex, item, index),
-            gaps: gaps(&series.readings, period.start, end),
+            gaps: gaps_of(property.as_ref().map_or("", |it| it.iri.as_str()), &series.readings, period.start, end),
             left_out: left_out(series, billed.rejected.get(index)),
         });
     }
@@ -200,6 +200,11 @@ fn thinned(readings: &[Reading]) -> Vec<Reading> {
         BTreeSet::from_iter(indexes.into_iter().flatten()).into_iter().map(move |index| part[index])
     });
     kept.collect()
+}
+
+/// Returns the gaps of a property. A fix needs no accuracy, so a missing one costs nothing and is no gap.
+fn gaps_of(iri: &str, readings: &[Reading], start: u64, end: u64) -> Vec<SeriesGap> {
+    if iri == "urn:pervade:position/accuracy" { Vec::new() } else { gaps(readings, start, end) }
 }
 
 /// Returns the times from `start` to `end` in which a device has skipped numbers, or has paused for unusually long.
@@ -277,6 +282,12 @@ mod tests {
         assert_eq!(spans(&[], 99), [(15, 99)]);
         let many = spans(&steady(GAPS_MAX + 2, Reading::AFTER_GAP), 10 * (GAPS_MAX as u64 + 2));
         assert_eq!((many.len(), many[0]), (GAPS_MAX, (20, 30)));
+    }
+
+    #[test]
+    fn a_missing_accuracy_is_no_gap() {
+        let iris = ["urn:pervade:position/accuracy", "https://gs1.org/voc/geo"];
+        assert_eq!(iris.map(|iri| gaps_of(iri, &[], 15, 99).len()), [0, 1]);
     }
 
     #[test]
