@@ -23,7 +23,7 @@ library Arrivals {
 
     /// @notice Reverts unless the flat map suits a fence.
     function check(Geofence memory fence) internal pure {
-        require(fence.radiusMeters > 0 && fence.radiusMeters <= 10_000, "radiusMeters must be from 1 to 10,000");
+        require(fence.radiusMeters > 0 && fence.radiusMeters <= 10_000, "radiusMeters must be 1 to 10,000");
         require(Math.abs(fence.latitude) <= 80e7, "latitude must be within 80 degrees");
         require(Math.abs(fence.longitude) <= 180e7, "longitude must be within 180 degrees");
     }
@@ -32,7 +32,7 @@ library Arrivals {
     function distances(Reading[] memory positions, Geofence memory fence) internal pure returns (Reading[] memory result) {
         result = new Reading[](positions.length);
         int256 scale = cosine(fence.latitude);
-        for (uint256 i = 0; i < positions.length; i++) result[i] = withDistance(positions, i, distance(positions[i].value(), fence, scale));
+        for (uint256 i = 0; i < positions.length; i++) setDistance(result, positions, i, distance(positions[i].value(), fence, scale));
     }
 
     /// @notice Returns the meters that remain from a position to a fence, up to 100 km.
@@ -42,13 +42,18 @@ library Arrivals {
         return metersBeyond(x * x + y * y, fence.radiusMeters);
     }
 
-    /// @notice Returns a fix with a distance as its value. It marks a repeated position, and marks 0, 0 as a conflict, because
-    /// trackers send that if they have no fix.
-    function withDistance(Reading[] memory positions, uint256 i, int256 meters) internal pure returns (Reading fix) {
+    /// @notice Sets the distance of the position at an index, after those of the earlier ones. It marks a repeated position, and marks 0, 0 as
+    /// a conflict, because trackers send that if they have no fix.
+    function setDistance(Reading[] memory result, Reading[] memory positions, uint256 i, int256 meters) internal pure {
         int256 position = positions[i].value();
-        fix = positions[i].withValue(meters);
-        if (position == 0) return fix.with(Readings.CONFLICT);
-        if (i > 0 && positions[i - 1].value() == position) return fix.with(Readings.REPEATED);
+        uint256 flags = position == 0 ? Readings.CONFLICT : 0;
+        unchecked {
+            // A stale position in the fence stays one, whatever comes in between.
+            uint256 next = i;
+            while (meters == 0 && next > 0 && result[next - 1].value() != 0) next--;
+            if (position != 0 && next > 0 && positions[next - 1].value() == position) flags = Readings.REPEATED;
+        }
+        result[i] = positions[i].withValue(meters).with(flags);
     }
 
     /// @notice Returns the first time in a period at which a source reports a value, such as a shipment's number at a handover,

@@ -24,7 +24,7 @@ using Counters for Counter global;
 library Counters {
     /// @notice A flag that `accepted` sets: the increase since the previous reading is unknown.
     uint256 internal constant AFTER_JUMP = 128;
-    /// @notice A flag that `accepted` sets: the counter may have fallen back since the previous reading, so it may have counted more.
+    /// @notice A flag that `accepted` sets: more may have been counted since the previous reading, as by a counter that has fallen back.
     uint256 internal constant AFTER_FALL = 64;
     /// @dev The maximum number of consecutive dips and spikes that one span passes over.
     uint256 internal constant OUTLIERS_MAX = 3;
@@ -42,7 +42,7 @@ library Counters {
         uint256 count;
         uint256 next;
         uint256 last;
-        int256 outlier;
+        Reading outlier;
         bool hasMoved;
     }
 
@@ -228,6 +228,7 @@ library Counters {
 
     /// @dev Marks the increases as unknown where outliers keep recurring, because the series may then mix two counters, and nothing
     /// shows which one is meant. If neither moves, that does not matter. Dropouts to zero and replays are no outliers.
+    /// Two outliers are enough to make the increase between them a lower bound, if they count up as a second counter would.
     function _doubtIfMixed(Counter memory counter, Reading[] memory series, Reading[] memory kept) private pure {
         Streak memory streak;
         uint256 i;
@@ -237,7 +238,11 @@ library Counters {
                 if (span == 0 || series[i].value() == 0) continue;
                 int256 way = distance(counter, kept[span - 1], series[i]);
                 if (way >= 0 && way <= distance(counter, kept[span - 1], to)) continue;
-                if (!_isReplay(kept, span, series[i])) _addOutlier(streak, span, series[i].value());
+                if (_isReplay(kept, span, series[i])) continue;
+                if (streak.count > 0 && series[i].value() > streak.outlier.value() && _follows(counter, streak.outlier, series[i])) {
+                    for (uint256 j = streak.last; j <= span; j++) kept[j] = kept[j].with(AFTER_FALL);
+                }
+                _addOutlier(streak, span, series[i]);
             }
             i++;
             if (streak.count == 0) continue;
@@ -260,17 +265,17 @@ library Counters {
         return false;
     }
 
-    function _addOutlier(Streak memory streak, uint256 span, int256 value) private pure {
+    function _addOutlier(Streak memory streak, uint256 span, Reading outlier) private pure {
         if (streak.count == 0 || span - streak.last > MIXED_SPANS) {
             streak.count = 0;
             streak.next = span;
             streak.hasMoved = false;
-        } else if (value != streak.outlier) {
+        } else if (outlier.value() != streak.outlier.value()) {
             streak.hasMoved = true;
         }
         if (span != streak.last) streak.count++;
         streak.last = span;
-        streak.outlier = value;
+        streak.outlier = outlier;
     }
 
     /// @dev Follows the links backward. The path overwrites those that it has passed, because the price of memory is quadratic.

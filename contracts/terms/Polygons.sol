@@ -48,7 +48,7 @@ library Polygons {
         for (uint256 i = 0; i < positions.length; i++) {
             int256 value = positions[i].value();
             value = _squaredDistance(edges, Arrivals.east(int64(value), origin, cosine), int32(value >> 64));
-            result[i] = Arrivals.withDistance(positions, i, Arrivals.metersBeyond(value, 0));
+            Arrivals.setDistance(result, positions, i, Arrivals.metersBeyond(value, 0));
         }
     }
 

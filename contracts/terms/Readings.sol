@@ -18,12 +18,12 @@ library Readings {
     uint256 internal constant NEW_DEVICE = 8;
     /// @notice A flag that the library sets: in any gap before this reading, the value lies between the previous one and this one.
     uint256 internal constant FORGIVEN = 16;
-    /// @notice A flag that the library sets on a distance: its position is exactly the previous one.
+    /// @notice A flag that the library sets on a distance: its position is exactly the previous one, or in a fence the previous one there.
     uint256 internal constant REPEATED = 32;
 
     /// @notice Packs a reading. It reverts if a field does not fit.
     function pack(int256 time_, int256 value_, uint256 flags_) internal pure returns (Reading) {
-        require(uint256(time_) >> 40 == 0 && int128(value_) == value_ && flags_ < 256, "a field of the reading is out of range");
+        require(uint256(time_) >> 40 == 0 && int128(value_) == value_ && flags_ < 256, "a reading is out of range");
         return Reading.wrap(uint256(value_ << 128 | time_ << 8) | flags_);
     }
 

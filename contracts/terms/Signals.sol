@@ -68,12 +68,16 @@ library Signals {
         int256 sinceCount;
     }
 
+    /// @dev A flag that `heedChanges` sets: the change since the previous reading is exempt from `maxChangePerHour`.
+    uint256 private constant AFTER_LEAP = 128;
     /// @dev The most pieces of one gap. Near its readings, a value cannot have moved as far as in the middle.
     int256 private constant GAP_SLICES_MAX = 24;
     /// @dev The most cuts in all gaps of a signal, which bounds their gas. A later gap is one piece.
     uint256 private constant SLICES_MAX = 128;
     /// @dev 0 °C in hundredths of a kelvin.
     int256 private constant FREEZING = 27_315;
+    /// @dev A lower temperature counts as this one in a kinetic mean, or its rate would underflow.
+    int256 private constant COLDEST = -12_000;
     /// @dev The activation energy over the gas constant, 10,000 K (USP <1079.2>), in hundredths and with 18 decimals.
     int256 private constant ACTIVATION = 1_000_000e18;
 
@@ -89,18 +93,56 @@ library Signals {
         return Sensor(maxStepSeconds, shortestStateSeconds, 0, type(int128).min, type(int128).max);
     }
 
-    /// @notice Marks the readings beyond the sensor's limits, such as error codes, as conflicts, so that they only set the estimate.
-    /// It changes the series. Require wide limits, because narrow ones would let true readings decide nothing.
+    /// @notice Doubts the readings beyond the sensor's limits, such as error codes. A single one counts as lost, and several in a row as
+    /// conflicts, which only set the estimate. It changes the series. Require wide limits, because narrow ones would let true readings decide nothing.
     function doubtImpossible(Signal memory signal) internal pure {
-        (Reading[] memory series, int256 lowest, int256 highest) = (signal.series, signal.sensor.lowest, signal.sensor.highest);
+        Reading[] memory series = signal.series;
+        int256 lowest = signal.sensor.lowest;
+        int256 highest = signal.sensor.highest;
+        uint256 run;
         for (uint256 i = 0; i < series.length; i++) {
-            int256 value = series[i].value();
-            if (value < lowest || value > highest) series[i] = series[i].with(Readings.CONFLICT);
+            Reading reading = series[i];
+            if (reading.value() < lowest || reading.value() > highest) {
+                series[i] = reading.with(Readings.CONFLICT);
+                run++;
+                continue;
+            }
+            // A copy of a neighbor holds for no time.
+            if (run == 1) series[i - 1] = reading.with(Readings.AFTER_GAP);
+            run = 0;
+        }
+    }
+
+    /// @notice Doubts readings that leap back and forth, as those of two sensors do that report in turn. A leap is faster than the sensor's
+    /// `maxChangePerHour`, and has an end that is not from `low` to `high`. Where four leaps change direction within `withinSeconds`, the value
+    /// can be anywhere between the turning points. It changes the series.
+    function doubtAlternating(Signal memory signal, int256 low, int256 high, int256 withinSeconds) internal pure {
+        Reading[] memory series = signal.series;
+        Sensor memory sensor = signal.sensor;
+        // The indexes of the readings that end the last four turning leaps, in 32 bits each.
+        uint256 turns;
+        bool wasRising;
+        // Values have 128 bits, and times 40.
+        unchecked {
+            for (uint256 i = 1; i < series.length; i++) {
+                Reading first = series[i - 1];
+                Reading second = series[i];
+                if (second.time() - first.time() > sensor.maxStepSeconds || first.has(Readings.CONFLICT) || second.has(Readings.CONFLICT)) {
+                    turns = 0;
+                } else if (Math.min(first.value(), second.value()) < low || Math.max(first.value(), second.value()) > high) {
+                    bool isRising = second.value() > first.value();
+                    if ((turns != 0 && isRising == wasRising) || _rate(sensor, first, second) <= sensor.maxChangePerHour) continue;
+                    wasRising = isRising;
+                    turns = uint128(turns << 32 | i);
+                    if (turns >> 96 != 0 && second.time() - series[(turns >> 96) - 1].time() <= withinSeconds) _connectTurns(series, turns);
+                }
+            }
         }
     }
 
     /// @notice Raises the sensor's `maxChangePerHour` to the fastest change that the signal shows to or from a value from `low` to `high`.
-    /// Readings that contradict the assumption thus widen every gap. It changes the sensor.
+    /// Readings that contradict the assumption thus widen every gap. Other fast changes, as of an open door, count as
+    /// taking no time, so that the assumption still bounds a gap around them. It changes the sensor and the series.
     function heedChanges(Signal memory signal, int256 low, int256 high) internal pure {
         Reading[] memory series = signal.series;
         Sensor memory sensor = signal.sensor;
@@ -109,12 +151,11 @@ library Signals {
             for (uint256 i = Math.max(1, _firstAfter(series, signal.start)); i < series.length; i++) {
                 Reading first = series[i - 1];
                 Reading second = series[i];
-                if (second.time() > signal.end.most) break;
-                // Between readings in quick succession, one step of the last digit would look like a fast change.
-                int256 duration = Math.max(second.time() - first.time(), (sensor.maxStepSeconds + 1) / 2);
-                int256 rate = int256(Math.dist(first.value(), second.value())) * 1 hours / duration;
+                if (first.time() >= signal.end.most) break;
+                int256 rate = _rate(sensor, first, second);
                 if (rate <= sensor.maxChangePerHour || first.has(Readings.CONFLICT) || second.has(Readings.CONFLICT)) continue;
                 if ((first.value() >= low && first.value() <= high) || (second.value() >= low && second.value() <= high)) sensor.maxChangePerHour = rate;
+                else series[i] = second.with(AFTER_LEAP);
             }
         }
     }
@@ -267,7 +308,7 @@ library Signals {
                     usualSeconds += step * step;
                     if (!second.has(Readings.AFTER_GAP)) continue;
                 }
-                if (!first.has(Readings.CONFLICT) && !second.has(Readings.CONFLICT)) {
+                if (!first.has(Readings.CONFLICT) && !second.has(Readings.CONFLICT | Readings.FORGIVEN)) {
                     gaps[count++] = uint256(Math.min(second.time(), signal.end.most) - Math.max(first.time(), signal.start)) << 32 | i;
                 }
             }
@@ -276,6 +317,25 @@ library Signals {
             mstore(gaps, count)
         }
         return (gaps, usualSeconds / Math.max(covered, 1));
+    }
+
+    /// @dev Returns the change per hour. Between readings in quick succession, one step of the last digit would look like a fast one.
+    function _rate(Sensor memory sensor, Reading first, Reading second) private pure returns (int256) {
+        // Values have 128 bits, and times 40.
+        unchecked {
+            return int256(Math.dist(first.value(), second.value())) * 1 hours / Math.max(second.time() - first.time(), (sensor.maxStepSeconds + 1) / 2);
+        }
+    }
+
+    /// @dev Leaves the value open from the reading before each of four leaps to that before the next, and across the last leap.
+    /// The readings in between become copies of their predecessors, which hold for no time.
+    function _connectTurns(Reading[] memory series, uint256 turns) private pure {
+        unchecked {
+            for (uint256 i = turns >> 96; i <= uint32(turns); i++) {
+                bool isKept = i + 1 == uint32(turns >> 64) || i + 1 == uint32(turns >> 32) || i + 1 >= uint32(turns);
+                series[i] = isKept ? series[i].with(Readings.AFTER_GAP | Readings.FORGIVEN) : series[i - 1];
+            }
+        }
     }
 
     /// @dev Inserts a copy of the first or the last reading at another time.
@@ -439,7 +499,11 @@ library Signals {
         if (duration > sensor.shortGapSeconds || first.has(Readings.CONFLICT) || second.has(Readings.CONFLICT)) return 0;
         // The value has to get back to the second reading. If the readings themselves break the assumption, it bounds nothing.
         int256 spare = _reach(sensor, duration) - int256(Math.dist(a, b));
-        if (spare < 0) return 0;
+        if (spare < 0) {
+            if (!second.has(AFTER_LEAP)) return 0;
+            spare = _reach(sensor, duration);
+            duration = 0;
+        }
         _narrow(value, Math.min(a, b) - spare / 2, Math.max(a, b) + spare / 2);
     }
 
@@ -489,12 +553,28 @@ library Signals {
         return Math.min(0, value - base);
     }
 
-    /// @dev Returns the Arrhenius rate relative to that at 0 °C. A value below -120 °C counts as that, or the rate would underflow.
+    /// @dev Returns the Arrhenius rate relative to that at 0 °C.
     function _reactionRate(int256 temperature, int256) private pure returns (int256) {
-        return Math.expWad(ACTIVATION / FREEZING - ACTIVATION / (FREEZING + Math.max(temperature, -12_000)));
+        // Values have 128 bits.
+        unchecked {
+            return _rateAtHalf(2 * Math.max(temperature, COLDEST));
+        }
     }
 
-    function _temperature(int256 rate) private pure returns (int256) {
-        return Ranges.divide(ACTIVATION, ACTIVATION / FREEZING - Math.lnWad(rate)) - FREEZING;
+    /// @dev Returns the rate at half of a temperature.
+    function _rateAtHalf(int256 doubled) private pure returns (int256) {
+        unchecked {
+            return Math.expWad(ACTIVATION / FREEZING - 2 * ACTIVATION / (2 * FREEZING + doubled));
+        }
+    }
+
+    /// @dev Returns the nearest temperature that has a rate. It bisects, because a logarithm takes much more code.
+    function _temperature(int256 rate) private pure returns (int256 temperature) {
+        temperature = COLDEST;
+        unchecked {
+            for (int256 step = 1 << 20; step > 0; step >>= 1) {
+                if (_rateAtHalf(2 * (temperature + step) - 1) <= rate) temperature += step;
+            }
+        }
     }
 }

@@ -20,11 +20,13 @@ struct Tracker {
 /// @param departure The time of the last one.
 /// @param provedAt The time of the fix that proves the stop, which can be after the period, or zero if none does.
 /// @param enteredAt The earliest time at which the speed allows that stop to have begun, or zero if none is proved.
+/// @param doubts Why that proof can be false: `Readings.REPEATED`, `Readings.AFTER_GAP` or `Trips.PARKED`. It is zero for a fresh fix.
 struct Stay {
     Range arrival;
     Range departure;
     int256 provedAt;
     int256 enteredAt;
+    uint256 doubts;
 }
 
 using Trips for Tracker global;
@@ -33,6 +35,8 @@ using Trips for Tracker global;
 /// @notice All functions take the distances to one fence, from `Arrivals.distances` or `Polygons.distances`.
 /// A doubted fix leaves a gap, so it can widen a range but proves nothing.
 library Trips {
+    /// @notice A flag that `assumeParked` sets: this fix ends a silent stop in the fence.
+    uint256 internal constant PARKED = 64;
     /// @dev The error of two good fixes together.
     int256 private constant NOISE_METERS = 100;
     /// @dev The most different positions in a row that can be strays. Repeats of a position do not count.
@@ -44,8 +48,8 @@ library Trips {
     /// @dev The distance from a fence within which a position that sticks can hide a stop. From further away, the track would rarely
     /// continue without a jump.
     int256 private constant STUCK_METERS_MAX = 50_000;
-    /// @dev The flag of a fix that ends a silent stop in the fence.
-    uint256 private constant PARKED = 64;
+    /// @dev The greatest distance that a fix can have. The vehicle can then be anywhere.
+    int256 private constant FAR_METERS = 100_000;
 
     /// @dev A time in which the vehicle was in the fence, or may have been.
     /// @param since The earliest time at which it can have entered.
@@ -112,7 +116,8 @@ library Trips {
 
     /// @notice Takes a silence for a stop, because many trackers sleep while they are parked, and none has a fix under a roof.
     /// The silence must begin in the fence, end near it, and outlast a stay by one step. The fix that ends it then counts as inside.
-    /// A skipped sequence number shows that messages were lost instead. **A jammed tracker, or an outage of one without numbers, passes.**
+    /// A skipped sequence number shows that messages were lost instead. **A vehicle that drives through as its tracker loses its fix passes**,
+    /// so use this only if the parties ask for it, and with `confirmedStay`.
     /// @param kept The result of `believed`, which this function changes.
     /// @param all The distances from which that came.
     /// @param nearMeters The distance from the fence within which the tracker has a fix again.
@@ -145,6 +150,26 @@ library Trips {
         stay.departure.least = Math.min(stay.departure.least, early.departure.least);
     }
 
+    /// @notice Does the same as `firstStay`, but lets a later stop reopen one that is in doubt, because the vehicle may not have been there.
+    /// The latest arrival, `provedAt` and `doubts` are then those of the later stop. A new position in the fence ends the doubt.
+    function confirmedStay(Tracker memory tracker, Reading[] memory meters, Range memory from, int256 end) internal pure returns (Stay memory stay) {
+        stay = firstStay(tracker, meters, from, end);
+        for (uint256 i = 0; stay.doubts != 0;) {
+            int256 until = stay.provedAt;
+            for (; i < meters.length; i++) {
+                Reading fix = meters[i];
+                if (fix.time() <= until) continue;
+                if (fix.value() > 0 || (stay.doubts & PARKED == 0 && !fix.has(Readings.REPEATED))) break;
+                until = fix.time();
+            }
+            Stay memory later = _scan(tracker, meters, until, end);
+            if (later.provedAt == 0) break;
+            stay.arrival.most = later.arrival.most;
+            stay.provedAt = later.provedAt;
+            stay.doubts = later.enteredAt > until ? later.doubts : 0;
+        }
+    }
+
     /// @notice Returns the first time from `start` on at which the vehicle is clearly away from the fence, or `end + 1` if it never is.
     function firstAbsence(Tracker memory tracker, Reading[] memory meters, int256 start, int256 end) internal pure returns (Range memory time) {
         time = exactly(end + 1);
@@ -166,7 +191,7 @@ library Trips {
     function startsInside(Tracker memory tracker, Reading[] memory meters, int256 start, int256 lateSeconds) internal pure returns (bool) {
         if (meters.length == 0) return false;
         int256 delay = meters[0].time() - start;
-        if (delay > 0) return delay <= lateSeconds && meters[0].value() <= tracker.maxMetersPerSecond * delay;
+        if (delay > 0) return delay <= lateSeconds && meters[0].value() <= Math.min(tracker.maxMetersPerSecond * delay, FAR_METERS - 1);
         uint256 i;
         while (i + 1 < meters.length && meters[i + 1].time() <= start) i++;
         return meters[i].value() == 0;
@@ -293,7 +318,7 @@ library Trips {
 
     /// @dev Returns the first stop after a known time.
     function _scan(Tracker memory tracker, Reading[] memory meters, int256 from, int256 end) private pure returns (Stay memory stay) {
-        stay = Stay(exactly(end + 1), exactly(end + 1), 0, 0);
+        stay = Stay(exactly(end + 1), exactly(end + 1), 0, 0, 0);
         if (from > end) return stay;
         Visit memory visit;
         // Without an earlier fix, the vehicle can be anywhere.
@@ -339,7 +364,10 @@ library Trips {
         if (visit.first == 0) visit.first = fix.time();
         if (isGap) visit.latest = fix.time();
         else if (visit.first == fix.time()) visit.latest = Math.min(fix.time(), end);
-        if (fix.time() - visit.first >= tracker.staySeconds || fix.has(PARKED)) _prove(stay, visit, fix, end);
+        if (fix.time() - visit.first >= tracker.staySeconds || fix.has(PARKED)) {
+            _prove(stay, visit, fix, end);
+            stay.doubts = Reading.unwrap(fix) & (Readings.REPEATED | PARKED) | (isGap && fix.time() > visit.first ? Readings.AFTER_GAP : 0);
+        }
     }
 
     /// @dev Widens a stay if the gap before a fix inside leaves time to complete a stop, to be seen outside twice, and to return.

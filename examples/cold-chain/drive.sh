@@ -16,5 +16,5 @@ for i in $(seq 0 29); do
   celsius=$((i >= 10 && i < 16 ? 9 : 6))
   millidegrees=$((i < 25 ? 11405 + 80 * i : 13405))
   curl --fail --silent --show-error "$url" --oauth2-bearer "$secret" \
-    --data "{\"ts\": $time, \"temperature\": $celsius, \"lat\": 52.52, \"lon\": ${millidegrees}e-3}"
+    --data "{\"ts\": $time, \"temperature\": $celsius, \"lat\": 52.5200$((i % 3)), \"lon\": ${millidegrees}e-3}"
 done

@@ -27,7 +27,7 @@ export const localTime = (seconds) => new Date(seconds * 1000).toISOString().sli
 
 /// Returns a trip's readings every five minutes, from before its start until after its arrival in the 150th minute.
 export const trip = (start, degrees) => Array.from({ length: 36 }, (_, index) => index - 1).map((step) => (
-  { ts: start + step * 300, temperature: degrees(step) ?? 4 + (step % 3) / 2, lat: 52.52, lon: +(13.405 - Math.max(0, 30 - step) * 0.08).toFixed(3) }
+  { ts: start + step * 300, temperature: degrees(step) ?? 4 + (step % 3) / 2, lat: (5_252_000 + (step + 1) % 3) / 1e5, lon: +(13.405 - Math.max(0, 30 - step) * 0.08).toFixed(3) }
 ));
 
 export async function fill(scope, values) {

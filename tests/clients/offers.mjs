@@ -72,7 +72,7 @@ async function expect(author, offer, codes) {
 
 const [TRACKER, PLUG] = ['cold-chain/json-tracker', 'energy-meter/tasmota-energy'];
 /// Readings every five minutes. The load is at 9 °C for an hour, and stays at its destination from the 110th minute.
-const trip = (start, count = 25) => times(count, (index) => ({ ts: start + index * 300, temperature: index >= 6 && index < 18 ? 9 : 4, lat: 52.52, lon: (13_405 - 80 * Math.max(0, 22 - index)) / 1_000 }));
+const trip = (start, count = 25) => times(count, (index) => ({ ts: start + index * 300, temperature: index >= 6 && index < 18 ? 9 : 4, lat: (5_252_000 + index % 3) / 1e5, lon: (13_405 - 80 * Math.max(0, 22 - index)) / 1_000 }));
 const shipment = (truck, source = {}, changes = {}) => example('cold-chain', ['geo', 'Temperature'].map((property) => ({ device: truck.id, property, ...source })), { start: '+2h', ...changes });
 const charging = times(5, (index) => ({ at: now - HOUR + index * 800, ENERGY: { Total: index * 5 } }));
 const supply = (meter, changes = {}) => example('metered', [{ device: meter.id }], { period: '24h', parameters: { registers: [{ counter: { maxPerHour: 43 }, prices: [{ value: 1 }] }] }, ...changes });

@@ -117,7 +117,7 @@ def describe_disk(directory):
 def settle_trip(node):
     """Settles a trip with five warm minutes, which cost 50 of 2,000 EUR."""
     node.add("thing", "urn:example:truck-7", "truck", ROOT / "contracts/models/cold-chain/json-tracker.mapping.json")
-    publish = lambda at, degrees, lon, **more: node.publish("truck", {"ts": at, "temperature": degrees, "lat": 52.52, "lon": lon}, **more)
+    publish = lambda at, degrees, lon, **more: node.publish("truck", {"ts": at, "temperature": degrees, "lat": (5_252_000 + at // 60 % 3) / 1e5, "lon": lon}, **more)
     publish(int(time.time()) - 7_200, 6, 13.39, retain=True)
     until("the first reading", lambda: node.metric("pervade_observations_total"))
     supplier, customer, auditor = node.rpc("eth_accounts")[:3]

@@ -13,7 +13,7 @@ def trip(celsius_in_outage=5):
     """Returns the rows of a truck that drives east at 49 km/h, and then stays at its destination."""
     def row(step):
         time = START + step * 5 * MINUTE
-        return [time, celsius_in_outage if time in OUTAGE else 5, 52.52, round(13.405 - 0.06 * min(96, max(96 - step, 0)), 3)]
+        return [time, celsius_in_outage if time in OUTAGE else 5, (5_252_000 + step % 3) / 1e5, round(13.405 - 0.06 * min(96, max(96 - step, 0)), 3)]
 
     return [row(step) for step in range(-4, 105)]
 

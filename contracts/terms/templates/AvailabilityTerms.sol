@@ -51,7 +51,10 @@ contract AvailabilityTerms is ITerms {
         check(p);
         require(input.series.length == 1, "the only source must be the state");
         Sensor memory sensor = Signals.states(p.maxStepSeconds, p.shortestStateSeconds);
-        Range memory down = Signal(Readings.isAnyOf(input.series[0], p.downStates), sensor, input.start, exactly(input.end)).secondsWithin(1, 1);
+        Signal memory isDown = Signal(Readings.isAnyOf(input.series[0], p.downStates), sensor, input.start, exactly(input.end));
+        // One machine cannot have three states in that time.
+        isDown.doubtAlternating(0, 0, 3 * p.shortestStateSeconds - 1);
+        Range memory down = isDown.secondsWithin(1, 1);
 
         int256 fee = Calendar.prorated(input, p.fee);
         Range memory credit;

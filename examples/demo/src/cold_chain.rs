@@ -44,8 +44,10 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     let message = |step: u32| {
         let seconds = now - u64::from((READINGS - 1 - step) * STEP_SECONDS);
         let longitude = 13.405 - f64::from(ARRIVAL.saturating_sub(step)) / 12.5;
+        // The tracker's noise shows that its position at the destination is not stale.
+        let latitude = f64::from(5_252_000 + step % 3) / 1e5;
         let celsius = if WARM.contains(&step) { 9 } else { 6 };
-        let payload = json!({ "ts": seconds, "temperature": celsius, "lat": 52.52, "lon": longitude });
+        let payload = json!({ "ts": seconds, "temperature": celsius, "lat": latitude, "lon": longitude });
         truck.signed_json(u64::from(step) + 1, seconds * 1_000, mapping, payload.to_string().as_bytes())
     };
     let live: Vec<_> = (0..READINGS).filter(|step| !OFFLINE.contains(step)).map(message).collect();

@@ -126,6 +126,14 @@ pub(super) fn check(
             }
         }
 
+        if cases.is_published(source) {
+            let message = format!(
+                "A price that source {number} lacks can be anything from spotFloor to spotCap, so a few lost prices \
+                 can hold much of a bill. Publish each day's prices as one list, and repeat what is lost."
+            );
+            add("unverified-assumption", Risk::Nobody, message);
+        }
+
         // Only a bundled model is known to mark its counters.
         let is_total = cases.counter(source).is_some() && !cases.is_sessions(source) && !cases.restarts(source);
         if is_total

@@ -2,7 +2,7 @@
 use super::{
     items::{VARIANTS_MAX, variants},
     timeline::{all_sources, parameters_after, parameters_from},
-    trips::{assumes_sleep, most_hidden},
+    trips::most_hidden,
 };
 use crate::{
     LIMITS,
@@ -12,7 +12,7 @@ use crate::{
         calendar::{format_duration, format_time},
         gap_bearer, last_segment, properties_of,
     },
-    parameters::{Scales, Schema, TemplateKind, int},
+    parameters::{Scales, Schema, TemplateKind},
     templates,
     view::visible,
 };
@@ -65,23 +65,16 @@ pub(super) const fn bearer_name(bearer: Bearer) -> &'static str {
 /// the gaps, and a cap gives back to it all that lies beyond.
 pub(super) fn exposure(offer: &Offer, annex: &Annex) -> [i128; 2] {
     let shipment = Schema::of_code(offer.termsHash, None).ok().filter(|it| it.kind == Some(TemplateKind::ColdChain));
-    let mut forgiven = BTreeMap::<(&Bytes, bool), i128>::new();
+    let mut forgiven = BTreeMap::<&Bytes, i128>::new();
     let mut sums = [0i128; 2];
     for item in &annex.items {
         let width = item.highest.saturating_sub(item.lowest);
         let tolerance = 0i128.saturating_add_unsigned(item.tolerance);
         let beyond_cap = if item.gapCap == 0 { 0 } else { width.saturating_sub_unsigned(item.gapCap) };
         let protected = beyond_cap.max(tolerance);
-        // Without sequence numbers, a tracker's lost messages look like its sleep, and so like a stop.
-        let is_unsigned = all_sources(item).any(|(place, it)| place == 0 && it.key.is_empty());
-        let of_parameters = |bytes: &Bytes| match shipment.as_ref().and_then(|it| it.decode(bytes)) {
-            Some(raw) if is_unsigned && assumes_sleep(&raw) => int(&raw["price"]),
-            Some(raw) => most_hidden(&raw),
-            None => 0,
-        };
-        let hidden = parameters_from(item, 0)
-            .map(|it| *forgiven.entry((it, is_unsigned)).or_insert_with(|| of_parameters(it)))
-            .max();
+        let of_parameters =
+            |bytes: &Bytes| shipment.as_ref().and_then(|it| it.decode(bytes)).map_or(0, |raw| most_hidden(&raw));
+        let hidden = parameters_from(item, 0).map(|it| *forgiven.entry(it).or_insert_with(|| of_parameters(it))).max();
         let losses = match gap_bearer(offer.money.gapBearer) {
             GapBearer::Supplier => [width, protected.saturating_add(hidden.unwrap_or(0))],
             GapBearer::Customer => [protected, width],

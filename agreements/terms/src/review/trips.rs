@@ -21,13 +21,18 @@ const NOISE_METERS: f64 = 100.0;
 /// The number of regular steps beyond which a silence can be a sleep, and the mean speed below which it is one.
 const SLEEP_STEPS_MIN: u64 = 3;
 const PARKED_METERS_PER_SECOND: f64 = 2.0;
+/// The number of steps within which leaps can be those of two probes, as in `ColdChainTerms.sol`.
+const ALTERNATION_STEPS: u64 = 5;
 const HALF_TURN: i128 = 1_800_000_000;
 
 /// Returns the most by which forgiven gaps can change the freight of raw parameters, or zero for other terms.
 ///
 /// They can hide their own length outside the band, and one more step at each end of the trip. That can also decide
-/// the mean temperature. Freezing is never forgiven.
+/// the mean temperature. Freezing is never forgiven. A silence that counts as a stop can hide that there was no delivery.
 pub(crate) fn most_hidden(raw: &Value) -> i128 {
+    if assumes_sleep(raw) {
+        return int(&raw["price"]);
+    }
     let seconds = int(&raw["forgivenSeconds"]).saturating_add(int(&raw["probe"]["maxStepSeconds"]).saturating_mul(2));
     let excursions = seconds.saturating_mul(int(&raw["penaltyPerHour"])).saturating_add(3_599) / 3_600;
     excursions.saturating_add(int(&raw["meanPenalty"])).min(int(&raw["price"]))
@@ -78,6 +83,13 @@ pub(super) fn check(
                 add("false-assumption", Risk::Nobody, message);
             }
         }
+        if alternates(raw, readings, step) {
+            let message = format!(
+                "Source {number} has lately leaped back and forth, as two probes do that report in turn. That holds \
+                 its penalties. Give each probe its own subject."
+            );
+            add("false-assumption", Risk::Nobody, message);
+        }
     }
     if int(&raw["lateSeconds"]) == 0 {
         let message = "The period leaves no time for a late delivery, so even a short delay holds the freight. To pay \
@@ -115,34 +127,32 @@ pub(super) fn check(
         add("false-delivery", risk, format!("With this shortest stop, {effect}. Set staySeconds to 3m to 30m."));
     }
 
-    let (silence, risk) = match (assumes_sleep(raw), sources[0].key.is_empty()) {
-        (false, _) if sleeps(&recent[0], step) => (
-            "The tracker has lately been silent while it was parked, but the offer takes no silence for a stop. That \
-             can hold the whole freight. Raise sleepMeters.",
-            supplier,
-        ),
-        (false, _) => ("Each stop needs regular fixes. A tracker that sleeps holds the whole freight.", Risk::Nobody),
-        (true, is_unsigned) => {
-            let message = if is_unsigned {
-                "A silence that begins at the destination, or near the origin, counts as a stop there. An outage of \
-                 this unsigned tracker can look the same. If the tracker never sleeps, set sleepMeters to 0."
-            } else {
-                "A silence that begins at the destination, or near the origin, counts as a stop there unless messages \
-                 are lost. A jammed tracker looks the same. If the tracker never sleeps, set sleepMeters to 0."
-            };
-            (message, Risk::Nobody)
-        }
+    let (silence, risk) = if assumes_sleep(raw) {
+        let message = "A silence that begins at the destination, or near the origin, counts as a stop there. A truck \
+                       that drives through as an outage begins can then earn the whole freight. If the tracker never \
+                       sleeps, set sleepMeters to 0.";
+        (message, Risk::Nobody)
+    } else if sleeps(&recent[0], step) {
+        let message = "The tracker has lately been silent while it was parked, but the offer takes no silence for a \
+                       stop. That can hold the whole freight. Let it report at rest, or raise sleepMeters.";
+        (message, supplier)
+    } else {
+        ("Each stop needs regular fixes. A tracker that sleeps holds the whole freight.", Risk::Nobody)
     };
     add("false-delivery", risk, silence.into());
-    let message = "The freight is held unless the tracker has a fix inside the destination, and reports again by the \
-                   end of the period. For a covered dock, let the radius include the road to it.";
+    let message = "The freight is held unless the tracker has a fix inside the destination. For a covered dock, let the \
+                   radius include the road to it. If the tracker only repeats one position there, which may be stale, \
+                   the bill waits for the end of the period.";
     add("false-delivery", Risk::Nobody, message.into());
 
-    if place(raw, "origin").is_none() {
-        let message = "The offer has no origin. Temperatures count from the start of the period, and nothing shows \
-                       that the load was picked up.";
-        add("false-delivery", Risk::Nobody, message.into());
-    }
+    let message = if place(raw, "origin").is_none() {
+        "The offer has no origin. Temperatures count from the start of the period, and nothing shows that the load was \
+         picked up."
+    } else {
+        "A tracker that is switched on late, but within the forgiven time, can hide a missing pickup or an earlier one. \
+         That can be worth the whole freight."
+    };
+    add("false-delivery", Risk::Nobody, message.into());
     let reads_accuracy =
         mapping.is_some_and(|it| it.properties.iter().any(|own| last_segment(own) == "accuracy" && it.reads(own)));
     if reads_accuracy && raw["hasAccuracy"] != true {
@@ -159,11 +169,24 @@ fn fastest_change(raw: &Value, readings: &[Reading], max_step: u64, ceiling: i12
     let counts = |pair: &&[Reading]| {
         pair.iter().all(|it| possible.contains(&it.value)) && pair.iter().any(|it| it.value <= ceiling)
     };
-    let rate = |pair: &[Reading]| {
-        let seconds = (pair[1].time - pair[0].time).max(max_step.div_ceil(2));
-        (pair[1].value - pair[0].value).abs().saturating_mul(3_600) / i128::from(seconds)
+    readings.windows(2).filter(counts).map(|pair| rate(pair, max_step)).max().unwrap_or(0)
+}
+
+/// Returns the change per hour between two readings.
+fn rate(pair: &[Reading], max_step: u64) -> i128 {
+    let seconds = (pair[1].time - pair[0].time).max(max_step.div_ceil(2));
+    (pair[1].value - pair[0].value).abs().saturating_mul(3_600) / i128::from(seconds)
+}
+
+/// Returns whether four leaps beyond the band change direction in a short time, as `Signals.doubtAlternating` finds.
+fn alternates(raw: &Value, readings: &[Reading], max_step: u64) -> bool {
+    let band = int(&raw["low"])..=int(&raw["high"]);
+    let is_leap = |pair: &&[Reading]| {
+        pair.iter().any(|it| !band.contains(&it.value)) && rate(pair, max_step) > int(&raw["probe"]["maxChangePerHour"])
     };
-    readings.windows(2).filter(counts).map(rate).max().unwrap_or(0)
+    let mut turns = Vec::from_iter(readings.windows(2).filter(is_leap));
+    turns.dedup_by_key(|pair| pair[1].value > pair[0].value);
+    turns.windows(4).any(|it| it[3][1].time - it[0][0].time <= ALTERNATION_STEPS * max_step)
 }
 
 /// Returns the positions without 0, 0, which stands for no fix.

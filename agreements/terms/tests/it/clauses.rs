@@ -1,9 +1,10 @@
 //! Real clauses and ordinary faults, from messages to amounts. Each expected amount is calculated by hand or in the test.
-use crate::support::{Agreement, DAY, HOUR, START, device, message, regular, total, trip};
+use crate::support::{Agreement, DAY, HOUR, START, approaching, device, message, regular, total, trip};
 use pervade_terms::{
     Carry,
     series::{Exchange, Message, Segment, text},
 };
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 use std::ops::Range;
 
@@ -46,6 +47,27 @@ fn long_an_imperfect_logger_earns_the_freight_only_for_a_cold_load() {
             let sources = Vec::from_iter(trip(|_| temperature).iter().map(|it| it.iter().filter_map(spoil).collect()));
             assert_eq!(agreement.pay(&sources), (due, 0), "{name} at {temperature}");
         }
+    }
+}
+
+/// The shipments of the README and the book have stricter penalties than the default terms.
+#[test]
+fn long_the_shipments_in_the_book_hold_nothing_in_the_median_at_one_percent_loss() {
+    let rng = &mut StdRng::seed_from_u64(0);
+    for (allowed, step) in [("10m", 300), ("0s", 60)] {
+        let agreement = Agreement::example("cold-chain", |file| {
+            file["parameters"]["allowedSeconds"] = json!(allowed);
+            file["parameters"]["penaltyPerHour"] = json!("600.00");
+        });
+        let track = regular(START..=START + DAY, step, |time| approaching((START + 20 * HOUR).saturating_sub(time)));
+        let paid = (0..5).filter(|_| {
+            let mut sources = [track.clone(), regular(START..=START + DAY, step, |_| 600)];
+            for messages in &mut sources {
+                messages.retain(|_| !rng.random_ratio(1, 100));
+            }
+            agreement.pay(&sources) == (FREIGHT, 0)
+        });
+        assert!(paid.count() >= 3, "{allowed}");
     }
 }
 
@@ -106,6 +128,40 @@ fn faults_in_a_month_count_to_the_second() {
 }
 
 #[test]
+fn two_machines_under_one_subject_leave_their_downtime_open() {
+    let agreement = Agreement::example("availability", |file| file["period"] = json!("24h"));
+    // One machine is down for 40 minutes, which is 2.8% of the day and costs 500.00.
+    let pay = |turn: u64| {
+        let is_down = |minute: u64| (100..140).contains(&minute) && minute.is_multiple_of(turn);
+        let state = |time: u64| text(if is_down((time - START) / 60) { "fault" } else { "running" });
+        agreement.pay(&[regular(START..=START + DAY, 60, state)])
+    };
+    assert_eq!([1, 2].map(pay), [(450_000, 0), (450_000, 50_000)]);
+}
+
+#[test]
+fn a_few_readings_of_a_second_counter_are_no_spikes() {
+    let agreement = Agreement::metered(json!([{"value": "0.50"}]), 1, |_| ());
+    // The first connector is idle. The second one reports at some hours, and delivers 30 kWh.
+    let pay = |second: &[(u64, i128)]| {
+        let mut messages = regular(START..=START + DAY + HOUR, 900, |_| 120_000);
+        messages.extend(second.iter().map(|(hour, wh)| message(0, START + hour * HOUR + 20, *wh)));
+        messages.iter_mut().for_each(|it| it.sequence = None);
+        agreement.pay(&[messages])
+    };
+    for first in [300_000, 10_000] {
+        for second in [&[(2, first), (5, first + 30_000)][..], &[(2, first), (3, first + 15_000), (4, first + 30_000)]]
+        {
+            assert!(matches!(pay(second), (0, 1_500..)), "{second:?}: {:?}", pay(second));
+        }
+    }
+    // These values do not count up as a counter can.
+    for spikes in [[(2, 300_000), (5, 300_000)], [(2, 330_000), (5, 300_000)], [(2, 300_000), (5, 900_000)]] {
+        assert_eq!(pay(&spikes), (0, 0), "{spikes:?}");
+    }
+}
+
+#[test]
 fn a_month_of_day_ahead_prices_has_a_25_hour_day() {
     let agreement = Agreement::metered(json!([{"value": "0"}]), 1, |file| {
         file["period"] = json!("1 month");
@@ -120,6 +176,27 @@ fn a_month_of_day_ahead_prices_has_a_25_hour_day() {
     assert_eq!(agreement.pay(&sources), (expected, 0));
     let (due, held) = agreement.pay(&[sources[0].clone(), without(&sources, 24 * DAY..40 * DAY).remove(1)]);
     assert!(due < expected && expected < due + held, "prices that are not yet published are open");
+}
+
+#[test]
+fn a_feed_that_loses_one_percent_of_its_daily_lists_holds_nothing_in_the_median_week() {
+    let agreement = Agreement::metered(json!([{"value": "0.15"}]), 1, |file| {
+        file["period"] = json!("7 days");
+        file["parameters"]["registers"][0]["spotFactor"] = json!("1");
+        file["sources"] = json!([{"device": "urn:meter"}, {"device": "urn:prices", "unit": "/(MW.h)", "decimals": 2}]);
+    });
+    let end = START + 7 * DAY;
+    let held = |is_lost: &dyn Fn(u64) -> bool| {
+        let mut prices = regular(START..=end, 900, |_| 10_000);
+        prices.retain(|it| !is_lost(it.time_ms / 1_000 - START));
+        agreement.pay(&[regular(START..=end, 900, steady), prices]).1
+    };
+    let rng = &mut StdRng::seed_from_u64(0);
+    let weeks = (0..11).map(|_| [(); 8].map(|()| rng.random_ratio(1, 100)));
+    let holding = weeks.filter(|is_lost| held(&|second| is_lost[(second / DAY) as usize]) > 0);
+    assert!(2 * holding.count() < 11);
+    // No reading bounds a price that is never published. Its slot has 0.9 kWh, at -0.50 to 4.00.
+    assert_eq!(held(&|second| second == DAY), 405);
 }
 
 #[test]

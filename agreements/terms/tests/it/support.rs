@@ -47,7 +47,9 @@ pub fn approaching(seconds_left: u64) -> i128 {
 
 /// Returns the positions and temperatures of a trip of 20 hours. `temperature` takes the seconds since the start.
 pub fn trip(temperature: impl Fn(u64) -> i128) -> Vec<Vec<Message>> {
-    let positions = regular(START..=START + DAY, 300, |time| approaching((START + 20 * HOUR).saturating_sub(time)));
+    // Each fix has a little noise, as that of a real tracker does.
+    let fix = |time: u64| approaching((START + 20 * HOUR).saturating_sub(time)) + i128::from(time / 300 % 4);
+    let positions = regular(START..=START + DAY, 300, fix);
     vec![positions, regular(START..=START + DAY, 300, |time| temperature(time - START))]
 }
 

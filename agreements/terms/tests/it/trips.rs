@@ -1,7 +1,7 @@
 //! Real trackers and loggers on a trip to Berlin, with a reading every five minutes. Amounts are in cents.
 //!
 //! The freight is 2,000.00 for 2 to 8 °C within six hours. Ten minutes are free, and a further hour costs 600.00.
-use crate::support::{Agreement, START, message, paid_by_default};
+use crate::support::{Agreement, START, message, paid_by_default, total};
 use pervade_terms::{
     Delivery, Terms,
     series::{Message, position, text},
@@ -77,6 +77,16 @@ fn except(readings: RangeInclusive<i64>, value: impl Fn(i64) -> Option<i128>) ->
     move |n| value(n).filter(|_| !readings.contains(&n))
 }
 
+/// Returns the parameters of an offer that takes a silence for a stop.
+fn sleeping() -> Value {
+    json!({"sleepMeters": "7500"})
+}
+
+/// Returns the same positions with the noise of a tracker that has a new fix for each reading, which is up to 2 m.
+fn fresh(track: impl Fn(i64) -> Option<i128>) -> impl Fn(i64) -> Option<i128> {
+    move |n| track(n).map(|it| it + 100 * i128::from(n % 4))
+}
+
 /// Returns an agreement whose origin is 30 steps west of the destination.
 fn from_origin(mut parameters: Value) -> Agreement {
     parameters["origin"] = json!({"latitude": "52.52", "longitude": "11.605"});
@@ -112,8 +122,8 @@ fn a_load_that_has_not_arrived_by_the_end_is_held_and_a_late_one_is_paid() {
 }
 
 #[test]
-fn a_tracker_that_sleeps_as_soon_as_it_parks_proves_the_delivery() {
-    let default = agreement(json!({}));
+fn a_tracker_that_sleeps_as_soon_as_it_parks_proves_the_delivery_if_the_offer_allows() {
+    let lenient = agreement(sleeping());
     let emptied = || spell(38..=76, 18);
     let track = || except(37..=48, unloading);
     let zeros = messages(|n| track()(n).or(Some(position(0, 0))));
@@ -123,64 +133,92 @@ fn a_tracker_that_sleeps_as_soon_as_it_parks_proves_the_delivery() {
         [asleep(track()), asleep(except(37..=48, emptied()))],
         [zeros, messages(emptied())],
     ] {
-        assert_eq!(default.pay(&sources), PAID);
+        assert_eq!(lenient.pay(&sources), PAID);
     }
+    let is_assumed = |track| {
+        let bill = lenient.bills(&[track, messages(cold)]).remove(0).bill;
+        (bill.lines.iter().any(|it| it.label == "Delivery assumed from a silence"), bill.completed_at.is_some())
+    };
+    assert_eq!([asleep(track()), messages(fresh(unloading))].map(is_assumed), [(true, false), (false, true)]);
 
     // The truck may only have driven past if messages are lost, or if it wakes far away or never.
-    let strict = agreement(json!({"sleepMeters": "0"}));
+    let default = agreement(json!({}));
     for (agreement, track) in [
-        (&default, messages(track())),
-        (&default, asleep(except(37..=49, unloading))),
-        (&default, asleep(except(37..=76, unloading))),
-        (&strict, asleep(track())),
+        (&lenient, messages(track())),
+        (&lenient, asleep(except(37..=49, unloading))),
+        (&lenient, asleep(except(37..=76, unloading))),
+        (&default, asleep(track())),
     ] {
         assert_eq!(outcome(agreement, &[track, messages(emptied())]), (0..=FREIGHT, 0));
     }
 }
 
 #[test]
+fn driving_through_as_an_outage_begins_is_no_delivery() {
+    // The truck passes with reading 12, and stops 4 km further on. It delivers with reading 60, or never.
+    let track = |delivery: i64| move |n: i64| east(if n < delivery { (n - 12).min(1) } else { 0 });
+    let outages = |delivery| {
+        let zeros = messages(|n| except(13..=20, track(delivery))(n).or(Some(position(0, 0))));
+        [asleep(except(13..=20, track(delivery))), zeros]
+    };
+    let warm = || messages(spell(24..=47, 12));
+    let default = agreement(json!({}));
+    assert_eq!(default.pay(&[messages(track(60)), warm()]), SPOILED);
+    for track in outages(60) {
+        for agreement in [&default, &agreement(sleeping())] {
+            assert_eq!(outcome(agreement, &[track.clone(), warm()]), (SPOILED.0..=FREIGHT, SPOILED.0));
+        }
+    }
+    for track in outages(500) {
+        assert_eq!(outcome(&default, &[track, warm()]), (0..=FREIGHT, 0));
+    }
+    // The review shows that an offer which takes a silence for a stop can lose all of it.
+    assert_eq!(agreement(sleeping()).most_hidden, FREIGHT);
+}
+
+#[test]
 fn a_silence_must_outlast_a_stay_by_one_step() {
     let pay = |last: i64| {
         let track = asleep(except(37..=last, move |n| east((n - 36).min(0) + (n - last).max(0))));
-        agreement(json!({})).pay(&[track, messages(cold)])
+        agreement(sleeping()).pay(&[track, messages(cold)])
     };
     assert_eq!([38, 39].map(pay), [(0, FREIGHT), PAID]);
 }
 
 #[test]
-fn a_silent_stop_at_the_origin_proves_the_pickup() {
-    let default = from_origin(json!({}));
+fn a_silent_stop_at_the_origin_proves_the_pickup_if_the_offer_allows() {
+    let lenient = from_origin(sleeping());
     let empty = || spell(0..=18, 20);
     let zeros = messages(|n| except(10..=20, loading)(n).or(Some(position(0, 0))));
     // The tracker sleeps after its first fix there, or has none. The last truck waits under the roof from the start.
     for track in
         [asleep(except(11..=20, loading)), asleep(except(10..=20, loading)), zeros, asleep(except(0..=20, loading))]
     {
-        assert_eq!(default.pay(&[track.clone(), messages(empty())]), PAID);
-        assert_eq!(default.pay(&[track.clone(), asleep(except(11..=20, empty()))]), PAID);
-        assert_eq!(default.pay(&[track.clone(), messages(spell(22..=27, 12))]), (FREIGHT - 20_000, 0));
-        assert_eq!(from_origin(json!({"sleepMeters": "0"})).pay(&[track, messages(cold)]), (0, FREIGHT));
+        assert_eq!(lenient.pay(&[track.clone(), messages(empty())]), PAID);
+        assert_eq!(lenient.pay(&[track.clone(), asleep(except(11..=20, empty()))]), PAID);
+        assert_eq!(lenient.pay(&[track.clone(), messages(spell(22..=27, 12))]), (FREIGHT - 20_000, 0));
+        assert_eq!(from_origin(json!({})).pay(&[track, messages(cold)]), (0, FREIGHT));
     }
     // A silence that begins 8 km away proves nothing.
-    assert_eq!(default.pay(&[asleep(except(9..=20, loading)), messages(cold)]), (0, FREIGHT));
+    assert_eq!(lenient.pay(&[asleep(except(9..=20, loading)), messages(cold)]), (0, FREIGHT));
 }
 
 #[test]
-fn a_fix_at_the_origin_and_time_for_a_stop_prove_the_pickup() {
+fn one_fix_at_the_origin_and_time_for_a_stop_leave_the_pickup_open() {
     // Under the roof, the tracker repeats its first fix. It has the next one 20 km down the road.
-    let stuck = || messages(|n| loading(if (10..=24).contains(&n) { 10 } else { n }));
+    let stuck = messages(|n| loading(if (10..=24).contains(&n) { 10 } else { n }));
     let default = from_origin(json!({}));
-    assert_eq!(default.pay(&[stuck(), messages(cold)]), PAID);
-    assert_eq!(from_origin(json!({"sleepMeters": "0"})).pay(&[stuck(), messages(cold)]), (0, FREIGHT));
-    // The time of the departure is still open, so frost at that time can have hit the load.
-    assert_eq!(outcome(&default, &[stuck(), messages(spell(12..=17, -5))]), (0..=FREIGHT, 0));
+    assert_eq!(outcome(&default, &[stuck, messages(cold)]), (0..=FREIGHT, 0));
     // This truck drives through the origin, and loses its fixes elsewhere.
     assert_eq!(default.pay(&[messages(except(30..=35, arriving(50))), messages(cold)]).0, 0);
+    // This one is first seen 200 km from the origin, after 50 minutes.
+    let beyond = except(0..=9, |n| east((30 - n).max(0)));
+    assert_eq!(outcome(&default, &[messages(beyond), messages(cold)]).1, 0);
 }
 
 #[test]
 fn a_truck_that_stands_at_a_destination_near_the_origin_has_picked_up_nothing() {
-    let local = agreement(json!({"origin": {"latitude": "52.52", "longitude": "13.345"}}));
+    let local = agreement(json!({"origin": {"latitude": "52.52", "longitude": "13.345"}, "sleepMeters": "7500"}));
     // The tracker sleeps at first, or is switched on late.
     for last_silent in [20, 0] {
         let standing = asleep(except(0..=last_silent, |_| east(0)));
@@ -206,7 +244,7 @@ fn a_position_that_sticks_just_outside_can_hide_a_stop() {
 fn a_rest_near_the_origin_does_not_postpone_the_pickup() {
     // The loaded truck sleeps 4 km away from reading 21 to 33, and its load freezes there.
     let resting = |n: i64| loading(if n <= 21 { n } else { (n - 12).max(21) });
-    let trip = |track| from_origin(json!({})).pay(&[track, messages(spell(24..=30, -5))]);
+    let trip = |track| from_origin(sleeping()).pay(&[track, messages(spell(24..=30, -5))]);
     assert_eq!(trip(messages(resting)), (0, 0));
     assert_eq!(trip(asleep(except(22..=32, resting))), (0, FREIGHT));
 }
@@ -238,12 +276,12 @@ fn a_gap_between_two_fixes_at_the_origin_can_hide_a_drive() {
     let parked = |n: i64| loading(n.max(10));
     let round = |n| if (6..=15).contains(&n) { east(-29) } else { parked(n) };
     let frozen = || messages(spell(7..=12, -5));
-    let default = from_origin(json!({}));
-    assert_eq!(outcome(&default, &[messages(round), frozen()]), (0..=FREIGHT, 0));
-    assert_eq!(outcome(&default, &[messages(except(6..=15, round)), frozen()]), (0..=FREIGHT, 0));
+    let lenient = from_origin(sleeping());
+    assert_eq!(outcome(&lenient, &[messages(round), frozen()]), (0..=FREIGHT, 0));
+    assert_eq!(outcome(&lenient, &[messages(except(6..=15, round)), frozen()]), (0..=FREIGHT, 0));
     // The trailer is only too cold before its pickup, and the tracker reports, sleeps or loses one fix.
     for track in [messages(parked), asleep(except(6..=15, parked)), messages(except(6..=6, parked))] {
-        assert_eq!(default.pay(&[track, frozen()]), PAID);
+        assert_eq!(lenient.pay(&[track, frozen()]), PAID);
     }
 }
 
@@ -252,16 +290,16 @@ fn terms_declare_every_value_that_can_complete_their_bill() {
     let of = |it: &Agreement| Delivery::of(&it.terms, &it.item.parameters);
     let default = agreement(json!({}));
     let area = of(&default).unwrap();
-    // A sleep ends up to 7,700 m from the center, which is 0.06925 degrees to the north and 0.11380 to the east.
-    let outcomes = [(692_000, 0), (696_000, 0), (0, 1_137_000), (0, 1_143_000)].map(|(north, east)| {
-        let woken = position(525_200_000 + north, 134_050_000 + east);
-        let track = asleep(|n| if n <= 36 { unloading(n) } else { (n == 49).then_some(woken) });
-        (default.bills(&[track, messages(cold)])[0].bill.completed_at.is_some(), area.may_be(woken))
+    // The fence has a radius of 200 m, which is 0.00180 degrees to the north and 0.00296 to the east.
+    let outcomes = [(17_900, 0), (18_500, 0), (0, 29_000), (0, 30_500)].map(|(north, east)| {
+        let parked = position(525_200_000 + north, 134_050_000 + east);
+        let track = messages(|n| if n <= 37 { unloading(n) } else { (n == 38).then_some(parked) });
+        (default.bills(&[track, messages(cold)])[0].bill.completed_at.is_some(), area.may_be(parked))
     });
     assert_eq!(outcomes, [(true, true), (false, false), (true, true), (false, false)]);
 
     let date_line = agreement(json!({"destination": {"latitude": "80", "longitude": "180"}}));
-    assert!(of(&date_line).unwrap().may_be(position(800_000_000, -1_799_000_000)));
+    assert!(of(&date_line).unwrap().may_be(position(800_000_000, -1_799_950_000)));
     assert_eq!(of(&agreement(json!({"handover": "load 7"}))), Some(Delivery::Value(text("load 7"))));
     assert_eq!(of(&Agreement::example("availability", |_| ())), None);
 
@@ -294,6 +332,63 @@ fn a_position_from_yesterday_is_no_stay() {
 }
 
 #[test]
+fn a_stale_position_within_reach_is_reopened_by_the_real_stop() {
+    let default = agreement(json!({}));
+    let warm = || messages(spell(24..=47, 12));
+    // The truck waits 8 km away, and delivers with reading 60. Yesterday it stood 20 m from today's place.
+    let waiting = |n| east(if n < 60 { 2 } else { 0 });
+    let yesterday = Some(position(525_201_800, 134_050_000));
+    assert_eq!(default.pay(&[messages(waiting), warm()]), SPOILED);
+    let stale_times: [fn(i64) -> bool; 4] =
+        [|n| (10..=14).contains(&n), |n| (10..60).contains(&n), |n| n < 20 && n % 10 > 4, |n| n < 20 && n % 2 == 1];
+    for (index, is_stale) in stale_times.into_iter().enumerate() {
+        let track = move |n| if is_stale(n) { yesterday } else { waiting(n) };
+        assert_eq!(outcome(&default, &[messages(track), warm()]), (SPOILED.0..=FREIGHT, SPOILED.0), "{index}");
+        assert_eq!(default.pay(&[messages(track), messages(cold)]), PAID, "{index}");
+        let so_far = [messages(except(23..=76, track)), messages(except(23..=76, cold))];
+        assert_eq!(default.bills(&so_far)[0].bill.completed_at, None, "{index}");
+    }
+    // New fixes at those times are a delivery, which completes the bill.
+    let stopping = fresh(|n| if (10..=14).contains(&n) { yesterday } else { waiting(n) });
+    let bills = default.bills(&[messages(stopping), warm()]);
+    assert_eq!((total(&bills), bills[0].bill.completed_at), (PAID, Some(START + 12 * 300)));
+}
+
+#[test]
+fn two_probes_under_one_subject_leave_their_excursion_open() {
+    let default = agreement(json!({}));
+    let load = || spell(24..=47, 14);
+    assert_eq!(pay(arriving(60), load()), SPOILED);
+    // The probe in the load sends every second, third or fourth reading, and others are at 5 °C.
+    for turn in [2, 3, 4] {
+        let mixed = messages(|n| if n % turn == 0 { load()(n) } else { cold(n) });
+        let (range, paid) = outcome(&default, &[messages(arriving(60)), mixed]);
+        assert!(paid <= SPOILED.0 + 10_000 && *range.end() == FREIGHT, "{turn}: {range:?}");
+    }
+    // The second probe reports 20 seconds before the first.
+    let both = (0..=153u64).map(|k| {
+        let value = if k % 2 == 0 { load()((k / 2).cast_signed()) } else { Some(500) };
+        message(k, START + k / 2 * 300 + k % 2 * 20, value.unwrap())
+    });
+    let (range, _) = outcome(&default, &[messages(arriving(60)), both.collect()]);
+    assert!(range.contains(&SPOILED.0), "{range:?}");
+
+    // Nothing is open if both are within the band, or if doors open for ten minutes in every half hour.
+    assert_eq!(pay(arriving(60), |n| Some(if n % 2 == 0 { 300 } else { 700 })), PAID);
+    assert_eq!(pay(arriving(60), |n| Some(if n % 6 < 2 && n < 24 { 900 } else { 500 })), (FREIGHT - 30_000, 0));
+}
+
+#[test]
+fn one_error_code_counts_as_a_lost_reading() {
+    for (reading, degrees) in [(20, 85), (0, 85), (20, -127)] {
+        assert_eq!(pay(arriving(60), spell(reading..=reading, degrees)), PAID, "{reading} {degrees}");
+    }
+    // A probe that keeps failing proves nothing, and one reading of 50 °C costs the mean.
+    assert_eq!(pay(arriving(60), spell(20..=23, 85)), (0, FREIGHT));
+    assert_eq!(pay(arriving(60), spell(20..=20, 50)), (FREIGHT - 50_000, 0));
+}
+
+#[test]
 fn a_position_that_sticks_while_the_truck_drives_on_proves_nothing() {
     // The fix of reading 12 is at the destination. The tracker repeats it for half an hour, and then jumps.
     let round = |n: i64| east(if n <= 36 { n - 12 } else { (60 - n).max(0) });
@@ -312,7 +407,7 @@ fn driving_past_the_destination_is_no_delivery() {
     assert_eq!(pay(round(0), spell(24..=47, 12)), SPOILED);
     // Two fixes inside can be a stop of five or of eleven minutes. Three prove ten.
     assert_eq!(pay(round(1), spell(24..=47, 12)), (SPOILED.0, FREIGHT - SPOILED.0));
-    assert_eq!(pay(round(2), spell(24..=47, 12)), PAID);
+    assert_eq!(pay(fresh(round(2)), spell(24..=47, 12)), PAID);
 }
 
 /// See <https://github.com/traccar/traccar/issues/1396>.
@@ -343,10 +438,10 @@ fn an_inaccurate_position_proves_no_stay() {
         file["sources"].as_array_mut().unwrap().push(json!({"device": "urn:example:truck-7", "property": "accuracy"}));
     });
     // The truck waits 4 km away, but a cell tower puts it at the destination for a while. The load then freezes.
-    let track = |n| east(if (10..=14).contains(&n) || n >= 60 { 0 } else { 1 });
+    let track = || fresh(|n| east(if (10..=14).contains(&n) || n >= 60 { 0 } else { 1 }));
     let pay = |meters: i128| {
         let accuracy = messages(|n| Some(if (10..=14).contains(&n) { meters } else { 10 }));
-        agreement.pay(&[messages(track), messages(spell(30..=40, -5)), accuracy])
+        agreement.pay(&[messages(track()), messages(spell(30..=40, -5)), accuracy])
     };
     assert_eq!([pay(200), pay(201)], [PAID, (0, FREIGHT)]);
 }
@@ -389,11 +484,34 @@ fn a_tunnel_or_a_late_logger_fits_the_budget() {
     let default = agreement(json!({}));
     // The tunnel takes 30 minutes, and the logger is 20 minutes late.
     for lost in [20..=25, 0..=3] {
-        for hundredths in [350, 500, 800] {
+        for hundredths in [300, 500, 800] {
             assert_eq!(pay_without(&default, |n| lost.contains(&n), arriving(60), |_| Some(hundredths)), PAID);
         }
         let (due, held) = pay_without(&strict, |n| lost.contains(&n), arriving(60), cold);
         assert!(due > 0 && held > 0 && due + held == FREIGHT, "{due} {held}");
+    }
+}
+
+#[test]
+fn a_late_tracker_that_soon_stops_at_the_origin_has_missed_no_pickup() {
+    // The truck waits 4 km from the origin with a warm trailer, and then loads for 50 minutes. Three fixes are lost.
+    let pay = |arrival: i64| {
+        let track = move |n: i64| if n < arrival { east(-31) } else { loading(n - arrival + 10) };
+        pay_without(&from_origin(json!({})), |n| n < 3, track, spell(0..=arrival + 8, 9))
+    };
+    assert_eq!(pay(10), PAID);
+    // After more than the forgiven time and a step, the truck can have been loaded before.
+    assert!(matches!(pay(11), (due, held @ 1..) if due + held == FREIGHT));
+}
+
+#[test]
+fn a_door_that_opens_next_to_a_tunnel_says_nothing_about_frost() {
+    let tunnel = |n| (20..=25).contains(&n);
+    let default = agreement(json!({"allowedSeconds": "1h", "meanPenalty": "0"}));
+    for door in [19, 26] {
+        assert_eq!(pay_without(&default, tunnel, arriving(60), spell(door..=door, 17)), PAID);
+        let near_freezing = |n| Some(if n == door { 1_700 } else { 200 });
+        assert_eq!(pay_without(&default, tunnel, arriving(60), near_freezing), (0, FREIGHT));
     }
 }
 
@@ -451,7 +569,7 @@ fn a_load_that_has_cooled_faster_than_assumed_can_freeze_in_a_tunnel() {
 fn a_forgiven_gap_of_several_readings_waits_for_them_until_the_period_ends() {
     let outcome = |lost: RangeInclusive<i64>| {
         let probe = messages(|n| cold(n).filter(|_| !lost.contains(&n)));
-        let bill = agreement(json!({})).bills(&[messages(arriving(60)), probe]).remove(0);
+        let bill = agreement(json!({})).bills(&[messages(fresh(arriving(60))), probe]).remove(0);
         (bill.split().due, bill.bill.completed_at.is_some())
     };
     assert_eq!([20..=20, 20..=21].map(outcome), [(FREIGHT, true), (FREIGHT, false)]);

@@ -97,7 +97,7 @@ impl Report {
         if let Some(reason) = &bill.failure {
             self.field("failed", reason);
         } else if least != most {
-            self.field("range", &format!("{least} to {most} {currency}, because readings are missing"));
+            self.field("range", &format!("{least} to {most} {currency}, because readings are missing or in doubt"));
         }
         match bill.as_of {
             Some(time) => self.field("so far", &format!("{due} {currency}, up to {}", format_time(time))),

@@ -22,9 +22,13 @@ contract ColdChainTest is Fixture {
         (p.destination, p.maxMetersPerSecond) = (Geofence(52.52e7, 13.405e7, 200), 35);
         p.staySeconds = 10 minutes;
         p.forgivenSeconds = 45 minutes;
-        p.sleepMeters = 6_000;
         p.maxWarmingPerHour = 24_000;
         p.probe = Sensor(450, 1 hours, 1_200, -3_000, 5_000);
+    }
+
+    /// @dev Returns the longitude of a fix, which has a little noise.
+    function _east(uint256 i) private pure returns (int64) {
+        return 13.405e7 + int64(uint64(i % 3));
     }
 
     /// @dev The second probe has a spell that peaks at `peak` above its usual temperature.
@@ -33,7 +37,7 @@ contract ColdChainTest is Fixture {
         for (uint256 source = 0; source < 3; source++) input.series[source] = new Reading[](289);
         for (int256 i = 0; i < 289; i++) {
             (int256 time, int256 spell) = (START + i * 5 minutes, peak - 50 * (i < 100 ? 100 - i : i - 100));
-            input.series[0][uint256(i)] = Readings.pack(time, Readings.position(int64(52.52e7 - (i < 240 ? 240 - i : int256(0)) * 0.05e7), 13.405e7), 0);
+            input.series[0][uint256(i)] = Readings.pack(time, Readings.position(int64(52.52e7 - (i < 240 ? 240 - i : int256(0)) * 0.05e7), _east(uint256(i))), 0);
             input.series[1][uint256(i)] = Readings.pack(time, 500, 0);
             input.series[2][uint256(i)] = Readings.pack(time, 450 + _noise(i) % 40 + (spell > 0 ? spell : int256(0)), 0);
         }
@@ -122,7 +126,7 @@ contract ColdChainTest is Fixture {
         for (uint256 i = 0; i < 289; i++) {
             int64 place = int64(uint64(uint8(route[i / 5 < route.length ? i / 5 : route.length - 1]) - 48));
             if (leavesAtOnce && i > 0 && i < 5) place = 1;
-            input.series[0][i] = input.series[0][i].withValue(Readings.position(52.42e7 + place * 0.05e7, 13.405e7));
+            input.series[0][i] = input.series[0][i].withValue(Readings.position(52.42e7 + place * 0.05e7, _east(i)));
         }
     }
 
@@ -134,8 +138,7 @@ contract ColdChainTest is Fixture {
         // Controls: the truck stops before it leaves, does not return, or returns without a delivery.
         _expect(_pay(_route("01210", false)), PRICE);
         _expect(_pay(_route("012", true)), PRICE);
-        // Nothing is due for the last truck, but a tracker that repeats its position can have missed a delivery.
-        _expect(_pay(_route("01110", true)), 0, 0, PRICE);
+        _expect(_pay(_route("01110", true)), 0);
     }
 
     function test_ASecondTripDoesNotHideAFrozenFirstOne() external view {

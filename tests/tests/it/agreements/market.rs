@@ -164,8 +164,10 @@ impl Device<'_> {
         let mut bodies = Vec::new();
         for row in rows {
             let time = self.start.saturating_add_signed(row.second);
+            // Noise shows that a position is not stale.
+            let longitude = (1_000_000 + row.sequence % 3) as f64 / 1e5;
             let payload = json!({
-                "ts": time, "t": row.celsius, "lat": if row.has_arrived { 60.0 } else { 59.95 }, "lon": 10,
+                "ts": time, "t": row.celsius, "lat": if row.has_arrived { 60.0 } else { 59.95 }, "lon": longitude,
                 "wh": row.watt_hours, "mm": row.millimeters, "state": if row.is_down { "fault" } else { "running" },
             });
             let message = IThings::Message {

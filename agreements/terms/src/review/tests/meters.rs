@@ -128,3 +128,13 @@ fn a_period_with_more_readings_than_a_bill_can_have_is_refused_before_it_is_sign
     assert!(objections(&review).contains("failing-terms"));
     assert!(messages(&review, "failing-terms").contains("Use periods of at most 18d"), "{review:#?}");
 }
+
+#[test]
+fn long_a_month_of_ten_second_readings_is_reviewed_without_an_override() {
+    let reading = |n: u64| Reading { time: NOW - 10_000 + 10 * n, value: (2 * n).into(), flags: 0 };
+    let changes = json!({"period": "31d", "parameters.registers.0.counter.maxStepSeconds": "15s"});
+    let world = World { readings: (0..1_000).map(reading).collect(), ..meter(0, 0).with(changes) };
+    let review = world.offered_by("seller");
+    assert_eq!(objections(&review), "");
+    assert!(messages(&review, "partial-review").contains("of 31d. To rehearse the whole period"), "{review:#?}");
+}

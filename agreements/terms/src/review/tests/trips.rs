@@ -34,9 +34,9 @@ fn the_review_shows_the_most_that_forgiven_gaps_can_hide() {
 }
 
 #[test]
-fn an_unsigned_tracker_that_may_sleep_puts_the_whole_freight_at_stake() {
+fn a_tracker_that_may_sleep_puts_the_whole_freight_at_stake() {
     for (meters, expected) in [("6000", "2000.00"), ("0", "610.00")] {
-        let changes = json!({"sources.0.trust": "gateway", "parameters.sleepMeters": meters});
+        let changes = json!({"parameters.sleepMeters": meters});
         let summary = shipment(changes).offered_by("seller").summary.join(" ");
         assert!(summary.contains(&format!("the customer up to {expected} EUR")), "{summary}");
     }
@@ -81,6 +81,17 @@ fn recent_readings_that_contradict_an_assumption_are_shown() {
 }
 
 #[test]
+fn recent_readings_of_two_probes_in_turn_are_shown() {
+    let is_shown = |values: [i128; 5]| {
+        let reading = |(value, n): (i128, u64)| Reading { time: NOW - 1_200 + 300 * n, value, flags: 0 };
+        let readings = values.into_iter().zip(0..).map(reading).collect();
+        notes(&World { readings, ..shipment(json!({})) }, "false-assumption").contains("two probes")
+    };
+    let series = [[500, 1_400, 500, 1_400, 500], [500, 1_400, 1_400, 1_400, 500], [300, 700, 300, 700, 300]];
+    assert_eq!(series.map(is_shown), [true, false, false]);
+}
+
+#[test]
 fn an_absent_probe_has_no_perfect_trip() {
     let review = |properties: &[&str]| {
         let report = |iri: &&str| Report {
@@ -108,6 +119,7 @@ fn a_trip_from_an_origin_is_rehearsed_from_there() {
         [&hamburg, &shipment(json!({}))].map(|it| notes(it, "false-delivery").contains("no origin")),
         [false, true]
     );
+    assert!(notes(&hamburg, "false-delivery").contains("can hide a missing pickup"));
     // From the equator, four hours are too short at the highest speed.
     assert_eq!([hamburg, from("0")].map(|it| objections(&it.offered_by("buyer"))), ["", "cannot-pay"]);
 }

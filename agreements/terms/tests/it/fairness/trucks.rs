@@ -1,4 +1,8 @@
 //! Trucks with stray and stale fixes, doors, tunnels, late starts, sleeping trackers and covered docks, under the default terms.
+//!
+//! Every range must contain the true amount, up to what the review shows. Of the harmless trips whose gaps fit the
+//! budget, 99% must settle. A gap is a report time that lacks a temperature or a true position, from the start of the
+//! period to the end of the stop that delivers. The silence of a tracker that sleeps through both stops never fits.
 use super::truth::{DRIVE_SECONDS, Route, shipment_with_doors};
 use crate::support::{Agreement, DAY, HOUR, START, approaching, message, paid_by_default, total};
 use pervade_terms::series::{Message, position};
@@ -8,6 +12,8 @@ use std::{ops::Range, sync::Mutex, thread};
 
 /// The default of `forgivenSeconds`, in readings.
 const BUDGET_READINGS: usize = 9;
+/// The longest time that loading or unloading takes.
+const STAY_SECONDS_MAX: u64 = 3_000;
 /// The number of trips that are billed at once.
 const THREADS: usize = 4;
 
@@ -17,10 +23,12 @@ struct Tracker {
     strays: Vec<(Range<u64>, i128)>,
     /// A time in which it repeats its last position.
     stuck: Range<u64>,
+    /// Whether it freezes its position while it is parked. Otherwise each fix has a little noise.
+    freezes: bool,
 }
 
 impl Tracker {
-    fn new(rng: &mut StdRng) -> Self {
+    fn new(rng: &mut StdRng, freezes: bool) -> Self {
         let stray = |rng: &mut StdRng| {
             let anywhere = position(rng.random_range(-800_000_000..800_000_000), 134_050_000);
             // Yesterday's stop at the same customer can stick for an hour. It was 20 m from today's.
@@ -30,7 +38,12 @@ impl Tracker {
         };
         let strays = (0..rng.random_range(0..=3)).map(|_| stray(rng)).collect();
         let stuck = if rng.random_bool(0.3) { span(rng, DAY, HOUR) } else { 0..0 };
-        Self { strays, stuck }
+        Self { strays, stuck, freezes }
+    }
+
+    /// Returns a true position as this tracker measures it.
+    fn measure(&self, time: u64, position: i128) -> i128 {
+        position + if self.freezes { 0 } else { i128::from(time / 300 % 7) }
     }
 
     fn fix(&self, time: u64, truth: impl Fn(u64) -> i128) -> i128 {
@@ -52,8 +65,8 @@ enum AtRest {
 }
 
 impl AtRest {
-    fn new(rng: &mut StdRng) -> Self {
-        [Self::Reports, Self::Sleeps { is_logger_too: rng.random_bool(0.5) }, Self::Covered][rng.random_range(0..3)]
+    fn silent(rng: &mut StdRng) -> Self {
+        [Self::Sleeps { is_logger_too: rng.random_bool(0.5) }, Self::Covered][rng.random_range(0..2)]
     }
 }
 
@@ -63,51 +76,68 @@ fn span(rng: &mut StdRng, within: u64, longest: u64) -> Range<u64> {
     from..from + rng.random_range(300..=longest)
 }
 
-/// Some harmless trips whose gaps fit the budget, and those of them that settle within 0.5%.
+/// Some harmless trips, and those of them that settle within 0.5%.
 #[derive(Debug, Default)]
 struct Harmless {
     count: usize,
     settled: usize,
 }
 
+impl Harmless {
+    fn add(&mut self, settles: bool) {
+        self.count += 1;
+        self.settled += usize::from(settles);
+    }
+}
+
+/// The offers, which have the default terms apart from what their names say.
+struct Offers {
+    without_origin: Agreement,
+    with_origin: Agreement,
+    /// It has an origin, and takes a silence for a stop.
+    for_sleepers: Agreement,
+}
+
 #[derive(Debug, Default)]
 struct Tally {
-    without_origin: Harmless,
-    /// A gap near the origin can hide an earlier pickup, after which the warm trailer would count.
-    with_origin: Harmless,
-    /// The further trips with an origin that have lost the evidence of a stop, which no budget replaces.
-    unproved: Harmless,
+    within_budget: Harmless,
+    /// The other trips whose trackers report at rest.
+    beyond_budget: Harmless,
+    /// The trips whose trackers are silent at rest, under the offer that allows for that.
+    sleeping: Harmless,
     /// The trips whose range misses the true amount by more than the tolerance, and the largest such distance.
     missed: usize,
     largest_miss: i128,
-    /// The held amounts of the carriers that drop no readings on purpose.
+    /// The held amounts of the carriers that drop no readings on purpose, and whose trackers report at rest.
     held: Vec<i128>,
     /// What those carriers lose in all if no one decides, and the most that one of the others gains.
     honest_loss: i128,
     largest_gain: i128,
 }
 
-fn drive(agreements: &[Agreement; 2], seed: u64, tally: &Mutex<Tally>) {
+fn drive(offers: &Offers, seed: u64, tally: &Mutex<Tally>) {
     let rng = &mut StdRng::seed_from_u64(seed);
     // One carrier in five opens the doors in up to every hour, and drops those readings.
     let cheats = seed.is_multiple_of(5);
     let (stops, longest) = if cheats { (rng.random_range(1..=24), 1_500) } else { (rng.random_range(0..=2), 300) };
     let doors = Vec::from_iter((0..stops).map(|_| (span(rng, DAY, longest), rng.random_range(4.0..15.0))));
-    // Every other trip has an origin. Its trailer is warm while it is empty, and its truck drives on after the delivery.
-    let agreement = &agreements[seed as usize % 2];
-    let stays = (seed % 2 == 1).then(|| [(); 2].map(|()| rng.random_range(1_800..=3_000)));
+    // Three trips in four have an origin. The trailer is then warm while it is empty, and drives on after the delivery.
+    let has_origin = !seed.is_multiple_of(4);
+    let agreement = if has_origin { &offers.with_origin } else { &offers.without_origin };
+    let stays = has_origin.then(|| [(); 2].map(|()| rng.random_range(1_800..=STAY_SECONDS_MAX)));
     let route = Route { arrival: START + rng.random_range(15 * HOUR..25 * HOUR), stops: stays };
-    let at_rest = if stays.is_some() { AtRest::new(rng) } else { AtRest::Reports };
+    let at_rest = if seed % 4 == 3 { AtRest::silent(rng) } else { AtRest::Reports };
     let fences = route.in_fences();
     let truth = shipment_with_doors(rng, &agreement.boundaries, route, doors.clone());
-    let tracker = Tracker::new(rng);
+    let tracker = Tracker::new(rng, seed % 8 < 4);
     let tunnel = if rng.random_bool(0.5) { span(rng, DAY, 1_800) } else { 0..0 };
     let switched_on = if rng.random_bool(0.3) { START + rng.random_range(0..=1_800) } else { 0 };
 
     let mut sources: [Vec<Message>; 2] = Default::default();
     let mut sequences = [0, 0];
-    let mut missing = 0;
-    let mut faults = Vec::new();
+    let mut lost = 0;
+    let mut gaps = 0;
+    let delivering = START..fences[1].end.min(fences[1].start + STAY_SECONDS_MAX);
     for planned in truth.times.iter().copied() {
         let stop = fences.iter().position(|it| it.contains(&planned));
         let is_settled = stop.is_some_and(|it| planned - fences[it].start >= 300);
@@ -115,37 +145,41 @@ fn drive(agreements: &[Agreement; 2], seed: u64, tally: &Mutex<Tally>) {
             AtRest::Sleeps { is_logger_too } if is_settled => [false, !is_logger_too],
             _ => [true, true],
         };
-        let fix = tracker.fix(planned, |time| (truth.value)(0, time));
+        let true_fix = |time| tracker.measure(time, (truth.value)(0, time));
+        let fix = tracker.fix(planned, true_fix);
         let has_roof = at_rest == AtRest::Covered && (is_settled || stop == Some(0));
         let values = [if has_roof { position(0, 0) } else { fix }, (truth.value)(1, planned)];
 
         let is_hidden = cheats && doors.iter().any(|(times, _)| times.contains(&planned));
         let is_lost = is_hidden || planned < switched_on || tunnel.contains(&planned) || rng.random_ratio(1, 100);
-        let is_on_the_way = planned >= START && planned < fences[1].start;
-        missing += usize::from(is_lost && is_sent[1] && is_on_the_way);
-        faults.extend((is_lost || fix != (truth.value)(0, planned)).then_some(planned));
+        if delivering.contains(&planned) {
+            lost += usize::from(is_lost);
+            gaps += usize::from(is_lost || !is_sent[0] || values[0] != true_fix(planned));
+        }
         let clock = planned.saturating_add_signed(rng.random_range(-3..=3));
         for source in (0..2).filter(|it| is_sent[*it]) {
             sources[source].extend((!is_lost).then(|| message(sequences[source], clock, values[source])));
             sequences[source] += 1;
         }
     }
-    // A short stop is proved by its few fixes, and a silent one by the two around it.
-    let lacks_evidence = stays.is_some()
-        && fences.iter().any(|fence| {
-            let near = Vec::from_iter(faults.iter().filter(|it| (fence.start - 300..fence.end + 300).contains(it)));
-            let is_edge = |time: &&u64| !(fence.start + 300..fence.end).contains(time);
-            near.len() > 1 || (at_rest != AtRest::Reports && near.iter().any(is_edge))
-        });
 
+    let owed = truth.owed;
+    let shown = offers.with_origin.most_hidden;
+    let settles = |(due, held): (i128, i128)| held == 0 && (due - owed).abs() * 200 <= owed;
+    let miss_of = |(due, held): (i128, i128)| {
+        let miss = (due - owed).max(owed - due - held) - agreement.limits.tolerance;
+        assert!(miss <= shown, "seed {seed}: {owed} is owed, {due} due and {held} held");
+        miss
+    };
     let bills = agreement.bills(&sources);
     let (due, held) = total(&bills);
     let paid = paid_by_default(&bills);
-    let owed = truth.owed;
-    let miss = (due - owed).max(owed - due - held) - agreement.limits.tolerance;
-    assert!(miss <= agreement.most_hidden, "seed {seed}: {owed} is owed, {due} due and {held} held");
-    let is_complete = missing == 0 && at_rest == AtRest::Reports;
+    let miss = miss_of((due, held));
+    let is_complete = lost == 0 && at_rest == AtRest::Reports;
     assert!(miss <= 0 || !is_complete, "seed {seed}: without a gap, {owed} is owed, {due} due and {held} held");
+    let as_sleeper = (at_rest != AtRest::Reports).then(|| offers.for_sleepers.pay(&sources));
+    let miss = miss.max(as_sleeper.map_or(0, miss_of));
+
     let mut tally = tally.lock().unwrap();
     tally.missed += usize::from(miss > 0);
     tally.largest_miss = tally.largest_miss.max(miss);
@@ -153,19 +187,20 @@ fn drive(agreements: &[Agreement; 2], seed: u64, tally: &Mutex<Tally>) {
         tally.largest_gain = tally.largest_gain.max(paid - owed);
         return;
     }
+    if let Some(pay) = as_sleeper {
+        assert!(gaps > BUDGET_READINGS, "seed {seed}: a silent stop fits the budget");
+        if truth.is_well_within {
+            tally.sleeping.add(settles(pay));
+        }
+        return;
+    }
     tally.honest_loss += owed - paid;
     tally.held.push(held);
-    if truth.is_well_within && missing <= BUDGET_READINGS {
-        let settles = held == 0 && (due - owed).abs() * 200 <= owed;
-        let group = match (stays, lacks_evidence) {
-            (None, _) => &mut tally.without_origin,
-            (_, false) => &mut tally.with_origin,
-            (_, true) => &mut tally.unproved,
-        };
-        group.count += 1;
-        group.settled += usize::from(settles);
+    if truth.is_well_within {
+        let settles = settles((due, held));
+        if gaps <= BUDGET_READINGS { &mut tally.within_budget } else { &mut tally.beyond_budget }.add(settles);
         if !settles {
-            println!("seed {seed}, {at_rest:?}: {missing} readings are missing, {due} is due and {held} held");
+            println!("seed {seed}: {lost} of {gaps} gaps are lost readings, {due} is due and {held} held");
         }
     }
 }
@@ -173,24 +208,28 @@ fn drive(agreements: &[Agreement; 2], seed: u64, tally: &Mutex<Tally>) {
 fn check(trips: u64) {
     let latitude = (approaching(DRIVE_SECONDS) >> 64) as f64 / 1e7;
     let origin = json!({"latitude": latitude.to_string(), "longitude": "13.405"});
-    let agreements = [
-        Agreement::example("cold-chain", |_| ()),
-        Agreement::example("cold-chain", |file| file["parameters"]["origin"] = origin),
-    ];
-    let agreement = &agreements[0];
+    let offers = Offers {
+        without_origin: Agreement::example("cold-chain", |_| ()),
+        with_origin: Agreement::example("cold-chain", |file| file["parameters"]["origin"] = origin.clone()),
+        for_sleepers: Agreement::example("cold-chain", |file| {
+            file["parameters"]["origin"] = origin.clone();
+            file["parameters"]["sleepMeters"] = json!("7500");
+        }),
+    };
+    let agreement = &offers.with_origin;
     let tally = Mutex::default();
-    let drive_from = |first: u64| (first..trips).step_by(THREADS).for_each(|seed| drive(&agreements, seed, &tally));
+    let drive_from = |first: u64| (first..trips).step_by(THREADS).for_each(|seed| drive(&offers, seed, &tally));
     thread::scope(|scope| {
         for first in 0..THREADS as u64 {
             scope.spawn(move || drive_from(first));
         }
     });
-    let Tally { without_origin, with_origin, unproved, missed, largest_miss, mut held, honest_loss, largest_gain } =
+    let Tally { within_budget, beyond_budget, sleeping, missed, largest_miss, mut held, honest_loss, largest_gain } =
         tally.into_inner().unwrap();
     held.sort_unstable();
     let median = held[held.len() / 2];
     let mean = held.iter().sum::<i128>() / held.len() as i128;
-    println!("Without an origin: {without_origin:?}; with one: {with_origin:?}; without evidence: {unproved:?}");
+    println!("Within the budget: {within_budget:?}; beyond it: {beyond_budget:?}; sleeping: {sleeping:?}");
     println!("Honest trips hold {median} cents in the median, and {mean} in the mean");
     println!("{missed} ranges miss, by up to {largest_miss} cents; the review shows {}", agreement.most_hidden);
     let mean_loss = honest_loss / held.len() as i128;
@@ -199,9 +238,8 @@ fn check(trips: u64) {
     );
     let shown = agreement.most_hidden + agreement.limits.tolerance;
     assert!(largest_gain <= shown, "withholding gains more than the review shows");
-    for (Harmless { count, settled }, percent) in [(without_origin, 99), (with_origin, 95)] {
-        assert!(count > 0 && settled * 100 >= count * percent, "fewer than {percent}% settle within 0.5%");
-    }
+    let Harmless { count, settled } = within_budget;
+    assert!(count > 0 && settled * 100 >= count * 99, "fewer than 99% settle within 0.5%");
     assert!(median * 100 < agreement.limits.highest, "the median trip holds 1% of the freight or more");
 }
 
