@@ -169,7 +169,10 @@ async fn long_copied_or_pushed_thing_neither_commands_the_valve_nor_costs_gas() 
     fs::write(&file, model.to_string())?;
     let id = "urn:dev:{{N}}".to_owned();
     let fleet = pervade_contracts::thing_name(outsider, &id);
-    site.attacker.client.things(&IThings::registerFleetCall { id, model: model.to_string().into() }).await?;
+    site.attacker
+        .client
+        .things(&IThings::registerFleetCall { id, model: model.to_string().into_bytes().into() })
+        .await?;
     site.attacker.client.things(&IThings::enrollCall { fleet, instances: vec![vec!["copy".into()]] }).await?;
     site.attacker.client.things(&IThings::offerTransferCall { thing: fleet, to: owner }).await?;
     let refused = site.run(&format!("thing accept {fleet} --offer 1 --description {}", file.display()))?;
