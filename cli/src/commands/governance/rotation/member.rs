@@ -6,13 +6,10 @@ use super::{
 use crate::{
     CliError,
     account::Account,
-    commands::{
-        founding::own_file,
-        governance::{format_wei, members},
-    },
+    commands::{founding::own_file, governance::members},
     remote::Remote,
 };
-use alloy_primitives::{Address, Bytes, U64, U256};
+use alloy_primitives::{Address, Bytes, U64, U256, utils::format_ether};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS};
@@ -192,7 +189,7 @@ impl<'a> Member<'a> {
         let price: U256 = self.node.call("eth_gasPrice", json!([])).await?;
         let amount = self.balance(old).await?.saturating_sub(price.saturating_mul(U256::from(TRANSFER_RESERVE_GAS)));
         if !amount.is_zero() {
-            let funds = format!("{} of {old}", format_wei(amount.saturating_to()));
+            let funds = format!("{} ether of {old}", format_ether(amount).trim_end_matches('0').trim_end_matches('.'));
             // A thief who spends at the same time must not prevent the revocation.
             match slot.former_key(old)?.filter(|_| is_active) {
                 Some(key) => match transfer(&self.account(&key).await?, change.new.address(), amount).await {
