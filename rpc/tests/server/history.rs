@@ -200,8 +200,9 @@ async fn pruned_postdated_reading_fails_only_the_queries_that_name_its_source() 
     let node = TestNode::start_on(spec, options, config(), |_| ()).await;
     let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
     let far_ms = now_ms + 24 * HOUR_MS;
+    let near_ms = now_ms + HOUR_MS;
     let postdated = ObservationRecord { source: OTHER, fleet: None, ..reading(far_ms, 150) };
-    index(&node, vec![vec![postdated], vec![reading(now_ms + HOUR_MS, 250)]]).await;
+    index(&node, vec![vec![postdated], vec![reading(near_ms, 250)]]).await;
     for _ in 0..256 {
         node.storage.put_observations(node.mine().block.number(), &BlockObservations::default()).unwrap();
     }
@@ -215,7 +216,8 @@ async fn pruned_postdated_reading_fails_only_the_queries_that_name_its_source() 
         let gaps = serde_json::from_value::<Option<Vec<HistoryGap>>>(page["gaps"].clone()).unwrap().unwrap_or_default();
         Vec::from_iter(gaps.iter().map(|gap| (gap.reason, gap.from_time_ms.to::<u64>(), gap.to_time_ms.to::<u64>())))
     };
-    let gap = vec![(GapReason::NotSearched, far_ms, far_ms + 1)];
+    // Both readings of the subject are postdated, and the index keeps one summary of them.
+    let gap = vec![(GapReason::NotSearched, near_ms, far_ms + 1)];
     for (filter, expected) in [
         (json!({"subject": DEVICE}), gap.clone()),
         (json!({"property": TEMPERATURE}), gap),
@@ -228,9 +230,9 @@ async fn pruned_postdated_reading_fails_only_the_queries_that_name_its_source() 
     assert_eq!(query(json!({"subject": DEVICE}), usual_ms - 1).await["error"]["code"], 4444);
     assert_eq!(query(json!({"source": OTHER}), usual_ms).await["error"]["code"], 4444);
 
-    // A period that ends before the pruned reading is complete.
-    for (name, value) in [("subject", DEVICE), ("source", OTHER)] {
-        let page = &query(json!({name: value, "toTimeMs": U64::from(far_ms)}), usual_ms).await["result"];
+    // A period that ends before the postdated readings is complete.
+    for (name, value, to_ms) in [("subject", DEVICE, near_ms), ("source", OTHER, far_ms)] {
+        let page = &query(json!({name: value, "toTimeMs": U64::from(to_ms)}), usual_ms).await["result"];
         assert!(page.is_object() && gaps(page).is_empty(), "{name}: {page}");
     }
     let including = json!({"source": OTHER, "toTimeMs": U64::from(far_ms + 1)});
