@@ -180,7 +180,8 @@ impl Context {
         let remedy = format!(
             "run `pervade agreement agent` with the key of that account, or with the admin's and `--for {account}`"
         );
-        Ok(if self.is_revoked(account)? {
+        // If the node's own key is revoked, naming it again does not help.
+        Ok(if self.is_revoked(account)? && !self.keys.contains(&agent) {
             Some(format!(
                 "{account} is revoked and has no working agent on this node, so the arbiter decides its periods; \
                  run `pervade agreement agent --for {account}` with the admin's key"

@@ -97,6 +97,8 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         }
         wait_for_metric(&node, AT_RISK, 0.0).await?;
 
+        // The remedy is a new agent, also for a party that is revoked itself.
+        revoke(north, north.address()).await?;
         revoke(north, agent.address()).await?;
         for command in ["status", &explain] {
             north.wait_for_output(command, |text| text.contains(&problem) && text.contains("--private.key")).await?;
