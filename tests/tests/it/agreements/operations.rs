@@ -326,9 +326,13 @@ async fn start_without_records(market: &Market, cluster: &mut LocalCluster) -> e
     let pending = Deal::offer_changed(market.honest(), truck.shipment("2000.00"), |_| {}).await?;
 
     restore_from_snapshot(market, cluster, true).await?;
-    let [expected @ .., _] = documents(north, ended.id).await?;
-    let [found @ .., _] = eventually(async || documents(retailer, ended.id).await).await?;
-    ensure!(found == expected && found[0][0]["isPaid"] == true, "{found:?} instead of {expected:?}");
+    // Its right to the private readings has ended with the agreement, so only the owner's node can still prove the bill.
+    let [periods, _, invoice, _] = documents(north, ended.id).await?;
+    let query = json!([{ "agreement": ended.id, "period": 0 }]);
+    let found = eventually(async || Ok(retailer.rpc.call("pervade_getInvoice", query.clone()).await?)).await?;
+    ensure!(found == invoice, "{found} instead of {invoice}");
+    let found = retailer.rpc.call("pervade_getAgreement", json!([{ "agreement": ended.id }])).await?;
+    ensure!(found["periods"] == periods && periods[0]["isPaid"] == true, "{found} instead of {periods}");
     pending.accept().await?;
     pending.expect(&[FREIGHT], Decider::Parties).await?;
     wait_for_metric(cluster.node(retailer.index), "pervade_agreements_failing", 0.0).await

@@ -304,7 +304,7 @@ async fn a_customer_is_told_of_a_second_open_offer_for_the_same_devices() {
         let id = market.offer(PUBLIC, &[device], |offer| offer.timing.expiry += u64::from(is_told)).await;
         let request = json!({"agreement": id, "account": reader_key().address()});
         let review: AgreementReview = market.call("pervade_reviewAgreement", request).await;
-        assert_eq!(review.findings.iter().any(|it| it.message.starts_with("Offer 1 for the same devices")), is_told);
+        assert_eq!(review.findings.iter().any(|it| it.message.starts_with("Offer 1 or an amendment")), is_told);
     }
 }
 
