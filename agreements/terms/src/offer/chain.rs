@@ -66,6 +66,13 @@ pub struct Device {
     pub mappings: Vec<B256>,
 }
 
+impl Device {
+    /// Returns the subject that stands for the device itself.
+    pub(crate) fn subject(&self) -> B256 {
+        if self.tag.is_zero() { self.thing } else { self.tag }
+    }
+}
+
 /// The origin of a value that a device has reported.
 #[derive(Debug, Clone, Copy)]
 pub struct Report {

@@ -32,7 +32,7 @@ pub struct OfflineItem {
     pub boundaries: Vec<u64>,
     /// The seconds in which neighbors count.
     pub margin: u64,
-    /// The most that forgiven gaps can hide, as the review shows it. Only a shipment has such gaps.
+    /// The most that forgiven gaps can hide without a frost, as the review shows it. Only a shipment has such gaps.
     pub most_hidden: i128,
 }
 

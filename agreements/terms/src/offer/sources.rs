@@ -61,7 +61,7 @@ pub(super) fn resolve(
     let least = if device.key.is_empty() { device.trust } else { TrustLevel::Device };
     let trust = given.trust.map_or(Ok(least), |it| TrustLevel::try_from(it as u8)).at("trust")?;
     let is_signed = trust == TrustLevel::Device;
-    let own = if device.tag.is_zero() { device.thing } else { device.tag };
+    let own = device.subject();
     let source = Source {
         thing: device.thing,
         device: device.tag,

@@ -17,6 +17,8 @@ pub(crate) struct Subjects {
     has_whole: bool,
     /// Whether the payload names the whole, which is otherwise the device.
     names_whole: bool,
+    /// Whether there can be parts of parts, or parts that the mapping does not name by a listed text.
+    has_unlisted_parts: bool,
 }
 
 impl Subjects {
@@ -43,18 +45,23 @@ impl Subjects {
     /// Adds the subjects of one rule, given the settings that apply to it from the outside in.
     fn add<'a>(&mut self, settings: impl Iterator<Item = &'a DocumentValue>) {
         let mut is_whole = true;
+        let mut is_nested = false;
         for setting in settings.filter(|it| it.as_text() != Some("given")) {
             let Some(operand) = setting.get("part") else {
                 self.names_whole = true;
                 is_whole = true;
                 continue;
             };
+            self.has_unlisted_parts |= is_nested || operand.get("absent").is_some_and(|it| *it != DocumentValue::Null);
+            is_nested = true;
             // The parts of a part follow its name, and are no choice of their own.
             if is_whole {
                 let codes = operand.get("enum").and_then(DocumentValue::as_object);
                 let values = codes.into_iter().flat_map(|codes| codes.values());
                 let names = values.chain(operand.get("otherwise")).chain(operand.get("constant"));
-                let names = Vec::from_iter(names.filter_map(DocumentValue::as_text).map(str::to_owned));
+                let names = Vec::from_iter(names.filter(|it| **it != DocumentValue::Null));
+                self.has_unlisted_parts |= names.iter().any(|it| it.as_text().is_none());
+                let names = Vec::from_iter(names.into_iter().filter_map(DocumentValue::as_text).map(str::to_owned));
                 self.has_other_parts |= names.is_empty();
                 self.parts.extend(names);
                 is_whole = operand.get("absent").is_some() || operand.get("otherwise") == Some(&DocumentValue::Null);
@@ -73,6 +80,20 @@ impl Subjects {
         self.has_whole && !self.names_whole
     }
 
+    /// Returns whether a reading of the device with the subject `own` can have a subject, or `None` if that depends on
+    /// its messages.
+    pub(crate) fn can_give(&self, subject: B256, own: B256) -> Option<bool> {
+        if subject.is_zero() {
+            return Some(true);
+        }
+        // Without any rule, only the format decides.
+        if self.names_whole || !(self.has_whole || self.has_parts()) {
+            return None;
+        }
+        let is_listed = (self.has_whole && subject == own) || self.parts.iter().any(|it| part(own, it) == subject);
+        (is_listed || !(self.has_other_parts || self.has_unlisted_parts)).then_some(is_listed)
+    }
+
     /// Returns the subject with a name, or `None` if the mapping has no such sensor. The device has the ID `id` and the
     /// subject `own`.
     pub(super) fn find(&self, name: &str, id: &str, own: B256) -> Option<B256> {
@@ -89,7 +110,6 @@ impl Subjects {
         let mut names = name.split(SEPARATOR);
         let whole = if self.names_whole { subject(names.next().filter(|it| !self.parts.contains(*it))?) } else { own };
         let is_known = |part: &str| self.has_other_parts || self.parts.contains(part);
-        let part = |whole: B256, name: &str| keccak256([whole.as_slice(), name.as_bytes()].concat());
         names.clone().next().is_none_or(is_known).then(|| names.fold(whole, part))
     }
 
@@ -99,11 +119,15 @@ impl Subjects {
         let prefix = if self.names_whole { format!("{whole}{SEPARATOR}") } else { String::new() };
         let mut choices = Vec::from_iter(self.parts.iter().map(|part| format!("{prefix}{part}")));
         if self.has_other_parts {
-            choices.push(format!("{prefix}NAME (the name or number of a sensor in the messages)"));
+            choices.push(format!("the sensors in its messages by name or number (such as {prefix}1)"));
         }
         if self.has_whole {
             choices.push(format!("{whole} (the built-in or first sensor)"));
         }
         choices.join(", ")
     }
+}
+
+fn part(whole: B256, name: &str) -> B256 {
+    keccak256([whole.as_slice(), name.as_bytes()].concat())
 }

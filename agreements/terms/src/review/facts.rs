@@ -2,7 +2,6 @@
 use super::{
     items::{VARIANTS_MAX, variants},
     timeline::{all_sources, parameters_after, parameters_from},
-    trips::most_hidden,
 };
 use crate::{
     LIMITS,
@@ -12,7 +11,7 @@ use crate::{
         calendar::{format_duration, format_time},
         gap_bearer, last_segment, properties_of,
     },
-    parameters::{Scales, Schema, TemplateKind},
+    parameters::{Scales, Schema, TemplateKind, int},
     templates,
     view::visible,
 };
@@ -72,8 +71,9 @@ pub(super) fn exposure(offer: &Offer, annex: &Annex) -> [i128; 2] {
         let tolerance = 0i128.saturating_add_unsigned(item.tolerance);
         let beyond_cap = if item.gapCap == 0 { 0 } else { width.saturating_sub_unsigned(item.gapCap) };
         let protected = beyond_cap.max(tolerance);
+        // A load that starts frozen, or thaws at open doors, breaks no assumption. So a gap can hide the whole freight.
         let of_parameters =
-            |bytes: &Bytes| shipment.as_ref().and_then(|it| it.decode(bytes)).map_or(0, |raw| most_hidden(&raw));
+            |bytes: &Bytes| shipment.as_ref().and_then(|it| it.decode(bytes)).map_or(0, |raw| int(&raw["price"]));
         let hidden = parameters_from(item, 0).map(|it| *forgiven.entry(it).or_insert_with(|| of_parameters(it))).max();
         let losses = match gap_bearer(offer.money.gapBearer) {
             GapBearer::Supplier => [width, protected.saturating_add(hidden.unwrap_or(0))],

@@ -247,6 +247,8 @@ fn why_silent(source: &Source, device: &Device, mapping: &MappingDocument) -> Op
     let is_signed = !source.key.is_empty();
     if !mapping.properties.iter().any(|it| it.id == source.property && mapping.reads(it)) {
         Some("the mapping never reads the property")
+    } else if gives_subject(source, device, mapping) == Some(false) {
+        Some("the mapping never gives the property the subject that the offer names")
     } else if !device.mappings.is_empty() && !device.mappings.contains(&source.mappingId) {
         Some("the device uses another mapping, even if its rules are the same")
     } else if device.id.is_some() && is_signed && (source.keyType, &source.key) != (device.key_type, &device.key) {
@@ -259,6 +261,12 @@ fn why_silent(source: &Source, device: &Device, mapping: &MappingDocument) -> Op
     } else {
         None
     }
+}
+
+/// Returns whether the mapping can give a source's subject, or `None` if that depends on the device's messages.
+fn gives_subject(source: &Source, device: &Device, mapping: &MappingDocument) -> Option<bool> {
+    let property = mapping.properties.iter().find(|it| it.id == source.property)?;
+    mapping.subjects(property).can_give(source.subject, device.subject())
 }
 
 /// Returns whether a source would have no readings, because of the registry or because its device reports only other values.
@@ -290,6 +298,14 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
     } else if counted.is_none() && reports_only_others(source, &reports) {
         let message = format!("{name} reports values, but not the property and the subject that the offer names.");
         review.findings.add("silent-source", Risk::Parties, message);
+    }
+    // The review already says that nothing confirms a device which the account may not read.
+    let is_unconfirmed = device.id.is_some() && counted.is_none() && reports.is_empty();
+    let mapping = review.chain.mapping(source.mappingId)?;
+    if is_unconfirmed && mapping.is_some_and(|it| gives_subject(source, &device, &it).is_none()) {
+        let message = "A source names a subject that comes from its device's messages, and no reading has confirmed \
+                       it yet. If it is misspelled or absent, no reading counts.";
+        review.findings.add("unverified-source", Risk::Nobody, message.to_owned());
     }
     let delay = reports.iter().filter(|it| it.property == source.property).map(|it| it.delay_seconds).min();
     if let Some(delay) = delay.filter(|it| counted.is_none() && *it > DAY).map(format_duration) {

@@ -41,7 +41,7 @@ pub(super) struct Figures {
     /// The time that the cases cover, if that is only the start of a period.
     pub cut_seconds: Option<u64>,
     /// Why the terms pay for some missing readings, as the end of a sentence.
-    pub leniency: &'static str,
+    pub leniency: String,
 }
 
 impl Figures {
@@ -86,10 +86,15 @@ impl Figures {
         };
         let leniency = match cases.schema.kind {
             Some(TemplateKind::ColdChain) if assumes_sleep(raw) => {
-                ", because short gaps are forgiven and a silent tracker can count as parked"
+                ", because short gaps are forgiven and a silent tracker can count as parked".to_owned()
             }
-            Some(TemplateKind::ColdChain) if most_hidden(raw) > 0 => ", because short gaps are forgiven",
-            _ => "",
+            Some(TemplateKind::ColdChain) => format!(
+                ", because a gap can hide a frost. Forgiven gaps hide at most {} unless the load starts frozen, or \
+                 freezes or thaws faster than {} °C per hour",
+                currency.show(most_hidden(raw)),
+                decimal(&raw["probe"]["maxChangePerHour"], 2)
+            ),
+            _ => String::new(),
         };
         Self { charge, deductions, leniency, ..Self::default() }
     }
@@ -170,7 +175,7 @@ pub(super) fn of_offer(review: &Review<'_>) -> Result<Vec<String>, OfferError> {
     sentences
         .extend((!conditions.is_empty()).then(|| format!("A party can end it alone {}.", conditions.join(", and "))));
 
-    sentences.push(gaps(review, figures.leniency));
+    sentences.push(gaps(review, &figures.leniency));
     let mut examples = format!("Without any reading, {} is paid.", currency.show(figures.silent));
     if figures.outage_loss != 0 {
         let loss = currency.show(figures.outage_loss.saturating_abs());
@@ -224,7 +229,7 @@ pub(super) fn of_amendment(review: &Review<'_>, replaced: Replaced<'_>) -> Resul
     let earliest = earliest_change(replaced, &annex.items);
     sentences.extend(earliest.map(|time| format!("Bills change from {}.", format_time(time, review.zone))));
     if exposure(offer, annex) != exposure(replaced.offer, replaced.annex) {
-        sentences.push(gaps(review, review.figures.as_ref().map_or("", |it| it.leniency)));
+        sentences.push(gaps(review, review.figures.as_ref().map_or("", |it| it.leniency.as_str())));
     }
     Ok(sentences.iter().map(|it| visible(it)).collect())
 }

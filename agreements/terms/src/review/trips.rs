@@ -28,7 +28,8 @@ const HALF_TURN: i128 = 1_800_000_000;
 /// Returns the most by which forgiven gaps can change the freight of raw parameters, or zero for other terms.
 ///
 /// They can hide their own length outside the band, and one more step at each end of the trip. That can also decide
-/// the mean temperature. Freezing is never forgiven. A silence that counts as a stop can hide that there was no delivery.
+/// the mean temperature. A silence that counts as a stop can hide that there was no delivery. An unseen frost is not
+/// counted here: it is worth the whole freight.
 pub(crate) fn most_hidden(raw: &Value) -> i128 {
     if assumes_sleep(raw) {
         return int(&raw["price"]);
@@ -142,7 +143,8 @@ pub(super) fn check(
     add("false-delivery", risk, silence.into());
     let message = "The freight is held unless the tracker has a fix inside the destination. For a covered dock, let the \
                    radius include the road to it. If the tracker only repeats one position there, which may be stale, \
-                   the bill waits for the end of the period.";
+                   the bill waits for the end of the period. A tracker that sticks there until then, while the truck \
+                   drives on, looks like a parked one and earns the freight.";
     add("false-delivery", Risk::Nobody, message.into());
 
     let message = if place(raw, "origin").is_none() {

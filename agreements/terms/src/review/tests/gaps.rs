@@ -24,16 +24,15 @@ fn a_carrier_sees_what_lost_messages_and_an_outage_cost() {
 
 #[test]
 fn a_cap_moves_the_cost_of_gaps_to_the_other_party() {
-    let summary = |changes| World::brief("cold-chain").with(changes).offered_by("seller").summary.join(" ");
-    assert!(
-        summary(json!({})).contains("the supplier up to 2000.00 EUR per period, and the customer up to 610.00 EUR")
-    );
-    // The customer can pay all but the cap for a frozen load, and the forgiven gaps come on top.
-    let capped = summary(json!({"gapCap": "1500"}));
-    assert!(
-        capped.contains("up to 1500.00 EUR beyond the estimate") && capped.contains("customer up to 1100.00"),
-        "{capped}"
-    );
+    let machine = || World::brief("availability").with(json!({"gapsBorneBy": "supplier"}));
+    let item = machine().draft("seller").unwrap().annex.items.remove(0);
+    let cap = (item.highest - item.lowest) / 100 - 100;
+    let expected = "the customer up to 100.00 EUR";
+    assert!(!machine().offered_by("seller").summary.join(" ").contains(expected));
+    // The customer can pay all but the cap for a machine that was down.
+    let capped = machine().with(json!({"gapCap": cap.to_string()})).offered_by("seller").summary.join(" ");
+    assert!(capped.contains(&format!("up to {cap}.00 EUR beyond the estimate")), "{capped}");
+    assert!(capped.contains(expected), "{capped}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! An offer names one of a device's sensors.
 use super::world::{World, bundled, document};
+use crate::offer::{Report, last_segment};
 use alloy_primitives::{B256, keccak256};
 use pervade_semantics::subject;
 use serde_json::{Value, json};
@@ -48,10 +49,41 @@ fn the_probe_of_a_device_that_an_envelope_names_follows_that_name() {
 }
 
 #[test]
+fn only_a_mapping_that_lists_its_subjects_rules_one_out() {
+    let own = B256::repeat_byte(1);
+    let gives = |model: &str, program: &str, property: &str| {
+        let mapping = document(&bundled(&format!("{model}/{program}.mapping")), &bundled(&format!("{model}/model")));
+        let subjects = mapping.subjects(mapping.properties.iter().find(|it| last_segment(it) == property).unwrap());
+        [B256::ZERO, own, part(own, "probe"), part(own, "2")].map(|it| subjects.can_give(it, own))
+    };
+    assert_eq!(gives("cold-chain", "json-tracker", "Temperature"), [true, true, false, false].map(Some));
+    assert_eq!(gives("climate", "dragino-lht65", "Temperature"), [true, true, true, false].map(Some));
+    assert_eq!(gives("smart-meter", "ocpp", "ActiveEnergy")[2..], [None, None]);
+    assert_eq!(gives("custody", "epcis", "Temperature"), [Some(true), None, None, None]);
+}
+
+#[test]
+fn the_review_notes_a_computed_subject_until_a_reading_confirms_it() {
+    let is_noted = |world: &World| {
+        world.offered_by("seller").findings.iter().any(|it| it.message.contains("no reading has confirmed"))
+    };
+    let mut machine = World::brief("availability");
+    assert!(is_noted(&machine));
+    let draft = machine.draft("seller").unwrap();
+    let source = &draft.annex.items[0].sources[0];
+    let report = Report { mapping: B256::ZERO, subject: source.subject, property: source.property, delay_seconds: 0 };
+    machine.reports.push(report);
+    assert!(!is_noted(&machine));
+    assert!(!is_noted(&World::brief("cold-chain")));
+}
+
+#[test]
 fn an_offer_must_choose_a_connector() {
     let charger = bundled("smart-meter/ocpp.mapping");
     let choose = |name| resolve(&charger, "smart-meter", "ActiveEnergy", name);
-    assert!(choose(None).is_err_and(|error| error.ends_with("NAME (the name or number of a sensor in the messages)")));
+    assert!(
+        choose(None).is_err_and(|error| error.ends_with("the sensors in its messages by name or number (such as 1)"))
+    );
     let (connector, own) = choose(Some("2")).unwrap();
     assert_eq!([connector, choose(Some("2#L1")).unwrap().0], [part(own, "2"), part(part(own, "2"), "L1")]);
 }

@@ -22,23 +22,59 @@ fn shipment(changes: Value) -> World {
 #[test]
 fn the_review_shows_the_most_that_forgiven_gaps_can_hide() {
     // The budget and two steps of 7m 30s cost 100.00 per hour, and the mean temperature costs 500.00.
-    // The tolerance adds 10.00.
     for (changes, expected) in [
-        (json!({}), "610.00"),
-        (json!({"parameters.forgivenSeconds": "0s", "parameters.meanPenalty": "0"}), "35.00"),
+        (json!({}), "600.00"),
+        (json!({"parameters.forgivenSeconds": "0s", "parameters.meanPenalty": "0"}), "25.00"),
         (json!({"parameters.penaltyPerHour": "6000"}), "2000.00"),
     ] {
         let summary = shipment(changes).offered_by("seller").summary.join(" ");
-        assert!(summary.contains(&format!("the customer up to {expected} EUR, because short gaps are")), "{summary}");
+        assert!(summary.contains(&format!("Forgiven gaps hide at most {expected} EUR unless")), "{summary}");
+    }
+}
+
+#[test]
+fn an_unseen_frost_puts_the_whole_freight_at_stake() {
+    for rate in ["12", "30"] {
+        let summary =
+            shipment(json!({"parameters.probe.maxChangePerHour": rate})).offered_by("seller").summary.join(" ");
+        assert!(summary.contains("the customer up to 2000.00 EUR, because a gap can hide a frost."), "{summary}");
+        assert!(
+            summary.contains(&format!("starts frozen, or freezes or thaws faster than {rate} °C per")),
+            "{summary}"
+        );
+    }
+    assert!(!World::brief("metered").offered_by("seller").summary.join(" ").contains("frost"));
+}
+
+#[test]
+fn the_review_says_that_a_stuck_tracker_can_earn_the_freight() {
+    let found = ["cold-chain", "metered"].map(|it| notes(&World::brief(it), "false-delivery"));
+    assert_eq!(found.map(|it| it.contains("looks like a parked one and earns the freight")), [true, false]);
+}
+
+#[test]
+fn a_subject_that_the_mapping_never_gives_is_silent_before_any_report() {
+    for (subject, is_silent, perfect) in
+        [("probe", true, "0.00 + 2000.00"), ("urn:example:truck-7", false, "2000.00 + 0.00")]
+    {
+        let sources = json!([
+            {"device": "urn:example:truck-7", "property": "geo"},
+            {"device": "urn:example:truck-7", "property": "Temperature", "subject": subject},
+        ]);
+        let review = shipment(json!({"sources": sources})).offered_by("seller");
+        assert_eq!(objections(&review).contains("silent-source"), is_silent, "{subject}");
+        assert_eq!(amounts(&review)[0], perfect);
     }
 }
 
 #[test]
 fn a_tracker_that_may_sleep_puts_the_whole_freight_at_stake() {
-    for (meters, expected) in [("6000", "2000.00"), ("0", "610.00")] {
+    for (meters, expected) in
+        [("6000", "short gaps are forgiven and a silent tracker"), ("0", "a gap can hide a frost")]
+    {
         let changes = json!({"parameters.sleepMeters": meters});
         let summary = shipment(changes).offered_by("seller").summary.join(" ");
-        assert!(summary.contains(&format!("the customer up to {expected} EUR")), "{summary}");
+        assert!(summary.contains(&format!("the customer up to 2000.00 EUR, because {expected}")), "{summary}");
     }
 }
 
