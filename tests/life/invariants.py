@@ -27,13 +27,12 @@ def check(consortium, is_final=False):
 
 
 def check_at_the_end(consortium):
-    """Waits for the bills of the period in which the last event has happened, and asks for all bills again."""
+    """Waits for the bills of the period in which the last event has happened, and asks for all readings and bills again."""
     now = int(time.time())
     end = now + (consortium.supply_start - now) % PERIOD_SECONDS
     until("the last period ends", lambda: consortium.site.acknowledged_until() >= end + NEIGHBOR_SECONDS)
     for node in consortium.nodes():
-        node.settled_periods.clear()
-        node.proved_periods.clear()
+        node.note_start()
     check(consortium, is_final=True)
 
 
@@ -64,19 +63,27 @@ def find_lost_reading(consortium, member, meter, last):
     elif meter.is_private and member is not consortium.supplier:
         return find_leak(member.node, meter)
 
-    copies = {f"a query on {node.name}": query(node, meter) for node in member.nodes()}
-    if member.sink:
-        copies[f"the sink of {member.name}"] = (member.sink.readings(meter), member.sink.gaps(meter))
-    for place, (readings, gaps) in copies.items():
-        if false := [it for it in readings if meter.registers.get(it[0]) != it[1]]:
-            return f"{place} has readings that {meter.id} has not sent: {false}"
-        expected = [it for it in meter.times(first, last) if not any(it in gap for gap in gaps)]
-        if lost := sorted(set(expected) - {it for it, _ in readings}):
-            return f"{place} lacks {len(lost)} of {len(expected)} readings of {meter.id}, from {lost[0]} to {lost[-1]}"
+    for node in member.nodes():
+        # Queries are expensive, so a process returns the older readings only once, and again at the end.
+        start = max(first, node.queried_until[meter] + 1)
+        if start <= last and (problem := find_difference(meter, meter.times(start, last), *query(node, meter, start))):
+            return f"a query on {node.name} {problem}"
+        node.queried_until[meter] = last
+    sink = member.sink
+    if sink and (problem := find_difference(meter, meter.times(first, last), sink.readings(meter), sink.gaps(meter))):
+        return f"the sink of {member.name} {problem}"
 
     if member is consortium.supplier:
         missed = {it for it in meter.excursions if it <= last} - member.sink.alarms(meter)
         return missed and f"the sink of {member.name} lacks the alarms of {meter.id} at {sorted(missed)}"
+
+
+def find_difference(meter, times, readings, gaps):
+    if false := [it for it in readings if meter.registers.get(it[0]) != it[1]]:
+        return f"has readings that {meter.id} has not sent: {false}"
+    expected = [it for it in times if not any(it in gap for gap in gaps)]
+    if lost := sorted(set(expected) - {it for it, _ in readings}):
+        return f"lacks {len(lost)} of {len(expected)} readings of {meter.id}, from {lost[0]} to {lost[-1]}"
 
 
 def find_leak(node, meter):
@@ -86,11 +93,11 @@ def find_leak(node, meter):
         return "not a reader" not in str(refusal) and refusal
 
 
-def query(node, meter):
+def query(node, meter, start=0):
     """Returns a node's readings as pairs of a time and a value, and the times that it reports as pruned or lost."""
     readings = set()
     gaps = []
-    criteria = {"source": meter.thing, "fromBlock": "earliest"}
+    criteria = {"source": meter.thing, "fromBlock": "earliest", "fromTimeMs": hex(1_000 * start)}
     while True:
         page = node.rpc("pervade_getObservations", criteria)
         values = [it["observation"] for it in page["observations"]]

@@ -22,6 +22,8 @@ class Node:
         # The periods that this process has shown as settled, and those that it has invoiced and proved, by agreement.
         self.settled_periods = defaultdict(set)
         self.proved_periods = defaultdict(set)
+        # The time through which this process has returned each meter's readings.
+        self.queried_until = defaultdict(int)
 
     def start(self, flags=""):
         # All nodes share one host. Reviews can exceed the default time for a call in a development build.
@@ -33,6 +35,7 @@ class Node:
     def note_start(self):
         """Forgets what the node has shown, because a new process may have lost records."""
         self.has_been_ready = False
+        self.queried_until.clear()
         self.settled_periods.clear()
         self.proved_periods.clear()
 
