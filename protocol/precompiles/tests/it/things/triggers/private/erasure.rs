@@ -142,7 +142,8 @@ fn a_tombstone_spares_the_agreements_into_whose_days_a_message_can_reach() {
     fleet.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
     let expired = expire(&mut fleet).unwrap();
     assert_eq!((expired.firstDay, expired.lastDay), (first - 3, first - 1), "the long batch delays no day");
-    assert_eq!(expired.spared, [SparedDays { device: TRUCK, firstDay: first, lastDay: last }]);
+    // One exception stands for all holds that start after the last expired day.
+    assert_eq!(expired.spared, [SparedDays { device: B256::ZERO, firstDay: first, lastDay: u32::MAX }]);
     fleet.hold(0, 0);
     fleet.wait(10 * DAY_SECONDS);
     assert_eq!(expire(&mut fleet).map(|found| (found.firstDay, found.lastDay)), Some((first, first)));
