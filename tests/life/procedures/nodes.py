@@ -22,6 +22,11 @@ def miss_a_reading(consortium):
     until("the meters report", lambda: consortium.site.acknowledged_until() > before)
 
 
+def outgrow_the_founding(consortium):
+    """Lets the chain reach a block after the first offers at which peers make a snapshot, which is a power of two."""
+    consortium.grow_to(1 << consortium.founded_block.bit_length())
+
+
 @procedure(of=NAMES)
 def restart(consortium, member):
     member.node.stop()
@@ -45,6 +50,7 @@ def back_up(consortium, member):
 def restore(consortium, member):
     """Loses the machine, and restores the last backup."""
     node = member.node
+    outgrow_the_founding(consortium)
     # A private batch that no other node has fetched yet would be lost, as the book says.
     with consortium.site.uplink:
         invariants.check_readings(consortium)
@@ -57,6 +63,7 @@ def restore(consortium, member):
 @procedure(of=PRUNERS)
 def sync_from_snapshot(consortium, member):
     """Replaces the database, as after a corruption."""
+    outgrow_the_founding(consortium)
     member.node.stop()
     shutil.rmtree(member.node.directory / "data/db")
     member.node.start(SNAPSHOT)
@@ -104,6 +111,7 @@ def await_pruned(consortium, node):
 
 @procedure(of=PARTIES, only_if=lambda member: not member.second_node)
 def add_second_node(consortium, member):
+    outgrow_the_founding(consortium)
     second = Node(consortium.scope, f"{member.name}-second")
     member.node.cli(f"member second-node {second.directory} --host 127.0.0.1 --port {second.peer_port} --dir . {member.admin}")
     member.node.cli("admin reload")
