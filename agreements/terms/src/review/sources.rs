@@ -305,7 +305,7 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
     if is_unconfirmed && mapping.is_some_and(|it| gives_subject(source, &device, &it).is_none()) {
         let message = "A source names a subject that comes from its device's messages, and no reading has confirmed \
                        it yet. If it is misspelled or absent, no reading counts.";
-        review.findings.add("unverified-source", Risk::Nobody, message.to_owned());
+        review.findings.add("unverified-source", Risk::Nobody, message);
     }
     let delay = reports.iter().filter(|it| it.property == source.property).map(|it| it.delay_seconds).min();
     if let Some(delay) = delay.filter(|it| counted.is_none() && *it > DAY).map(format_duration) {
