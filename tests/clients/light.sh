@@ -25,7 +25,7 @@ changed='Changed(bytes32 indexed database, bytes32 indexed table, bytes32 indexe
 rows=("$(word 1) 31" "$(word 2) 40" "$(bytes 32) 40" "$(word $((1 << 32))) 200")
 
 start() {
-  (cd "$state/node0" && exec "$pervade" node --config node.toml --http.port "$port" --ws.port "$port" --port 0 --metrics 127.0.0.1:0) >> "$state/log" 2>&1 &
+  (cd "$state/node0" && unset PERVADE_PASSWORD && exec "$pervade" node --config node.toml --http.port "$port" --ws.port "$port" --port 0 --metrics 127.0.0.1:0) >> "$state/log" 2>&1 &
   node=$!
   eventually cast chain-id
 }
