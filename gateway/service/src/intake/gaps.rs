@@ -4,8 +4,7 @@
 //! since the start of a gap: a period in which the gateway was down, disconnected, paused, overloaded or out of journal
 //! space, or in which the connection was silent and may have stalled.
 //!
-//! A backlog has arrived once the source has had enough time for it, has been silent for longer than a stall, or has
-//! long been sending much more slowly than it has shown that it can.
+//! A backlog has arrived once the source has had enough time for it, or has been silent for longer than a stall.
 
 /// The longest delay that does not count as a gap, in milliseconds.
 pub(super) const DELAY_MS_MAX: u64 = 2_000;
@@ -15,10 +14,6 @@ const ACKNOWLEDGMENT_MS_MAX: u64 = 1_000;
 pub(super) const STALL_MS_MAX: u64 = 60_000;
 /// The time that a backlog may take to arrive, as a multiple of the length of its gap.
 const CATCH_UP_FACTOR: u64 = 2;
-/// The factor by which a source must slow down, and the number of seconds with messages for which it must stay that slow,
-/// for its backlog to count as delivered.
-const SLOWDOWN_FACTOR: u64 = 4;
-const SLOWDOWN_SECONDS: u64 = STALL_MS_MAX / 1_000;
 /// The time without an interruption after which a source that is never silent counts as drained, in milliseconds.
 const DRAIN_MS_MAX: u64 = 600_000;
 
@@ -47,29 +42,13 @@ pub(crate) struct Gaps {
     disconnected_ms: u64,
     /// The start of the current session, before which it can have no messages.
     session_ms: u64,
-    /// The number of messages in the second of the last one.
-    rate: u64,
-    /// The highest number in any second of the gap.
-    peak_rate: u64,
-    /// The number of seconds in a row, since the last interruption, whose messages were far fewer than that.
-    slow_seconds: u64,
 }
 
 impl Gaps {
     /// Starts with a gap since `complete_until_ms`, which is 0 if the subscription has never had a message.
     pub(crate) fn new(complete_until_ms: u64, now_ms: u64) -> Self {
         let gap = Some(Gap { start_ms: complete_until_ms, caught_up_ms: None, stall_ms: STALL_MS_MAX });
-        Self {
-            gap,
-            received_ms: 0,
-            running_ms: now_ms,
-            interrupted_ms: now_ms,
-            disconnected_ms: now_ms,
-            session_ms: 0,
-            rate: 0,
-            peak_rate: 0,
-            slow_seconds: 0,
-        }
+        Self { gap, received_ms: 0, running_ms: now_ms, interrupted_ms: now_ms, disconnected_ms: now_ms, session_ms: 0 }
     }
 
     /// Returns the time before which the source has no undelivered message.
@@ -98,8 +77,6 @@ impl Gaps {
 
     /// Opens or extends the gap, and allows its backlog to stall for another `stall_ms`.
     fn interrupt(&mut self, stall_ms: u64, now_ms: u64) {
-        self.peak_rate = if self.gap.is_some() { self.peak_rate } else { 0 };
-        self.slow_seconds = 0;
         let stall_ms = self.gap.map_or(0, |gap| gap.stall_ms).saturating_add(stall_ms).min(STALL_MS_MAX);
         self.gap = Some(Gap { start_ms: self.complete_until_ms(), caught_up_ms: None, stall_ms });
         self.interrupted_ms = now_ms;
@@ -140,24 +117,11 @@ impl Gaps {
         self.running_ms = now_ms;
     }
 
-    /// Counts a message toward the rate at which the source delivers.
-    fn count(&mut self, arrived_ms: u64) {
-        if arrived_ms / 1_000 != self.received_ms / 1_000 {
-            let rate = std::mem::take(&mut self.rate);
-            self.peak_rate = self.peak_rate.max(rate);
-            let is_slow = rate > 0 && rate * SLOWDOWN_FACTOR <= self.peak_rate;
-            self.slow_seconds = if is_slow { self.slow_seconds + 1 } else { 0 };
-        }
-        self.rate += 1;
-    }
-
     /// Records a message and returns the earliest time at which the source can have had it.
     pub(crate) fn on_message(&mut self, arrived_ms: u64, now_ms: u64) -> u64 {
         let is_late = now_ms.saturating_sub(self.running_ms.min(arrived_ms)) > DELAY_MS_MAX;
-        self.count(arrived_ms);
         if !is_late {
-            let has_slowed_down = self.slow_seconds >= SLOWDOWN_SECONDS;
-            self.gap.take_if(|gap| has_slowed_down || gap.caught_up_ms.is_some_and(|time_ms| time_ms <= arrived_ms));
+            self.gap.take_if(|gap| gap.caught_up_ms.is_some_and(|caught_up_ms| caught_up_ms <= arrived_ms));
         }
         if is_late || self.gap.is_none() && arrived_ms.saturating_sub(self.received_ms) > DELAY_MS_MAX {
             self.on_interruption(now_ms);
@@ -212,18 +176,6 @@ mod tests {
             let caught_up = resumed + CATCH_UP_FACTOR * (resumed - start);
             assert_eq!(stream(&mut gaps, resumed, caught_up - 100), start);
             assert_eq!(stream(&mut gaps, caught_up, caught_up), caught_up - 100 - DELAY_MS_MAX);
-        }
-    }
-
-    #[test]
-    fn busy_source_has_delivered_the_backlog_of_a_long_outage_once_it_slows_down() {
-        // The source sends ten messages in each second after the first.
-        for (first_rate, has_slowed_down) in [(10 * SLOWDOWN_FACTOR, true), (10 * SLOWDOWN_FACTOR - 1, false)] {
-            let mut gaps = Gaps::new(1, START);
-            assert!((0..first_rate).all(|_| gaps.on_message(START, START) == 1));
-            let end = START + 1_000 + SLOWDOWN_SECONDS * 1_000;
-            assert_eq!(stream(&mut gaps, START + 1_000, end - 100), 1);
-            assert_eq!(stream(&mut gaps, end, end), if has_slowed_down { end - 100 - DELAY_MS_MAX } else { 1 });
         }
     }
 
