@@ -7,7 +7,7 @@ use crate::{
     testnet::{API_KEYS_FILE, CONFIG_FILE, DATA_DIR, GENESIS_FILE, KEYSTORE_FILE, NODE_KEY_FILE, PASSWORD_FILE},
 };
 use serde::Deserialize;
-use std::{fs, path::Path};
+use std::{fs, net::IpAddr, path::Path};
 use toml::Spanned;
 
 const GATEWAY_FILE: &str = "gateway.toml";
@@ -64,6 +64,9 @@ pub(super) fn write(
         }
     };
     let addr = if local.is_some() && host == "127.0.0.1" { host } else { any };
+    // A node answers at every IP address anyway, and a node with unlocked accounts refuses any other name in this list.
+    let has_name = host != "localhost" && host.parse::<IpAddr>().is_err();
+    let vhosts = if has_name { format!("\"localhost\", \"{host}\"") } else { "\"localhost\"".to_owned() };
     let metrics_port = local.map_or(http_port.saturating_add(METRICS_PORT_OFFSET), |local| local.metrics_port);
     let is_closed = local.is_none_or(|local| local.is_closed);
     let owners = (1..=local.map_or(0, |local| local.founders)).map(|member| member.to_string());
@@ -108,7 +111,7 @@ password = "{agent_password}"
 [http]
 addr = "{rpc_addr}"
 port = {http_port}
-vhosts = ["localhost", "{host}"]
+vhosts = [{vhosts}]
 explorer = true
 {namespaces}
 [ws]
