@@ -62,11 +62,6 @@ pub(super) async fn admin(member: &Member<'_>) -> Result<(), Interruption> {
             member.name_agent(old, agent).await?;
         }
     }
-    let warning = format!(
-        "the things and agreements of {old} continue, but no one can change them or withdraw their money while it is \
-         revoked. If no one else has that key, `pervade member add-account {old}` restores it"
-    );
-    print_field("warning", &warning);
     Ok(slot.end()?)
 }
 
