@@ -56,6 +56,7 @@ fn bill_200_households(offer: &OfferFile, period: Range<i64>) {
             let [import, export] = match (household, (time - ELEVEN).abs() / QUARTER) {
                 (1, 1) | (2, 0) | (3, 2..=9) => [0; 2],
                 (4, 1) => values.map(|value| value + 40_000_000),
+                (5, 1) if time < ELEVEN => values.map(|value| value + 40_000_000),
                 _ => values,
             };
             csv += &format!("{time},{import},{export}\n");
@@ -77,6 +78,9 @@ fn bill_200_households(offer: &OfferFile, period: Range<i64>) {
             // Without the reading at 11:00, the half hour around it could have had either price.
             assert!((due..=due + held).contains(&owed), "{owed}: {:?}", bill.amounts);
             assert!((held * 100_000 - undecided).abs() < 100_000, "{undecided}: {:?}", bill.amounts);
+        } else if household == 4 {
+            // Unlike the single spike of household 5, two that count up could be the readings of a second counter.
+            assert!(held > 0 && (due..=due + held).contains(&owed), "{owed}: {:?}", bill.amounts);
         } else {
             assert_eq!((due, held), (owed, 0), "household {household}");
         }
