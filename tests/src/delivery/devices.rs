@@ -76,19 +76,22 @@ impl Devices {
     /// Waits until every gateway receives the messages of every device. A broker drops what is published before that.
     pub(super) async fn await_subscriptions(&mut self, testbed: &Testbed) -> eyre::Result<()> {
         let sources = if testbed.scenario.is_fleet() { 1 } else { self.count };
-        let is_subscribed = |status: &serde_json::Value| {
+        let subscribed = |status: &serde_json::Value| {
             let rejections = status["rejections"].as_array().into_iter().flatten();
             rejections
                 .filter(|one| {
                     one["reason"].as_str().is_some_and(|text| text.contains("zlib") || text.contains("is private"))
                 })
                 .count()
-                == sources
         };
         wait_until("the gateways' subscriptions", async || {
-            self.send((0..sources).map(|device| (device, PROBE.concat())).collect()).await?;
             testbed.check_processes().await?;
-            Ok(testbed.gateway_statuses().await.iter().all(is_subscribed))
+            // One source at a time, because unpacking the probes of all could starve a gateway that is still subscribing.
+            let next = testbed.gateway_statuses().await.iter().map(subscribed).min().unwrap_or(sources);
+            if next < sources {
+                self.send(vec![(next, PROBE.concat())]).await?;
+            }
+            Ok(next >= sources)
         })
         .await
     }
