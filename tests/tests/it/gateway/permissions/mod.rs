@@ -25,7 +25,7 @@ const NOT_ALLOWED: u16 = 7;
 struct Run {
     site: Site,
     model: Model,
-    /// The gas of the reports for each tenant's things since the gateway started.
+    /// The gas of the reports for each tenant's things.
     gas: [u64; TENANTS],
     /// The number of reports, which are the only transactions that the gateway may send.
     reports: u64,
@@ -118,7 +118,14 @@ impl Run {
     /// the gateway has dealt with them.
     async fn closing(&mut self) -> eyre::Result<()> {
         self.site.restart().await?;
-        self.gas = [0; TENANTS];
+        // The budgets come from the journal, which can lack the last charges before a kill.
+        let has_budgets = async || Ok(self.site.gas_used(&self.site.status().await?).iter().all(Option::is_some));
+        wait_until("the tenants' budgets", has_budgets).await?;
+        let kept = self.site.gas_used(&self.site.status().await?);
+        for (gas, kept) in self.gas.iter_mut().zip(kept.into_iter().flatten()) {
+            ensure!(kept <= *gas, "the restart has raised a tenant's gas from {gas} to {kept}");
+            *gas = kept;
+        }
         for tenant in [ALICE, BOB] {
             let thing = self.register(tenant, Form { key_in: Some("query"), ..Form::honest(tenant) }, tenant).await?;
             self.act(tenant, thing, Change::Request(InvokeAction)).await?;
