@@ -242,7 +242,10 @@ impl World {
             check("new settings", now == owner && after.settings != before.settings, is_enrolled);
             check("a request", !after.requests.is_subset(&before.requests), granted.request == Some(thing));
             let mut observed = self.logs.iter().filter_map(ISemantics::Observed::from_log);
-            let has_reported = after.latest != before.latest || observed.any(|observed| observed.source == thing);
+            // A transfer or a retirement clears the latest value, and is checked above.
+            let is_cleared = after.latest.is_none() && after.settings != before.settings;
+            let has_new_value = after.latest != before.latest && !is_cleared;
+            let has_reported = has_new_value || observed.any(|observed| observed.source == thing);
             check("a reading", has_reported, granted.reading == Some(thing));
         }
         for ((member, account, before), (.., after)) in funds.into_iter().zip(self.funds()) {
