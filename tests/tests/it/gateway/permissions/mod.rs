@@ -119,7 +119,8 @@ impl Run {
     async fn closing(&mut self) -> eyre::Result<()> {
         self.site.restart().await?;
         // The budgets come from the journal, which can lack the last charges before a kill.
-        let has_budgets = async || Ok(self.site.gas_used(&self.site.status().await?).iter().all(Option::is_some));
+        // The status shows them once the gateway has seen a block.
+        let has_budgets = async || Ok(self.site.status().await?["protocolVersion"].as_u64() > Some(0));
         wait_until("the tenants' budgets", has_budgets).await?;
         let kept = self.site.gas_used(&self.site.status().await?);
         for (gas, kept) in self.gas.iter_mut().zip(kept.into_iter().flatten()) {
