@@ -87,10 +87,11 @@ def an_absent_arbiter_is_replaced_but_time_alone_decides_nothing(world):
     """The customer never states. The carrier turns to the validators, or for private readings to the referee."""
     roles = {"customer": SILENT_CUSTOMER, "arbiter": ABSENT_ARBITER}
     public, private = (agree(world, trip(), is_private, roles) for is_private in [False, True])
-    for deal in [public, private]:
-        yield from deal.reaches("disputed")
+    yield from public.reaches("disputed")
     public.propose({"arbiter": "validators", "expiry": text_of(world.now + DAY)})
     assert public.version() == 0, "the arbiter had no time to rule"
+    # This can move the clock past the deadline of the public dispute, so it comes second.
+    yield from private.reaches("disputed")
 
     yield START + 60 * DAY
     assert [it.details()["periods"][0]["stage"] for it in [public, private]] == ["disputed"] * 2
