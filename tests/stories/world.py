@@ -13,6 +13,8 @@ MINUTE, HOUR, DAY = 60, 3_600, 86_400
 START = 4_070_905_200
 EVE = START - 6 * HOUR
 ROWS_PER_MESSAGE = 100
+GAS_MARGIN = 300_000
+TRANSACTION_GAS_MAX = 1 << 24
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 QUDT = "http://qudt.org/vocab/quantitykind/"
 ROW = {"each": "$.rows", "time": {"path": "@[0]", "format": "unix-s"}}
@@ -77,9 +79,13 @@ class World:
     def send(self, account, transactions):
         """Sends prepared transactions. The node refuses one that would revert."""
         for prepared in transactions:
-            sent = self.rpc("eth_sendTransaction", {"from": account, **{name: prepared[name] for name in ["to", "data", "value"]}})
+            call = {"from": account, **{name: prepared[name] for name in ["to", "data", "value"]}}
+            # Like the command line and the explorer, leave room for what the agent changes after the estimate.
+            estimate = int(self.rpc("eth_estimateGas", call), 16)
+            gas = min(estimate + estimate // 4 + GAS_MARGIN, TRANSACTION_GAS_MAX)
+            sent = self.rpc("eth_sendTransaction", {**call, "gas": hex(gas)})
             receipt = until("the receipt", lambda: self.rpc("eth_getTransactionReceipt", sent))
-            assert receipt["status"] == "0x1", prepared["description"]
+            assert receipt["status"] == "0x1", f"{prepared['description']}: used {int(receipt['gasUsed'], 16)} of {gas} gas"
 
     def add(self, kind, rows, is_private=False):
         device = Device(self, kind, rows, is_private)
