@@ -16,6 +16,8 @@ contract Agreements is Amendments {
     uint8 private constant ALL_AGENTS_STATEMENTS_MAX = 16;
     uint256 private constant BASIS_BYTES_MAX = 4_096;
     uint256 private constant NOTE_BYTES_MAX = 140;
+    /// @dev More than a batch spends between checking its gas and starting a step.
+    uint256 private constant STEP_START_GAS = 1_000;
     /// @dev Stands for the hash of proposed shares when a party accepts the estimates.
     bytes32 private constant ESTIMATE = bytes32(uint256(1));
     /// @dev The slot of the mapping from accounts to their agents. It is fixed, because a genesis file names the validators' agents.
@@ -113,6 +115,20 @@ contract Agreements is Amendments {
         (Agreement storage self, Period storage held) = _held(offer, period, statement);
         require(_hasPassed(held.deadline), TooEarly());
         _settle(self, offer, period, statement, new uint16[](0), Decider.Timeout);
+    }
+
+    function batch(Step[] calldata steps) external returns (bool[] memory hasSucceeded) {
+        hasSucceeded = new bool[](steps.length);
+        for (uint256 i = 0; i < steps.length; i++) {
+            bytes memory input = steps[i].input;
+            uint256 limit = steps[i].gasLimit;
+            // A call gets at most 63/64 of the gas (EIP-150). Without this check, an estimate would find a limit at which steps fail.
+            require(gasleft() >= limit + limit / 63 + STEP_START_GAS, StepGasMissing(i));
+            bool isDone;
+            // Solidity would copy the step's output at the expense of later steps.
+            assembly ("memory-safe") { isDone := delegatecall(limit, address(), add(input, 32), mload(input), 0, 0) }
+            hasSucceeded[i] = isDone;
+        }
     }
 
     function recordPayment(Offer calldata offer, uint16 period, uint16 version, uint16 payee, string calldata note) external {

@@ -236,6 +236,16 @@ interface IAgreements {
         Amendment amendment;
     }
 
+    /// @notice Something that the customer pays for with an offer, such as a device.
+    /// @param group Two claims on one topic conflict, unless they have the same group and that is not zero.
+    struct Claim { bytes16 topic; uint32 group; }
+
+    /// @notice Binds a customer's signature to its review. The signature fails if the customer has made a conflicting claim for some of
+    /// the same time since. The contract ignores this for a supplier.
+    /// @param blockNumber The latest block that the review has seen.
+    /// @param claims Each with another topic.
+    struct Reviewed { uint64 blockNumber; Claim[] claims; }
+
     /// @notice The sum of one payee's bills. The payee gets `due` and a part of `held`.
     /// @param byDefault The part that it gets if no one decides.
     /// @param byEstimate The part that it gets by the estimates.
@@ -300,6 +310,11 @@ interface IAgreements {
     /// @param refereeCanSign Whether the referee can now sign in place of the other party.
     struct PendingAmendment { bytes32 offerHash; uint64 proposedBlock; uint32 publishedBytes; bool refereeCanSign; }
 
+    /// @notice One call in a batch.
+    /// @param gasLimit The most gas that the call can use, even if it fails.
+    /// @param input The calldata for a function of this contract.
+    struct Step { uint32 gasLimit; bytes input; }
+
     event AgentSet(address indexed account, address indexed agent);
     event PolicySet(address indexed account, address indexed party, uint8 roles);
     event MandateSet(address indexed party, address indexed colleague, Mandate mandate);
@@ -351,7 +366,7 @@ interface IAgreements {
     error InvalidOffer(OfferFault fault);
     /// @notice This offer or amendment has already been proposed, in agreement {id}. Change its expiry to make it again.
     error DuplicateOffer(uint64 id);
-    /// @notice The customer has signed offer {id} for the same devices and time since this one was reviewed; review this one again.
+    /// @notice The customer has signed for agreement {id} since this review, and may pay for the same device and time there; review again.
     error OutdatedReview(uint64 id);
     /// @notice An amendment has replaced this offer; use version {version} of the agreement.
     error Superseded(uint16 version);
@@ -411,6 +426,8 @@ interface IAgreements {
     error WithdrawalFailed(address to);
     /// @notice A token cannot call the contract for a payment while it makes another one.
     error ReentrantPayment();
+    /// @notice Too little gas is left for step {index}; raise the transaction's gas limit.
+    error StepGasMissing(uint256 index);
 
     /// @notice Names the one key that can state and rule for the caller, besides the caller itself. Zero names none.
     /// A change voids the caller's undecided statements.
@@ -430,19 +447,16 @@ interface IAgreements {
 
     /// @notice Makes a first offer, and accepts it for the proposer as `accept` does.
     /// @param annex The first part of a published annex, which is usually all of it.
-    /// @param reviewedBlock The latest block that the proposer's review has seen. A customer's signature fails if the customer has signed
-    /// another first offer since, for the same terms, things and streams and some of the same time.
-    function propose(Offer calldata offer, uint16 periods, bytes calldata annex, uint64 reviewedBlock) external payable returns (uint64 id);
+    function propose(Offer calldata offer, uint16 periods, bytes calldata annex, Reviewed calldata reviewed) external payable returns (uint64 id);
     /// @notice Proposes an amendment, and accepts it for the proposer as `accept` does. It replaces the proposer's pending one.
     /// @param current The offer in force.
-    function amend(Offer calldata current, Offer calldata offer, uint16 periods, bytes calldata annex) external payable;
+    function amend(Offer calldata current, Offer calldata offer, uint16 periods, bytes calldata annex, Reviewed calldata reviewed) external payable;
     /// @notice Publishes the next part of the annex of an offer or amendment. Only the proposer can call this.
     function publish(Offer calldata offer, uint32 offset, bytes calldata part) external;
     /// @notice Accepts an offer or amendment, and funds its first `periods` periods. They must cover the minimum term and the notice.
     /// A party with nothing to fund has funded all. For a first offer, send the arbitrationDeposit of all periods, plus the funds if
     /// they are in ether. For an amendment, send at least what `costOf` returns. Any excess becomes the party's credit.
-    /// @param reviewedBlock As in `propose`. An amendment ignores it.
-    function accept(Offer calldata offer, uint16 periods, uint64 reviewedBlock) external payable;
+    function accept(Offer calldata offer, uint16 periods, Reviewed calldata reviewed) external payable;
     /// @notice Consents to an offer or amendment as its arbiter, its referee or the owner of its private streams. The last signature puts it in
     /// force. The referee's consent also replaces the other party's acceptance of an amendment that changes only the annex, the sources or
     /// the arbiter, or that corrects a bill in time and within the period's limits. An escrow then pays only what its debtor has sent.
@@ -472,6 +486,8 @@ interface IAgreements {
     function acceptEstimate(Offer calldata offer, uint16 period, Statement calldata statement) external;
     /// @notice Settles a held amount as the offer says for gaps on which no one decides, after the ruling time. Anyone can call this.
     function settleByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external;
+    /// @notice Makes several calls as the caller, in order and without value. A step that reverts or runs out of gas does not affect the others.
+    function batch(Step[] calldata steps) external returns (bool[] memory hasSucceeded);
 
     /// @notice Lets the creditor note the payment of a bill on account, or of what an escrow could not pay. All members see the note.
     /// The creditor is the payee or the supplier, or the customer if the amount is negative.

@@ -32,8 +32,9 @@ struct Period {
     bytes32[2] shares;
 }
 
-/// @dev A customer's signature on a first offer, and the time that the offer bills.
-struct Purchase { uint40 id; uint40 signedBlock; uint40 start; uint40 end; }
+/// @dev A customer's claim on a topic, and the time that its offer bills. Consecutive claims of one group are merged.
+/// @param previous The number of earlier purchases of the topic, which is also the index of the last of them.
+struct Purchase { uint40 id; uint40 signedBlock; uint40 start; uint40 end; uint32 group; uint40 previous; }
 
 struct Version { bytes32 offerHash; uint40 proposedBlock; }
 

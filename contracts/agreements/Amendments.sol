@@ -17,7 +17,7 @@ abstract contract Amendments is Offers {
     /// @dev A hash does not cover the published bytes. If it could be proposed again, they could be swapped just before an acceptance.
     mapping(bytes32 offerHash => bool) private wasProposed;
 
-    function amend(Offer calldata current, Offer calldata offer, uint16 periods, bytes calldata annex) external payable {
+    function amend(Offer calldata current, Offer calldata offer, uint16 periods, bytes calldata annex, Reviewed calldata reviewed) external payable {
         Agreement storage self = _find(current);
         require(self.phase == Phase.Active || self.phase == Phase.Ended, WrongPhase(self.phase));
         require(self.version < AMENDMENTS_MAX, InvalidAmendment(AmendmentFault.TooMany));
@@ -31,6 +31,7 @@ abstract contract Amendments is Offers {
         bytes32 offerHash = _hash(offer);
         require(!wasProposed[offerHash], DuplicateOffer(self.id));
         wasProposed[offerHash] = true;
+        if (side == CUSTOMER) _notePurchases(self.id, offer, reviewed);
         _drop(self, offer, side);
 
         Proposal storage proposal = self.proposals[side];
@@ -52,11 +53,12 @@ abstract contract Amendments is Offers {
         proposal.publishedBytes = _publish(self.id, offer, proposal.publishedBytes, offset, part);
     }
 
-    function accept(Offer calldata offer, uint16 periods, uint64 reviewedBlock) external payable {
-        if (offer.amendment.agreement == 0) return _acceptOffer(offer, periods, reviewedBlock);
+    function accept(Offer calldata offer, uint16 periods, Reviewed calldata reviewed) external payable {
+        if (offer.amendment.agreement == 0) return _acceptOffer(offer, periods, reviewed);
         (Agreement storage self, Proposal storage proposal) = _signable(offer);
         uint256 side = _signingSide(self.id, offer, proposal.difference.value);
         require(!proposal.signatures[side].isGiven, WrongRole(msg.sender));
+        if (side == CUSTOMER) _notePurchases(self.id, offer, reviewed);
         emit AmendmentSigned(self.id, proposal.offerHash, _party(offer, side));
         _sign(self, offer, proposal, side, periods);
         _enact(offer);

@@ -44,7 +44,8 @@ abstract contract Offers is Mandates {
     uint64 public agreementCount;
     mapping(uint64 id => bytes32) private offerHashes;
     mapping(bytes32 offerHash => Agreement) private agreements;
-    mapping(bytes32 subject => Purchase[]) private purchases;
+    /// @dev The latest purchase has the index zero, so that a new topic takes a single slot.
+    mapping(address customer => mapping(bytes16 topic => mapping(uint256 index => Purchase))) private purchases;
     mapping(address account => mapping(address party => uint8)) public policyOf;
     mapping(address account => mapping(bytes32 subject => bool)) public trusts;
 
@@ -60,7 +61,7 @@ abstract contract Offers is Mandates {
         emit TrustSet(msg.sender, subject, isTrusted);
     }
 
-    function propose(Offer calldata offer, uint16 periods, bytes calldata annex, uint64 reviewedBlock) external payable returns (uint64 id) {
+    function propose(Offer calldata offer, uint16 periods, bytes calldata annex, Reviewed calldata reviewed) external payable returns (uint64 id) {
         Amendment memory none;
         _check(keccak256(abi.encode(offer.amendment)) == keccak256(abi.encode(none)) && offer.timing.earlyEnd == 0, OfferFault.Amendment);
         _checkOffer(offer, _isPublic(offer));
@@ -71,7 +72,7 @@ abstract contract Offers is Mandates {
         require(self.id == 0, DuplicateOffer(self.id));
         id = ++agreementCount;
         uint256 side = _proposingSide(id, offer, 0);
-        if (side == CUSTOMER) _notePurchase(id, offer, reviewedBlock);
+        if (side == CUSTOMER) _notePurchases(id, offer, reviewed);
         offerHashes[id] = offerHash;
         (self.id, self.phase, self.hasNamedArbiter) = (uint40(id), Phase.Offered, offer.arbiter != address(0));
         (self.offeredBlock, self.billedUntil) = (uint40(block.number), uint40(offer.timing.boundaries[0]));
@@ -126,15 +127,36 @@ abstract contract Offers is Mandates {
 
     /// @dev A review objects to paying twice for a device, but it cannot see a signature that is not in a block yet. Only the customer's own
     /// signatures lengthen the search.
-    function _notePurchase(uint64 id, Offer calldata offer, uint64 reviewedBlock) private {
-        Purchase[] storage earlier = purchases[keccak256(abi.encode(offer.customer, offer.termsHash, offer.things, offer.streams))];
-        uint40 start = uint40(offer.timing.boundaries[0]);
-        uint40 end = uint40(offer.timing.boundaries[offer.timing.boundaries.length - 1]);
-        for (uint256 i = earlier.length; i > 0 && earlier[i - 1].signedBlock > reviewedBlock; i--) {
-            Purchase storage unseen = earlier[i - 1];
-            require(unseen.end <= start || end <= unseen.start, OutdatedReview(unseen.id));
+    function _notePurchases(uint64 id, Offer calldata offer, Reviewed calldata reviewed) internal {
+        for (uint256 i = 0; i < reviewed.claims.length; i++) {
+            mapping(uint256 => Purchase) storage known = purchases[offer.customer][reviewed.claims[i].topic];
+            Purchase memory latest = known[0];
+            Purchase memory next = Purchase({
+                id: uint40(id),
+                signedBlock: uint40(block.number),
+                start: uint40(offer.timing.boundaries[0]),
+                end: uint40(_boundary(offer, offer.timing.boundaries.length - 1)),
+                group: reviewed.claims[i].group,
+                previous: latest.previous
+            });
+            for (Purchase memory unseen = latest; unseen.signedBlock > reviewed.blockNumber; unseen = known[unseen.previous]) {
+                require(_haveSameGroup(next, unseen) || unseen.end <= next.start || next.end <= unseen.start, OutdatedReview(unseen.id));
+                if (unseen.previous == 0) break;
+            }
+
+            // Without merging, each of a thousand offers that are signed at once would have to pass all the others.
+            if (_haveSameGroup(next, latest)) {
+                next.start = uint40(min(next.start, latest.start));
+                next.end = uint40(Math.max(next.end, latest.end));
+            } else if (latest.id != 0) {
+                known[++next.previous] = latest;
+            }
+            known[0] = next;
         }
-        earlier.push(Purchase(uint40(id), uint40(block.number), start, end));
+    }
+
+    function _haveSameGroup(Purchase memory one, Purchase memory other) private pure returns (bool) {
+        return one.group != 0 && one.group == other.group;
     }
 
     function _publishOffer(Offer calldata offer, uint32 offset, bytes calldata part) internal {
@@ -143,13 +165,13 @@ abstract contract Offers is Mandates {
         self.publishedBytes = _publish(self.id, offer, self.publishedBytes, offset, part);
     }
 
-    function _acceptOffer(Offer calldata offer, uint16 periods, uint64 reviewedBlock) internal {
+    function _acceptOffer(Offer calldata offer, uint16 periods, Reviewed calldata reviewed) internal {
         Agreement storage self = _find(offer);
         uint256 side = _signingSide(self.id, offer);
         _checkOpenOffer(self, offer);
         require(_funded(self, side) == 0, WrongRole(msg.sender));
         require(self.publishedBytes == offer.annexBytes, AnnexMismatch(self.publishedBytes, offer.annexBytes));
-        if (side == CUSTOMER) _notePurchase(self.id, offer, reviewedBlock);
+        if (side == CUSTOMER) _notePurchases(self.id, offer, reviewed);
         _fund(self, offer, side, periods);
         _start(self, offer);
     }

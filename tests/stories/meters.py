@@ -233,7 +233,7 @@ def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(w
         assert warnings() == {"override"}
         deal.act(CUSTOMER, "decline")
         deal.propose({"periods": 2})
-        assert warnings() == {"note"}, "the customer has not signed the supplier's proposal"
+        assert warnings() == ({"note"} if is_private else set()), "the customer has not signed the supplier's proposal"
         deal.amend({"cancel": True})
     yield START
 

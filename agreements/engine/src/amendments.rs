@@ -67,7 +67,7 @@ pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentR
 
     let mut review = examine(&registry, &offer, &annex, &terms, Some(&agreement), account, &overrides)?;
     if review.is_approved {
-        review.transactions = proposing(&registry, &offer, Some(current), account, &encoded, agreement.block)?;
+        review.transactions = proposing(&registry, &offer, Some(current), account, &annex, &encoded, agreement.block)?;
     }
     Ok(review)
 }

@@ -107,7 +107,7 @@ pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) 
     let mut review = examine(&registry, &offer, &annex, &terms, None, account, &overrides)?;
     if review.is_approved {
         review.transactions.extend(deployment);
-        review.transactions.extend(proposing(&registry, &offer, None, account, &encoded, reviewed_block)?);
+        review.transactions.extend(proposing(&registry, &offer, None, account, &annex, &encoded, reviewed_block)?);
     }
     Ok(review)
 }

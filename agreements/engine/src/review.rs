@@ -20,7 +20,7 @@ use alloy_sol_types::SolValue;
 use pervade_contracts::{
     IGovernance,
     addresses::GOVERNANCE_ADDRESS,
-    agreements::{Annex, Offer, Phase, SharedStream},
+    agreements::{Annex, Offer, Phase},
 };
 use pervade_history::HistoryError;
 use pervade_rpc_types::{
@@ -100,7 +100,8 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
         Some(signer) => {
             signer.check(engine, Stake::within(&agreement, offer))?;
             let current = offer.is_amendment().then_some(&*agreement.offer);
-            accepting(&registry, offer, current, &signer, agreement.block)?
+            let annex = agreement.annex_of(engine, hash, registry.has_private_role)?;
+            accepting(&registry, offer, current, &signer, &annex, agreement.block)?
         }
         None => {
             check_stand_in(engine, &agreement, offer, account, registry.has_private_role)?;
@@ -213,8 +214,9 @@ pub(crate) fn examine(
     add_own_findings(engine, proposal, &mut review, overrides)?;
     if let Some(id) = search.twin.filter(|_| protected == offer.customer) {
         let message = format!(
-            "Offer {id} or an amendment of it is open too, and lists one of these devices or fleets for the same time. To \
-             be sure not to pay twice, review the second of them only once your signature on the first is in a block."
+            "The supplier's offer {id} or an amendment of it is open for the same time, and the chain cannot compare \
+             private devices by their keys. To be sure not to pay twice for one device under two IDs, review the \
+             second offer only once your signature on the first is in a block."
         );
         let severity = FindingSeverity::Note;
         let code = "already-paid".into();
@@ -312,14 +314,10 @@ pub(crate) fn add_finding(review: &mut AgreementReview, code: &str, message: Str
     review.is_approved &= is_overridden;
 }
 
-/// Returns whether two offers have the same customer and terms, and list a thing or a private device in common.
-fn shares_subject(offer: &Offer, other: &Offer) -> bool {
-    let is_shared = |own: &SharedStream| {
-        let mut same_stream = other.streams.iter().filter(|it| it.stream == own.stream);
-        same_stream.any(|it| it.device == own.device || it.device.is_zero() || own.device.is_zero())
-    };
-    (offer.customer, offer.termsHash) == (other.customer, other.termsHash)
-        && (offer.things.iter().any(|thing| other.things.contains(thing)) || offer.streams.iter().any(is_shared))
+/// Returns whether two offers could bill one device under two IDs, without a conflict of their claims.
+fn may_hide_twin(offer: &Offer, other: &Offer) -> bool {
+    (offer.supplier, offer.customer, offer.termsHash) == (other.supplier, other.customer, other.termsHash)
+        && !(offer.streams.is_empty() && other.streams.is_empty())
 }
 
 /// Returns whether a search has had the time and the blocks that it needs.
@@ -337,7 +335,7 @@ struct Search<'a> {
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
-    /// An open offer or amendment for one of the same devices, whose acceptance by the customer is not in a block yet.
+    /// An open offer or amendment that may hide one of the same devices, and that the customer has not signed yet.
     twin: Option<u64>,
     /// The size of the items of all that are found.
     bytes: usize,
@@ -406,7 +404,7 @@ impl<'a> Search<'a> {
             let mut end = other.offer.boundary(periods);
             let start = offer.boundary(0).max(other.offer.boundary(0));
             let is_unanswered = !is_signed && other.status() == AgreementStatus::Offered;
-            if is_unanswered && start < end.min(offer.end()) && shares_subject(offer, &other.offer) {
+            if is_unanswered && start < end.min(offer.end()) && may_hide_twin(offer, &other.offer) {
                 self.twin = Some(id);
             }
             if other.offer.customer == offer.customer && other.state.phase == Phase::Active {
@@ -442,7 +440,7 @@ impl<'a> Search<'a> {
             if !awaited.contains(&offer.customer) {
                 let annex = other.annex_of(engine, pending.hash, self.registry.has_private_role).ok();
                 self.keep(Concurrent { id: other.id, offer, is_pending: true, annex, end: new_end })?;
-            } else if self.offer.boundary(0) < new_end && shares_subject(self.offer, &offer) {
+            } else if self.offer.boundary(0) < new_end && may_hide_twin(self.offer, &offer) {
                 self.twin = Some(other.id);
             }
         }

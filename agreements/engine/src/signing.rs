@@ -13,11 +13,14 @@ use crate::{
 use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::SolCall;
 use pervade_contracts::agreements::{
-    ANNEX_PART_BYTES, Funding, IAgreements, Offer, ROLE_ARBITER, ROLE_OWNER, ROLE_REFEREE, Stage,
+    ANNEX_PART_BYTES, Annex, Funding, IAgreements, Offer, ROLE_ARBITER, ROLE_OWNER, ROLE_REFEREE, Reviewed, Stage,
 };
 use pervade_history::HistoryError;
 use pervade_rpc_types::PreparedTransaction;
-use pervade_terms::offer::{Chain, SIGNING_SECONDS};
+use pervade_terms::{
+    offer::{Chain, SIGNING_SECONDS},
+    review::claims,
+};
 
 /// Returns the transactions that propose a first offer, or an amendment of the `current` one.
 ///
@@ -28,12 +31,14 @@ pub(crate) fn proposing(
     offer: &Offer,
     current: Option<&Offer>,
     account: Address,
+    annex: &Annex,
     encoded: &[u8],
     reviewed_block: u64,
 ) -> Result<Vec<PreparedTransaction>> {
     let engine = registry.engine;
     let stranger = || invalid(format!("account: {account} is no party, and has no mandate of exactly one"));
     let signer = Signer::in_offer(engine, offer, account)?.ok_or_else(stranger)?;
+    let reviewed = reviewed(offer, annex, current, &signer, reviewed_block);
     let published = encoded.get(..offer.annexBytes as usize).unwrap_or_default();
     let mut parts = published.chunks(ANNEX_PART_BYTES).map(Bytes::copy_from_slice);
     let annex = parts.next().unwrap_or_default();
@@ -43,10 +48,10 @@ pub(crate) fn proposing(
             offer: offer.clone(),
             periods,
             annex,
-            reviewedBlock: reviewed_block,
+            reviewed,
         })?,
         Some(old) => signing(registry, offer, current, &signer, "Propose the amendment", |periods| {
-            IAgreements::amendCall { current: old.clone(), offer: offer.clone(), periods, annex }
+            IAgreements::amendCall { current: old.clone(), offer: offer.clone(), periods, annex, reviewed }
         })?,
     };
     for (part, index) in parts.zip(1usize..) {
@@ -68,14 +73,21 @@ pub(crate) fn accepting(
     offer: &Offer,
     current: Option<&Offer>,
     signer: &Signer,
+    annex: &Annex,
     reviewed_block: u64,
 ) -> Result<Vec<PreparedTransaction>> {
     let verb = if current.is_some() { "Accept the amendment" } else { "Accept the offer" };
     signing(registry, offer, current, signer, verb, |periods| IAgreements::acceptCall {
         offer: offer.clone(),
         periods,
-        reviewedBlock: reviewed_block,
+        reviewed: reviewed(offer, annex, current, signer, reviewed_block),
     })
+}
+
+/// Returns what binds a signature to a review. The contract reads only the customer's claims.
+fn reviewed(offer: &Offer, annex: &Annex, current: Option<&Offer>, signer: &Signer, block: u64) -> Reviewed {
+    let claims = if signer.party == offer.customer { claims(offer, annex, current) } else { Vec::new() };
+    Reviewed { blockNumber: block, claims }
 }
 
 /// Returns the transactions with which an arbiter, a referee or the owner of a private stream consents.

@@ -10,8 +10,9 @@ mod tests;
 
 pub use crate::{
     IAgreements::{
-        self, AgreementState, Amendment, Amount, Bearer, Decider, Item, Mandate, Money, Offer, ParameterChange,
-        PendingAmendment, PeriodState, Phase, SharedStream, Source, SourceChange, Stage, Statement, Timing, UtcOffset,
+        self, AgreementState, Amendment, Amount, Bearer, Claim, Decider, Item, Mandate, Money, Offer, ParameterChange,
+        PendingAmendment, PeriodState, Phase, Reviewed, SharedStream, Source, SourceChange, Stage, Statement, Timing,
+        UtcOffset,
     },
     addresses::AGREEMENTS_ADDRESS,
 };

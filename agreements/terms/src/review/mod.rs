@@ -10,6 +10,7 @@ mod amendment;
 mod assumptions;
 pub(crate) mod cases;
 mod changes;
+mod claims;
 mod coverage;
 mod custom;
 mod exchanges;
@@ -29,6 +30,7 @@ pub(crate) mod tests;
 mod timeline;
 pub(crate) mod trips;
 
+pub use claims::claims;
 pub use facts::{chart_limits, known_texts, sections};
 
 use crate::{

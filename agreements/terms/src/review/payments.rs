@@ -38,8 +38,9 @@ impl<'a> Billing<'a> {
         all
     }
 
-    /// Returns the names of the device. One key can be registered for several things, and in several encodings.
-    fn identities(&self) -> impl Iterator<Item = B256> + use<> {
+    /// Returns the device's name, and then its key's. One key can be registered for several things, and in several
+    /// encodings.
+    pub(super) fn identities(&self) -> impl Iterator<Item = B256> + use<> {
         let source = self.source;
         // An encoding of odd length has a prefix before the x coordinate.
         let key = source.key.get(source.key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x));

@@ -53,13 +53,17 @@ fn agree(network: &Network) {
     };
     let send = |member: u32, value: U256, input: Vec<u8>| network.transact(member, AGREEMENTS_ADDRESS, value, input);
     let deposit = offer.funding(supplier, 0, 1).value;
-    let propose =
-        IAgreements::proposeCall { offer: offer.clone(), periods: 1, annex: Default::default(), reviewedBlock: 0 };
+    let propose = IAgreements::proposeCall {
+        offer: offer.clone(),
+        periods: 1,
+        annex: Default::default(),
+        reviewed: Default::default(),
+    };
     send(OWNER, deposit, propose.abi_encode());
     send(
         READER,
         deposit,
-        IAgreements::acceptCall { offer: offer.clone(), periods: 1, reviewedBlock: u64::MAX }.abi_encode(),
+        IAgreements::acceptCall { offer: offer.clone(), periods: 1, reviewed: Default::default() }.abi_encode(),
     );
     send(AUDITOR, U256::ZERO, IAgreements::consentCall { offer }.abi_encode());
 }

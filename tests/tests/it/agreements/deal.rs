@@ -121,7 +121,7 @@ impl<'a> Deal<'a> {
         let periods = self.offer.period_count();
         let value = offer.funding(offer.customer, 0, periods).value;
         self.customer
-            .send(AGREEMENTS_ADDRESS, &abi::acceptCall { offer, periods, reviewedBlock: u64::MAX }, value)
+            .send(AGREEMENTS_ADDRESS, &abi::acceptCall { offer, periods, reviewed: Default::default() }, value)
             .await
             .map(drop)
     }

@@ -55,7 +55,11 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         let deposit = of_wallet.offer.funding(wallet, 0, 1).value;
         retailer.send(wallet, &setAgentCall { agent: agent.address() }, U256::ZERO).await?;
         retailer
-            .send(wallet, &acceptCall { offer: of_wallet.offer.clone(), periods: 1, reviewedBlock: u64::MAX }, deposit)
+            .send(
+                wallet,
+                &acceptCall { offer: of_wallet.offer.clone(), periods: 1, reviewed: Default::default() },
+                deposit,
+            )
             .await?;
         let of_revoked = Deal::agree(market.honest(), file.clone()).await?;
         let disowned = north.deploy(WALLET, Vec::new()).await?;
@@ -77,7 +81,7 @@ async fn long_a_node_settles_for_a_wallet_and_a_revoked_party_and_reports_a_revo
         north
             .send(
                 disowned,
-                &acceptCall { offer: of_disowned.offer.clone(), periods: 1, reviewedBlock: u64::MAX },
+                &acceptCall { offer: of_disowned.offer.clone(), periods: 1, reviewed: Default::default() },
                 deposit,
             )
             .await?;

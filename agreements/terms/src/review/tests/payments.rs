@@ -2,10 +2,13 @@
 use super::{NOW, World, account, messages, objections};
 use crate::{
     offer::{Draft, calendar::HOUR},
-    review::Concurrent,
+    review::{
+        Concurrent,
+        claims::{CLAIMS_MAX, claims},
+    },
 };
 use alloy_primitives::B256;
-use pervade_contracts::agreements::SourceChange;
+use pervade_contracts::agreements::{Claim, Offer, SharedStream, SourceChange};
 use serde_json::json;
 
 fn in_force(Draft { offer, annex }: Draft) -> Concurrent {
@@ -109,4 +112,76 @@ fn other_payees_do_not_insure_one_risk_twice() {
     }
     let twice = cover("seller", "cousin").with(json!({"items": [{"payee": "cousin"}, {"payee": "uncle"}]}));
     assert_eq!(objections(&twice.offered_by("seller")), "already-paid");
+}
+
+/// Returns an offer for one machine. Without a subject, it pays for all readings of the device.
+fn machine(device: &str, subject: Option<&str>, key: u8) -> Draft {
+    let changes = json!({"sources.0.device": device, "sources.0.subject": subject.unwrap_or("any")});
+    let mut world = World::brief("availability").with(changes);
+    world.device.key = B256::repeat_byte(key).into();
+    let mut draft = world.draft("seller").unwrap();
+    if subject.is_none() {
+        draft.annex.items[0].sources[0].subject = B256::ZERO;
+    }
+    draft
+}
+
+/// Applies the contract's rule to the claims of two offers for the same time.
+fn conflict(one: &Draft, other: &Draft) -> bool {
+    let others = claims(&other.offer, &other.annex, None);
+    let collides =
+        |own: &Claim| others.iter().any(|it| it.topic == own.topic && (it.group == 0 || it.group != own.group));
+    claims(&one.offer, &one.annex, None).iter().any(collides)
+}
+
+#[test]
+fn the_claims_of_two_offers_conflict_only_if_they_pay_for_the_same_readings() {
+    let paid = machine("press", Some("left"), 1);
+    for (other, expected) in [
+        (machine("press", Some("left"), 1), true),
+        (machine("press", None, 1), true),
+        (machine("twin", Some("right"), 1), true),
+        (machine("press", Some("right"), 1), false),
+        (machine("other", Some("left"), 2), false),
+    ] {
+        assert_eq!([conflict(&paid, &other), conflict(&other, &paid)], [expected; 2]);
+    }
+
+    // An amendment claims its devices again, unless it changes neither the items nor the time.
+    let Draft { offer, annex } = &paid;
+    assert!(claims(offer, annex, Some(offer)).is_empty());
+    let mut shorter = offer.clone();
+    shorter.timing.earlyEnd = offer.end() - 1;
+    for current in [shorter, Offer { annexRoot: B256::ZERO, ..offer.clone() }] {
+        assert!(claims(offer, annex, Some(&current)) == claims(offer, annex, None));
+    }
+}
+
+#[test]
+fn an_offer_with_too_many_devices_claims_all() {
+    let unrelated = machine("other", None, 2);
+    // One claim is for all devices, and one for the key that these things share.
+    for (count, expected) in [(CLAIMS_MAX - 2, false), (CLAIMS_MAX - 1, true)] {
+        let mut fleet = machine("press", None, 1);
+        fleet.annex.items = vec![fleet.annex.items[0].clone(); count];
+        for (item, number) in fleet.annex.items.iter_mut().zip(1..=u8::MAX) {
+            item.sources[0].thing = B256::with_last_byte(number);
+        }
+        assert_eq!(conflict(&fleet, &unrelated), expected);
+    }
+}
+
+#[test]
+fn the_claims_of_a_private_device_reveal_only_what_the_offer_lists() {
+    let tag = B256::repeat_byte(7);
+    let private = |subject: &str, key: u8, listed: B256| {
+        let mut draft = machine("press", Some(subject), key);
+        let source = &mut draft.annex.items[0].sources[0];
+        source.device = tag;
+        draft.offer.streams = vec![SharedStream { stream: source.thing, device: listed, from: 0, until: 0 }];
+        claims(&draft.offer, &draft.annex, None)
+    };
+    assert_eq!(private("left", 1, tag).len(), 2);
+    assert!(private("left", 1, tag) == private("right", 2, tag));
+    assert!(matches!(private("left", 1, B256::ZERO)[..], [Claim { group: 0, .. }]));
 }

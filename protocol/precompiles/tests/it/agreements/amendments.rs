@@ -17,7 +17,7 @@ fn an_amendment_replaces_the_offer_once_both_parties_have_signed() {
         fails(deal.sign_as(account, &offer, ALL), &abi::WrongRole { account });
     }
     // The customer adds 50 for the one undecided period.
-    let unpaid = abi::acceptCall { offer: offer.clone(), periods: 2, reviewedBlock: u64::MAX };
+    let unpaid = abi::acceptCall { offer: offer.clone(), periods: 2, reviewed: Default::default() };
     fails(deal.send(CUSTOMER, &unpaid), &abi::WrongValue { expected: U256::from(50) });
     deal.advance(CUSTOMER, U256::from(53), &offer, &unpaid).unwrap();
     assert_eq!(deal.view(&abi::versionOfCall { id: 1, version: 1 }).offerHash, offer.offer_hash());

@@ -50,7 +50,7 @@ fn both_parties_can_correct_the_fee_of_a_canceled_agreement_but_not_revive_it() 
     let stale = deal.suggest(CUSTOMER, |offer| offer.amendment.lumpSums = vec![70]);
     deal.change(|offer| (offer.timing.earlyEnd, offer.amendment.lumpSums) = (START, vec![30]));
     assert_eq!((deal.agreement().phase, deal.credits(PARTIES)), (Phase::Ended, [30, 140]));
-    let accept = abi::acceptCall { offer: stale, periods: 0, reviewedBlock: 0 };
+    let accept = abi::acceptCall { offer: stale, periods: 0, reviewed: Default::default() };
     fails(deal.send(SUPPLIER, &accept), &invalid(NotPending));
 
     let refund = deal.suggest(CUSTOMER, |offer| offer.amendment.lumpSums = vec![-20]);

@@ -15,7 +15,7 @@ impl Deal {
     fn accept_as(&mut self, from: Address) -> Sent {
         let periods = self.offer.period_count();
         let value = self.offer.funding(CUSTOMER, 0, periods).value;
-        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods, reviewedBlock: u64::MAX })
+        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods, reviewed: Default::default() })
             .map(drop)
     }
 }
@@ -146,7 +146,8 @@ fn a_mandate_is_only_for_the_own_member_and_one_side() {
     // Both parties of this offer belong to one member.
     deal.offer = Offer { supplier: ARBITER, customer: REFEREE, arbiter: OPERATOR, ..deal.offer.clone() };
     deal.offer = Offer { proposer: ARBITER, referee: Address::ZERO, ..deal.offer.clone() };
-    let proposal = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 };
+    let proposal =
+        abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new(), reviewed: Default::default() };
     for party in [ARBITER, REFEREE] {
         deal.set_mandate(party, GATEWAY, signing(100)).unwrap();
     }

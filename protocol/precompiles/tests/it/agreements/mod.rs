@@ -12,7 +12,7 @@ mod offers;
 mod periods;
 
 use crate::{members, things::Device};
-use alloy_primitives::{Address, B256, Bytes, U256, hex, keccak256};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes, U256, hex, keccak256};
 use alloy_sol_types::{SolCall, SolError, SolEvent, SolValue, sol};
 use pervade_chainspec::{MemberConfig, PermissionRule, PervadeConfig, ValidatorConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{
@@ -222,23 +222,31 @@ impl Deal {
     }
 
     fn propose(&mut self, periods: u16) -> Sent {
-        self.propose_after(self.harness.block().0, periods)
+        self.propose_reviewed(self.reviewed(), periods)
     }
 
-    /// Makes an offer whose review has seen the blocks up to a number.
-    fn propose_after(&mut self, reviewed_block: u64, periods: u16) -> Sent {
+    /// Returns the claims of a shipment with a device of its own.
+    fn reviewed(&self) -> Reviewed {
+        let device = Claim { topic: FixedBytes::from_slice(&self.offer.offer_hash()[..16]), group: 0 };
+        Reviewed {
+            blockNumber: self.harness.block().0,
+            claims: vec![Claim { topic: FixedBytes::ZERO, group: 1 }, device],
+        }
+    }
+
+    fn propose_reviewed(&mut self, reviewed: Reviewed, periods: u16) -> Sent {
         let offer = self.offer.clone();
         let from = self.offer.proposer;
         let annex = vec![1; ANNEX_PART_BYTES.min(offer.annexBytes as usize)].into();
         let value = offer.funding(from, 0, periods).value;
-        let call = abi::proposeCall { offer, periods, annex, reviewedBlock: reviewed_block };
+        let call = abi::proposeCall { offer, periods, annex, reviewed };
         self.pay(from, value, &call).map(|id| self.id = id)
     }
 
     fn accept(&mut self, from: Address, periods: u16) -> Sent {
         let value = self.offer.funding(from, 0, periods).value;
-        self.pay(from, value, &abi::acceptCall { offer: self.offer.clone(), periods, reviewedBlock: u64::MAX })
-            .map(drop)
+        let call = abi::acceptCall { offer: self.offer.clone(), periods, reviewed: self.reviewed() };
+        self.pay(from, value, &call).map(drop)
     }
 
     /// Funds one more period, so that `periods` are funded.
@@ -288,7 +296,13 @@ impl Deal {
     fn amend_as(&mut self, from: Address, offer: &Offer, periods: u16) -> Sent {
         let cost = self.cost(offer, offer.proposer, periods);
         let annex = vec![1; ANNEX_PART_BYTES.min(offer.annexBytes as usize)].into();
-        let call = abi::amendCall { current: self.offer.clone(), offer: offer.clone(), periods: cost.funded, annex };
+        let call = abi::amendCall {
+            current: self.offer.clone(),
+            offer: offer.clone(),
+            periods: cost.funded,
+            annex,
+            reviewed: Reviewed::default(),
+        };
         self.advance(from, cost.value, offer, &call)
     }
 
@@ -303,7 +317,7 @@ impl Deal {
             from,
             cost.value,
             offer,
-            &abi::acceptCall { offer: offer.clone(), periods: cost.funded, reviewedBlock: u64::MAX },
+            &abi::acceptCall { offer: offer.clone(), periods: cost.funded, reviewed: Default::default() },
         )
     }
 

@@ -21,36 +21,95 @@ fn an_agreement_starts_with_the_last_consent() {
     assert_eq!((deal.agreement().phase, deal.readers().len()), (Phase::Active, 2));
 }
 
+/// Returns the claims of a review, given as topics and groups.
+fn claiming(block: u64, claims: &[(u8, u32)]) -> Reviewed {
+    let claims = claims.iter().map(|&(topic, group)| Claim { topic: FixedBytes::repeat_byte(topic), group }).collect();
+    Reviewed { blockNumber: block, claims }
+}
+
+/// Lets the customer sign an offer for one period from some seconds after the start.
+fn purchase(deal: &mut Deal, proposer: Address, seconds: u64, reviewed: Reviewed) -> Sent {
+    deal.drafts += 1;
+    deal.offer.proposer = proposer;
+    deal.offer.timing = Timing { expiry: START + 100 + deal.drafts, ..offer(START + seconds, 1).timing };
+    deal.propose_reviewed(reviewed.clone(), 1)?;
+    if proposer == CUSTOMER {
+        return Ok(());
+    }
+    let value = deal.offer.funding(CUSTOMER, 0, 1).value;
+    let call = abi::acceptCall { offer: deal.offer.clone(), periods: 1, reviewed };
+    deal.pay(CUSTOMER, value, &call).map(drop)
+}
+
 #[test]
 fn a_customer_signs_no_second_offer_for_the_same_time_that_its_review_has_not_seen() {
-    for proposers in [[CUSTOMER, CUSTOMER], [SUPPLIER, SUPPLIER], [CUSTOMER, SUPPLIER], [SUPPLIER, CUSTOMER]] {
+    for [first, second] in [[CUSTOMER, CUSTOMER], [SUPPLIER, SUPPLIER], [CUSTOMER, SUPPLIER], [SUPPLIER, CUSTOMER]] {
         let mut deal = Deal::new(1);
-        let reviewed_block = deal.harness.block().0;
+        let block = deal.harness.block().0;
         deal.block(1);
-        // Lets the customer sign an offer for one period from some seconds after the start.
-        let sign = |deal: &mut Deal, proposer: Address, seconds: u64, reviewed_block: u64| {
-            deal.drafts += 1;
-            deal.offer.proposer = proposer;
-            deal.offer.timing = Timing { expiry: START + 10 + deal.drafts, ..offer(START + seconds, 1).timing };
-            deal.propose_after(reviewed_block, 1)?;
-            if proposer == CUSTOMER {
-                return Ok(());
-            }
-            let value = deal.offer.funding(CUSTOMER, 0, 1).value;
-            let call = abi::acceptCall { offer: deal.offer.clone(), periods: 1, reviewedBlock: reviewed_block };
-            deal.pay(CUSTOMER, value, &call).map(drop)
-        };
 
         // Offers that are prepared in advance pass if their times only touch, in any order.
         for seconds in [PERIOD, 2 * PERIOD, 0] {
-            sign(&mut deal, proposers[0], seconds, reviewed_block).unwrap();
+            purchase(&mut deal, first, seconds, claiming(block, &[(1, 0), (2, 0)])).unwrap();
         }
+        // The second offer shares only one of its devices.
         for (seconds, id) in [(PERIOD, 1), (3 * PERIOD - 1, 2), (0, 3)] {
-            fails(sign(&mut deal, proposers[1], seconds, reviewed_block), &abi::OutdatedReview { id });
+            fails(
+                purchase(&mut deal, second, seconds, claiming(block, &[(3, 0), (2, 0)])),
+                &abi::OutdatedReview { id },
+            );
         }
-        sign(&mut deal, proposers[1], PERIOD, reviewed_block + 1).unwrap();
-        deal.offer.things.push(B256::repeat_byte(1));
-        sign(&mut deal, proposers[1], PERIOD, reviewed_block).unwrap();
+        purchase(&mut deal, second, PERIOD, claiming(block + 1, &[(2, 0)])).unwrap();
+        purchase(&mut deal, second, PERIOD, claiming(block, &[(3, 0)])).unwrap();
+    }
+}
+
+#[test]
+fn offers_of_one_group_are_signed_at_once_for_constant_gas_and_exclude_all_other_groups() {
+    let mut deal = Deal::new(1);
+    let block = deal.harness.block().0;
+    deal.block(1);
+    let mut gas = Vec::new();
+    for device in 1..=20 {
+        let seconds = if device == 1 { 0 } else { PERIOD };
+        purchase(&mut deal, CUSTOMER, seconds, claiming(block, &[(0, 1), (device, 0)])).unwrap();
+        gas.push(deal.harness.gas_used);
+    }
+    // Reading even one more purchase would cost 2,100 gas.
+    assert!(gas[19].abs_diff(gas[2]) < 2_100, "{gas:?}");
+    for (seconds, group) in [(0, 0), (PERIOD, 0), (PERIOD, 2)] {
+        fails(purchase(&mut deal, CUSTOMER, seconds, claiming(block, &[(0, group)])), &abi::OutdatedReview { id: 20 });
+    }
+    purchase(&mut deal, CUSTOMER, PERIOD, claiming(block + 1, &[(0, 0)])).unwrap();
+    fails(purchase(&mut deal, CUSTOMER, PERIOD, claiming(block, &[(0, 1)])), &abi::OutdatedReview { id: 21 });
+}
+
+#[test]
+fn a_customer_signs_no_amendment_and_offer_for_one_device_at_once() {
+    for proposer in PARTIES {
+        let mut deal = Deal::new(3).started();
+        let block = deal.harness.block().0;
+        deal.block(1);
+        let current = deal.offer.clone();
+        let amendment = deal.draft(proposer, |_| {});
+        let cost = deal.cost(&amendment, CUSTOMER, ALL);
+        if proposer == SUPPLIER {
+            deal.amend(&amendment).unwrap();
+        }
+        let sign = |deal: &mut Deal, reviewed: Reviewed| {
+            let offer = amendment.clone();
+            let periods = cost.funded;
+            if proposer == SUPPLIER {
+                return deal.pay(CUSTOMER, cost.value, &abi::acceptCall { offer, periods, reviewed }).map(drop);
+            }
+            let call = abi::amendCall { current: current.clone(), offer, periods, annex: Bytes::new(), reviewed };
+            deal.pay(CUSTOMER, cost.value, &call).map(drop)
+        };
+
+        purchase(&mut deal, CUSTOMER, PERIOD, claiming(block, &[(1, 0)])).unwrap();
+        fails(sign(&mut deal, claiming(block, &[(1, 0)])), &abi::OutdatedReview { id: 2 });
+        sign(&mut deal, claiming(block, &[(2, 0)])).unwrap();
+        fails(purchase(&mut deal, CUSTOMER, PERIOD, claiming(block, &[(2, 0)])), &abi::OutdatedReview { id: 1 });
     }
 }
 
@@ -64,7 +123,7 @@ fn the_member_of_a_contract_reads_even_after_revoking_it() {
     deal.set_policy(ARBITER, &[wallet], ROLE_ARBITER);
     deal.set_policy(REFEREE, &[wallet], ROLE_REFEREE);
     deal.propose(1).unwrap();
-    let accept = abi::acceptCall { offer: deal.offer.clone(), periods: 3, reviewedBlock: 0 };
+    let accept = abi::acceptCall { offer: deal.offer.clone(), periods: 3, reviewed: Default::default() };
     deal.harness.send(CUSTOMER, wallet, deal.offer.funding(wallet, 0, 3).value, &accept).unwrap();
     let customer = |periods| (2, START - 3, START + periods * PERIOD + 4);
     assert_eq!(deal.readers(), [customer(3)]);
@@ -92,7 +151,8 @@ fn an_offer_that_never_starts_returns_everything_once() {
 #[test]
 fn an_offer_cannot_be_forged_changed_or_revived() {
     let mut deal = Deal::new(1);
-    let forged = abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 };
+    let forged =
+        abi::proposeCall { offer: deal.offer.clone(), periods: 1, annex: Bytes::new(), reviewed: Default::default() };
     fails(deal.send(CUSTOMER, &forged), &abi::WrongRole { account: CUSTOMER });
     fails(deal.send(SUPPLIER, &forged), &abi::WrongValue { expected: U256::from(DEPOSIT) });
     deal.propose(1).unwrap();
@@ -187,7 +247,7 @@ fn a_party_cannot_evade_the_minimum_term_or_the_notice_by_not_funding() {
     deal.accept(CUSTOMER, 3).unwrap();
     let offer = deal.suggest(SUPPLIER, |offer| offer.money.maxCharge = 90);
     fails(
-        deal.send(CUSTOMER, &abi::acceptCall { offer: offer.clone(), periods: 2, reviewedBlock: u64::MAX }),
+        deal.send(CUSTOMER, &abi::acceptCall { offer: offer.clone(), periods: 2, reviewed: Default::default() }),
         &too_few,
     );
     deal.sign_as(CUSTOMER, &offer, 3).unwrap();

@@ -56,10 +56,14 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
     let device = word(is_fleet.into());
     let agreed = offer(chain, stream, device);
     let offer = || agreed.clone();
-    send(chain, OWNER, abi::proposeCall { offer: offer(), periods: 1, annex: Bytes::new(), reviewedBlock: 0 })
-        .value(U256::from(DEPOSIT));
+    send(
+        chain,
+        OWNER,
+        abi::proposeCall { offer: offer(), periods: 1, annex: Bytes::new(), reviewed: Default::default() },
+    )
+    .value(U256::from(DEPOSIT));
     send(chain, ADMIN, abi::consentCall { offer: offer() });
-    send(chain, OTHER, abi::acceptCall { offer: offer(), periods: 1, reviewedBlock: u64::MAX })
+    send(chain, OTHER, abi::acceptCall { offer: offer(), periods: 1, reviewed: Default::default() })
         .value(U256::from(DEPOSIT))
         .gives("HoldSet");
     chain.send(OWNER, IThings::retireCall { thing: stream }).gives("UnderAgreement");
@@ -120,9 +124,15 @@ fn amend(chain: &mut Recorder) {
     send(chain, ADMIN, abi::setAgentCall { agent: ADMIN.address() });
     send(chain, OTHER, abi::setTrustCall { subject: first.termsHash, isTrusted: true });
     send(chain, OTHER, abi::setMandateCall { colleague: OUTSIDER.address(), mandate: abi::Mandate::default() });
-    send(chain, OWNER, abi::proposeCall { offer: first.clone(), periods: 2, annex: Bytes::new(), reviewedBlock: 0 })
-        .value(deposit);
-    send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 2, reviewedBlock: u64::MAX })
+    send(
+        chain,
+        OWNER,
+        abi::proposeCall { offer: first.clone(), periods: 2, annex: Bytes::new(), reviewed: Default::default() },
+    )
+    .value(deposit);
+    let claims = vec![abi::Claim { topic: [0; 16].into(), group: 1 }, abi::Claim { topic: [1; 16].into(), group: 0 }];
+    let unseen = abi::Reviewed { blockNumber: 0, claims };
+    send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 2, reviewed: unseen.clone() })
         .value(deposit)
         .gives("HoldSet");
     send(chain, OTHER, abi::giveNoticeCall { offer: first.clone() }).gives("HoldSet");
@@ -132,6 +142,7 @@ fn amend(chain: &mut Recorder) {
         offer: offer.clone(),
         periods: 1,
         annex: Bytes::new(),
+        reviewed: Default::default(),
     };
     let declined = amendment(chain, id, &first);
     send(chain, OWNER, proposal(&first, &declined));
@@ -140,7 +151,10 @@ fn amend(chain: &mut Recorder) {
     moved.streams[0].until = start + 50;
     moved.streams.push(abi::SharedStream { stream, device: word(2), from: start + 50, until: 0 });
     send(chain, OWNER, proposal(&first, &moved));
-    send(chain, OTHER, abi::acceptCall { offer: moved.clone(), periods: 1, reviewedBlock: u64::MAX }).gives("HoldSet");
+    // The review of the first attempt has not seen the customer's acceptance of the first offer.
+    send(chain, OTHER, abi::acceptCall { offer: moved.clone(), periods: 1, reviewed: unseen.clone() }).any();
+    let reviewed = abi::Reviewed { blockNumber: u64::MAX, ..unseen };
+    send(chain, OTHER, abi::acceptCall { offer: moved.clone(), periods: 1, reviewed }).gives("HoldSet");
 
     for _ in 0..2 {
         (0..30).for_each(|_| chain.wait(5));
@@ -161,7 +175,7 @@ fn amend(chain: &mut Recorder) {
     corrected.amendment.isCorrection = true;
     corrected.amendment.lumpSums = vec![-50];
     send(chain, OWNER, proposal(&moved, &corrected));
-    send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1, reviewedBlock: u64::MAX });
+    send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1, reviewed: Default::default() });
     let record = abi::recordPaymentCall { offer: corrected, period: 0, version: 2, payee: 0, note: filler(1) };
     send(chain, OWNER, record.clone());
     send(chain, OTHER, record);

@@ -132,7 +132,8 @@ impl Market {
             self.fixture.records.put(offer.offer_hash(), AgreementRecord::Items, &encoded).unwrap();
         }
         let value = offer.funding(supplier, 0, 1).value;
-        let call = IAgreements::proposeCall { offer, periods: 1, annex: published.into(), reviewedBlock: 0 };
+        let call =
+            IAgreements::proposeCall { offer, periods: 1, annex: published.into(), reviewed: Default::default() };
         self.pay(&signer(), value, &call).await;
         self.fixture.node.rpc.agreements.view(&IAgreements::agreementCountCall {}).unwrap()
     }
@@ -140,7 +141,8 @@ impl Market {
     pub(super) async fn accept(&self, id: u64) {
         let offer = self.offer_of(id);
         let value = offer.funding(offer.customer, 0, 1).value;
-        self.pay(&reader_key(), value, &IAgreements::acceptCall { offer, periods: 1, reviewedBlock: u64::MAX }).await;
+        self.pay(&reader_key(), value, &IAgreements::acceptCall { offer, periods: 1, reviewed: Default::default() })
+            .await;
     }
 
     /// Like [`Self::offer`], and puts the agreement in force.

@@ -216,7 +216,7 @@ async fn long_a_colleague_sees_what_waits_for_its_company_and_the_history_names_
     assert!(waits(&market, id, &arbiter_key()).await.is_empty());
     let offer = market.offer_of(id);
     let value = offer.funding(offer.customer, 0, 1).value;
-    let accept = IAgreements::acceptCall { offer, periods: 1, reviewedBlock: u64::MAX }.abi_encode();
+    let accept = IAgreements::acceptCall { offer, periods: 1, reviewed: Default::default() }.abi_encode();
     market.fixture.transact(&colleague, TxKind::Call(AGREEMENTS_ADDRESS), value, accept).await;
     assert!(waits(&market, id, &colleague).await.is_empty());
 

@@ -23,14 +23,20 @@ async fn propose(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut 
     if is_changed && !offer.is_public() {
         market.fixture.records.put(offer.offer_hash(), AgreementRecord::Items, &annex.encode().unwrap()).unwrap();
     }
-    let call = IAgreements::amendCall { current, offer: offer.clone(), periods: 0, annex: published.into() };
+    let call = IAgreements::amendCall {
+        current,
+        offer: offer.clone(),
+        periods: 0,
+        annex: published.into(),
+        reviewed: Default::default(),
+    };
     market.send(&signer(), &call).await;
     offer
 }
 
 async fn amend(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut Annex)) {
     let offer = propose(market, id, change).await;
-    market.send(&reader_key(), &IAgreements::acceptCall { offer, periods: 0, reviewedBlock: u64::MAX }).await;
+    market.send(&reader_key(), &IAgreements::acceptCall { offer, periods: 0, reviewed: Default::default() }).await;
 }
 
 /// Settles a period as an agent does, and returns its amount.
@@ -182,8 +188,12 @@ async fn a_third_owner_reviews_what_it_shares_without_the_items() {
     offer.proposer = supplier.address();
     offer.streams[0].from = FUTURE + 7_200;
     let deposit = offer.funding(offer.supplier, 0, 1).value;
-    let call =
-        IAgreements::proposeCall { offer: offer.clone(), periods: 1, annex: Default::default(), reviewedBlock: 0 };
+    let call = IAgreements::proposeCall {
+        offer: offer.clone(),
+        periods: 1,
+        annex: Default::default(),
+        reviewed: Default::default(),
+    };
     market.pay(&supplier, deposit, &call).await;
     let id = sample + 1;
     market.accept(id).await;
@@ -195,9 +205,17 @@ async fn a_third_owner_reviews_what_it_shares_without_the_items() {
     let amendment = Amendment { agreement: id, replaces: offer.offer_hash(), ..Default::default() };
     let mut wider = Offer { amendment, ..offer.clone() };
     wider.streams[0].from = 0;
-    let call = IAgreements::amendCall { current: offer, offer: wider.clone(), periods: 0, annex: Default::default() };
+    let call = IAgreements::amendCall {
+        current: offer,
+        offer: wider.clone(),
+        periods: 0,
+        annex: Default::default(),
+        reviewed: Default::default(),
+    };
     market.send(&supplier, &call).await;
-    market.send(&reader_key(), &IAgreements::acceptCall { offer: wider, periods: 0, reviewedBlock: 0 }).await;
+    market
+        .send(&reader_key(), &IAgreements::acceptCall { offer: wider, periods: 0, reviewed: Default::default() })
+        .await;
     let changes = market.countersign(&owner, id).await.changes;
     let changes = Vec::from_iter(changes.iter().map(|it| [it.before.as_str(), it.after.as_str()]));
     assert_eq!(changes, [[shared, "from 2099-12-31 23:00:00+00:00 to 2100-01-01 03:00:00+00:00"]]);
