@@ -484,9 +484,9 @@ interface IThings is IPrecompile {
     /// of an offline thing are stale.
     function isOffline(bytes32 thing) external view returns (bool);
     function isPublished(bytes32 thing, uint64 sequence) external view returns (bool);
-    /// @notice Returns the fingerprints of up to one batch of published messages. A fingerprint is a hash from 1 to 15 of the payload
+    /// @notice Returns the fingerprints of up to one batch of published messages. A fingerprint is a nonzero hash of the payload
     /// and the time. Unused sequence numbers and unknown things yield zero.
-    function fingerprintsOf(bytes32[] calldata things, uint64[] calldata sequences) external view returns (uint8[] memory);
+    function fingerprintsOf(bytes32[] calldata things, uint64[] calldata sequences) external view returns (uint32[] memory);
 
     /// @return value The amount in wei that createTrigger reserves to pay for the Suspended and Ended notices.
     function triggerDeposit(Trigger calldata trigger) external view returns (uint256 value);

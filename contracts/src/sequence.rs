@@ -11,9 +11,6 @@
 //! ```
 use alloy_primitives::B256;
 
-/// The largest [`fingerprint`], which is also the mask of its bits.
-pub const FINGERPRINT_MAX: u8 = 15;
-
 /// Returns the sequence number of a message.
 pub const fn number(boot: u32, counter: u32) -> u64 {
     (boot as u64) << 32 | counter as u64
@@ -37,15 +34,13 @@ pub const fn first_at(now_ms: u64) -> u64 {
     now_ms.saturating_mul(1_024)
 }
 
-/// Returns the value from 1 to [`FINGERPRINT_MAX`] that the chain stores for a used sequence number.
+/// Returns the nonzero value that the chain stores for a used sequence number.
 ///
-/// A copy of a message always has the same fingerprint. Of the new messages with that number, 14 in 15 have another
-/// one, which shows that the device has restarted its numbers.
-pub fn fingerprint(payload_hash: B256, observed_at_ms: u64) -> u8 {
+/// A copy of a message always has the same fingerprint. Another one shows that the device has restarted its numbers.
+pub fn fingerprint(payload_hash: B256, observed_at_ms: u64) -> u32 {
     /// 2^64 divided by the golden ratio. It spreads times that differ by a regular interval.
     const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
     let start = u64::from_be_bytes(payload_hash.first_chunk().copied().unwrap_or_default());
-    let mixed = (start ^ observed_at_ms).wrapping_mul(MIXER) >> 32;
-    let remainder = mixed.checked_rem(FINGERPRINT_MAX.into()).unwrap_or_default();
-    remainder.to_le_bytes()[0].saturating_add(1)
+    let [a, b, c, d, ..] = (start ^ observed_at_ms).wrapping_mul(MIXER).to_be_bytes();
+    u32::from_be_bytes([a, b, c, d]).max(1)
 }

@@ -207,7 +207,7 @@ impl Chain {
     }
 
     /// Returns the fingerprint that the chain has for each thing and sequence number, or zero if it has none.
-    pub(crate) async fn fingerprints(&self, messages: &[(B256, u64)]) -> Result<Vec<u8>, GatewayError> {
+    pub(crate) async fn fingerprints(&self, messages: &[(B256, u64)]) -> Result<Vec<u32>, GatewayError> {
         if messages.is_empty() {
             return Ok(Vec::new());
         }

@@ -16,21 +16,13 @@ struct DeviceKey {
     key: PublicKey,
     /// The highest sequence number that has been verified.
     newest: Option<u64>,
-    /// Whether the device has signed a new message with a used number, and no message with an unused one since.
-    is_reusing_numbers: bool,
 }
 
 impl DeviceKey {
     /// Returns `None` if the thing has no key.
     fn new(registered: &ThingKey) -> Option<Self> {
         let key = PublicKey::from_raw(KeyType::from_index(registered.key_type)?, &registered.key).ok()?;
-        Some(Self {
-            generation: registered.generation,
-            fleet: registered.fleet,
-            key,
-            newest: None,
-            is_reusing_numbers: false,
-        })
+        Some(Self { generation: registered.generation, fleet: registered.fleet, key, newest: None })
     }
 
     fn has_signed(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
@@ -66,7 +58,6 @@ impl KeyCache {
         let signer = self.known.get_mut(&message.thing).and_then(Option::as_mut);
         let Some(signer) = signer.filter(|signer| signer.has_signed(message, domain)) else { return false };
         signer.newest = signer.newest.max(Some(message.sequence));
-        signer.is_reusing_numbers = false;
         true
     }
 
@@ -77,16 +68,11 @@ impl KeyCache {
     }
 
     /// Returns whether a device has signed a new message with a number for which the chain has the fingerprint `known`.
-    ///
-    /// One in 15 new messages has the fingerprint of the old one. Once a device is known to have restarted its numbers,
-    /// all of its messages with used numbers therefore count as new.
-    pub(super) fn has_reused(&mut self, message: &IThings::Message, known: u8, domain: SigningDomain) -> bool {
-        let is_other = fingerprint(keccak256(&message.payload), message.observedAtMs) != known;
-        let Some(cached) = self.known.get_mut(&message.thing) else { return is_other };
-        let Some(signer) = cached else { return false };
-        let has_reused = (is_other || signer.is_reusing_numbers) && signer.has_signed(message, domain);
-        signer.is_reusing_numbers |= has_reused;
-        has_reused
+    pub(super) fn has_reused(&self, message: &IThings::Message, known: u32, domain: SigningDomain) -> bool {
+        let may_have_signed =
+            |cached: &Option<DeviceKey>| cached.as_ref().is_some_and(|key| key.has_signed(message, domain));
+        fingerprint(keccak256(&message.payload), message.observedAtMs) != known
+            && self.known.get(&message.thing).is_none_or(may_have_signed)
     }
 
     /// Removes as few other keys as `things` need. It takes the lowest IDs, because devices report in turn: the key that

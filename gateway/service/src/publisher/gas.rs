@@ -15,6 +15,9 @@ const BYTE_GAS: u64 = 40;
 const ENROLL_GAS: u64 = 150_000;
 /// The gas that is added to a prediction where possible, so that one expensive entry does not fail a small batch.
 const SPARE_GAS: u64 = 1_000_000;
+/// The gas that is added for each signed message where possible. Every eighth one takes a new storage slot for its
+/// sequence number, and a fleet's devices can all reach that number in a batch that was not estimated.
+const SEQUENCE_SLOT_GAS: u64 = 20_000;
 /// The number of batches after which an unusually high cost is estimated again.
 const ESTIMATE_PERIOD: u32 = 8;
 /// The same for signed messages, whose cost is always high.
@@ -42,6 +45,7 @@ pub(super) struct GasModel {
     /// The size of the batch that was estimated. It says little about a much larger one.
     estimated_entries: usize,
     period: u32,
+    spare_entry_gas: u64,
 }
 
 impl Default for GasModel {
@@ -52,13 +56,14 @@ impl Default for GasModel {
             since_estimate: None,
             estimated_entries: 0,
             period: ESTIMATE_PERIOD,
+            spare_entry_gas: 0,
         }
     }
 }
 
 impl GasModel {
     pub(super) fn for_signed() -> Self {
-        Self { period: SIGNED_ESTIMATE_PERIOD, ..Self::default() }
+        Self { period: SIGNED_ESTIMATE_PERIOD, spare_entry_gas: SEQUENCE_SLOT_GAS, ..Self::default() }
     }
 
     pub(super) fn message_gas(&self, payload_bytes: usize) -> u64 {
@@ -78,7 +83,7 @@ impl GasModel {
     pub(super) fn limit(&self, entries: usize, gas: u64, gas_max: u64) -> Option<u64> {
         let is_similar = self.since_estimate? < self.period && entries <= 8 * self.estimated_entries;
         let is_current = is_similar || self.entry_gas == ENTRY_GAS;
-        (is_current && gas <= gas_max).then(|| gas_max.min(gas + SPARE_GAS))
+        (is_current && gas <= gas_max).then(|| gas_max.min(gas + SPARE_GAS + self.spare_entry_gas * entries as u64))
     }
 
     pub(super) fn on_estimate(&mut self, entries: usize, gas: u64) {
@@ -121,7 +126,10 @@ mod tests {
     fn estimates_a_high_cost_again_periodically_and_for_much_larger_batches() {
         let mut gas = GasModel::for_signed();
         gas.on_estimate(1, 500_000);
-        assert_eq!([8, 9].map(|entries| gas.limit(entries, 1, u64::MAX)), [Some(1 + SPARE_GAS), None]);
+        assert_eq!(
+            [8, 9].map(|entries| gas.limit(entries, 1, u64::MAX)),
+            [Some(1 + SPARE_GAS + 8 * SEQUENCE_SLOT_GAS), None]
+        );
         for batches in 1..=SIGNED_ESTIMATE_PERIOD {
             gas.on_sent();
             assert_eq!(gas.limit(1, 1, 1).is_some(), batches < SIGNED_ESTIMATE_PERIOD);

@@ -65,7 +65,7 @@ pub(super) fn is_published(frame: &mut Frame<'_>, call: IThings::isPublishedCall
     Ok(SequenceNumber::load(frame, &thing, call.sequence)?.fingerprint() != 0)
 }
 
-pub(super) fn fingerprints_of(frame: &mut Frame<'_>, call: IThings::fingerprintsOfCall) -> Result<Vec<u8>> {
+pub(super) fn fingerprints_of(frame: &mut Frame<'_>, call: IThings::fingerprintsOfCall) -> Result<Vec<u32>> {
     check_limit(Limit::BatchItems, call.things.len(), frame.rules().limits.batch_messages_max)?;
     check_same_length(call.things.len(), call.sequences.len())?;
     let mut fingerprints = Vec::with_capacity(call.things.len());

@@ -1,7 +1,8 @@
 //! Accepts the records that a meter signs in its own format, once per key and sequence number.
 //!
-//! The numbers are recorded as in `sequences.rs`, with the hash of the key's point in place of the generation. A meter signs no
-//! generation, so its records stay used after a new registration, while an exchanged meter starts over.
+//! The numbers are recorded as in `sequences.rs`, but as a bitmap, and with the hash of the key's point in place of the
+//! generation. A meter signs no generation, so its records stay used after a new registration, while an exchanged
+//! meter starts over.
 use super::{
     Result,
     entry::{StoredKey, Thing},
@@ -16,8 +17,8 @@ use crate::{
     slots::word,
 };
 
-/// The fingerprint of every record. A meter cannot restart its numbers, and the text around its record may vary.
-const FINGERPRINT: u8 = 1;
+/// The fingerprint of every record. The text around a record may vary, so a copy can have another payload.
+const FINGERPRINT: u32 = 1;
 
 /// Returns the key that must have signed a message's payload, if the thing has a meter key and the message has values.
 pub(super) fn key_for(frame: &mut Frame<'_>, thing: &Thing, content: Content<'_>) -> Result<Option<StoredKey>> {
@@ -38,7 +39,7 @@ pub(super) fn accept(
         .ok_or_else(invalid_proof)?;
     let sequence = signed.sequence;
     let series = word(frame.keccak(&key.public.point())?);
-    let number = SequenceNumber::load_in(frame, &thing, series, sequence)?;
+    let number = SequenceNumber::load_of_meter(frame, &thing, series, sequence)?;
     number.check_unused(FINGERPRINT)?;
     number.use_for(frame, FINGERPRINT)?;
     // The sender chooses the time of the message, with which it could keep the record out of a trigger's period.

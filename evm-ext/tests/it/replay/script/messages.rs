@@ -30,13 +30,8 @@ fn signed_messages(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry
             chain.send(OTHER, publishCall { message: numbered(chain, sequence) });
         }
         chain.send(OTHER, publishCall { message: numbered(chain, 256) }).gives("Replayed");
-        // Two messages can have the same fingerprint.
-        let fingerprint = |message: &Message| {
-            pervade_contracts::sequence::fingerprint(keccak256(&message.payload), message.observedAtMs)
-        };
-        let mut earlier = (1..).map(|ms| Message { observedAtMs: unsigned.observedAtMs - ms, ..unsigned.clone() });
-        let reused = earlier.find(|message| fingerprint(message) != fingerprint(&unsigned)).unwrap();
-        let reused = signed(chain, key, Message { sequence: 256, ..reused });
+        let earlier = Message { sequence: 256, observedAtMs: unsigned.observedAtMs - 1, ..unsigned.clone() };
+        let reused = signed(chain, key, earlier);
         chain.send(OTHER, publishCall { message: reused }).gives("SequenceReused");
         chain.send(OTHER, publishCall { message: unsigned.clone() }).gives("InvalidProof");
         let wrapped = Message { sequence: 1, ..unsigned.clone() };

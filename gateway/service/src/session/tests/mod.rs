@@ -263,16 +263,14 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
 
 #[tokio::test]
 async fn rejects_a_new_message_with_a_used_number_but_not_a_copy() {
-    let known = fingerprint(keccak256("warm"), 1);
-    let has_known = |time_ms: &u64| fingerprint(keccak256("cold"), *time_ms) == known;
-    let other_ms = (0..).find(|time_ms| !has_known(time_ms)).unwrap();
-    let same_ms = (0..).find(has_known).unwrap();
     let copy = (1, FIRST, "warm");
-    let forgery = (other_ms, ATTACKER, "cold");
-    let restart = (other_ms, FIRST, "cold");
-    let lookalike = (same_ms, FIRST, "cold");
+    let forgery = (2, ATTACKER, "cold");
+    let other_payload = (1, FIRST, "cold");
+    let other_time = (2, FIRST, "warm");
     // Each session has just started, and has verified nothing.
-    for (messages, rejected) in [([copy, forgery], 0), ([forgery, restart], 1), ([restart, lookalike], 2)] {
+    for (messages, rejected) in
+        [([copy, forgery], 0), ([forgery, other_payload], 1), ([other_time, copy], 1), ([other_time, other_payload], 2)]
+    {
         let mut fixture = SessionFixture::new().await;
         for (time_ms, seed, payload) in messages {
             let message = fixture.signed_at(time_ms, PUBLISHED, seed, payload);

@@ -52,26 +52,23 @@ fn rejects_replay_from_any_relayer() {
 }
 
 #[test]
-fn tells_most_messages_of_a_restarted_device_from_copies() {
+fn tells_every_message_of_a_restarted_device_from_copies() {
     let mut harness = harness();
     let device = Device::new(7);
     device.register(&mut harness);
-    // One device has no clock, and the other reports the same value every minute. Their numbers fill two words each.
+    // One device has no clock, and the other reports the same value every minute. Their numbers fill 16 words each.
     let changing = |index: u64| device.message(1, index % 128, 0, index.to_string().as_bytes());
     let constant = |index: u64| device.message(1, 128 + index % 128, NOW_MS - 60_000 * (256 - index), b"21.5");
     for message in [&changing as &dyn Fn(u64) -> IThings::Message, &constant] {
         for index in 0..128 {
             send(&mut harness, RELAYER, &publish(message(index))).unwrap();
         }
-        let mut noticed = 0;
         for index in 0..128 {
             let sequence = message(index).sequence;
             assert!(revert_of(&mut harness, RELAYER, &publish(message(index))).is(&IThings::Replayed { sequence }));
             let failure = revert_of(&mut harness, RELAYER, &publish(message(128 + index)));
-            noticed += usize::from(failure.is(&IThings::SequenceReused { sequence }));
+            assert!(failure.is(&IThings::SequenceReused { sequence }), "{index}");
         }
-        // 14 in 15 would be 119.
-        assert!(noticed >= 110, "{noticed}");
     }
 }
 
