@@ -281,8 +281,6 @@ interface IThings is IPrecompile {
     error UnknownThing(bytes32 thing);
     /// @notice Account {owner} owns no thing or fleet with this ID.
     error UnknownId(address owner);
-    /// @notice Things {first} and {second} have the same owner and ID; use one of these identifiers, or retire one of the things.
-    error AmbiguousId(bytes32 first, bytes32 second);
     /// @notice The ID is taken by thing {thing}, which the caller owns or has transferred; retire it or use another ID.
     error IdInUse(bytes32 thing);
     /// @notice Offer {offer} is not the current offer of this thing to the caller; read it with transferOfferOf.
@@ -365,7 +363,7 @@ interface IThings is IPrecompile {
     function update(bytes32 thing, bytes calldata description) external;
     function rotateKey(bytes32 thing, KeyType keyType, bytes calldata key) external;
     /// @notice Returns the identifier of the thing, fleet or instance with this ID that `owner` currently owns. Reverts with UnknownId if
-    /// there is none, and with AmbiguousId if there are several.
+    /// there is none. If a fleet's instance shares its ID with another of the owner's things, the one that the owner has had longer wins.
     function resolve(address owner, string calldata id) external view returns (bytes32 thing);
     /// @notice Offers a thing or fleet to `to`, replacing any earlier offer. The zero address withdraws the offer. The instances of an
     /// offered fleet cannot be enrolled or changed.

@@ -94,8 +94,8 @@ pub(super) async fn accept(args: &AcceptArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Checks that no instance of an offered fleet has the ID of one of the recipient's things, which `resolve` could then
-/// no longer find.
+/// Checks that no instance of an offered fleet has the ID of one of the recipient's things, because `resolve` would not
+/// find that instance.
 ///
 /// The chain cannot compare lists of any length. Instead it freezes the instances for as long as the offer is valid.
 async fn check_instance_ids(account: &Account, fleet: B256, owner: Address) -> Result<(), CliError> {

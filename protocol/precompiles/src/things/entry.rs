@@ -14,7 +14,8 @@
 //!   +5  mapping(address => Grant) (grants.rs)
 //!   +6  mapping(uint64 generation => mapping(uint256 word => uint256)) used sequence numbers (sequences.rs)
 //!   +7  mapping(uint64 generation => list of open requests) (requests/list.rs)
-//!   +8  bits 0-31 length of the description, 32-95 number of times it has been set
+//!   +8  bits 0-31 length of the description, 32-95 number of times it has been set, 96-127 the time since which
+//!       the owner has had the entry
 //!   +9  mapping(uint64 generation => mapping(address => uint256)) number of open requests of each requester
 //!   +10 the time of the newest message, once the thing has been offline (presence.rs)
 //!   +14 the locks of binding grants (grants.rs)
@@ -23,7 +24,8 @@
 //!   +11 its fleet number, which changes each time it is registered
 //!   +12 enrollment quota, +13 string prefix of the IDs that gateways may enroll
 //! An instance needs only two slots:
-//!   +0  as above, but instead of the owner: bits 0-63 fleet number, 64-127 the fleet's generation at the last write
+//!   +0  as above, but instead of the owner: bits 0-63 fleet number, 64-127 the fleet's generation at the last write,
+//!       128-159 the time of its enrollment
 //!   +3  the hash of a blob with its name, followed by its values separated by newlines
 //! ```
 //!
@@ -54,6 +56,7 @@ use std::collections::BTreeMap;
 const OWNER: Field = Field::new(0, 160);
 const INSTANCE_FLEET: Field = Field::new(0, 64);
 const FLEET_GENERATION: Field = Field::new(64, 64);
+const ENROLLED_AT: Field = Field::new(128, 32);
 const GENERATION: Field = Field::new(160, 64);
 const KEY_TYPE: Field = Field::new(224, 3);
 const TAG: Field = Field::new(227, 3);
@@ -70,6 +73,7 @@ const HAS_BEEN_OFFLINE: Field = Field::new(253, 1);
 const IS_PRIVATE: Field = Field::new(254, 1);
 const DESCRIPTION_LENGTH: Field = Field::new(0, 32);
 const DESCRIPTION_REVISION: Field = Field::new(32, 64);
+const OWNED_SINCE: Field = Field::new(96, 32);
 const KEY: u64 = 1;
 const ID: u64 = 2;
 const DESCRIPTION: u64 = 3;
@@ -393,7 +397,21 @@ impl Thing {
         }
         let number = fleet.fleet_number(frame)?;
         let head = INSTANCE_FLEET.set(self.next_generation(EntryKind::Instance, KeyType::None), number);
+        let head = ENROLLED_AT.set_u64(head, short_time(frame));
         self.set_head(frame, FLEET_GENERATION.set_u64(head, fleet.generation()))
+    }
+
+    /// Records that the owner of a single thing or a fleet has just registered or received it.
+    pub(super) fn set_owned_since(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let slot = offset(self.slot, DESCRIPTION_BYTES);
+        let packed = OWNED_SINCE.set_u64(frame.load(THINGS_ADDRESS, slot)?, short_time(frame));
+        frame.store(THINGS_ADDRESS, slot, packed)
+    }
+
+    /// Returns the Unix second since which the owner has had a public entry.
+    pub(super) fn owned_since(&self, frame: &mut Frame<'_>) -> Result<u64> {
+        let since = OWNED_SINCE.get_u64(frame.load(THINGS_ADDRESS, offset(self.settings().slot, DESCRIPTION_BYTES))?);
+        Ok(if self.kind() == EntryKind::Instance { since.max(ENROLLED_AT.get_u64(self.head)) } else { since })
     }
 
     fn next_generation(&self, kind: EntryKind, key_type: KeyType) -> U256 {
@@ -478,8 +496,9 @@ impl Thing {
         let hash = frame.keep_content(description.clone())?;
         frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION), word(hash))?;
         let length = u64::try_from(description.len()).unwrap_or(u64::MAX);
-        let revision = self.description_revision(frame)?.saturating_add(1);
-        let packed = DESCRIPTION_REVISION.set_u64(DESCRIPTION_LENGTH.set_u64(U256::ZERO, length), revision);
+        let packed = frame.load(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES))?;
+        let revision = DESCRIPTION_REVISION.get_u64(packed).saturating_add(1);
+        let packed = DESCRIPTION_REVISION.set_u64(DESCRIPTION_LENGTH.set_u64(packed, length), revision);
         frame.store(THINGS_ADDRESS, offset(self.slot, DESCRIPTION_BYTES), packed)?;
         Ok(hash)
     }
@@ -594,4 +613,9 @@ impl Thing {
             count => Locks::change(frame, self, count.saturating_neg(), 0),
         }
     }
+}
+
+/// Returns the block's time, limited to 32 bits.
+fn short_time(frame: &Frame<'_>) -> u64 {
+    frame.call().block_timestamp.min(u32::MAX.into())
 }

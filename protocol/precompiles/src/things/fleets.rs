@@ -30,6 +30,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerFleetCall) 
     frame.store(THINGS_ADDRESS, offset(entry.slot, FLEET_NUMBER), number)?;
     entry.register(frame, EntryKind::Fleet, IThings::KeyType::None, owner, &call.id)?;
     entry.set_description(frame, &call.model)?;
+    entry.set_owned_since(frame)?;
     let generation = entry.generation();
     frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: name, owner, id: call.id, generation })?;
     Ok(name)

@@ -123,12 +123,19 @@ pub(super) fn with_id(frame: &mut Frame<'_>, owner: Address, id: &str) -> Result
     Ok(names)
 }
 
+/// Executes `resolve`. No transaction can compare the instances of a received fleet with all of the owner's things, so
+/// an ID stays with the thing that has had it the longest.
 pub(super) fn resolve(frame: &mut Frame<'_>, call: IThings::resolveCall) -> Result<B256> {
-    match *with_id(frame, call.owner, &call.id)? {
-        [] => Err(custom(&IThings::UnknownId { owner: call.owner })),
-        [name] => Ok(name),
-        [first, second, ..] => Err(custom(&IThings::AmbiguousId { first, second })),
+    let names = with_id(frame, call.owner, &call.id)?;
+    if let [only] = *names {
+        return Ok(only);
     }
+    let mut dated = Vec::with_capacity(names.len());
+    for name in names {
+        dated.push((Thing::at(frame, name)?.owned_since(frame)?, name));
+    }
+    let oldest = dated.into_iter().min_by_key(|(since, _)| *since);
+    oldest.map(|(_, name)| name).ok_or_else(|| custom(&IThings::UnknownId { owner: call.owner }))
 }
 
 /// Returns the name of the registered thing whose description hash is stored in the slot `description`.

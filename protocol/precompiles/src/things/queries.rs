@@ -187,7 +187,7 @@ pub fn described_at(frame: &mut Frame<'_>, slot: U256) -> Result<Option<B256>> {
     names::described_at(frame, slot)
 }
 
-/// Returns the names of the things with this ID that `owner` owns. `IThings.resolve` succeeds if there is exactly one.
+/// Returns the names of the things with this ID that `owner` owns. `IThings.resolve` returns one of them.
 ///
 /// # Errors
 /// Returns an error if the state cannot be read.

@@ -96,6 +96,7 @@ pub(super) fn register(frame: &mut Frame<'_>, call: IThings::registerCall) -> Re
     thing.register(frame, EntryKind::Single, call.keyType, owner, &call.id)?;
     thing.set_key(frame, call.keyType, &call.key)?;
     thing.set_description(frame, &call.description)?;
+    thing.set_owned_since(frame)?;
     let generation = thing.generation();
     frame.emit(THINGS_ADDRESS, &IThings::ThingRegistered { thing: id, owner, id: call.id, generation })?;
     Ok(id)

@@ -87,6 +87,7 @@ pub(super) fn accept(
     let mut thing = before;
     thing.transfer(frame, owner)?;
     thing.set_description(frame, &call.description)?;
+    thing.set_owned_since(frame)?;
     frame.emit(THINGS_ADDRESS, &IThings::ThingTransferred { thing: name, owner, generation: thing.generation() })?;
     changes::generation_ended(frame, name, &before)?;
     Ok(IThings::acceptTransferReturn {})

@@ -184,7 +184,7 @@ fn fleets(chain: &mut Recorder, single: B256) {
     let fleet = fleet(chain, "urn:example:{{NAME}}");
     let instances = chain.get(OWNER, enrollment(fleet, &["a", "floor1/Bed & bath"]));
     let thing = instances[1];
-    chain.send(OTHER, resolveCall { owner: OWNER.address(), id: "urn:example:a".into() }).gives("AmbiguousId");
+    chain.send(OTHER, resolveCall { owner: OWNER.address(), id: "urn:example:a".into() });
     chain.send(OTHER, thingOfCall { thing });
     chain.send(OTHER, instancesOfCall { things: vec![thing, single, fleet] });
     chain.limit(OTHER, "Limit.BatchItems", 256, |count| instancesOfCall { things: vec![thing; count] });

@@ -87,14 +87,31 @@ fn another_account_can_neither_squat_nor_shadow_an_id() {
 }
 
 #[test]
-fn id_of_two_things_of_one_owner_is_ambiguous() {
+fn an_id_stays_with_the_thing_that_its_owner_has_had_the_longest() {
+    let id = "urn:x:meter:1";
     let mut harness = harness();
-    let first = send(&mut harness, OWNER, &keyless("urn:x:meter:1")).unwrap();
-    let group = send(&mut harness, OWNER, &fleet("urn:x:meter:{{N}}")).unwrap();
-    let second = send(&mut harness, OWNER, &enrollment(group, "1")).unwrap()[0];
-    assert!(resolve(&mut harness, OWNER, "urn:x:meter:1").unwrap_err().is(&IThings::AmbiguousId { first, second }));
-    send(&mut harness, OWNER, &IThings::retireCall { thing: first }).unwrap();
-    assert_eq!(resolve(&mut harness, OWNER, "urn:x:meter:1"), Ok(second));
+    // These are the oldest, but the owner gets them later.
+    let received = send(&mut harness, OTHER, &fleet("urn:x:meter:{{A}}")).unwrap();
+    let second = send(&mut harness, OTHER, &enrollment(received, "1")).unwrap()[0];
+    let early_fleet = send(&mut harness, OWNER, &fleet("urn:x:meter:{{B}}")).unwrap();
+    harness.next_block(1);
+    let late_fleet = send(&mut harness, OWNER, &fleet("urn:x:meter:{{C}}")).unwrap();
+    let first = send(&mut harness, OWNER, &enrollment(late_fleet, "1")).unwrap()[0];
+    harness.next_block(1);
+    transfer(&mut harness, received, OTHER, OWNER);
+    harness.next_block(1);
+    let third = send(&mut harness, OWNER, &keyless(id)).unwrap();
+    harness.next_block(1);
+    let fourth = send(&mut harness, OWNER, &enrollment(early_fleet, "1")).unwrap()[0];
+    harness.next_block(1);
+    send(&mut harness, OWNER, &IThings::updateCall { thing: third, description: DESCRIPTION.as_bytes().into() })
+        .unwrap();
+
+    for thing in [first, second, third, fourth] {
+        assert_eq!(resolve(&mut harness, OWNER, id), Ok(thing));
+        send(&mut harness, OWNER, &IThings::retireCall { thing }).unwrap();
+    }
+    assert_unknown(&mut harness, OWNER, id);
 }
 
 #[test]
