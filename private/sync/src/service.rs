@@ -1,7 +1,7 @@
 //! The state that the threads for private streams share, and the operations that JSON-RPC clients call.
 use crate::{
     PrivateError, Result, SyncSettings,
-    admission::{Admission, BEHIND_SECONDS, admitted},
+    admission::{Admission, BEHIND_SECONDS, BatchPlace, DeviceCount, admitted},
     chain::{Head, Identity, registered_definition, tag},
     replicas::Replicas,
     reserve::Needs,
@@ -197,6 +197,32 @@ impl PrivateService {
         }
     }
 
+    /// Returns whether this node knows all devices that are admitted before a batch. The chain cannot count them.
+    fn device_count(
+        &self,
+        head: &mut Head<'_>,
+        id: B256,
+        stream: &PrivateStream,
+        place: BatchPlace,
+        has_siblings: bool,
+    ) -> Result<DeviceCount> {
+        let report = self.report();
+        let progress = report.streams.get(&id);
+        let is_behind = progress.map_or(stream.batches > 0, |it| it.missing_seconds > BEHIND_SECONDS);
+        if is_behind || (has_siblings && head.state.gateways(id)?.len() > 1) {
+            return Ok(DeviceCount::Unknown);
+        }
+        if !has_siblings || self.admissions.lock().get(&id).is_some_and(|it| it.continues(place)) {
+            return Ok(DeviceCount::Exact);
+        }
+
+        // The gateway may have come from another node, which has staged its earlier batches.
+        let last_block = if stream.batches == 0 { 0 } else { head.batch(id, stream.batches)?.blockNumber };
+        let has_committed = last_block <= progress.map_or(0, |it| it.complete_block);
+        let is_next = place.sequence <= head.state.sequence(id, place.gateway)?.saturating_add(1);
+        Ok(if has_committed && is_next { DeviceCount::Exact } else { DeviceCount::Outdated })
+    }
+
     fn stream_status(&self, head: &mut Head<'_>, id: B256, report: &StreamReport) -> Result<PrivateStreamStatus> {
         let stream = head.state.stream(id)?.ok_or_else(|| unknown(id))?;
         let member = self.progress.borrow().member;
@@ -345,10 +371,13 @@ impl PrivateStreams for PrivateService {
             }
             let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(no_definition)?;
             let messages = decode_messages(&submission.messages).map_err(Error::from)?;
-            let missing_seconds = self.report().streams.get(&id).map(|report| report.missing_seconds);
-            let is_behind = missing_seconds.map_or(stream.batches > 0, |seconds| seconds > BEHIND_SECONDS);
+            let siblings =
+                Vec::from_iter(head.members()?.nodes_of(stream.member).filter(|it| Some(*it) != self.identity.node));
+            let foreign_batches = stream.batches.saturating_sub(head.state.sequence(id, gateway)?);
+            let place = BatchPlace { gateway, sequence: submission.sequence.to(), foreign_batches };
+            let count = self.device_count(&mut head, id, &stream, place, !siblings.is_empty())?;
             let not_enrolled =
-                self.admissions.lock().entry(id).or_default().check(&self.store, &definition, &messages, is_behind)?;
+                self.admissions.lock().entry(id).or_default().check(&self.store, &definition, &messages, count)?;
             if !not_enrolled.is_empty() {
                 // A node that is behind does not know all enrolled devices, and their messages must not be dropped.
                 self.require_synced(id)?;
@@ -360,8 +389,7 @@ impl PrivateStreams for PrivateService {
             let dates = MessageDates::of(&mut head.state, &messages)?;
             let header =
                 self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| dates.date(it))?;
-            let siblings =
-                head.members()?.nodes_of(stream.member).filter(|it| Some(*it) != self.identity.node).collect();
+            self.admissions.lock().entry(id).or_default().last_exact = (count == DeviceCount::Exact).then_some(place);
             self.replicas.copy(siblings, self.settings.replicas, id, &header);
             let first_ms = U64::from(header.first_ms);
             let last_ms = U64::from(header.last_ms);

@@ -36,11 +36,11 @@ pub(super) fn admitting(
     Enrollment { limit: status.admitted + u64::from(count), prefix, ..rule.unwrap_or_default() }
 }
 
-/// Warns that several nodes can use a quota at once. The chain cannot count private devices.
+/// Warns that nodes do not use a quota which they could exceed together. The chain cannot count private devices.
 pub(super) fn warn_of_shared_quota(rule: &Enrollment, gateways: &[Address]) {
     if rule.limit > 0 && gateways.len() > 1 {
-        let warning = "if the gateways use different nodes, each node can admit the rest of the quota within the same \
-                       minute. For an exact limit, pass --admit 0 and enroll the devices";
+        let warning = "if your member has more than one node, a quota admits devices only while the fleet has a single \
+                       gateway. Otherwise they wait for `pervade fleet enroll --waiting`";
         print_field("warning", warning);
     }
 }

@@ -1,9 +1,11 @@
 //! Tests which devices an owner's node lets into a fleet.
-use super::network::{Network, OWNER, READER};
+use super::network::{Network, OWNER, READER, TestNode, key};
 use crate::{
     admission::{BEHIND_SECONDS, WAITING_MAX},
     wire::Request,
 };
+use alloy_primitives::U64;
+use pervade_contracts::IThings;
 use pervade_private_access::PrivateStreams;
 use pervade_private_store::Enrollment;
 
@@ -53,6 +55,37 @@ fn node_that_lacks_batches_does_not_use_the_quota_again() {
     network.wait(BEHIND_SECONDS);
     network.sync(&second, &[&first]);
     assert_eq!(refused(), ["c"]);
+}
+
+#[test]
+fn two_nodes_cannot_exceed_the_quota_together() {
+    let mut network = Network::new();
+    let previous = network.definition.hash();
+    let rule = Enrollment { devices: ["van".into()].into(), limit: 2, prefix: String::new() };
+    network.definition.set_enrollment(&rule).unwrap();
+    network.update_definition(previous, network.definition.hash());
+    let first = network.owner();
+    let second = network.with_definition(network.node(OWNER, 1));
+    network.sync(&second, &[]);
+    let submit = |node: &TestNode, ids: &[&str], ahead: u64| {
+        let mut submission = network.submission(node, &Vec::from_iter(ids.iter().map(|id| (*id, 0))));
+        submission.sequence += U64::from(ahead);
+        node.service.submit(&submission).map(|staging| staging.not_enrolled)
+    };
+
+    // The gateway moves to the second node while its batch is pending, and then before that batch has arrived there.
+    assert!(submit(&second, &["b", "c"], 1).unwrap_err().contains("earlier batches"));
+    network.commit(&first, &[("a", 0)]);
+    assert!(submit(&second, &["b", "c"], 0).unwrap_err().contains("earlier batches"));
+    assert!(submit(&second, &["van"], 0).unwrap().is_empty());
+    network.sync(&second, &[&first]);
+    assert_eq!(submit(&second, &["b", "c"], 0).unwrap(), ["c"]);
+
+    // Two gateways could use both nodes at once.
+    let gateways = vec![key(OWNER).address(), key(READER).address()];
+    network.send(OWNER, &IThings::assignGatewaysCall { thing: network.stream, gateways });
+    network.sync(&first, &[]);
+    assert_eq!(submit(&first, &["a", "d", "van"], 0).unwrap(), ["d"]);
 }
 
 #[test]
