@@ -134,8 +134,6 @@ interface IContractDatabase is IPrecompile {
     /// @notice Returns the rows whose indexed value lies between `from` and `to`, inclusive. They are sorted by value and then by
     /// insertion order.
     function find(bytes32 database, bytes32 table, uint8 index, uint256 from, uint256 to, uint256 cursor, uint256 limit, bool newestFirst) external view returns (bytes32[] memory keys, bytes[] memory values, uint256 next);
-    /// @return slot The first storage slot of the row. See docs/specification/contract-database.md for the layout.
-    function slotOf(bytes32 database, bytes32 table, bytes32 key) external view returns (bytes32 slot);
 
     // Time series. Entries may arrive out of order. They are sorted by time, and entries with the same time stay in insertion order.
     // `position` selects one of the entries with the same time, starting at 0.

@@ -158,10 +158,6 @@ interface IGovernance is IPrecompile {
     /// @return firstBlock The first block with this version.
     /// @return time The timestamp of the block that activated it, or 0 for the chain's first version.
     function protocolVersion() external view returns (uint16 version, uint64 firstBlock, uint64 time);
-    /// @notice Returns the upgrade that has passed its vote. The first block that starts at or after `time` with enough ready
-    /// validators activates it for the next block.
-    /// @return version The version to activate, or 0 if no upgrade is scheduled.
-    function scheduledUpgrade() external view returns (uint16 version, uint64 time, Readiness readiness);
     /// @return The highest protocol version that the validator's node has last announced in a header, or else the chain's first version.
     function supportedVersion(address validator) external view returns (uint16);
 

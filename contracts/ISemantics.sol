@@ -176,6 +176,4 @@ interface ISemantics is IPrecompile {
     function bindCall(address target, bytes4 selector, bytes32 mappingId, bytes calldata deployment) external;
     function unbindEvent(address emitter, bytes32 topic0, bytes calldata deployment) external;
     function unbindCall(address target, bytes4 selector, bytes calldata deployment) external;
-    /// @param topicOrSelector The topic0 of an event, or a function selector that is right-padded with zeros.
-    function bindingOf(address contract_, bytes32 topicOrSelector) external view returns (bytes32 mappingId);
 }

@@ -31,7 +31,6 @@ def abi_function(name, inputs, outputs=()):
 DATABASE_ABI = [
     abi_function("open", ["bytes32"]),
     abi_function("put", ["bytes32", "bytes32", "bytes32", "bytes"]),
-    abi_function("slotOf", ["bytes32", "bytes32", "bytes32"], ["bytes32"]),
 ]
 
 Account.enable_unaudited_hdwallet_features()
@@ -250,8 +249,12 @@ def py_trie_verifies_contract_database_rows():
         "absent": [0, 0],
     }
     block = w3.eth.get_block("latest")
+
+    def mapped(key, slot):
+        return int.from_bytes(Web3.keccak(encode(["bytes32", "uint256"], [key, slot])), "big")
+
     for name, key in rows.items():
-        slot = int.from_bytes(contract.functions.slotOf(database, table, key).call(), "big")
+        slot = mapped(key, mapped(table, mapped(database, 1)) + 7)
         proof = w3.eth.get_proof(contract.address, [slot, slot + 1], block["number"])
         account = rlp.decode(leaf(bytes(block["stateRoot"]), bytes.fromhex(contract.address[2:]), proof["accountProof"]))
         for offset in range(2):

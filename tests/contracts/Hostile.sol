@@ -52,7 +52,7 @@ contract Hostile {
         _tryCall(2, address(THINGS), abi.encodeCall(IThings.withdraw, (address(this), 1)));
         _tryCall(3, address(THINGS), abi.encodeCall(IThings.triggerOf, (triggerId)));
         _tryCall(4, address(DATABASE), abi.encodeCall(IContractDatabase.open, (bytes32(block.number))));
-        _tryCall(5, address(SEMANTICS), abi.encodeCall(ISemantics.bindingOf, (address(this), bytes32(0))));
+        _tryCall(5, address(SEMANTICS), abi.encodeCall(ISemantics.subjectOf, ("urn:example:box")));
         _tryCall(6, address(GOVERNANCE), abi.encodeCall(IGovernance.permissionsOf, (address(this))));
         // Each of the following calls reverts, for a different reason.
         _tryCall(7, address(GOVERNANCE), abi.encodeCall(IGovernance.vote, (1, true)));

@@ -6,12 +6,12 @@ use crate::{
     v3::{self, DATABASE, GOVERNANCE, SEMANTICS, THINGS},
 };
 
-/// The selector of `IContractDatabase.slotOf`.
-const SLOT_OF: u32 = 0xe8ba_7b88;
+/// The selector of `IContractDatabase.exists`.
+const EXISTS: u32 = 0x676d_653d;
 
 pub(crate) const RULES: Rules = Rules {
     version: ProtocolVersion::TEST,
-    functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, Functions { added: &[], removed: &[SLOT_OF], ..DATABASE }],
+    functions: &[THINGS, DATABASE, SEMANTICS, GOVERNANCE, Functions { added: &[], removed: &[EXISTS], ..DATABASE }],
     // All formats except M-Bus, which is the last.
     formats: v3::RULES.formats.split_at(13).0,
     gas: GasPrices { call: 400, ..v3::RULES.gas },

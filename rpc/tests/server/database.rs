@@ -9,7 +9,7 @@ use pervade_chainspec::{
     params::CONTRACT_DATABASE_ADDRESS as DATABASE,
 };
 use pervade_contracts::IContractDatabase::{
-    addCall, appendManyCall, declareCall, openCall, putCall, putManyCall, removeCall, slotOfCall,
+    addCall, appendManyCall, declareCall, openCall, putCall, putManyCall, removeCall,
 };
 use pervade_storage::{HistoryMode, StorageOptions};
 use serde_json::{Value, json};
@@ -137,9 +137,7 @@ async fn row_slot_is_provable_against_state_root() {
     let long = value(9, 100);
     send(&node, 0, openCall { salt: B256::ZERO }).await;
     send(&node, 1, put(1, long.clone())).await;
-    let call = slotOfCall { database: database(), table: TABLE, key: key(1) }.abi_encode();
-    let slot = node.call("eth_call", json!([{"to": DATABASE, "data": Bytes::from(call)}, "latest"])).await;
-    assert_eq!(page(&node, Value::Null, "latest").await["rows"][0]["slot"], slot);
+    let slot = page(&node, Value::Null, "latest").await["rows"][0]["slot"].clone();
 
     // A blob's hash is in the next slot.
     let slot: B256 = serde_json::from_value(slot).unwrap();

@@ -186,10 +186,8 @@ fn values(writer: &DatabaseCalls, table: u8, length: usize) -> Vec<GasCase> {
         let database = writer.database;
         let table = name(table);
         let exists = (0..rows).map(|key| abi::existsCall { database, table, key: word(key) }.abi_encode().into());
-        let slot_of = (0..4_000).map(|key| abi::slotOfCall { database, table, key: word(key) }.abi_encode().into());
         let count = (0..2_000u64).map(|n| abi::countCall { database, table: word(n) }.abi_encode().into());
         cases.push(case("database.exists", StorageLoop::Load).calls(per_transaction, exists));
-        cases.push(case("database.slotOf", StorageLoop::Load).calls(1_000, slot_of));
         cases.push(case("database.count", StorageLoop::Load).calls(500, count));
     }
     let remove = (0..rows).map(|key| writer.remove(table, key));

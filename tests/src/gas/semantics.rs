@@ -213,8 +213,6 @@ fn bindings(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         let (emitter, deployment) = deployed(n);
         ISemantics::bindEventCall { emitter, topic0, mappingId: id, deployment }.abi_encode().into()
     });
-    let binding_of = (0..400)
-        .map(|n| ISemantics::bindingOfCall { contract_: deployed(n).0, topicOrSelector: topic0 }.abi_encode().into());
     let unbind = (0..400).map(|n| {
         let (emitter, deployment) = deployed(n);
         ISemantics::unbindEventCall { emitter, topic0, deployment }.abi_encode().into()
@@ -231,7 +229,6 @@ fn bindings(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         GasCase::new("semantics.bindCall", "", StorageLoop::Fill, TO).calls(50, bind_call.collect::<Vec<_>>()),
         GasCase::new("semantics.unbindCall", "", StorageLoop::Overwrite, TO).calls(50, unbind_call.collect::<Vec<_>>()),
         GasCase::new("semantics.bindEvent", "", StorageLoop::Fill, TO).calls(50, bind.collect::<Vec<_>>()),
-        GasCase::new("semantics.bindingOf", "", StorageLoop::Load, TO).calls(50, binding_of.collect::<Vec<_>>()),
         GasCase::new("semantics.unbindEvent", "", StorageLoop::Overwrite, TO).calls(50, unbind.collect::<Vec<_>>()),
     ])
 }

@@ -151,6 +151,13 @@ impl Validators {
         C::abi_decode_returns(&output).unwrap()
     }
 
+    fn scheduled(&self) -> Option<(ProtocolVersion, u64, Readiness)> {
+        let storage = &self.network.storage;
+        let found =
+            upgrades::scheduled(&self.network.spec, storage.latest_view(), storage.head().number() + 1).unwrap();
+        found.map(|(upgrade, _)| (upgrade.version, upgrade.time, upgrade.readiness))
+    }
+
     /// Returns the fault with which a proposal would revert, if any.
     fn fault(&self, action: Action, arguments: Vec<u8>) -> Option<ProposalFault> {
         match self.call(Some(GOVERNANCE_ADDRESS), proposal(action, arguments).abi_encode()).outcome {
@@ -182,7 +189,7 @@ fn upgrade_waits_for_its_time_and_for_every_validator() {
     assert_eq!(chain.next_version(0, NEW, START + 11), OLD);
     assert_eq!(chain.next_version(3, NEW, START + 12), NEW);
     assert_eq!(chain.view(&IGovernance::protocolVersionCall {}).version, OLD.get(), "the activating block is old");
-    assert_eq!(chain.view(&IGovernance::scheduledUpgradeCall {}).version, 0);
+    assert_eq!(chain.scheduled(), None);
 
     let first = chain.produce(1, NEW, START + 13, Vec::new()).block;
     assert_eq!(chain.network.spec.version_of(first.header()), NEW);
@@ -230,8 +237,7 @@ fn upgrade_is_activated_exactly_at_its_time_unless_it_is_replaced_or_canceled() 
     assert_eq!(chain.next_version(0, NEW, START + 10), OLD);
     chain.pass(3, Action::ScheduleUpgrade, upgrade(NEW.get(), START + 20, Readiness::AllValidators));
     chain.pass(4, Action::ScheduleUpgrade, upgrade(NEW.get(), START + 30, Readiness::TwoThirds));
-    let scheduled = chain.view(&IGovernance::scheduledUpgradeCall {});
-    assert_eq!((scheduled.version, scheduled.time, scheduled.readiness), (NEW.get(), START + 30, Readiness::TwoThirds));
+    assert_eq!(chain.scheduled(), Some((NEW, START + 30, Readiness::TwoThirds)));
     assert_eq!([29, 30].map(|after| chain.next_version(0, NEW, START + after)), [OLD, NEW]);
     let again = upgrade(NEW.get(), START + 40, Readiness::TwoThirds);
     assert_eq!(chain.fault(Action::ScheduleUpgrade, again), Some(ProposalFault::NotNextVersion));
@@ -348,16 +354,16 @@ fn version_removes_a_function_and_a_format_but_stored_mappings_keep_their_behavi
         let call = ISemantics::normalizeCall { mappingId: id, subject: B256::ZERO, payload: payload.into() };
         output(SEMANTICS_ADDRESS, call.abi_encode()).unwrap()
     };
-    let slot_of = IContractDatabase::slotOfCall { database: B256::ZERO, table: B256::ZERO, key: B256::ZERO };
+    let exists = IContractDatabase::existsCall { database: B256::ZERO, table: B256::ZERO, key: B256::ZERO };
     let before = stored.map(decode);
-    assert!(output(CONTRACT_DATABASE_ADDRESS, slot_of.abi_encode()).is_ok());
+    assert!(output(CONTRACT_DATABASE_ADDRESS, exists.abi_encode()).is_ok());
 
     chain.pass(1, Action::ScheduleUpgrade, upgrade(NEW.get(), START, Readiness::AllValidators));
     assert_eq!([(); 2].map(|()| chain.next_version(0, NEW, START)), [NEW; 2]);
 
     assert_eq!(stored.map(decode), before);
-    let unknown = IPrecompile::UnknownFunction { selector: IContractDatabase::slotOfCall::SELECTOR.into() };
-    assert_eq!(output(CONTRACT_DATABASE_ADDRESS, slot_of.abi_encode()), Err(unknown.abi_encode().into()));
+    let unknown = IPrecompile::UnknownFunction { selector: IContractDatabase::existsCall::SELECTOR.into() };
+    assert_eq!(output(CONTRACT_DATABASE_ADDRESS, exists.abi_encode()), Err(unknown.abi_encode().into()));
     let invalid = ISemantics::InvalidMapping {}.abi_encode();
     assert_eq!(output(SEMANTICS_ADDRESS, mapping(MBus, "volume*", 1)), Err(invalid.into()));
     let exceeded = IPrecompile::LimitExceeded { limit: IPrecompile::Limit::Semantics, maximum: U256::from(rules_max) };

@@ -95,7 +95,6 @@ impl Precompile for ContractDatabase {
             abi::rowsCall::SELECTOR => frame.dispatch(View, table_functions::rows),
             abi::columnCall::SELECTOR => frame.dispatch(View, table_functions::column),
             abi::findCall::SELECTOR => frame.dispatch(View, table_functions::find),
-            abi::slotOfCall::SELECTOR => frame.dispatch(View, table_functions::slot_of),
             abi::appendCall::SELECTOR => frame.dispatch(Write, series_functions::append),
             abi::appendManyCall::SELECTOR => frame.dispatch(Write, series_functions::append_many),
             abi::correctCall::SELECTOR => frame.dispatch(Write, series_functions::correct),

@@ -168,7 +168,3 @@ pub(super) fn find(frame: &mut Frame<'_>, call: abi::findCall) -> Result<abi::fi
     }
     Ok(abi::findReturn { values: values(frame, &table, &keys)?, keys, next })
 }
-
-pub(super) fn slot_of(frame: &mut Frame<'_>, call: abi::slotOfCall) -> Result<B256> {
-    Ok(Table::find(frame, call.database, call.table)?.row_slot(frame, call.key)?.into())
-}

@@ -146,7 +146,6 @@ impl Precompile for Governance {
                 Ok(page_of_ids(frame, count, call.cursor, call.limit))
             }),
             abi::protocolVersionCall::SELECTOR => frame.dispatch(Access::View, upgrades::protocol_version),
-            abi::scheduledUpgradeCall::SELECTOR => frame.dispatch(Access::View, upgrades::scheduled),
             abi::supportedVersionCall::SELECTOR => frame
                 .dispatch(Access::View, |frame, call: abi::supportedVersionCall| {
                     Ok(announced_version(frame, call.validator)?.get())

@@ -183,15 +183,3 @@ pub(super) fn protocol_version(
     let ActiveVersion { version, first_block, time } = version_at(frame, frame.call().block_number)?;
     Ok(IGovernance::protocolVersionReturn { version: version.get(), firstBlock: first_block, time })
 }
-
-pub(super) fn scheduled(
-    frame: &mut Frame<'_>,
-    _: IGovernance::scheduledUpgradeCall,
-) -> Result<IGovernance::scheduledUpgradeReturn> {
-    let upgrade = scheduled_upgrade(frame)?;
-    Ok(IGovernance::scheduledUpgradeReturn {
-        version: upgrade.map_or(0, |upgrade| upgrade.version.get()),
-        time: upgrade.map_or(0, |upgrade| upgrade.time),
-        readiness: upgrade.map_or(Readiness::AllValidators, |upgrade| upgrade.readiness),
-    })
-}

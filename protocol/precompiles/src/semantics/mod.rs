@@ -90,9 +90,6 @@ impl Precompile for Semantics {
             abi::bindCallCall::SELECTOR => frame.dispatch(Access::Write, bindings::bind_call),
             abi::unbindEventCall::SELECTOR => frame.dispatch(Access::Write, bindings::unbind_event),
             abi::unbindCallCall::SELECTOR => frame.dispatch(Access::Write, bindings::unbind_call),
-            abi::bindingOfCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::bindingOfCall| {
-                bindings::binding(frame, call.contract_, call.topicOrSelector)
-            }),
             _ => Err(frame.unknown_function()),
         }
     }

@@ -274,8 +274,7 @@ fn only_contract_or_its_deployer_can_bind() {
         chain.send(AUTHOR, SEMANTICS, U256::ZERO, call).unwrap();
         let event = abi::EventBound { emitter: call.emitter, topic0, mappingId: id, previous: B256::ZERO };
         assert_eq!(chain.logs[0].data, event.encode_log_data());
-        let bound = abi::bindingOfCall { contract_: call.emitter, topicOrSelector: topic0 };
-        assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), id);
+        assert_eq!(bound(&mut chain, call.emitter, topic0), id);
     }
     for (caller, call) in [
         (OTHER, &by_nonce),
@@ -293,10 +292,14 @@ fn only_contract_or_its_deployer_can_bind() {
     chain.send(AUTHOR, SEMANTICS, U256::ZERO, &unbind).unwrap();
     let event = abi::EventBound { emitter: made, topic0, mappingId: B256::ZERO, previous: id };
     assert_eq!(chain.logs[0].data, event.encode_log_data());
-    let bound = abi::bindingOfCall { contract_: made, topicOrSelector: topic0 };
-    assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), B256::ZERO);
+    assert_eq!(bound(&mut chain, made, topic0), B256::ZERO);
     let wrong = abi::bindEventCall { topic0: SUBJECT, ..by_nonce };
     assert!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &wrong).is_err());
+}
+
+/// Returns the mapping that is bound to a contract's topic or padded selector.
+fn bound(chain: &mut Harness, contract: Address, key: B256) -> B256 {
+    chain.as_protocol(SEMANTICS, |frame| pervade_precompiles::semantics::binding(frame, contract, key)).unwrap()
 }
 
 #[test]
@@ -310,8 +313,7 @@ fn calls_are_bound_by_selector() {
     let event = abi::CallBound { target: DEVICE, selector, mappingId: id, previous: B256::ZERO };
     assert_eq!(chain.logs[0].data, event.encode_log_data());
     let key = B256::right_padding_from(selector.as_slice());
-    let bound = abi::bindingOfCall { contract_: DEVICE, topicOrSelector: key };
-    assert_eq!(chain.send(AUTHOR, SEMANTICS, U256::ZERO, &bound).unwrap(), id);
+    assert_eq!(bound(&mut chain, DEVICE, key), id);
     let json = mapping(&mut chain, abi::Format::Json, FAHRENHEIT).unwrap();
     assert!(chain.send(DEVICE, SEMANTICS, U256::ZERO, &abi::bindCallCall { mappingId: json, ..call }).is_err());
 }

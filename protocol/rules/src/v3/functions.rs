@@ -162,7 +162,6 @@ pub(crate) const DATABASE: Functions = Functions {
         (0xdbe9_90b9, "scan(bytes32,bytes32,uint256,uint256)"),
         (0xe472_5ba1, "accept(bytes32)"),
         (0xe57e_d16f, "append(bytes32,bytes32,uint64,bytes)"),
-        (0xe8ba_7b88, "slotOf(bytes32,bytes32,bytes32)"),
         (0xeafd_ae25, "declare(bytes32,bytes32,string,(uint8,uint16,uint8)[])"),
         (0xebc8_a12b, "add(bytes32,bytes32,bytes)"),
         (0xefe6_0064, "setField(bytes32,bytes32,bytes32,uint256,uint256,uint256)"),
@@ -187,7 +186,6 @@ pub(crate) const SEMANTICS: Functions = Functions {
         (0x5f80_8f45, "defineModel(string,(bytes32,string,uint8,string,int8,int256,int256)[])"),
         (0x60c0_3274, "normalize(bytes32,bytes32,bytes)"),
         (0x6b16_a4b8, "subjectOf(string)"),
-        (0x82d7_54b4, "bindingOf(address,bytes32)"),
         (0xb16f_4d6c, "convert(int256,int8,string,string,int8)"),
         (0xb8d1_ce9b, "defineMapping(bytes32,uint8,bytes)"),
         (0xc9f0_3696, "bindEvent(address,bytes32,bytes32,bytes)"),
@@ -221,7 +219,6 @@ pub(crate) const GOVERNANCE: Functions = Functions {
         (0xd64d_b8fc, "addAccount(address,bytes)"),
         (0xe9d8_1470, "supportedVersion(address)"),
         (0xe9ed_466c, "memberNamed(string)"),
-        (0xf2b0_f153, "scheduledUpgrade()"),
     ],
     removed: &[],
 };

@@ -64,7 +64,7 @@ fn table_limits(chain: &mut Recorder, database: B256) {
     chain.send(OTHER, columnCall { database, table, offset: uint(1), length: uint(2), cursor, limit });
     chain.send(OTHER, existsCall { database, table, key });
     for key in [word((1 << 32) - 1), word(1 << 32)] {
-        chain.send(OTHER, slotOfCall { database, table, key });
+        chain.send(OTHER, existsCall { database, table, key });
     }
     chain.send(OWNER, add("z9"));
     chain.send(OWNER, removeCall { database, table, key: word(2) });

@@ -306,7 +306,6 @@ fn upgrades(chain: &mut Recorder) {
         enact(chain, schedule_upgrade(next, chain.now + 3_600, readiness));
         chain.wait(3_600);
         chain.blocks(2);
-        chain.send(OTHER, scheduledUpgradeCall {});
         chain.send(OTHER, protocolVersionCall {});
         for validator in &VALIDATORS[..2] {
             chain.send(OTHER, supportedVersionCall { validator: validator.address() });

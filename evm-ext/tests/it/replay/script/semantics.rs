@@ -329,7 +329,6 @@ fn bindings(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry) {
     chain.send(OWNER, bindEventCall { mappingId: anonymous, ..bind.clone() }).gives("BindingFault.AnonymousEvent");
     chain.send(OWNER, bindEventCall { topic0: word(1), ..bind.clone() }).gives("BindingFault.OtherEvent");
     chain.send(OTHER, bindEventCall { emitter: OTHER.address(), deployment: Bytes::new(), ..bind });
-    chain.send(OTHER, bindingOfCall { contract_: emitter, topicOrSelector: topic0 });
     chain.send(OWNER, unbindEventCall { emitter, topic0, deployment });
 
     let target = OWNER.address().create2(word(1), word(2));

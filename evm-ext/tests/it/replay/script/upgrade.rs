@@ -40,8 +40,8 @@ pub(super) fn record(chain: &mut Recorder) {
         (ProtocolVersion::LATEST, "", ["ok"; 3]),
         (ProtocolVersion::TEST, " ", ["UnknownFunction", "InvalidMapping", "Limit.Semantics"]),
     ] {
-        let slot = IContractDatabase::slotOfCall { database: B256::ZERO, table: B256::ZERO, key: B256::ZERO };
-        chain.send(OTHER, slot).gives(function);
+        let exists = IContractDatabase::existsCall { database: B256::ZERO, table: B256::ZERO, key: B256::ZERO };
+        chain.send(OTHER, exists).gives(function);
         // The suffix makes the mapping a new one.
         let define =
             |format, text: String| ISemantics::defineMappingCall { model, format, program: bytes(text + suffix) };

@@ -37,13 +37,11 @@ fn two_slots_commit_to_a_value() {
         for (index, key) in [key(n), far].into_iter().enumerate() {
             let write = abi::putCall { key, ..put(database, n, &value) };
             send(&mut harness, ALICE, &write).unwrap();
-            let first_slot = send(&mut harness, BOB, &abi::slotOfCall { database, table: TABLE, key }).unwrap();
-            let first_slot = U256::from_be_bytes(first_slot.0);
-            let expected = match index {
+            // This is Solidity's layout.
+            let first_slot: U256 = match index {
                 0 => table + U256::from(8 + 2 * n),
                 _ => keccak256((key, table + U256::from(7)).abi_encode()).into(),
             };
-            assert_eq!(first_slot, expected, "Solidity's layout");
             let mut word = [0; 32];
             word[30] = 2 * n as u8 - 1 + index as u8;
             if length <= 27 {
