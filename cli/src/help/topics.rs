@@ -104,8 +104,8 @@ pub(super) const LAYOUTS: &[Layout] = &[
         commands: &["genesis new"],
         topics: &[
             ("Without member files", "validator member"),
-            ("Blocks", "block-period-ms empty-block-period-ms timestamp"),
-            ("Gas and fees", "gas-limit transaction-gas-limit base-fee system-gas-share beneficiary"),
+            ("Blocks", "block-period-ms empty-block-period-ms"),
+            ("Gas and fees", "gas-limit base-fee beneficiary"),
             ("Features", "permissions"),
         ],
         ..PLAIN

@@ -41,24 +41,15 @@ pub struct NewArgs {
     /// Block gas limit
     #[arg(long, value_name = "GAS", default_value_t = params::GAS_LIMIT_DEFAULT)]
     pub gas_limit: u64,
-    /// Gas limit per transaction, at most the block gas limit
-    #[arg(long, value_name = "GAS", default_value_t = params::TRANSACTION_GAS_MAX)]
-    pub transaction_gas_limit: u64,
     /// Base fee rule in wei per gas: dynamic, dynamic:MINIMUM, fixed:VALUE or zero
     #[arg(long, value_name = "RULE", default_value = BASE_FEE_DEFAULT, value_parser = base_fee)]
     pub base_fee: BaseFeeRule,
-    /// Percentage of the block gas limit for system transactions
-    #[arg(long, value_name = "PERCENT", default_value_t = params::SYSTEM_GAS_SHARE_PERCENT_DEFAULT)]
-    pub system_gas_share: u64,
     /// Require permissions for accounts to send transactions
     #[arg(long, value_enum, value_name = "SWITCH", default_value_t = Switch::Off)]
     pub permissions: Switch,
     /// Recipient of transaction fees: proposer or an address
     #[arg(long, value_name = "RECIPIENT", default_value = "proposer", value_parser = beneficiary)]
     pub beneficiary: BeneficiaryRule,
-    /// Timestamp of the genesis block in Unix seconds [default: now]
-    #[arg(long, value_name = "SECONDS")]
-    pub timestamp: Option<u64>,
     /// Output file, which must not exist yet [default: standard output]
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
@@ -82,21 +73,19 @@ pub enum Switch {
 }
 
 impl NewArgs {
-    /// Converts the arguments into network parameters. `now` is the default genesis timestamp.
+    /// Converts the arguments into network parameters. `now` is the genesis timestamp.
     pub fn into_network(self, now: u64) -> NetworkParams {
         let mut network = NetworkParams::new(self.chain_id, self.validators);
-        network.timestamp = self.timestamp.unwrap_or(now);
+        network.timestamp = now;
         network.members = self.members;
         network.funded = self.funded;
         for founder in &self.founders {
             founder.add_to(&mut network, self.balance);
         }
         network.gas_limit = self.gas_limit;
-        network.transaction_gas_limit = self.transaction_gas_limit;
         network.block_period_ms = self.block_period_ms;
         network.empty_block_period_ms = self.empty_block_period_ms;
         network.base_fee = self.base_fee;
-        network.system_gas_share_percent = self.system_gas_share;
         network.permissions = match self.permissions {
             Switch::Off => PermissionRule::Off,
             Switch::On => PermissionRule::On,

@@ -151,8 +151,6 @@ mod tests {
             "0",
             "--base-fee",
             "fixed:9",
-            "--system-gas-share",
-            "30",
             "--permissions",
             "on",
             "--beneficiary",
@@ -165,7 +163,7 @@ mod tests {
         assert_eq!(pervade["precompiles"]["contractDatabase"], serde_json::json!({"block": 0}));
         assert_eq!(pervade["beneficiary"]["address"], "0x00000000000000000000000000000000000000cc");
         assert_eq!((&pervade["blockPeriodMs"], &pervade["emptyBlockPeriodMs"]), (&250.into(), &0.into()));
-        assert_eq!((&pervade["systemGasSharePercent"], &pervade["permissions"]), (&30.into(), &"on".into()));
+        assert_eq!((&pervade["systemGasSharePercent"], &pervade["permissions"]), (&20.into(), &"on".into()));
         assert_eq!(file["alloc"]["0x00000000000000000000000000000000000000aa"]["balance"], "0x14d1120d7b160000");
         assert_eq!(spec.genesis_header().timestamp, 1_000);
         assert_eq!(spec.genesis_header().gas_limit, 40_000_000);
