@@ -229,7 +229,15 @@ def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(w
             findings = deal.review(CUSTOMER, "pervade_draftAgreement", offer=renewal)["findings"]
             return {it["severity"] for it in findings if it["code"] == "already-paid"}
 
+        risks = codes(deal.review(CUSTOMER, "pervade_draftAgreement", offer=renewal))
+        prepared = deal.review(CUSTOMER, "pervade_draftAgreement", risks, offer=renewal)["transactions"]
         deal.propose({"periods": 2}, CUSTOMER)
+        try:
+            world.send(world.accounts[CUSTOMER], prepared)
+        except Refused as error:
+            assert "since this review" in str(error), error
+        else:
+            raise AssertionError("the chain took an offer that was reviewed before the extension was signed")
         assert warnings() == {"override"}
         deal.act(CUSTOMER, "decline")
         deal.propose({"periods": 2})

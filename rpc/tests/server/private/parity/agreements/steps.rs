@@ -298,13 +298,13 @@ async fn a_source_changes_in_a_decided_period_only_after_what_its_own_item_is_bi
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_customer_is_told_of_a_second_open_offer_for_the_same_devices() {
+async fn a_customer_is_told_of_a_second_open_offer_whose_devices_the_chain_cannot_compare() {
     let market = Market::new(OWNER, FUTURE).await;
-    for (device, is_told) in [(1, false), (SIGNING, false), (1, true)] {
-        let id = market.offer(PUBLIC, &[device], |offer| offer.timing.expiry += u64::from(is_told)).await;
+    for (path, device, is_told) in [(PUBLIC, 1, false), (PUBLIC, SIGNING, false), (PRIVATE, SIGNING, true)] {
+        let id = market.offer(path, &[device], |_| ()).await;
         let request = json!({"agreement": id, "account": reader_key().address()});
         let review: AgreementReview = market.call("pervade_reviewAgreement", request).await;
-        assert_eq!(review.findings.iter().any(|it| it.message.starts_with("Offer 1 or an amendment")), is_told);
+        assert_eq!(review.findings.iter().any(|it| it.message.contains("one device under two IDs")), is_told);
     }
 }
 
