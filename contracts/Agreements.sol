@@ -16,7 +16,7 @@ contract Agreements is Amendments {
     uint8 private constant ALL_AGENTS_STATEMENTS_MAX = 16;
     uint256 private constant BASIS_BYTES_MAX = 4_096;
     uint256 private constant NOTE_BYTES_MAX = 140;
-    /// @dev More than a batch spends between checking its gas and starting a step.
+    /// @dev More than a multicall spends between checking its gas and starting a step.
     uint256 private constant STEP_START_GAS = 1_000;
     /// @dev Stands for the hash of proposed shares when a party accepts the estimates.
     bytes32 private constant ESTIMATE = bytes32(uint256(1));
@@ -117,7 +117,7 @@ contract Agreements is Amendments {
         _settle(self, offer, period, statement, new uint16[](0), Decider.Timeout);
     }
 
-    function batch(Step[] calldata steps) external returns (bool[] memory hasSucceeded) {
+    function multicall(Step[] calldata steps) external returns (bool[] memory hasSucceeded) {
         hasSucceeded = new bool[](steps.length);
         for (uint256 i = 0; i < steps.length; i++) {
             bytes memory input = steps[i].input;

@@ -310,7 +310,7 @@ interface IAgreements {
     /// @param refereeCanSign Whether the referee can now sign in place of the other party.
     struct PendingAmendment { bytes32 offerHash; uint64 proposedBlock; uint32 publishedBytes; bool refereeCanSign; }
 
-    /// @notice One call in a batch.
+    /// @notice One call within a multicall.
     /// @param gasLimit The most gas that the call can use, even if it fails.
     /// @param input The calldata for a function of this contract.
     struct Step { uint32 gasLimit; bytes input; }
@@ -487,7 +487,7 @@ interface IAgreements {
     /// @notice Settles a held amount as the offer says for gaps on which no one decides, after the ruling time. Anyone can call this.
     function settleByDefault(Offer calldata offer, uint16 period, Statement calldata statement) external;
     /// @notice Makes several calls as the caller, in order and without value. A step that reverts or runs out of gas does not affect the others.
-    function batch(Step[] calldata steps) external returns (bool[] memory hasSucceeded);
+    function multicall(Step[] calldata steps) external returns (bool[] memory hasSucceeded);
 
     /// @notice Lets the creditor note the payment of a bill on account, or of what an escrow could not pay. All members see the note.
     /// The creditor is the payee or the supplier, or the customer if the amount is negative.

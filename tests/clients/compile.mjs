@@ -12,8 +12,8 @@ const hex = (code) => code.slice(2) + '\n';
 const { abi, bytecode } = compile(target, 'Token.sol');
 const alarm = compile(library, 'examples/Alarm.sol');
 const heatLog = compile(library, 'examples/HeatLog.sol');
-// 5574: the contract is installed in the genesis state, so the limit on code size does not apply.
-const agreements = compile(library, 'Agreements.sol', { viaIR: true, allowed: ['5574'] });
+// 5574 and 3860: the contract is installed in the genesis state, so the limits on code and init code do not apply.
+const agreements = compile(library, 'Agreements.sol', { viaIR: true, allowed: ['5574', '3860'] });
 const handover = compile(library, 'examples/HandoverTerms.sol');
 const rent = compile(target, 'RentTerms.sol');
 const outputs = {
