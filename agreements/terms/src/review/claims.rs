@@ -1,7 +1,7 @@
 //! Tells the chain what a customer's signature pays for, so that it can refuse one that a review could not see.
 //!
-//! Two offers between which the review finds `already-paid` have conflicting claims. The only exception is one key
-//! under two names, of which one is private. Claims are public, and must not reveal more than the offer does.
+//! Two offers that pay for the same readings have conflicting claims. The only exception is one key under two names,
+//! of which one is private. Claims are public, and must not reveal more than the offer does.
 use super::payments::{Billing, paid_for};
 use crate::parameters::Schema;
 use alloy_primitives::{B256, FixedBytes, keccak256};

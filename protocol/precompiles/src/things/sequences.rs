@@ -1,6 +1,6 @@
 //! [`SequenceNumber`]: the record of which sequence numbers a thing has used, and for which messages.
 //!
-//! Number s has 32 bits, from bit `32 (s & 7)` of the word at `keccak256((s >> 3) . keccak256(generation . thing + 6))`.
+//! Number s has the 32 bits from `32 (s & 7)` of the word at `keccak256((s >> 3) . keccak256(generation . thing + 6))`.
 //! They are zero, or the [`fingerprint`](pervade_contracts::sequence::fingerprint) of the message. The sender pays for
 //! each new slot, which discourages filling the state with sparse words.
 use super::{
