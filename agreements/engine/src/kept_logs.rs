@@ -9,24 +9,27 @@
 use crate::{
     Agreement, AgreementRecord, Agreements,
     error::{Deadline, Result, internal},
-    logs::{PAGE_BLOCKS, PlacedLog, RECENT_BLOCKS_MAX, filter_for, header, logs_of, receipts},
+    logs::{PAGE_BLOCKS, PlacedLog, RECENT_BLOCKS_MAX, cached_logs_of, filter_for, header, receipts},
     record::DatedLog,
 };
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolEvent;
 use pervade_contracts::agreements::{
-    AgreementState,
+    AGREEMENTS_ADDRESS, AgreementState,
     IAgreements::{
         Amended, AmendmentProposed, AmendmentSigned, AnnexPublished, Consented, Decided, Declined, EstimateAccepted,
         Involved, NoticeGiven, Offered, PaymentRecorded, PeriodsFunded, PhaseChanged, Ruled, Settled, SharesProposed,
         Shortfall, StageStarted, Stated,
     },
 };
-use pervade_history::proof_bundle::prove_block;
-use pervade_rpc_types::BundleBlock;
-use pervade_storage::{LogFilter, Storage, TransactionLocation};
+use pervade_history::proof_bundle::{certified_header, prove_block};
+use pervade_rpc_types::{BundleBlock, BundleReceipt};
+use pervade_storage::{LogFilter, Receipt, Storage, TransactionLocation};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    sync::Arc,
+};
 
 const VERSION: u8 = 2;
 /// The events whose number the contract limits. All of them are kept.
@@ -123,9 +126,10 @@ pub(crate) struct KeptBlock {
 
 impl KeptBlock {
     /// Reads the logs that have a purpose, without their proof.
-    fn read(storage: &Storage, id: u64, number: u64, offers: &BTreeSet<B256>) -> Result<Self> {
+    fn read(engine: &Agreements, id: u64, number: u64, offers: &BTreeSet<B256>) -> Result<Self> {
+        let storage = engine.storage();
         let header = header(storage, number)?;
-        let mut logs = logs_of(id, &receipts(storage, number)?);
+        let mut logs = cached_logs_of(engine, id, number)?;
         logs.retain(|it| Purpose::of(it, offers) != Purpose::None);
         let mut transactions = BTreeMap::new();
         for index in BTreeSet::from_iter(logs.iter().map(|it| it.transaction)) {
@@ -140,6 +144,25 @@ impl KeptBlock {
         let logs = self.logs.iter().filter(|it| it.is_among(&PROVED) && Purpose::of(it, offers) == Purpose::Evidence);
         Vec::from_iter(BTreeSet::from_iter(logs.map(|it| it.transaction)))
     }
+}
+
+/// Returns the proofs of all receipts with offers or decisions in the block with a number and a hash.
+///
+/// One proof takes the whole trie, so without the cache, each of a block's agreements would hash the receipts of all.
+fn proved_receipts(engine: &Agreements, number: u64, hash: B256) -> Result<Arc<[BundleReceipt]>> {
+    if let Some(known) = engine.cache.proofs.lock().get(&hash) {
+        return Ok(known.clone());
+    }
+    let is_proved = |receipt: &Receipt| {
+        let own = receipt.logs.iter().filter(|log| log.address == AGREEMENTS_ADDRESS);
+        own.filter_map(|log| log.topics().first()).any(|signature| PROVED.contains(signature))
+    };
+    let all = receipts(engine.storage(), number)?;
+    let indexes = Vec::from_iter((0..all.len()).filter(|index| is_proved(&all[*index])));
+    let proofs = Arc::<[BundleReceipt]>::from(prove_block(engine.storage(), number, &indexes)?.receipts);
+    let bytes = proofs.iter().flat_map(|it| &it.proof).map(|node| node.len()).sum();
+    engine.cache.proofs.lock().insert(hash, proofs.clone(), bytes);
+    Ok(proofs)
 }
 
 /// Returns each offer that is in force, has been, or is pending, with the block in which it was proposed.
@@ -223,15 +246,19 @@ impl KeptLogs {
     }
 
     /// Adds what the stored blocks have of an agreement.
-    pub(crate) fn update(&mut self, storage: &Storage, agreement: &Agreement) -> Result<()> {
-        self.update_without_proofs(storage, agreement, Deadline(None))?;
+    pub(crate) fn update(&mut self, engine: &Agreements, agreement: &Agreement) -> Result<()> {
+        let storage = engine.storage();
+        self.update_without_proofs(engine, agreement, Deadline(None))?;
         let offers = BTreeSet::from_iter(proposals(agreement).into_keys());
         for (number, block) in &mut self.blocks {
             let proved = block.proved(&offers);
             if proved.is_empty() {
                 block.proof = None;
             } else if block.proof.is_none() && *number >= storage.first_block() {
-                block.proof = Some(prove_block(storage, *number, &proved)?);
+                let all = proved_receipts(engine, *number, block.hash)?;
+                let own = all.iter().filter(|it| proved.contains(&it.transaction_index.to::<usize>()));
+                let receipts = own.cloned().collect();
+                block.proof = Some(BundleBlock { block: certified_header(storage, *number)?, receipts });
             }
         }
         Ok(())
@@ -256,10 +283,11 @@ impl KeptLogs {
     /// Like [`Self::update`], for a copy that is not stored.
     pub(crate) fn update_without_proofs(
         &mut self,
-        storage: &Storage,
+        engine: &Agreements,
         agreement: &Agreement,
         deadline: Deadline,
     ) -> Result<()> {
+        let storage = engine.storage();
         let offers = BTreeSet::from_iter(proposals(agreement).into_keys());
         // A development node can replace its blocks.
         self.blocks
@@ -267,7 +295,7 @@ impl KeptLogs {
         for number in blocks_of(storage, agreement)?.split_off(&storage.first_block()) {
             deadline.check()?;
             if let Entry::Vacant(entry) = self.blocks.entry(number) {
-                entry.insert(KeptBlock::read(storage, agreement.id, number, &offers)?);
+                entry.insert(KeptBlock::read(engine, agreement.id, number, &offers)?);
             }
         }
         self.trim(&offers, Purpose::logs_max);

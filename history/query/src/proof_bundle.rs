@@ -186,7 +186,8 @@ fn encoded_header(storage: &Storage, number: u64) -> Result<Bytes, StorageError>
     Ok(alloy_rlp::encode(storage.header(number)?.ok_or_else(|| missing_block(storage, number))?).into())
 }
 
-pub(crate) fn certified_header(storage: &Storage, number: u64) -> Result<CertifiedHeader, StorageError> {
+/// Returns the header of a block with its commit certificate.
+pub fn certified_header(storage: &Storage, number: u64) -> Result<CertifiedHeader, StorageError> {
     Ok(CertifiedHeader { header: encoded_header(storage, number)?, certificate: storage.certificate(number)? })
 }
 

@@ -175,7 +175,7 @@ impl Agreement {
     /// Returns the agreement's logs in chain order, within the limits of [`KeptLogs`].
     pub(crate) fn logs(&self, engine: &Agreements) -> Result<Vec<DatedLog>> {
         let mut logs = self.kept(engine)?.clone();
-        logs.update_without_proofs(engine.storage(), self, Deadline::of_call(engine))?;
+        logs.update_without_proofs(engine, self, Deadline::of_call(engine))?;
         Ok(logs.dated())
     }
 

@@ -1,20 +1,23 @@
 //! What the engine keeps in memory.
 use crate::{blooms::VerifiedBlooms, logs::BlockLogs, table::Table};
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes};
 use parking_lot::Mutex;
 use pervade_contracts::agreements::{Annex, Offer};
+use pervade_rpc_types::BundleReceipt;
 use pervade_semantics::MappingCache;
-use pervade_terms::PeriodBills;
+use pervade_terms::{PeriodBills, Terms};
 use std::sync::Arc;
 
 /// The size of the cache of offers, which is enough for 35,000 shipments. A miss reads the receipts of a whole block.
 const OFFERS_BYTES_MAX: usize = 64 << 20;
+/// The size of the cache of views. Only those of the latest block are asked for.
+const VIEWS_BYTES_MAX: usize = 4 << 20;
 /// The size of each other cache.
 const CACHE_BYTES_MAX: usize = 32 << 20;
 
 type Cache<T> = Mutex<MappingCache<T, CACHE_BYTES_MAX>>;
 
-/// Values that never change. Each key includes the hash of a whole offer or of a block.
+/// Values that never change. Each key includes the hash of a whole offer, a block, a state or some code.
 #[derive(Default)]
 pub(crate) struct AgreementCache {
     pub(super) offers: Mutex<MappingCache<Arc<Offer>, OFFERS_BYTES_MAX>>,
@@ -24,6 +27,11 @@ pub(crate) struct AgreementCache {
     /// The roots of decided bills, by the hash of their statement alone. Both are public.
     pub(crate) roots: Cache<B256>,
     pub(crate) blocks: Cache<BlockLogs>,
+    /// The proofs of each block's receipts with offers or decisions.
+    pub(crate) proofs: Cache<Arc<[BundleReceipt]>>,
+    /// The outputs of views. Thousands of agreements ask the same about their few accounts.
+    pub(super) views: Mutex<MappingCache<Bytes, VIEWS_BYTES_MAX>>,
+    pub(super) terms: Cache<Terms>,
     pub(crate) blooms: VerifiedBlooms,
     /// The exception: rows that follow the chain.
     pub(crate) table: Table,

@@ -6,7 +6,7 @@ use crate::{
     pauses::Pauses,
 };
 use alloy_consensus::Header;
-use alloy_primitives::Address;
+use alloy_primitives::{Address, keccak256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS,
@@ -73,7 +73,22 @@ impl<'a> Head<'a> {
 
     /// Calls a view of one of the chain's own contracts.
     pub(crate) fn call<C: SolCall>(&self, to: Address, call: &C) -> Result<C::Return> {
-        self.try_call(to, call, VIEW_GAS_MAX)?.ok_or_else(|| invalid(format!("{} has failed at {to}", C::SIGNATURE)))
+        let failed = || invalid(format!("{} has failed at {to}", C::SIGNATURE));
+        let block = [self.header.number, self.header.timestamp].map(u64::to_be_bytes).concat();
+        let key = keccak256([self.view.state_root().as_slice(), &block, to.as_slice(), &call.abi_encode()].concat());
+        let cache = &self.engine.cache.views;
+        let known = cache.lock().get(&key).cloned();
+        let output = match known {
+            Some(output) => output,
+            None => {
+                let CallOutcome::Success { output } = self.outcome(to, call, VIEW_GAS_MAX)? else {
+                    return Err(failed());
+                };
+                cache.lock().insert(key, output.clone(), output.len());
+                output
+            }
+        };
+        C::abi_decode_returns(&output).map_err(|_| failed())
     }
 }
 
@@ -88,7 +103,12 @@ pub(crate) fn terms(engine: &Agreements, offer: &Offer) -> Result<Terms> {
     if view.account(&offer.terms)?.is_none_or(|account| account.code_hash != offer.termsHash) {
         return Err(invalid(format!("{} no longer has the code of the terms", offer.terms)));
     }
-    Ok(Terms::new(view.code(&offer.termsHash)?))
+    if let Some(known) = engine.cache.terms.lock().get(&offer.termsHash) {
+        return Ok(known.clone());
+    }
+    let terms = Terms::new(view.code(&offer.termsHash)?);
+    engine.cache.terms.lock().insert(offer.termsHash, terms.clone(), terms.code().len());
+    Ok(terms)
 }
 
 /// Returns the retained offers that have the same customer as one, and can have some of its time, newest first.

@@ -39,7 +39,7 @@ use pervade_contracts::{
     addresses::GOVERNANCE_ADDRESS,
     agreements::{
         AGREEMENTS_ADDRESS,
-        IAgreements::{self, AgentSet, CreditWithdrawn, MandateSet, PolicySet, TrustSet},
+        IAgreements::{self, AgentSet, CreditWithdrawn, MandateSet, PolicySet, Stated, TrustSet},
     },
 };
 use pervade_storage::{LogFilter, Storage};
@@ -59,9 +59,14 @@ const UPDATE_TIME_MAX: Duration = Duration::from_millis(20);
 const RECHECKED_ROWS_MAX: usize = 4;
 /// The time after which a row is read again if that has failed or timed out. It keeps one such row from slowing all calls.
 const RETRY_DELAY: Duration = Duration::from_secs(600);
-/// The contract's events whose first topic is no agreement, and that change no row.
-const IRRELEVANT: [B256; 4] =
-    [AgentSet::SIGNATURE_HASH, MandateSet::SIGNATURE_HASH, TrustSet::SIGNATURE_HASH, CreditWithdrawn::SIGNATURE_HASH];
+/// The contract's events that change no row. A statement does so only through the events that follow it.
+const IRRELEVANT: [B256; 5] = [
+    AgentSet::SIGNATURE_HASH,
+    MandateSet::SIGNATURE_HASH,
+    TrustSet::SIGNATURE_HASH,
+    CreditWithdrawn::SIGNATURE_HASH,
+    Stated::SIGNATURE_HASH,
+];
 
 /// The rows of all agreements.
 #[derive(Default)]
