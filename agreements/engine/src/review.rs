@@ -30,11 +30,15 @@ use pervade_terms::{
     Terms,
     offer::Chain,
     review::{self, Concurrent, Proposal, Replaced},
+    templates,
 };
 use std::{collections::BTreeSet, time::Instant};
 
 /// The most bytes of the items of other agreements that a review compares.
 const CONCURRENT_BYTES_MAX: usize = 128 << 20;
+/// The most agreements on the same fleet that the supplier's search reads for a shipment. A truck can carry several loads,
+/// so only the customer's search must be complete. A carrier would otherwise read all of its shipments for each new one.
+const SHIPMENTS_SEARCHED_MAX: usize = 64;
 
 pub(crate) fn sections(
     engine: &Agreements,
@@ -328,6 +332,13 @@ fn has_finished(search: Result<()>) -> Result<bool> {
     }
 }
 
+/// Removes the last of a block's agreements that fit into `room`, and reduces it by their number.
+fn take_newest(ids: &mut Vec<u64>, room: &mut usize) -> Vec<u64> {
+    let newest = ids.split_off(ids.len().saturating_sub(*room));
+    *room -= newest.len();
+    newest
+}
+
 /// A search for the other agreements that can bill the same devices as an offer.
 struct Search<'a> {
     registry: &'a Registry<'a>,
@@ -370,8 +381,12 @@ impl<'a> Search<'a> {
         }
         let head = Head::new(engine)?;
         let deadline = self.part_of_call(4);
-        has_finished(visit_involving(engine, &names, usize::MAX, deadline, &mut |ids| {
-            self.add_all(&head, ids, deadline)
+        let is_shipment = templates::by_code_hash(offer.termsHash).is_some_and(|it| it.name == "cold-chain");
+        let mut room = if is_shipment { SHIPMENTS_SEARCHED_MAX } else { usize::MAX };
+        has_finished(visit_involving(engine, &names, usize::MAX, deadline, &mut |mut ids| {
+            let newest = take_newest(&mut ids, &mut room);
+            self.add_all(&head, newest, deadline)?;
+            if ids.is_empty() { Ok(()) } else { Err(AgreementError::Timeout) }
         }))
     }
 
@@ -460,6 +475,17 @@ impl<'a> Search<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_search_for_a_shipment_reads_only_the_newest_64_agreements() {
+        for (count, left) in [(4, vec![]), (5, vec![1])] {
+            let mut room = SHIPMENTS_SEARCHED_MAX;
+            assert_eq!(take_newest(&mut Vec::from_iter(101..=160), &mut room).len(), 60);
+            let mut earlier = Vec::from_iter(1..=count);
+            assert_eq!(take_newest(&mut earlier, &mut room).len(), 4);
+            assert_eq!(earlier, left);
+        }
+    }
 
     #[test]
     fn a_finding_of_the_node_needs_its_override() {
