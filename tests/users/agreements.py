@@ -66,7 +66,8 @@ class Agreements:
                 # `accept` takes the first two arguments of `propose`. With no review, it claims to have seen every block.
                 start, end = (4 + int.from_bytes(data[at:at + 32], "big") for at in (4, 68))
                 encoded = data[start:end]
-                accept = self.accept_selector + word(96) + data[36:68] + word(2**64 - 1) + encoded
+                unreviewed = word(2**64 - 1) + word(64) + word(0)
+                accept = self.accept_selector + word(96) + data[36:68] + word(96 + len(encoded)) + encoded + unreviewed
                 acceptances.setdefault(customer, []).append((to, accept, deposit))
                 self.expect(amount)
             for member, calls in (0, proposals), *acceptances.items():
