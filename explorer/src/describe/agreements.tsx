@@ -46,6 +46,7 @@ export const AGREEMENT_CALLS: Descriptions = {
   share: ({ offer, period }) => <>Divides the amount held in period {period + 1} of {inForce(offer)}</>,
   acceptEstimate: ({ offer, period }) => <>Accepts the estimate for period {period + 1} of {inForce(offer)}</>,
   settleByDefault: ({ offer, period }) => <>Settles period {period + 1} of {inForce(offer)} after its deadline</>,
+  multicall: ({ steps }) => <>Takes {plural(steps.length, "step")} in agreements</>,
   recordPayment: ({ offer }) => <>Records a payment for {inForce(offer)}</>,
   withdraw: ({ account }) => <>Pays out the credit of <Account address={account} /></>,
 };

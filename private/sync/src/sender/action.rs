@@ -1,5 +1,6 @@
 //! The calls that a node makes for its member.
 use super::Priority;
+use crate::Parties;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -79,6 +80,9 @@ pub struct Action {
     pub to: Address,
     /// The gas limit, for a call whose cost an estimate cannot foresee.
     pub gas_limit: Option<u64>,
+    /// The parties of an agreement, if this step can share a transaction with their other steps. It then gets exactly
+    /// `gas_limit`, and no budget applies. The proof of a bill shows the whole receipt, so other parties stay apart.
+    pub parties: Option<Parties>,
     /// The name of the function, for logs and metrics.
     pub function: &'static str,
     /// The encoded call.
@@ -95,6 +99,7 @@ impl Action {
             priority,
             to: THINGS_ADDRESS,
             gas_limit: None,
+            parties: None,
             function,
             input: call.abi_encode().into(),
         }

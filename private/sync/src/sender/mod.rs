@@ -1,23 +1,29 @@
 //! Turns the node's actions for agreements and private streams into transactions.
 mod action;
 mod budget;
+mod group;
 
 pub use action::{Action, Subject};
 pub use budget::Priority;
 
 use crate::SyncSettings;
 use alloy_primitives::{Address, B256, TxKind, U64, U256};
+use alloy_sol_types::SolError;
 use async_trait::async_trait;
 use budget::Budget;
+use group::Group;
 use metrics::counter;
 use pervade_client::{
     Account, Call, ClientError, Fees, PricingPolicy, RpcClient, Secp256k1Key, TransactionSender, rpc::decode_response,
+};
+use pervade_contracts::agreements::IAgreements::{
+    EarlierPeriodUndecided, Superseded, TooEarly, WrongPeriodStage, WrongPhase,
 };
 use pervade_host::clock::unix_seconds;
 use pervade_txpool::TxPool;
 use serde_json::{Value, json, value::RawValue};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -25,7 +31,7 @@ use tokio::sync::Mutex;
 
 /// The maximum number of transactions in the pool. Others may share the account, and the pool limits each sender.
 const PENDING_MAX: usize = 16;
-/// The same for the steps of agreements, of which thousands can be due at once. No more of them can enter one block.
+/// The same for the steps of agreements, of which thousands can be due at once.
 const STEPS_PENDING_MAX: usize = 256;
 /// The pause after the first failure of an action. It doubles with each further one, up to the retry interval.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -46,6 +52,7 @@ struct Pending {
     call: Call,
     nonce: u64,
     fees: Fees,
+    subjects: Vec<Subject>,
 }
 
 /// The attempts to get one call included.
@@ -70,7 +77,7 @@ pub struct Sender {
     /// the dealings with others, nor prevent a challenge with a flood of triggers.
     budgets: BTreeMap<(u32, bool), Budget>,
     pause_max: Duration,
-    pending: BTreeMap<Subject, Pending>,
+    pending: Vec<Pending>,
     attempts: BTreeMap<Subject, Attempts>,
 }
 
@@ -91,7 +98,7 @@ impl Sender {
             gas_per_hour: settings.gas_budget,
             budgets: BTreeMap::new(),
             pause_max: settings.retry_interval,
-            pending: BTreeMap::new(),
+            pending: Vec::new(),
             attempts: BTreeMap::new(),
         }
     }
@@ -103,40 +110,73 @@ impl Sender {
 
     /// Forgets the transactions that have been included, replaced or evicted.
     pub fn forget_included(&mut self) {
-        self.pending.retain(|_, pending| self.pool.get(&pending.hash).is_some());
+        self.pending.retain(|pending| self.pool.sender(&pending.hash).is_some());
     }
 
     /// Sends the actions that are neither in flight nor paused, and returns a problem that the operator must solve.
     /// `head_time` is the timestamp of the latest block.
     pub async fn send(&mut self, actions: Vec<Action>, head_time: u64) -> Option<String> {
-        let wanted: BTreeMap<_, _> = actions.iter().map(|action| (action.subject, &action.input)).collect();
-        self.attempts.retain(|subject, attempts| wanted.get(subject) == Some(&&attempts.input));
+        let wanted = BTreeSet::from_iter(actions.iter().map(|action| action.subject));
+        self.attempts.retain(|subject, _| wanted.contains(subject));
         let stuck = self.replace_underpriced().await.err().map(|error| error.to_string());
-        for action in actions {
-            let now = Instant::now();
-            let attempts = self.attempts.get(&action.subject);
-            if self.pending.len() >= pending_max(action.subject) {
-                break;
-            } else if self.pending.contains_key(&action.subject) || attempts.is_some_and(|last| now < last.next) {
-                continue;
+
+        let mut in_flight = BTreeSet::from_iter(self.pending.iter().flat_map(|it| it.subjects.iter().copied()));
+        let now = Instant::now();
+        let mut due = Vec::new();
+        for mut action in actions.into_iter().filter(|action| in_flight.insert(action.subject)) {
+            if let Some(last) = self.attempts.get_mut(&action.subject) {
+                // A multicall does not say why a step has failed. The estimate of a single call does, and costs no gas.
+                action.parties = None;
+                if last.input != action.input {
+                    *last = Attempts { input: action.input.clone(), count: 0, next: now, problem: None };
+                } else if now < last.next {
+                    continue;
+                }
             }
-            let count = attempts.map_or(0, |last| last.count);
-            let result = self.submit(&action, head_time.max(unix_seconds())).await;
-            let problem = match result {
-                Ok(obstacle) => obstacle,
-                // The state has changed since the decision, which is normal.
-                Err(ClientError::Rpc { code: REVERTED, message, .. }) if count == 0 => {
-                    tracing::debug!(function = action.function, %message, "the agent's call would revert");
+            due.push(action);
+        }
+
+        for group in Group::all(due) {
+            if group.actions.iter().any(|action| self.pending.len() >= pending_max(action.subject)) {
+                break;
+            }
+            let problem = match &group.actions[..] {
+                [action] => self.try_alone(action, head_time.max(unix_seconds())).await,
+                _ => {
+                    // The account may still afford each step alone. If not, that attempt reports the reason.
+                    if let Err(error) = self.submit_multicall(&group).await {
+                        tracing::debug!(%error, "failed to send a multicall");
+                    }
                     None
                 }
-                Err(error) => Some(format!("{}: {error}", action.function)),
             };
-            // A transaction that is included but reverts leaves its action due, so success also starts a pause.
-            let next = now + FIRST_PAUSE.saturating_mul(2u32.saturating_pow(count)).min(self.pause_max);
-            let attempts = Attempts { input: action.input, count: count.saturating_add(1), next, problem };
-            self.attempts.insert(action.subject, attempts);
+            for action in group.actions {
+                self.pause(action, problem.clone());
+            }
         }
         self.attempts.values().find_map(|attempts| attempts.problem.clone()).or(stuck)
+    }
+
+    /// Records an attempt. A step that is included but reverts stays due, so success also starts a pause.
+    fn pause(&mut self, action: Action, problem: Option<String>) {
+        let count = self.attempts.get(&action.subject).map_or(0, |last| last.count);
+        let next = Instant::now() + FIRST_PAUSE.saturating_mul(2u32.saturating_pow(count)).min(self.pause_max);
+        let attempts = Attempts { input: action.input, count: count.saturating_add(1), next, problem };
+        self.attempts.insert(action.subject, attempts);
+    }
+
+    /// Submits an action in a transaction of its own, and returns any problem.
+    async fn try_alone(&mut self, action: &Action, time: u64) -> Option<String> {
+        let is_first = self.attempts.get(&action.subject).is_none_or(|last| last.count == 0);
+        match self.submit(action, time).await {
+            Ok(obstacle) => obstacle,
+            // The state has changed since the decision, which is normal.
+            Err(ClientError::Rpc { code: REVERTED, message, data, .. }) if is_first || is_lost_race(&data) => {
+                tracing::debug!(function = action.function, %message, "the agent's call would revert");
+                None
+            }
+            Err(error) => Some(format!("{}: {error}", action.function)),
+        }
     }
 
     /// Submits an action for a block at `time`, or returns the reason why the agent cannot afford it.
@@ -149,46 +189,70 @@ impl Sender {
         // The margins are rarely used, so only the estimate counts.
         let gas = call.gas_limit.saturating_sub(PRICING.gas_margin) / 2;
         call.gas_limit = action.gas_limit.map_or(call.gas_limit, |limit| limit.max(gas));
-
-        let key = (action.party, matches!(action.subject, Subject::Report { .. }));
-        let now = Instant::now();
-        let budget = self.budgets.entry(key).or_insert_with(|| Budget::new(self.gas_per_hour, now));
         let fees = capped(sender.suggested_fees().await?);
+
         let priority = action.priority;
-        if !budget.allows(priority, gas, now) {
+        if !self.budget_of(action).allows(priority, gas, Instant::now()) {
             return Ok(Some(format!(
                 "the gas budget for member {} is used up; raise --private.gas-budget",
                 action.party
             )));
         }
 
-        let method = "eth_getBalance";
-        let balance = self.node.call(method, vec![json!(from), json!("latest")]).await?;
-        let balance = serde_json::from_value::<U256>(balance).map_err(|error| transport(method, &error))?;
         let reserve = reserve_for(action.subject, fees);
-        if balance < U256::from(reserve) {
-            return Ok(Some(format!("the last {reserve} wei of {from} are reserved for statements; send it funds")));
+        if reserve > 0 {
+            let method = "eth_getBalance";
+            let balance = self.node.call(method, vec![json!(from), json!("latest")]).await?;
+            let balance = serde_json::from_value::<U256>(balance).map_err(|error| transport(method, &error))?;
+            if balance < U256::from(reserve) {
+                let problem = format!("the last {reserve} wei of {from} are reserved for statements; send it funds");
+                return Ok(Some(problem));
+            }
         }
 
+        self.submit_call(call, fees, action.function, vec![action.subject]).await?;
+        self.budget_of(action).spend(priority, gas);
+        Ok(None)
+    }
+
+    /// Submits several steps without an estimate, because each of them has its own gas limit.
+    async fn submit_multicall(&mut self, group: &Group) -> Result<(), ClientError> {
+        let fees = capped(TransactionSender::new(&self.node, PRICING).suggested_fees().await?);
+        let subjects = Vec::from_iter(group.actions.iter().map(|action| action.subject));
+        self.submit_call(group.multicall(), fees, "multicall", subjects).await
+    }
+
+    async fn submit_call(
+        &mut self,
+        call: Call,
+        fees: Fees,
+        function: &'static str,
+        subjects: Vec<Subject>,
+    ) -> Result<(), ClientError> {
         let _guard = self.nonce_lock.lock().await;
         // The nonce is read each time, because the account may have other users.
         let method = "eth_getTransactionCount";
-        let nonce = self.node.call(method, vec![json!(from), json!("pending")]).await?;
+        let nonce = self.node.call(method, vec![json!(self.account.address()), json!("pending")]).await?;
         let nonce = serde_json::from_value::<U64>(nonce).map_err(|error| transport(method, &error))?.to();
         let signed = self.account.sign(&call, nonce, fees)?;
-        sender.submit(&signed.raw).await?;
+        TransactionSender::new(&self.node, PRICING).submit(&signed.raw).await?;
 
-        budget.spend(priority, gas);
-        self.pending.insert(action.subject, Pending { hash: signed.hash, call, nonce, fees });
-        counter!("pervade_private_transactions_total", "function" => action.function).increment(1);
-        tracing::debug!(function = action.function, transaction = %signed.hash, "the agent sent a transaction");
-        Ok(None)
+        self.pending.push(Pending { hash: signed.hash, call, nonce, fees, subjects });
+        counter!("pervade_private_transactions_total", "function" => function).increment(1);
+        tracing::debug!(function, transaction = %signed.hash, "the agent sent a transaction");
+        Ok(())
+    }
+
+    fn budget_of(&mut self, action: &Action) -> &mut Budget {
+        let key = (action.party, matches!(action.subject, Subject::Report { .. }));
+        let gas_per_hour = self.gas_per_hour;
+        self.budgets.entry(key).or_insert_with(|| Budget::new(gas_per_hour, Instant::now()))
     }
 
     /// Replaces the transactions that the base fee has overtaken, because they block all later ones.
     async fn replace_underpriced(&mut self) -> Result<(), ClientError> {
         let sender = TransactionSender::new(&self.node, PRICING);
-        for pending in self.pending.values_mut().filter(|pending| !self.pool.is_includable(&pending.hash)) {
+        for pending in self.pending.iter_mut().filter(|pending| !self.pool.is_includable(&pending.hash)) {
             let Fees { max_fee_per_gas, max_priority_fee_per_gas: tip } = capped(sender.suggested_fees().await?);
             let base_fee = max_fee_per_gas.saturating_sub(tip) / PRICING.base_fee_multiplier;
             if pending.fees.max_fee_per_gas < base_fee {
@@ -201,6 +265,18 @@ impl Sender {
         }
         Ok(())
     }
+}
+
+/// Returns whether a step reverts only because another transaction has moved its agreement on, or a deadline is late.
+fn is_lost_race(revert_data: &[u8]) -> bool {
+    let errors = [
+        TooEarly::SELECTOR,
+        WrongPeriodStage::SELECTOR,
+        WrongPhase::SELECTOR,
+        EarlierPeriodUndecided::SELECTOR,
+        Superseded::SELECTOR,
+    ];
+    errors.iter().any(|selector| revert_data.starts_with(selector))
 }
 
 fn capped(fees: Fees) -> Fees {

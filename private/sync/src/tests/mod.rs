@@ -11,3 +11,4 @@ mod readers;
 mod replicas;
 mod replication;
 mod restore;
+mod sender;

@@ -8,6 +8,7 @@ mod games;
 mod limits;
 mod mandates;
 mod money;
+mod multicall;
 mod offers;
 mod periods;
 

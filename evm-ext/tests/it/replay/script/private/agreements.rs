@@ -178,7 +178,9 @@ fn amend(chain: &mut Recorder) {
     send(chain, OTHER, abi::acceptCall { offer: corrected.clone(), periods: 1, reviewed: Default::default() });
     let record = abi::recordPaymentCall { offer: corrected, period: 0, version: 2, payee: 0, note: filler(1) };
     send(chain, OWNER, record.clone());
-    send(chain, OTHER, record);
+    send(chain, OTHER, record.clone());
+    let steps = [1_000, 500_000].map(|gas| abi::Step { gasLimit: gas, input: record.abi_encode().into() });
+    send(chain, OWNER, abi::multicallCall { steps: steps.into() });
     send(chain, OUTSIDER, abi::withdrawCall { account: OTHER.address(), token: Address::ZERO, to: OTHER.address() });
 }
 

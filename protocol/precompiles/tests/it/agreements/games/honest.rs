@@ -76,7 +76,13 @@ impl Game<'_> {
         let is_new = round.stated.last().is_none_or(|(version, then, _)| (*version, *then) != (self.version, stage));
         if is_new && (stage == Stage::Closed || !statement.isHeld) {
             round.stated.push((self.version, stage, statement.clone()));
-            self.call(|deal| deal.state_as(AGENT, party, period, stage, &statement)).unwrap();
+            // An agent with several agreements states in multicalls, in which other steps can fail.
+            let offer = self.deal.offer.clone();
+            let call = abi::stateCall { offer, period, party, stage, statement, basis: Bytes::new() };
+            let gas_limit = u32::try_from(self.deal.offer.step_gas_limit(self.deal.validators.len())).unwrap();
+            let steps = [1_000, gas_limit].map(|gas| abi::Step { gasLimit: gas, input: call.abi_encode().into() });
+            let both = abi::multicallCall { steps: steps.into() };
+            self.call(|deal| deal.pay(AGENT, U256::ZERO, &both).map(|done| assert_eq!(done, [false, true]))).unwrap();
         }
     }
 
