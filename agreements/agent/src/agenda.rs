@@ -21,8 +21,8 @@ use pervade_contracts::{
     agreements::{
         AGREEMENTS_ADDRESS,
         IAgreements::{
-            AgentSet, AmendmentProposed, PaymentRecorded, PolicySet, Ruled, Stated, agreementCountCall,
-            agreementOfCall, pendingOfCall, versionOfCall,
+            AgentSet, AmendmentProposed, Decided, PaymentRecorded, PolicySet, Ruled, Settled, StageStarted, Stated,
+            agreementCountCall, agreementOfCall, pendingOfCall, versionOfCall,
         },
         Phase,
     },
@@ -46,6 +46,12 @@ const FOUNDING_BLOCKS: u64 = 16;
 
 /// The time in each second for searching private batches. Their owners decide how long they take to decode.
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(200);
+/// The further time in which it still lists their devices, so that only the agreements on those get a turn.
+const LISTING_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// The quick turns for new readings that cost no rest, per period. An arrival or a period's end takes a few, and thousands
+/// of those can come at once.
+const FREE_TURNS_MAX: u8 = 8;
 
 /// A private batch that may show a delivery.
 struct NewBatch {
@@ -65,6 +71,10 @@ struct Entry {
     has_new_readings: bool,
     /// The block of each account's latest ruling or statement. It outdates a call that was planned earlier.
     spoken: BTreeMap<Subject, u64>,
+    /// The latest block in which a period has changed its stage. It outdates all calls that were planned earlier.
+    moved_block: u64,
+    /// The number of [`FREE_TURNS_MAX`] that it has had since the last decision.
+    free_turns: u8,
     review: ReviewFetch,
 }
 
@@ -154,6 +164,11 @@ impl Agenda {
     /// Returns whether agreements are waiting to be admitted.
     pub(crate) fn has_backlog(&self) -> bool {
         self.standing.is_some() && (!self.unscanned.is_empty() || !self.mentioned.is_empty())
+    }
+
+    /// Returns whether a quick turn is running, so that more calls may follow soon.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.turns.is_running(Work::Quick)
     }
 
     /// Returns whether every agreement in which the node has a part has been looked for.
@@ -274,14 +289,14 @@ impl Agenda {
         let deadline = Instant::now() + SEARCH_TIME_MAX;
         let stored = self.unsearched.extract_if(.., |it| !context.private.is_fetching(it.stream, it.block));
         for NewBatch { stream, batch, .. } in Vec::from_iter(stored) {
-            let mut values = BTreeMap::<B256, Vec<i128>>::new();
+            let mut values = BTreeMap::<B256, Vec<Option<i128>>>::new();
             let keep = &mut |device, value| values.entry(device).or_default().push(value);
-            let has_failed = context.agreements.visit_values(stream, batch, deadline, keep).is_err();
+            let has_failed = Instant::now() >= deadline + LISTING_TIME_MAX
+                || context.agreements.visit_values(stream, batch, deadline, keep).is_err();
             self.wake_watchers(stream, |delivery| {
                 let Some((device, delivery)) = delivery.filter(|_| !has_failed) else { return true };
-                values
-                    .get(&device)
-                    .is_some_and(|own| Instant::now() >= deadline || own.iter().any(|it| delivery.may_be(*it)))
+                let may_be = |value: &Option<i128>| value.is_none_or(|it| delivery.may_be(it));
+                values.get(&device).is_some_and(|own| Instant::now() >= deadline || own.iter().any(may_be))
             });
         }
     }
@@ -329,8 +344,14 @@ impl Agenda {
                 entry.spoken.insert(Subject::Statement { agreement, account }, self.block);
             } else if kind == Ruled::SIGNATURE_HASH {
                 entry.spoken.insert(Subject::Ruling { agreement, account }, self.block);
+            } else if kind == Decided::SIGNATURE_HASH {
+                entry.free_turns = 0;
             }
-            entry.is_due = true;
+            // The contract limits the number of these events, so no one can keep a plan outdated with them.
+            if [StageStarted::SIGNATURE_HASH, Settled::SIGNATURE_HASH].contains(&kind) {
+                entry.moved_block = self.block;
+            }
+            entry.is_due |= kind != Stated::SIGNATURE_HASH || !entry.plan.is_neutral;
             entry.queue(agreement, &mut self.turns, 0);
         }
         Ok(())
@@ -392,12 +413,7 @@ impl Agenda {
         if arbitrates || context.has_part(&offer, state.phase)? {
             let member = |account| context.member_of(account).map(Option::unwrap_or_default);
             let pair = Pair { supplier: member(offer.supplier)?, customer: member(offer.customer)? };
-            let plan = Plan::default();
-            let memory = Some(Box::default());
-            let spoken = BTreeMap::new();
-            let review = ReviewFetch::default();
-            let entry = Entry { pair, plan, memory, is_due: true, has_new_readings: false, spoken, review };
-            self.entries.entry(id).or_insert(entry).queue(id, &mut self.turns, 0);
+            self.entries.entry(id).or_insert(Entry::new(pair)).queue(id, &mut self.turns, 0);
         }
         Ok(())
     }
@@ -449,7 +465,8 @@ impl Agenda {
     /// Adopts the plan of a task that has run for the time `took`.
     pub(crate) fn finish(&mut self, task: Task, plan: Plan, took: Duration) {
         let id = task.turn.id;
-        self.turns.finish(task.turn, took, Instant::now());
+        let is_free = self.entries.get_mut(&id).is_some_and(|entry| entry.take_free_turn(task.turn));
+        self.turns.finish(task.turn, if is_free { Duration::ZERO } else { took }, Instant::now());
         if task.review.is_some() {
             self.entries.entry(id).and_modify(|entry| {
                 entry.review.finish();
@@ -463,8 +480,6 @@ impl Agenda {
         }
         for name in plan.watched.difference(&entry.plan.watched) {
             self.watchers.insert((*name, id));
-            // No one was watching while the task ran.
-            entry.has_new_readings = true;
         }
         self.calling.remove(&id);
         if plan.is_over {
@@ -474,8 +489,7 @@ impl Agenda {
         } else {
             self.calling.extend((!plan.calls.is_empty()).then_some(id));
             plan.exposure.announce(id, &entry.plan.exposure);
-            // The old plan has judged the readings that arrived while the task ran.
-            entry.has_new_readings |= plan.has_unread || plan.delivery != entry.plan.delivery;
+            entry.has_new_readings |= plan.has_unread || may_have_missed(&entry.plan, &plan, self.block);
             entry.review.want(plan.lacks_for_review);
             entry.plan = plan;
             entry.memory = Some(task.memory);
@@ -487,7 +501,8 @@ impl Agenda {
     pub(crate) fn calls(&self) -> Vec<&Planned> {
         let mut counts = BTreeMap::new();
         let mut calls = Vec::new();
-        for entry in self.calling.iter().filter_map(|id| self.entries.get(id)) {
+        let entries = self.calling.iter().filter_map(|id| self.entries.get(id));
+        for entry in entries.filter(|entry| entry.moved_block <= entry.plan.block) {
             let count = counts.entry(entry.pair.parties()).or_insert(0_usize);
             // A statement can make the deadline unnecessary, so it goes first.
             for call in entry.plan.calls.iter().rev() {
@@ -500,6 +515,13 @@ impl Agenda {
         calls.sort_by_key(|(turn, _)| *turn);
         calls.into_iter().map(|(_, call)| call).collect()
     }
+}
+
+/// Returns whether readings that matter to a new plan may have passed unnoticed, because the old plan has watched the
+/// logs up to `read_block`.
+fn may_have_missed(old: &Plan, new: &Plan, read_block: u64) -> bool {
+    let watches_more = !new.watched.is_subset(&old.watched) || new.delivery != old.delivery;
+    watches_more && new.judged_block < read_block
 }
 
 /// Returns whether the node may be asked to sign a pending amendment as the referee.
@@ -529,6 +551,27 @@ fn latest_proposal(context: &Context, id: u64, version: u16) -> Result<Option<(u
 }
 
 impl Entry {
+    fn new(pair: Pair) -> Self {
+        Self {
+            pair,
+            plan: Plan::default(),
+            memory: Some(Box::default()),
+            is_due: true,
+            has_new_readings: false,
+            spoken: BTreeMap::new(),
+            moved_block: 0,
+            free_turns: 0,
+            review: ReviewFetch::default(),
+        }
+    }
+
+    /// Counts a finished turn, and returns whether it is one of the [`FREE_TURNS_MAX`].
+    fn take_free_turn(&mut self, turn: Turn) -> bool {
+        let is_free = turn.cause == Cause::Readings && turn.work == Work::Quick && self.free_turns < FREE_TURNS_MAX;
+        self.free_turns += u8::from(is_free);
+        is_free
+    }
+
     fn work(&self) -> Work {
         self.plan.work.unwrap_or(Work::Quick)
     }
@@ -546,5 +589,30 @@ impl Entry {
             let cause = if self.is_due { Cause::Step } else { Cause::Readings };
             turns.push(Turn { id, pair: self.pair, work: self.work(), cause });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_eight_quick_turns_for_readings_cost_no_rest() {
+        let pair = Pair { supplier: 1, customer: 2 };
+        let mut entry = Entry::new(pair);
+        let readings = Turn { id: 1, pair, work: Work::Quick, cause: Cause::Readings };
+        assert!(!entry.take_free_turn(Turn { cause: Cause::Step, ..readings }));
+        assert!(!entry.take_free_turn(Turn { work: Work::Slow(1), ..readings }));
+        assert_eq!((0..9).filter(|_| entry.take_free_turn(readings)).count(), 8);
+    }
+
+    #[test]
+    fn a_plan_that_starts_to_watch_needs_another_turn_only_if_later_blocks_have_passed() {
+        let watching = || Plan { watched: [B256::ZERO].into(), judged_block: 7, ..Plan::default() };
+        let awaiting = Plan { delivery: Some((B256::ZERO, Delivery::Value(1))), ..watching() };
+        for old in [Plan::default(), awaiting] {
+            assert_eq!([7, 8].map(|block| may_have_missed(&old, &watching(), block)), [false, true]);
+        }
+        assert!(!may_have_missed(&watching(), &watching(), 8));
     }
 }

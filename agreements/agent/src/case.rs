@@ -86,6 +86,8 @@ struct Conditions {
 struct Computed {
     statement: Statement,
     basis: Bytes,
+    /// The last block whose readings count.
+    block: u64,
     has_all_neighbors: bool,
     /// The time since which the readings are verified and the bills are stored, so that it can be stated.
     stored_at: Option<Instant>,
@@ -95,7 +97,13 @@ impl From<&Evaluation> for Computed {
     fn from(evaluation: &Evaluation) -> Self {
         let statement = evaluation.statement.clone();
         let basis = evaluation.basis.clone();
-        Self { statement, basis, has_all_neighbors: evaluation.has_all_neighbors, stored_at: None }
+        Self {
+            statement,
+            basis,
+            block: evaluation.block,
+            has_all_neighbors: evaluation.has_all_neighbors,
+            stored_at: None,
+        }
     }
 }
 
@@ -139,6 +147,8 @@ pub(crate) struct Plan {
     pub(crate) watch_from: u64,
     /// The only device and readings that can complete the bill early, if the terms declare them.
     pub(crate) delivery: Option<(B256, Delivery)>,
+    /// The last block whose readings the plan has judged, or zero.
+    pub(crate) judged_block: u64,
     /// Whether the plan leaves out readings that had arrived before the turn.
     pub(crate) has_unread: bool,
     /// The oldest block that the node must keep or download, or `None` while it is unknown.
@@ -147,6 +157,8 @@ pub(crate) struct Plan {
     pub(crate) awaits_consent: bool,
     /// A record that a person needs to review a pending amendment.
     pub(crate) lacks_for_review: Option<SharedRecord>,
+    /// Whether the node serves neither party, so that their statements do not change the plan.
+    pub(crate) is_neutral: bool,
     pub(crate) exposure: Exposure,
     pub(crate) is_over: bool,
 }
@@ -286,6 +298,7 @@ impl Case<'_> {
         let offer = &*agreement.offer;
         let phase = agreement.state.phase;
         let is_party = context.serves_party(offer)?;
+        self.plan.is_neutral = !is_party;
         let is_own = context.serves(offer.proposer)?;
         let is_in_force = matches!(phase, Phase::Active | Phase::Ended);
 
@@ -674,8 +687,12 @@ impl Case<'_> {
         let gas_limit = Some(self.agreement.offer.step_gas_limit(self.context.validators()?.len()));
         // Whoever has taken over an account can have made any number of agreements, so the budget applies to them.
         let priority = if speaker.is_revoked { priority.max(Priority::Outcome) } else { priority };
-        let action = Action::new(subject, self.task.turn.pair.customer, priority, call);
-        let action = Action { to: AGREEMENTS_ADDRESS, gas_limit, ..action };
+        let pair = self.task.turn.pair;
+        // A budget needs an estimate, and so does an amendment, which can exceed the gas limit of a step.
+        let needs_estimate = priority != Priority::Defense || matches!(subject, Subject::Amendment { .. });
+        let parties = (!needs_estimate).then(|| pair.parties());
+        let action = Action::new(subject, pair.customer, priority, call);
+        let action = Action { to: AGREEMENTS_ADDRESS, gas_limit, parties, ..action };
         self.plan.calls.push(Planned { key: speaker.key, action });
         Ok(())
     }
@@ -727,6 +744,7 @@ impl Case<'_> {
 
         let next_recheck = self.now + response.div_ceil(RECHECKS_PER_RESPONSE_TIME);
         let mut is_exposed = false;
+        let mut needs_readings = false;
         for speaker in parties {
             let other = if speaker.account == offer.supplier { offer.customer } else { offer.supplier };
             let others = agreements.view(&statementOfCall { id, party: other })?.statement;
@@ -735,6 +753,7 @@ impl Case<'_> {
             if !own.is_zero() {
                 self.plan.watch_from = next_recheck;
             }
+            needs_readings |= !awaits_answer(own, others);
             if awaits_answer(own, others) || self.is_postponed(speaker.account, has_ended.then_some(period.end)) {
                 continue;
             }
@@ -753,6 +772,7 @@ impl Case<'_> {
             let should_state = |it: &Computed| open(it).should_state();
             let computed = self.compute(record, &should_state, false)?;
             self.plan.has_unread = self.task.memory.billing.is_stale;
+            self.plan.judged_block = computed.block;
 
             if let [item] = &annex.items[..]
                 && let [source, ..] = &item.sources[..]
@@ -774,6 +794,12 @@ impl Case<'_> {
             if should_state(&computed) {
                 self.state(*speaker, Stage::Open, computed)?;
             }
+        }
+
+        // Each batch of a fleet would wake all of its stated shipments. The answer causes a turn, which bills again.
+        if !needs_readings {
+            self.plan.watched.clear();
+            self.task.memory.billing.is_stale = true;
         }
         Ok(())
     }

@@ -37,6 +37,7 @@ mod run;
 mod store;
 mod transport;
 mod turns;
+mod workers;
 
 pub use bookmark::{BOOKMARK_FILE, needed_block};
 pub use pervade_agreements::SharedRecord;

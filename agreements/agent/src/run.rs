@@ -7,25 +7,27 @@ use crate::{
     problems::Problems,
     risks::RiskGauges,
     store::RecordStore,
+    workers::Workers,
 };
 use alloy_primitives::Address;
 use metrics::gauge;
 use pervade_agreements::{AgreementHost, Agreements};
 use pervade_chainspec::NodeId;
-use pervade_host::{clock::unix_seconds, priority::lower_priority_for_heavy_work};
+use pervade_host::clock::unix_seconds;
 use pervade_private_sync::{PrivateThreads, sender::Sender};
 use pervade_storage::{BlockHold, Holder, Storage};
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, mpsc},
-    thread,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 /// The longest pause of the main loop while the node has agreements, and the least between two rounds of sending.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The pause while it has none.
+/// The pause between two rounds of sending while turns follow each other, so that their steps fill transactions.
+const PAUSE_BUSY: Duration = Duration::from_millis(400);
+/// The pause of the main loop while the node has no agreements.
 const PAUSE_IDLE: Duration = Duration::from_millis(500);
 /// The time for which a shutdown waits for each running task.
 const STOP_TIME_MAX: Duration = Duration::from_secs(3);
@@ -107,9 +109,8 @@ impl AgreementAgent {
 
     /// Runs until the node shuts down.
     pub fn run(mut self) {
-        // The queue holds at most the tasks in flight.
         let private = self.context.private.clone();
-        let (finished, receiver) = mpsc::channel();
+        let mut workers = Workers::new();
         let mut second = 0;
         let mut sent = Instant::now();
         let mut unsent = None;
@@ -121,10 +122,12 @@ impl AgreementAgent {
             if private.is_able() && matches!(followed, Ok(true)) {
                 while let Some(task) = self.agenda.next_task(Instant::now()) {
                     let context = self.context.clone();
-                    let finished = finished.clone();
-                    thread::spawn(move || drop(finished.send(work(context, task))));
+                    let is_long = task.turn.work.is_long();
+                    let job = move || work(&context, task);
+                    if is_long { workers.start_heavy(job) } else { workers.start(job) }
                 }
-                if sent.elapsed() >= PAUSE {
+                let pause = if self.agenda.is_busy() { PAUSE_BUSY } else { PAUSE };
+                if sent.elapsed() >= pause {
                     unsent = self.send();
                     sent = Instant::now();
                 }
@@ -143,15 +146,12 @@ impl AgreementAgent {
                 private.wait(async { tokio::time::sleep(PAUSE_IDLE).await });
             } else {
                 let pause = if is_behind { Duration::ZERO } else { PAUSE };
-                for (task, plan, took) in receiver.recv_timeout(pause).into_iter().chain(receiver.try_iter()) {
+                for (task, plan, took) in workers.collect(pause) {
                     self.agenda.finish(task, plan, took);
                 }
             }
         }
-
-        // Without this sender, the wait ends as soon as the last task in flight has finished.
-        drop(finished);
-        while receiver.recv_timeout(STOP_TIME_MAX).is_ok() {}
+        workers.stop(STOP_TIME_MAX);
     }
 
     /// Tells the log, the metrics and clients about the agent's problems.
@@ -215,13 +215,9 @@ fn hold_blocks(storage: &Storage, first: u64, settings: &AgentSettings) {
 }
 
 /// Runs a task. A panic affects only its own agreement.
-fn work(context: Arc<Context>, mut task: Task) -> (Task, Plan, Duration) {
-    if task.turn.work.is_long() {
-        // Each task has a thread of its own, whose priority the threads of its terms inherit.
-        lower_priority_for_heavy_work();
-    }
+fn work(context: &Context, mut task: Task) -> (Task, Plan, Duration) {
     let started = Instant::now();
-    let plan = catch_unwind(AssertUnwindSafe(|| task.run(&context))).unwrap_or_else(|_| {
+    let plan = catch_unwind(AssertUnwindSafe(|| task.run(context))).unwrap_or_else(|_| {
         let mut plan = Plan { wake: Some(unix_seconds() + PANIC_PAUSE_SECONDS), ..Plan::default() };
         plan.exposure.fail("the agent has panicked; report this bug with the node's log".into());
         plan

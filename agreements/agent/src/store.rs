@@ -55,6 +55,11 @@ impl RecordStore {
             bytes => Mutex::new(serde_json::from_slice(&bytes?)?),
         };
         let bookmark = Mutex::new(Bookmark::read(&directory)?);
+        // A write trusts the directories that exist, although a crash can have come between creating and syncing one.
+        if directory.is_dir() {
+            pervade_host::fs::sync_parent(&directory)?;
+            File::open(&directory)?.sync_all()?;
+        }
         Ok(Self {
             directory,
             agent,
@@ -222,8 +227,10 @@ impl RecordStore {
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let _writer = self.writer.lock();
         for directory in [self.directory.as_path(), pervade_host::fs::parent(path)] {
-            DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-            pervade_host::fs::sync_parent(directory)?;
+            if !directory.is_dir() {
+                DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+                pervade_host::fs::sync_parent(directory).inspect_err(|_| drop(fs::remove_dir(directory)))?;
+            }
         }
         pervade_host::fs::replace_with_mode(path, bytes, 0o600)
     }

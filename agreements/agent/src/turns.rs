@@ -133,6 +133,10 @@ impl Turns {
         Some(turn)
     }
 
+    pub(crate) fn is_running(&self, work: Work) -> bool {
+        self.running.iter().any(|turn| turn.work == work)
+    }
+
     pub(crate) fn finish(&mut self, turn: Turn, took: Duration, now: Instant) {
         self.running.retain(|running| *running != turn);
         let lane = self.lanes.entry((turn.work, turn.pair.parties())).or_default();

@@ -290,12 +290,14 @@ impl Agreements {
     }
 
     /// Passes the tag and the value of each reading in a stored private batch to `visit`, including replays.
+    ///
+    /// After the deadline, it decodes no further message, and passes `None` for each of them.
     pub fn visit_values(
         &self,
         stream: B256,
         batch: u64,
         deadline: Instant,
-        visit: &mut dyn FnMut(B256, i128),
+        visit: &mut dyn FnMut(B256, Option<i128>),
     ) -> Result<()> {
         private::visit_values(self, stream, batch, Deadline(Some(deadline)), visit)
     }
@@ -330,7 +332,7 @@ impl Agreements {
         // A backfill may add blocks that the update has not read.
         let first_stored = self.storage().first_block();
         let mut logs = stored.clone();
-        logs.update(self.storage(), agreement)?;
+        logs.update(self, agreement)?;
         let missing = logs.check_notes(&agreement.state, first_stored);
         if logs != *stored {
             self.put(agreement, agreement.hash, AgreementRecord::Logs, &logs.encode()?)?;
@@ -348,7 +350,16 @@ impl Agreements {
     fn put(&self, agreement: &Agreement, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
         let host = self.host.as_ref().ok_or_else(|| internal("this node stores no agreements"))?;
         host.put(offer, record, bytes).map_err(internal)?;
-        self.cache.table.invalidate(agreement.id);
+        // A row needs only what the node's blocks do not show.
+        let changes_row = match record {
+            AgreementRecord::Items => true,
+            AgreementRecord::Bills(_) => agreement.offer.isConfidential,
+            AgreementRecord::Inputs(_) => false,
+            AgreementRecord::Logs => agreement.state.offeredBlock < self.storage().first_block(),
+        };
+        if changes_row {
+            self.cache.table.invalidate(agreement.id);
+        }
         Ok(())
     }
 }

@@ -66,7 +66,7 @@ pub(crate) fn collect(
         let mut wanted = Vec::from_iter(std::mem::take(devices));
         // Each core gets neighbors, so that few pages are inflated twice.
         wanted.sort_by_cached_key(|(tag, _)| store.place_of(stream, *tag));
-        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let cores = if wanted.len() > 1 { thread::available_parallelism().map_or(1, usize::from) } else { 1 };
         let shares = Vec::from_iter(wanted.chunks(wanted.len().div_ceil(cores).max(1)));
         let read = in_parallel(shares.len(), |index| scan.read(shares[index].iter().cloned().collect(), budget))?;
         devices.extend(read.into_iter().flatten());
@@ -74,23 +74,26 @@ pub(crate) fn collect(
     Ok(batches.len())
 }
 
-/// Passes the tag and the value of each reading in a stored batch to `visit`.
+/// Implements [`Agreements::visit_values`].
 pub(crate) fn visit_values(
     engine: &Agreements,
     stream: B256,
     batch: u64,
     deadline: Deadline,
-    visit: &mut dyn FnMut(B256, i128),
+    visit: &mut dyn FnMut(B256, Option<i128>),
 ) -> Result<()> {
     let store = engine.stores.private.as_deref().ok_or(HistoryError::NotReader)?.store();
     let mut state = latest_state(&engine.stores);
     let mut mappings = Mappings::default();
     let domain = engine.spec().signing_domain();
-    deadline.check()?;
     for stored in store.batch(stream, batch)?.ok_or(HistoryError::NotReader)? {
-        deadline.check()?;
+        let device = stored.position.device;
+        if deadline.check().is_err() {
+            visit(device, None);
+            continue;
+        }
         let observations = mappings.read(&mut state, domain, &stored)?.unwrap_or_default().observations;
-        observations.iter().filter_map(|it| Sample::from(it).value).for_each(|it| visit(stored.position.device, it));
+        observations.iter().filter_map(|it| Sample::from(it).value).for_each(|it| visit(device, Some(it)));
     }
     Ok(())
 }
