@@ -97,7 +97,7 @@ interface IPrecompile {
         PrivateTriggers,
         /// The number of the member's open challenges in the private stream.
         Challenges,
-        /// The number of pending erasures of the private stream.
+        /// The number of pending erasures of the private stream, or of those for all devices of a fleet.
         PendingErasures,
         /// The number of devices or updates of the fleet command.
         CommandDevices,

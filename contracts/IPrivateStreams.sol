@@ -70,8 +70,10 @@ interface IPrivateStreams is IPrecompile {
     /// @notice An order to erase the messages of a device, or of all devices if `device` is zero, from firstDay through lastDay.
     /// @param throughBatch The last batch that it applies to.
     /// @param time The block time at which it took effect.
-    /// @param spared The exceptions. A message that touches one of them is kept.
-    struct Tombstone { bytes32 device; uint32 firstDay; uint32 lastDay; uint64 throughBatch; uint64 time; SparedDays[] spared; }
+    /// @param index Its position among the tombstones of the stream, from 0.
+    /// @param reachDays The most days by which a message can reach beyond the erased days. Holds that are further away are no exceptions.
+    /// @param sparesHolds Whether it can have exceptions, which tombstoneOf returns. A message that touches one of them is kept.
+    struct Tombstone { bytes32 device; uint32 firstDay; uint32 lastDay; uint64 throughBatch; uint64 time; uint64 index; uint32 reachDays; bool sparesHolds; }
 
     event PrivateStreamRegistered(bytes32 indexed stream, address indexed owner, bool isFleet, bytes32 definitionHash, address[] gateways);
     event DefinitionUpdated(bytes32 indexed stream, bytes32 definitionHash);
@@ -88,8 +90,7 @@ interface IPrivateStreams is IPrecompile {
     event DisputeDeclared(bytes32 indexed stream, uint32 indexed member, uint64 batch);
     event ErasureRequested(bytes32 indexed stream, uint64 indexed erasure, bytes32 device, uint32 firstDay, uint32 lastDay);
     /// @param erasure Zero if the retention period caused the tombstone.
-    /// @param index The position of the tombstone among those of the stream, from 0.
-    event Erased(bytes32 indexed stream, uint64 indexed erasure, uint64 index, Tombstone tombstone);
+    event Erased(bytes32 indexed stream, uint64 indexed erasure, Tombstone tombstone);
 
     /// @notice Thing {thing} is a private stream, whose description, keys and readings the chain cannot see. Query a reader's node, or use createPrivateTrigger, commandFleet or updateDefinition.
     error IsPrivate(bytes32 thing);
@@ -187,5 +188,7 @@ interface IPrivateStreams is IPrecompile {
     function completeErasure(bytes32 stream, uint64 erasure) external;
     /// @notice Erases the messages that are older than the retention period, except those that agreements hold. Any account can call this.
     function expire(bytes32 stream) external;
-    function tombstoneOf(bytes32 stream, uint64 index) external view returns (Tombstone memory);
+    /// @notice Returns a tombstone, and its exceptions for one device and for the whole stream. They never change.
+    /// @param device The tag of a device, or zero for only the exceptions for the whole stream.
+    function tombstoneOf(bytes32 stream, uint64 index, bytes32 device) external view returns (Tombstone memory tombstone, SparedDays[] memory spared);
 }

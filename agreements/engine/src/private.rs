@@ -42,14 +42,14 @@ pub(crate) fn collect(
 
     // Erased readings must not count. Waiting for the follower would let an owner delay a statement with more erasures.
     if store.statistics(stream).batches > 0 {
-        let all = evaluator.engine.stores.tombstones.get(
-            &mut latest_state(&evaluator.engine.stores),
-            stream,
-            record.tombstones,
-        )?;
-        for (index, tombstone) in (0..).zip(all.iter()).skip(store.recorded_tombstones(stream) as usize) {
+        let mut state = latest_state(&evaluator.engine.stores);
+        let all = evaluator.engine.stores.tombstones.get(&mut state, stream, record.tombstones)?;
+        // The cache can have later tombstones, whose holds this state lacks.
+        let new = all.get(store.recorded_tombstones(stream) as usize..record.tombstones as usize).unwrap_or_default();
+        let holds = state.hold_history(stream, new)?;
+        for tombstone in new {
             evaluator.deadline.check()?;
-            store.record_tombstone(stream, index, &Tombstone::from(tombstone))?;
+            store.record_tombstone(stream, tombstone.index, &Tombstone::new(tombstone, &holds))?;
         }
     }
 
@@ -139,6 +139,9 @@ impl<'a> StreamScan<'a> {
         let mut state = latest_state(&self.evaluator.engine.stores);
         let mut missing = Vec::new();
         let tombstones = self.evaluator.engine.stores.tombstones.get(&mut state, self.stream, record.tombstones)?;
+        let tombstones = tombstones.get(..record.tombstones as usize).unwrap_or_default();
+        // The exceptions are read only once a batch lacks something, which is rare.
+        let mut with_exceptions = Vec::new();
         let scope = Scope::Devices(tags.clone());
         let access = Access::during(times.start, times.end);
         let unchecked = |first| self.store.first_unchecked(self.stream, first..=self.batches.end - 1, tags);
@@ -149,7 +152,12 @@ impl<'a> StreamScan<'a> {
             if header.overlaps(times.start, times.end)
                 && let Some(Scope::Devices(lacking)) = self.store.missing(self.stream, batch, &scope, &access)?
             {
-                let erasure = Erasure::of(&Commitment::from(&header), tombstones.iter().map(Tombstone::from));
+                if with_exceptions.is_empty() {
+                    let holds =
+                        state.hold_history_of(self.stream, &Vec::from_iter(tags.iter().copied()), tombstones)?;
+                    with_exceptions = Vec::from_iter(tombstones.iter().map(|it| Tombstone::new(it, &holds)));
+                }
+                let erasure = Erasure::of(&Commitment::from(&header), with_exceptions.iter().cloned());
                 missing.extend(lacking.iter().any(|tag| !erasure.covers_batch(Some(*tag))).then_some(batch));
             }
             if missing.len() == MISSING_BATCHES_MAX {

@@ -4,8 +4,11 @@
 //! Stream at keccak256(stream . 33):
 //!   +0  Counters
 //!   +3  batch n at keccak256(slot) + 2 (n - 1): its root, then its StoredBatch
-//!   +4  tombstone i at keccak256(slot) + 65,536 i: its device, its other fields, then two words for each exception
+//!   +4  tombstone i at keccak256(slot) + 2 i: its device, then its other fields
 //!   +5  the gateway with index i at keccak256(slot) + i
+//!   +19 mapping(device => the number of its holds); hold i at keccak256(slot) + 2 i: its fields, then its ID
+//!   +22 the number of past holds; past hold n at keccak256(slot) + 2 (n - 1): its PastHold, then its device
+//!   +23 mapping(device => the number of its last past hold)
 //!   +32 RemovedBatches
 //! ```
 //!
@@ -20,17 +23,23 @@ pub const STREAMS: U256 = U256::from_limbs([33, 0, 0, 0]);
 pub const BATCHES: u64 = 3;
 /// The offset of a stream's tombstones.
 pub const TOMBSTONES: u64 = 4;
-/// The number of slots from the start of one tombstone to that of the next.
-pub const TOMBSTONE_SLOTS: u64 = 1 << 16;
 /// The offset of the gateways that have committed to a stream.
 pub const GATEWAYS: u64 = 5;
+/// The offset of the mapping from a device to its table of holds. Device zero is the whole stream.
+pub const DEVICE_HOLDS: u64 = 19;
+/// The offset of the array of a stream's [`PastHold`]s.
+pub const PAST_HOLDS: u64 = 22;
+/// The offset of the mapping from a device to the number of its last [`PastHold`].
+pub const LAST_PAST_HOLDS: u64 = 23;
 /// The offset of a stream's [`RemovedBatches`].
 pub const REMOVED: u64 = 32;
 
 const COUNTERS_BITS: [usize; 9] = [40, 36, 36, 36, 18, 24, 24, 24, 18];
 const BATCH_BITS: [usize; 7] = [24, 46, 46, 36, 40, 40, 24];
-pub(super) const TOMBSTONE_BITS: [usize; 5] = [32, 32, 64, 64, 16];
-pub(super) const SPARED_BITS: [usize; 2] = [32, 32];
+pub(super) const TOMBSTONE_BITS: [usize; 7] = [32, 32, 64, 64, 36, 24, 1];
+/// The fields of a hold: its two times, the number of tombstones when it got its days, and its readers' members.
+pub const HOLD_BITS: [usize; 11] = [40, 40, 36, 16, 16, 16, 16, 16, 16, 16, 16];
+const PAST_HOLD_BITS: [usize; 5] = [32, 32, 36, 36, 64];
 
 fn mask(bits: usize) -> U256 {
     !U256::MAX.wrapping_shl(bits)
@@ -61,9 +70,23 @@ pub fn counters_slot(stream: B256) -> U256 {
     keccak256([stream, STREAMS.into()].concat()).into()
 }
 
+/// Returns the slot at an offset of a stream's layout.
+pub(super) fn stream_slot(stream: B256, offset: u64) -> U256 {
+    counters_slot(stream).wrapping_add(U256::from(offset))
+}
+
+/// Returns the slot of a device in the mapping at an offset of a stream's layout.
+pub(super) fn device_slot(stream: B256, mapping: u64, device: B256) -> U256 {
+    keccak256([device, stream_slot(stream, mapping).into()].concat()).into()
+}
+
+/// Returns the slot of the first element of the array at a slot.
+pub(super) fn first_element(array: U256) -> U256 {
+    keccak256(B256::from(array)).into()
+}
+
 fn element(stream: B256, array: u64, position: u64) -> U256 {
-    let first: U256 = keccak256(B256::from(counters_slot(stream).wrapping_add(U256::from(array)))).into();
-    first.wrapping_add(U256::from(position))
+    first_element(stream_slot(stream, array)).wrapping_add(U256::from(position))
 }
 
 /// Returns the slots of a batch's root and of its [`StoredBatch`]. Batches are numbered from 1.
@@ -74,7 +97,7 @@ pub fn batch_slots(stream: B256, number: u64) -> [U256; 2] {
 
 /// Returns the first slot of a tombstone, from which [`Tombstone::load`](super::Tombstone::load) reads.
 pub fn tombstone_slot(stream: B256, index: u64) -> U256 {
-    element(stream, TOMBSTONES, index.saturating_mul(TOMBSTONE_SLOTS))
+    element(stream, TOMBSTONES, index.saturating_mul(2))
 }
 
 /// Returns the slot of the address for a [`StoredBatch::gateway_index`].
@@ -159,6 +182,34 @@ impl RemovedBatches {
     /// Encodes the word.
     pub fn word(self) -> U256 {
         pack([64, 64], [self.count, self.last_ms])
+    }
+}
+
+/// The days that a hold had until it was released or got other days. It exists only if a tombstone was made meanwhile.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PastHold {
+    /// The first UTC day.
+    pub first_day: u32,
+    /// The last UTC day.
+    pub last_day: u32,
+    /// The number of tombstones when the hold got these days.
+    pub since: u64,
+    /// The number of tombstones when it gave them up.
+    pub until: u64,
+    /// The number of the same device's previous past hold, or zero.
+    pub previous: u64,
+}
+
+impl PastHold {
+    /// Decodes the word.
+    pub fn from_word(word: U256) -> Self {
+        let [first_day, last_day, since, until, previous] = unpack(PAST_HOLD_BITS, word);
+        Self { first_day: narrow(first_day), last_day: narrow(last_day), since, until, previous }
+    }
+
+    /// Encodes the word.
+    pub fn word(self) -> U256 {
+        pack(PAST_HOLD_BITS, [self.first_day.into(), self.last_day.into(), self.since, self.until, self.previous])
     }
 }
 

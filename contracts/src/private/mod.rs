@@ -5,6 +5,7 @@
 //!                            └─► tag ──► trie key ──┐          (an instance of a fleet)
 //! salt, message ──► leaf ──► device value ──────────┴──► root
 //! ```
+mod hold_history;
 pub mod layout;
 mod period;
 #[cfg(test)]
@@ -12,16 +13,17 @@ mod tests;
 mod trie;
 
 pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, SparedDays, Tombstone};
+pub use hold_history::{DEVICE_EXCEPTIONS_MAX, HoldHistory};
 pub use period::Period;
 pub use trie::{
     PROOF_NODE_BYTES_MAX, PROOF_NODES_MAX, ProofError, TrieNodes, look_up, proof, proofs, root, trie_nodes, verify,
 };
 
 use crate::DeviceMessage;
-use alloc::{format, string::String, vec::Vec};
+use alloc::{format, string::String};
 use alloy_primitives::{Address, B256, Keccak256, U256};
 use core::ops::RangeInclusive;
-use layout::{SPARED_BITS, TOMBSTONE_BITS, narrow, pack, unpack};
+use layout::{TOMBSTONE_BITS, narrow, pack, unpack};
 
 /// The start of the on-chain ID of every private stream.
 pub const ID_PREFIX: &str = "urn:pervade:private:";
@@ -196,46 +198,45 @@ impl Tombstone {
             && batch.day() <= self.lastDay
     }
 
-    /// Returns whether the tombstone can erase messages of this device in a batch.
-    pub fn erases(&self, batch: &BatchHeader, tag: B256) -> bool {
+    /// Returns whether the tombstone can erase messages of this device in a batch, given its exceptions for the device.
+    pub fn erases(&self, batch: &BatchHeader, tag: B256, exceptions: &[SparedDays]) -> bool {
         let days = batch.day()..=day_of(batch.lastMs / 1_000);
         self.applies_to(batch)
             && (self.device.is_zero() || self.device == tag)
-            && !self.spared.iter().any(|spared| spared.contains(tag, &days))
+            && !exceptions.iter().any(|spared| spared.contains(tag, &days))
     }
 
-    /// Reads the tombstone at a [`layout::tombstone_slot`].
+    /// Returns the days that a message can have if it has one of the tombstone's.
+    pub const fn reached_days(&self) -> RangeInclusive<u32> {
+        self.firstDay.saturating_sub(self.reachDays)..=self.lastDay.saturating_add(self.reachDays)
+    }
+
+    /// Reads the tombstone at a [`layout::tombstone_slot`]. [`HoldHistory`] reads its exceptions.
     ///
     /// # Errors
     /// Returns the first error of `load`, which returns the value of a slot.
     pub fn load<E>(first: U256, mut load: impl FnMut(U256) -> Result<U256, E>) -> Result<Self, E> {
-        let mut slot = first;
-        let mut next_word = || {
-            let word = load(slot);
-            slot = slot.wrapping_add(U256::ONE);
-            word
-        };
-        let device = next_word()?.into();
-        let [first_day, last_day, through, time, count] = unpack(TOMBSTONE_BITS, next_word()?);
-
-        let mut spared = Vec::new();
-        for _ in 0..count {
-            let device = next_word()?.into();
-            let [first_day, last_day] = unpack(SPARED_BITS, next_word()?);
-            spared.push(SparedDays { device, firstDay: narrow(first_day), lastDay: narrow(last_day) });
-        }
-        Ok(Self { device, firstDay: narrow(first_day), lastDay: narrow(last_day), throughBatch: through, time, spared })
+        let device = load(first)?.into();
+        let fields = load(first.wrapping_add(U256::ONE))?;
+        let [first_day, last_day, through_batch, time, index, reach_days, spares_holds] =
+            unpack(TOMBSTONE_BITS, fields);
+        Ok(Self {
+            device,
+            firstDay: narrow(first_day),
+            lastDay: narrow(last_day),
+            throughBatch: through_batch,
+            time,
+            index,
+            reachDays: narrow(reach_days),
+            sparesHolds: spares_holds != 0,
+        })
     }
 
     /// Returns the slots from `first` on and their values, which [`Self::load`] reads.
-    pub fn slots(&self, first: U256) -> Vec<(U256, U256)> {
-        let count = self.spared.len() as u64;
-        let fields = [self.firstDay.into(), self.lastDay.into(), self.throughBatch, self.time, count];
-        let mut words: Vec<U256> = Vec::from([self.device.into(), pack(TOMBSTONE_BITS, fields)]);
-        for spared in &self.spared {
-            words.push(spared.device.into());
-            words.push(pack(SPARED_BITS, [spared.firstDay.into(), spared.lastDay.into()]));
-        }
-        words.into_iter().enumerate().map(|(offset, word)| (first.wrapping_add(U256::from(offset)), word)).collect()
+    pub fn slots(&self, first: U256) -> [(U256, U256); 2] {
+        let [first_day, last_day, reach_days] = [self.firstDay, self.lastDay, self.reachDays].map(u64::from);
+        let fields =
+            [first_day, last_day, self.throughBatch, self.time, self.index, reach_days, self.sparesHolds.into()];
+        [(first, self.device.into()), (first.wrapping_add(U256::ONE), pack(TOMBSTONE_BITS, fields))]
     }
 }

@@ -8,7 +8,7 @@ use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
 use pervade_contracts::{
     ISemantics::Observed,
     IThings::Firing,
-    private::{BatchHeader, PrivateStream, Tombstone},
+    private::{BatchHeader, HoldHistory, PrivateStream, Tombstone},
 };
 use pervade_precompiles::{
     Frame, PrecompileError,
@@ -196,6 +196,21 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Returns the tombstones of a stream, oldest first, without the first `skip`. They never change.
     pub fn tombstones(&mut self, stream: B256, skip: u64) -> Result<Vec<Tombstone>, StorageError> {
         self.read(|frame| private::tombstones(frame, stream, skip))
+    }
+
+    /// Returns the holds that these tombstones spare. The state must have the tombstones.
+    pub fn hold_history(&mut self, stream: B256, tombstones: &[Tombstone]) -> Result<HoldHistory, StorageError> {
+        self.read(|frame| private::hold_history(frame, stream, tombstones))
+    }
+
+    /// Like [`Self::hold_history`], but only for some devices.
+    pub fn hold_history_of(
+        &mut self,
+        stream: B256,
+        devices: &[B256],
+        tombstones: &[Tombstone],
+    ) -> Result<HoldHistory, StorageError> {
+        self.read(|frame| private::hold_history_of(frame, stream, devices, tombstones))
     }
 
     /// Returns the documents whose hashes are the IDs of a mapping and of its model.

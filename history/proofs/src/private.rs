@@ -19,7 +19,7 @@ use pervade_contracts::{
     ISemantics, Rules, SigningDomain,
     addresses::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
     private::{
-        self, BatchHeader, Period, Tombstone,
+        self, BatchHeader, HoldHistory, Period, Tombstone,
         layout::{
             Counters, RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot,
             mapping_version, tombstone_slot,
@@ -124,6 +124,9 @@ pub(super) fn verify(
         require(index < counters.tombstones, "the stream has no such tombstone")?;
         tombstones.push(Tombstone::load(tombstone_slot(stream, index), |slot| storage.load(slot))?);
     }
+    // A bundle that leaves out one of the device's holds lacks the proof of a slot.
+    let holds = HoldHistory::load(stream, &[device], &tombstones, |slot| storage.load(slot))?;
+    let tombstones = Vec::from_iter(tombstones.iter().map(|it| pervade_private_store::Tombstone::new(it, &holds)));
 
     let documents = proof.documents.iter().map(|document| (keccak256(document), &document[..])).collect();
     let (mappings, readings) = Default::default();
@@ -152,7 +155,7 @@ pub(super) fn verify(
         let gateway = storage.load(gateway_slot(stream, batch.gateway_index))?;
         let batch = batch.header(number, root.into(), Address::from_word(gateway.into()));
         proved.batches += 1;
-        let erasure = Erasure::of(&Commitment::from(&batch), tombstones.iter().map(Into::into));
+        let erasure = Erasure::of(&Commitment::from(&batch), tombstones.iter().cloned());
         match entries.next().ok_or(BundleError::Inconsistent("a batch that overlaps the period is missing"))? {
             ProvedBatch::Erased => {
                 require(erasure.covers_batch(Some(device)), "a tombstone does not cover its batch")?;

@@ -1,4 +1,5 @@
 //! Events and their JSON forms.
+use crate::erasure_parts;
 use alloy_primitives::B256;
 use pervade_contracts::private::DAY_SECONDS;
 use pervade_rpc_types::{EventId, ReadingField, ReadingKind};
@@ -167,8 +168,23 @@ impl Event {
         data
     }
 
+    /// Returns the CloudEvents that deliver the event, with their IDs. Only a large erasure needs more than one.
+    pub(crate) fn cloud_events(&self, genesis_hash: B256) -> Vec<(EventId, Vec<u8>)> {
+        let Body::Record(RecordKind::Erasure, members) = &self.body else {
+            return vec![(self.id, self.cloud_event(genesis_hash))];
+        };
+        let mut encoded = Vec::new();
+        for (index, members) in (0..).zip(erasure_parts::split(members)) {
+            let id = EventId { index, ..self.id };
+            let body = Body::Record(RecordKind::Erasure, members);
+            let part = Self { id, time_ms: self.time_ms, source: self.source.clone(), body };
+            encoded.push((id, part.cloud_event(genesis_hash)));
+        }
+        encoded
+    }
+
     /// Returns the event in the structured JSON format of CloudEvents 1.0.
-    pub(crate) fn cloud_event(&self, genesis_hash: B256) -> Vec<u8> {
+    fn cloud_event(&self, genesis_hash: B256) -> Vec<u8> {
         let kind = match self.body {
             Body::Reading(_) => "pervade.reading.v1",
             Body::Record(RecordKind::Firing, _) => "pervade.firing.v1",

@@ -22,6 +22,7 @@ mod config;
 mod contract;
 mod cursor;
 mod destination;
+mod erasure_parts;
 mod error;
 mod event;
 mod export;

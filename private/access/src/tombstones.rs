@@ -6,7 +6,7 @@ use pervade_evm_ext::private::PrivateState;
 use pervade_storage::{StateView, StorageError};
 use std::sync::Arc;
 
-/// The number of tombstones and exceptions that are cached, at up to 80 bytes each. A full cache is cleared.
+/// The number of tombstones that are cached, at up to 80 bytes each. A full cache is cleared.
 const TOMBSTONES_CACHED_MAX: usize = 1 << 20;
 
 /// The tombstones of streams. They are public, and never change.
@@ -27,8 +27,7 @@ impl TombstoneCache {
         }
         let all = Arc::new([known.to_vec(), state.tombstones(stream, known.len() as u64)?].concat());
         let mut cache = self.0.lock();
-        let cached = cache.values().flat_map(|tombstones| tombstones.iter());
-        if cached.map(|tombstone| 1 + tombstone.spared.len()).sum::<usize>() > TOMBSTONES_CACHED_MAX {
+        if cache.values().map(|tombstones| tombstones.len()).sum::<usize>() > TOMBSTONES_CACHED_MAX {
             cache.clear();
         }
         cache.insert(stream, all.clone());

@@ -29,7 +29,9 @@ mod readings;
 mod store;
 mod time;
 
-pub use batch::{Commitment, DeviceProof, Header, Leaf, Presence, SaltedMessage, Scope, Tombstone, trie_leaves};
+pub use batch::{
+    Commitment, DeviceProof, Exceptions, Header, Leaf, Presence, SaltedMessage, Scope, Tombstone, trie_leaves,
+};
 pub use definition::{Definition, Device};
 pub use enrollment::Enrollment;
 pub use error::{Error, Invalid};

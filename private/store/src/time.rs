@@ -142,7 +142,7 @@ impl Erasure {
             let days = span.days();
             tombstone.device.is_none_or(|tag| tag == device)
                 && tombstone.overlaps(&span.times_ms())
-                && !tombstone.spared.iter().any(|spared| spared.is_for(device) && spared.touches(&days))
+                && !tombstone.spared.for_device(device).any(|spared| spared.touches(&days))
         };
         self.days.has_any(device, span.first_ms / DAY_MS, span.last_ms / DAY_MS) || self.sparing.iter().any(erases)
     }
@@ -154,10 +154,15 @@ impl Erasure {
 
         // A tombstone erases every message that ends on one of its days before its first exception.
         let batch_days = self.batch.days();
-        let can_apply =
-            |spared: &&SparedDays| device.is_none_or(|tag| spared.is_for(tag)) && spared.touches(&batch_days);
+        let first_day = *batch_days.start();
+        let start_in_batch = |spared: &SparedDays| spared.touches(&batch_days).then_some(u64::from(spared.firstDay));
         for tombstone in self.sparing.iter().filter(|it| it.device.is_none() || it.device == device) {
-            let first_spared = tombstone.spared.iter().filter(can_apply).map(|spared| u64::from(spared.firstDay)).min();
+            let first_spared = match device {
+                Some(tag) => tombstone.spared.for_device(tag).filter_map(start_in_batch).min(),
+                // This usual case ends the search through a fleet's exceptions early.
+                None if tombstone.spared.iter().any(|spared| spared.touches(&(first_day..=first_day))) => continue,
+                None => tombstone.spared.iter().filter_map(start_in_batch).min(),
+            };
             let end = first_spared.unwrap_or(u64::MAX).min(u64::from(tombstone.last_day) + 1);
             let first = u64::from(tombstone.first_day);
             if first < end {

@@ -53,9 +53,10 @@ fn is_orphaned(head: &Head<'_>, id: B256, header: &Header) -> Result<bool> {
 pub(crate) fn record_tombstones(head: &mut Head<'_>, store: &Store, id: B256) -> Result<bool> {
     let first = store.recorded_tombstones(id);
     let new = head.state.tombstones(id, first)?;
+    let holds = head.state.hold_history(id, &new)?;
     let started = Instant::now();
-    for (index, tombstone) in (first..).zip(&new) {
-        store.record_tombstone(id, index, &Tombstone::from(tombstone))?;
+    for tombstone in &new {
+        store.record_tombstone(id, tombstone.index, &Tombstone::new(tombstone, &holds))?;
         if started.elapsed() >= ERASURE_TIME_TARGET {
             break;
         }
@@ -81,7 +82,9 @@ impl Eraser {
     pub(crate) fn load(&mut self, head: &mut Head<'_>, store: &Store, id: B256) -> Result<()> {
         if self.rest.is_empty() {
             self.applied = store.tombstone_count(id);
-            self.rest = head.state.tombstones(id, self.applied)?.iter().map(Tombstone::from).collect();
+            let new = head.state.tombstones(id, self.applied)?;
+            let holds = head.state.hold_history(id, &new)?;
+            self.rest = new.iter().map(|tombstone| Tombstone::new(tombstone, &holds)).collect();
         }
         Ok(())
     }

@@ -218,12 +218,14 @@ parameters! {
         private_challenges_max: usize,
         /// The maximum number of pending erasures of a private stream.
         private_erasures_max: usize,
+        /// The maximum number of pending erasures for all devices of a private fleet.
+        private_fleet_erasures_max: usize,
         /// The response time of a challenge, in seconds.
         challenge_seconds: u32,
         /// The maximum number of accounts that one hold of an agreement lets read.
         hold_readers_max: usize,
-        /// The maximum number of agreements' holds that an erasure or a challenge checks one by one. If more apply, all
-        /// days from the start of the first unchecked one count as held.
+        /// The maximum number of agreements' holds that an erasure or a challenge checks one by one. If more apply, the
+        /// erasure stays pending, and any member may challenge.
         holds_checked_max: usize,
         /// The time after which the next block is due while a deadline is near, in seconds.
         heartbeat_seconds: u64,

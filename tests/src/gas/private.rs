@@ -158,7 +158,7 @@ fn settings(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCa
         warm("private.privateStreamOf", encoded(&abi::privateStreamOfCall { stream })),
         warm("private.readerOf", encoded(&abi::readerOfCall { stream, member: MEMBER, device: DEVICE })),
         warm("private.sequenceOf", encoded(&abi::sequenceOfCall { stream, gateway: bench.caller })),
-        warm("private.tombstoneOf", encoded(&abi::tombstoneOfCall { stream, index: 0 })),
+        warm("private.tombstoneOf", encoded(&abi::tombstoneOfCall { stream, index: 0, device: DEVICE })),
         warm("private.privateTriggerOf", encoded(&abi::privateTriggerOfCall { triggerId: trigger })),
         warm(
             "private.updateDefinition",

@@ -104,7 +104,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     let data = log.and_then(|log| log["data"].as_str()?.parse::<Bytes>().ok());
     let event = data.and_then(|data| IPrivateStreams::Erased::abi_decode_data(&data).ok());
     print_field("erased", "each node removes them when it reaches this block; see `pervade private status`");
-    if event.is_none_or(|(_, tombstone)| !tombstone.spared.is_empty()) {
+    if event.is_none_or(|(tombstone,)| tombstone.sparesHolds) {
         print_field("pending", "the readings that agreements cover stay until those end; see `pervade agreement list`");
     }
     Ok(())

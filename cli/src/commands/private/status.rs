@@ -8,9 +8,13 @@ use crate::{
     CliError,
     remote::{Remote, RemoteArgs},
 };
+use alloy_primitives::B256;
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{IPrivateStreams::tombstoneOfCall, private::Tombstone};
+use pervade_contracts::{
+    IPrivateStreams::tombstoneOfCall,
+    private::{SparedDays, Tombstone},
+};
 use pervade_rpc_types::PrivateStreamStatus;
 
 /// Arguments of `pervade private status`.
@@ -97,9 +101,9 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     }
     if stream.tombstones != 0 {
         print_field("erasures", &format!("{} of {} applied on this node", status.erased, stream.tombstones));
-        let call = tombstoneOfCall { stream: status.stream, index: stream.tombstones - 1 };
+        let call = tombstoneOfCall { stream: status.stream, index: stream.tombstones - 1, device: B256::ZERO };
         let latest = node.view(None, THINGS_ADDRESS, &call).await?;
-        if let Some(days) = days_spared_for_all(&latest).filter(|_| stream.isFleet) {
+        if let Some(days) = days_spared_for_all(&latest.tombstone, &latest.spared).filter(|_| stream.isFleet) {
             print_field("kept", &format!("the last erasure has left all devices {days}, because of agreements"));
         }
     }
@@ -112,9 +116,9 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
 }
 
 /// Describes the days on which a tombstone for all devices has spared them all, and not only the billed ones.
-fn days_spared_for_all(tombstone: &Tombstone) -> Option<String> {
+fn days_spared_for_all(tombstone: &Tombstone, exceptions: &[SparedDays]) -> Option<String> {
     let days = tombstone.firstDay..=tombstone.lastDay;
-    let spared = tombstone.spared.iter().filter(|it| it.device.is_zero() && it.touches(&days));
+    let spared = exceptions.iter().filter(|it| it.device.is_zero() && it.touches(&days));
     let first = spared.clone().map(|it| it.firstDay).min()?.max(tombstone.firstDay);
     let last = spared.map(|it| it.lastDay).max()?.min(tombstone.lastDay);
     tombstone.device.is_zero().then(|| describe_days(first, last))
@@ -129,14 +133,12 @@ fn describe_batches(status: &PrivateStreamStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::B256;
-    use pervade_contracts::private::SparedDays;
 
     #[test]
     fn only_an_exception_for_all_devices_is_pointed_out() {
         let described = |device, first| {
-            let spared = vec![SparedDays { device, firstDay: first, lastDay: u32::MAX }];
-            days_spared_for_all(&Tombstone { firstDay: 1, lastDay: 5, spared, ..Tombstone::default() })
+            let spared = [SparedDays { device, firstDay: first, lastDay: u32::MAX }];
+            days_spared_for_all(&Tombstone { firstDay: 1, lastDay: 5, ..Tombstone::default() }, &spared)
         };
         assert_eq!(described(B256::ZERO, 3).unwrap(), "from 1970-01-04 through 1970-01-06 UTC");
         assert_eq!([described(B256::ZERO, 6), described(B256::repeat_byte(1), 3)], [None, None]);

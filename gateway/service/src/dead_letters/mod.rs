@@ -14,7 +14,7 @@ use super::{
 };
 use alloy_primitives::{B256, Bytes, keccak256};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
-use erasure::{covers, device_of, follows};
+use erasure::{KnownExceptions, follows, is_erased};
 use parking_lot::Mutex;
 use pervade_bindings::Variables;
 use pervade_contracts::IPrivateStreams::{privateStreamOfCall, tombstoneOfCall};
@@ -207,17 +207,17 @@ impl DeadLetters {
         }
         let mut index = chain.view(&privateStreamOfCall { stream }).await.map_err(io::Error::other)?.tombstones;
         let mut tombstones = Vec::new();
+        let mut exceptions = KnownExceptions::new();
         for file in files {
             let letters = self.read(file, Some(salt)).await?;
             while index > 0 && tombstones.last().is_none_or(|last| letters.iter().any(|it| follows(last, &it.letter))) {
                 index -= 1;
-                tombstones.push(chain.view(&tombstoneOfCall { stream, index }).await.map_err(io::Error::other)?);
+                let call = tombstoneOfCall { stream, index, device: B256::ZERO };
+                tombstones.push(chain.view(&call).await.map_err(io::Error::other)?.tombstone);
             }
             let mut erased = BTreeSet::new();
             for stored in &letters {
-                let letter = &stored.letter;
-                let is_covered = |tag| tombstones.iter().any(|tombstone| covers(tombstone, tag, letter));
-                if is_covered(None) && is_covered(device_of(chain, definition, letter).await?) {
+                if is_erased(chain, definition, &tombstones, &mut exceptions, &stored.letter).await? {
                     erased.insert(stored.offset);
                 }
             }

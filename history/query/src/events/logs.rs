@@ -212,7 +212,7 @@ impl LogReader<'_> {
             return self.request(&decode_event(log)?, transaction);
         }
         if is(EventKind::Erasure, Erased::SIGNATURE_HASH) {
-            return Ok(Some(erasure(&decode_event(log)?)));
+            return erasure(self.stores, &decode_event(log)?).map(Some);
         }
         if self.filter.kinds.contains(&EventKind::Agreement)
             && let Some(event) = self.agreements.event(log, self.filter)?
@@ -325,12 +325,20 @@ impl LogReader<'_> {
 }
 
 /// Describes an erasure. No filter applies to it, because a sink can hold readings from before its filter was narrowed.
-fn erasure(Erased { stream, tombstone, .. }: &Erased) -> Decoded {
+fn erasure(stores: &HistoryStores, Erased { stream, tombstone, .. }: &Erased) -> Result<Decoded, HistoryError> {
+    let mut state = latest_state(stores);
+    // An older state can lack a hold, whose readings a sink would then delete.
+    if tombstone.sparesHolds && state.stream(*stream)?.is_none_or(|record| record.tombstones <= tombstone.index) {
+        let reason = format!("the state lacks tombstone {} of stream {stream}; try again", tombstone.index);
+        return Err(HistoryError::Internal { reason });
+    }
+    let holds = state.hold_history(*stream, std::slice::from_ref(tombstone))?;
+
     let device = nonzero(tombstone.device);
     let first_day = tombstone.firstDay;
     let last_day = tombstone.lastDay;
     let through_batch = U64::from(tombstone.throughBatch);
-    let spared = tombstone.spared.iter().map(|it| SparedDays {
+    let spared = holds.spared_by(tombstone).into_iter().map(|it| SparedDays {
         device: nonzero(it.device),
         first_day: it.firstDay,
         last_day: it.lastDay,
@@ -338,7 +346,7 @@ fn erasure(Erased { stream, tombstone, .. }: &Erased) -> Decoded {
     let spared = Vec::from_iter(spared);
     let bytes = spared.len() * size_of::<SparedDays>();
     let detail = EventDetail::Erasure { stream: *stream, device, first_day, last_day, through_batch, spared };
-    Decoded { thing: Some(device.unwrap_or(*stream)), detail, bytes }
+    Ok(Decoded { thing: Some(device.unwrap_or(*stream)), detail, bytes })
 }
 
 fn decode_event<E: SolEvent>(log: &Log) -> Result<E, HistoryError> {

@@ -9,11 +9,11 @@ use crate::{
 use alloy_primitives::{B256, Bytes, U64, U256};
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::private::{
-    BatchHeader, Period, Tombstone,
+    BatchHeader, HoldHistory, Period, Tombstone,
     layout::{RemovedBatches, StoredBatch, batch_slots, counters_slot, gateway_slot, mapping_slot, tombstone_slot},
 };
 use pervade_evm_ext::private::PrivateState;
-use pervade_private_store::{Erasure, Leaf, Presence, SaltedMessage};
+use pervade_private_store::{Erasure, Leaf, Presence, SaltedMessage, Tombstone as StoredTombstone};
 use pervade_rpc_types::{
     BundlePage, BundleRequest, BundleSelection, PRIVATE_BUNDLE_VERSION, PrivateProof, ProofBundle, ProvedBatch,
     ProvedDevice, ProvedLeaf, ProvedMessage,
@@ -44,10 +44,11 @@ impl Evidence {
         header: &BatchHeader,
         tag: B256,
         period: Period,
-        tombstones: &[Tombstone],
+        tombstones: &[(&Tombstone, StoredTombstone)],
     ) -> Result<(), HistoryError> {
-        let erasure = Erasure::of(&header.into(), tombstones.iter().map(Into::into));
-        self.tombstones.extend((0..).zip(tombstones).filter(|(_, it)| it.erases(header, tag)).map(|(index, _)| index));
+        let erasure = Erasure::of(&header.into(), tombstones.iter().map(|(_, stored)| stored.clone()));
+        let erasing = tombstones.iter().filter(|(tombstone, stored)| tombstone.erases(header, tag, &stored.spared));
+        self.tombstones.extend(erasing.map(|(tombstone, _)| tombstone.index));
         let (proof, device, leaves, mut shown) =
             match view.store().prove(stream, header.number, tag)?.map(|it| (it.nodes, it.presence)) {
                 Some((nodes, Presence::Absent)) => (nodes, None, Vec::new(), Default::default()),
@@ -137,6 +138,8 @@ pub(crate) fn bundle_page(
     let end = view.count_early(stream, count, |header| !period.is_before_block(header.blockTime, delay))? + 1;
     let tombstones = view.tombstones(stream)?;
     let tombstones = tombstones.get(..record.tombstones as usize).unwrap_or_default();
+    let holds = HoldHistory::load(stream, &[tag], tombstones, |slot| state.storage(&THINGS_ADDRESS, &slot))?;
+    let with_exceptions = Vec::from_iter(tombstones.iter().map(|it| (it, StoredTombstone::new(it, &holds))));
 
     let mut evidence = Evidence::default();
     let mut next = first;
@@ -153,7 +156,7 @@ pub(crate) fn bundle_page(
         if period.overlaps(&stored) {
             evidence.slots.extend([root_slot, gateway_slot(stream, stored.gateway_index)]);
             let header = view.header(stream, next)?;
-            evidence.add_batch(&mut view, stream, &header, tag, period, tombstones)?;
+            evidence.add_batch(&mut view, stream, &header, tag, period, &with_exceptions)?;
         }
         next += 1;
         if evidence.bytes >= PROOF_BYTES_MAX || started.elapsed() > BUILD_TIME_MAX {
@@ -162,10 +165,15 @@ pub(crate) fn bundle_page(
     }
     // The block times of the neighbors show that no batch outside the range overlaps the period.
     evidence.slots.extend(((first - 1).max(1)..=next.min(count)).map(|batch| batch_slots(stream, batch)[1]));
-    for &index in &evidence.tombstones {
-        let slots = tombstones[index as usize].slots(tombstone_slot(stream, index));
-        evidence.slots.extend(slots.into_iter().map(|(slot, _)| slot));
+    let proved = Vec::from_iter(evidence.tombstones.iter().map(|index| tombstones[*index as usize].clone()));
+    for tombstone in &proved {
+        evidence.slots.extend(tombstone.slots(tombstone_slot(stream, tombstone.index)).map(|(slot, _)| slot));
     }
+    // The verifier reads the same slots to find the exceptions.
+    HoldHistory::load(stream, &[tag], &proved, |slot| {
+        evidence.slots.insert(slot);
+        state.storage(&THINGS_ADDRESS, &slot)
+    })?;
     evidence.slots.insert(counters_slot(stream));
     let mut nodes = prove_slots(&state, THINGS_ADDRESS, evidence.slots)?;
     nodes.extend(prove_slots(

@@ -1,6 +1,6 @@
 //! Describes the periods for which a response can lack messages.
 use alloy_primitives::{B256, U64};
-use pervade_contracts::private::{DAY_SECONDS, Tombstone};
+use pervade_contracts::private::{DAY_SECONDS, SparedDays, Tombstone};
 use pervade_rpc_types::{GapReason, HistoryGap};
 use std::ops::Range;
 
@@ -12,17 +12,16 @@ pub(super) fn gap(reason: GapReason, device: Option<B256>, times_ms: Range<u64>)
 }
 
 /// Returns the days that a tombstone erases from the selected devices, or from any device if there are none.
-pub(super) fn erased_by(tombstone: &Tombstone, devices: &[B256]) -> Vec<HistoryGap> {
+pub(super) fn erased_by(tombstone: &Tombstone, exceptions: &[SparedDays], devices: &[B256]) -> Vec<HistoryGap> {
     let start_ms = |day: u64| day * DAY_SECONDS * 1_000;
     let end_ms = start_ms(u64::from(tombstone.lastDay) + 1);
-    let differs_by_device =
-        tombstone.device.is_zero() && tombstone.spared.iter().any(|it| devices.contains(&it.device));
+    let differs_by_device = tombstone.device.is_zero() && exceptions.iter().any(|it| devices.contains(&it.device));
     let tags = if differs_by_device { devices } else { std::slice::from_ref(&tombstone.device) };
 
     let mut gaps = Vec::new();
     for &tag in tags {
         let device = (!tag.is_zero()).then_some(tag);
-        let mut kept = Vec::from_iter(tombstone.spared.iter().filter(|spared| spared.is_for(tag)));
+        let mut kept = Vec::from_iter(exceptions.iter().filter(|spared| spared.is_for(tag)));
         kept.sort_by_key(|spared| spared.firstDay);
         let mut from_ms = start_ms(tombstone.firstDay.into());
         for spared in kept {
@@ -64,19 +63,18 @@ pub(super) fn summarize(mut gaps: Vec<HistoryGap>, times_ms: &Range<u64>) -> Vec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pervade_contracts::private::SparedDays;
 
     #[test]
     fn spared_days_are_no_gap_for_their_device() {
         let [held, other] = [1, 2].map(B256::repeat_byte);
-        let spared = vec![
+        let spared = [
             SparedDays { device: B256::ZERO, firstDay: 8, lastDay: u32::MAX },
             SparedDays { device: held, firstDay: 3, lastDay: 4 },
         ];
-        let tombstone = Tombstone { firstDay: 1, lastDay: 9, spared, ..Tombstone::default() };
+        let tombstone = Tombstone { firstDay: 1, lastDay: 9, ..Tombstone::default() };
         let days = |device, first: u64, end: u64| gap(GapReason::Erased, device, first * 86_400_000..end * 86_400_000);
-        assert_eq!(erased_by(&tombstone, &[held]), [days(Some(held), 1, 3), days(Some(held), 5, 8)]);
-        assert_eq!(erased_by(&tombstone, &[other]), [days(None, 1, 8)]);
+        assert_eq!(erased_by(&tombstone, &spared, &[held]), [days(Some(held), 1, 3), days(Some(held), 5, 8)]);
+        assert_eq!(erased_by(&tombstone, &spared, &[other]), [days(None, 1, 8)]);
     }
 
     #[test]

@@ -574,7 +574,10 @@ impl<'a> PrivateView<'a> {
             let is_selected = tombstone.device.is_zero() || devices.is_empty() || devices.contains(&tombstone.device);
             is_selected && (first.is_removed() || tombstone.throughBatch >= first.number)
         });
-        let gaps = relevant.flat_map(|tombstone| erased_by(tombstone, devices));
+        let mut needed = devices.to_vec();
+        needed.extend(relevant.clone().filter(|tombstone| tombstone.sparesHolds).map(|tombstone| tombstone.device));
+        let holds = self.state.hold_history_of(scan.selection.stream, &needed, &tombstones)?;
+        let gaps = relevant.flat_map(|tombstone| erased_by(tombstone, &holds.spared_by(tombstone), devices));
         let mut gaps = summarize(gaps.collect(), &(0..u64::MAX));
         // A message is erased as a whole, even if some of its readings are from other days.
         for erased in gaps.clone() {
@@ -613,7 +616,10 @@ impl<'a> PrivateView<'a> {
         tag: B256,
         proved: usize,
     ) -> Result<(), HistoryError> {
-        if self.tombstones(stream)?.iter().skip(proved).any(|tombstone| tombstone.erases(header, tag)) {
+        let tombstones = self.tombstones(stream)?;
+        let later = tombstones.get(proved..).unwrap_or_default();
+        let holds = self.state.hold_history_of(stream, &[tag], later)?;
+        if later.iter().any(|tombstone| tombstone.erases(header, tag, &holds.spared_by(tombstone))) {
             return Err(HistoryError::argument(
                 0,
                 "messages were erased after the proved block; use a later checkpoint",

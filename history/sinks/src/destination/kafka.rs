@@ -185,12 +185,14 @@ impl Target for KafkaTarget {
         let mut records = vec![Vec::new(); self.partitions.len()];
         for event in &batch.events {
             let key = event.key().into_bytes();
-            records[partition_of(&key, self.partitions.len())].push(Record {
-                value: Some(event.cloud_event(batch.genesis_hash)),
-                key: Some(key),
-                headers: BTreeMap::from([("content-type".to_owned(), CLOUD_EVENT_TYPE.into())]),
-                timestamp,
-            });
+            for (_, value) in event.cloud_events(batch.genesis_hash) {
+                records[partition_of(&key, self.partitions.len())].push(Record {
+                    value: Some(value),
+                    key: Some(key.clone()),
+                    headers: BTreeMap::from([("content-type".to_owned(), CLOUD_EVENT_TYPE.into())]),
+                    timestamp,
+                });
+            }
         }
         let mut requests = Vec::new();
         for (partition, records) in self.partitions.iter().zip(records) {

@@ -171,25 +171,28 @@ impl WebhookTarget {
     /// Posts events one after the other, and stops at the first that is not accepted.
     async fn post_all(&self, events: Vec<&Event>, genesis_hash: B256) -> Result<(), Undelivered> {
         for event in events {
-            match self.post(event, event.cloud_event(genesis_hash)).await {
-                // Repeating the event would hold up all later ones forever. A receiver that refuses everything, for
-                // example because it has the wrong secret, also refuses the notice, so nothing is omitted then.
-                Err(Undelivered { is_refused: true, id, error, .. }) => {
-                    self.post(event, omission(&event.cloud_event(genesis_hash))).await?;
-                    self.cursor.note_omission(id).await.map_err(|error| Undelivered::new(id, error))?;
-                    let file = self.cursor.omissions();
-                    tracing::error!(%error, file = %file.display(), "the webhook refused an event; delivered a notice instead");
+            for (part, body) in event.cloud_events(genesis_hash) {
+                match self.post(event, part, body.clone()).await {
+                    // Repeating the event would hold up all later ones forever. A receiver that refuses everything, for
+                    // example because it has the wrong secret, also refuses the notice, so nothing is omitted then.
+                    Err(Undelivered { is_refused: true, id, error, .. }) => {
+                        self.post(event, part, omission(&body)).await?;
+                        self.cursor.note_omission(id).await.map_err(|error| Undelivered::new(id, error))?;
+                        let file = self.cursor.omissions();
+                        tracing::error!(%error, file = %file.display(), "the webhook refused an event; delivered a notice instead");
+                    }
+                    result => result?,
                 }
-                result => result?,
             }
         }
         Ok(())
     }
 
-    async fn post(&self, event: &Event, body: Vec<u8>) -> Result<(), Undelivered> {
+    /// Posts a part of an event. A failure names the event's own ID, so that all of its parts are repeated.
+    async fn post(&self, event: &Event, part: EventId, body: Vec<u8>) -> Result<(), Undelivered> {
         let failed = |problem, detail: String| Undelivered::new(event.id, SinkError::new(problem, detail));
 
-        let id = event.id.to_string();
+        let id = part.to_string();
         // Each attempt has its own timestamp, because receivers reject those older than five minutes.
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
         let signatures: Result<Vec<_>, _> = self.signers.iter().map(|signer| signer.sign(&id, now, &body)).collect();

@@ -1,11 +1,11 @@
 //! What the chain records about batches.
 use crate::{
-    DAY_MS, Invalid, Span,
+    DAY_MS, Exceptions, Invalid, Span,
     codec::{Put, Reader},
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::private::{self as on_chain, SparedDays};
-use std::{ops::RangeInclusive, sync::Arc};
+use pervade_contracts::private::{self as on_chain, HoldHistory, SparedDays};
+use std::ops::RangeInclusive;
 
 /// What a gateway commits for a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,10 +107,22 @@ pub struct Tombstone {
     /// The number of the first batch to which it does not apply.
     pub before_batch: u64,
     /// The exceptions, which agreements need. A message that touches one of them is kept.
-    pub spared: Arc<[SparedDays]>,
+    pub spared: Exceptions,
 }
 
 impl Tombstone {
+    /// Returns a tombstone of the chain with its exceptions. It is valid only for the devices that `holds` was loaded
+    /// for, so a store needs the holds of all devices.
+    pub fn new(tombstone: &on_chain::Tombstone, holds: &HoldHistory) -> Self {
+        Self {
+            device: Some(tombstone.device).filter(|device| !device.is_zero()),
+            first_day: tombstone.firstDay,
+            last_day: tombstone.lastDay,
+            before_batch: tombstone.throughBatch.saturating_add(1),
+            spared: Exceptions::from_iter(holds.spared_by(tombstone)),
+        }
+    }
+
     /// Returns whether it applies to the batch with this number and these times.
     pub(crate) fn applies_to(&self, batch: u64, times_ms: &RangeInclusive<u64>) -> bool {
         batch < self.before_batch && self.overlaps(times_ms)
@@ -144,7 +156,7 @@ impl Tombstone {
             first_day: reader.number("a day")?,
             last_day: reader.number("a day")?,
             before_batch: reader.number("a batch number")?,
-            spared: read_spared(reader)?.into(),
+            spared: Exceptions::from_iter(read_spared(reader)?),
         })
     }
 }
@@ -156,16 +168,4 @@ fn read_spared(reader: &mut Reader<'_>) -> Result<Vec<SparedDays>, Invalid> {
         spared.push(SparedDays { device, firstDay: reader.number("a day")?, lastDay: reader.number("a day")? });
     }
     Ok(spared)
-}
-
-impl From<&on_chain::Tombstone> for Tombstone {
-    fn from(tombstone: &on_chain::Tombstone) -> Self {
-        Self {
-            device: Some(tombstone.device).filter(|device| !device.is_zero()),
-            first_day: tombstone.firstDay,
-            last_day: tombstone.lastDay,
-            before_batch: tombstone.throughBatch.saturating_add(1),
-            spared: Arc::from(tombstone.spared.as_slice()),
-        }
-    }
 }

@@ -1,5 +1,6 @@
 //! Batches in memory: how they are built, cut to a scope, proven, verified and encoded. This module does no I/O.
 mod chain;
+mod exceptions;
 mod messages;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -7,6 +8,7 @@ pub(crate) mod tests;
 mod vectors;
 
 pub use chain::{Commitment, Header, Tombstone};
+pub use exceptions::Exceptions;
 pub(crate) use messages::{DatedMessage, Messages, SEED_BYTES, Seed};
 pub use messages::{Leaf, trie_leaves};
 

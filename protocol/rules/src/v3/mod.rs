@@ -120,6 +120,7 @@ pub(crate) const RULES: Rules = Rules {
         private_items_max: 64,
         private_challenges_max: 16,
         private_erasures_max: 256,
+        private_fleet_erasures_max: 8,
         challenge_seconds: 600,
         hold_readers_max: 8,
         holds_checked_max: 256,

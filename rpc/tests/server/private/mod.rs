@@ -357,9 +357,12 @@ impl Fixture {
             if self.member == OWNER || !readers.is_empty() {
                 progress.streams.insert(stream, block);
             }
-            for (index, tombstone) in (0..).zip(state.tombstones(stream, 0).unwrap()) {
+            let tombstones = state.tombstones(stream, 0).unwrap();
+            let holds = state.hold_history(stream, &tombstones).unwrap();
+            for tombstone in &tombstones {
+                let stored = pervade_private_store::Tombstone::new(tombstone, &holds);
                 for store in [&self.origin, store] {
-                    store.apply_tombstone(stream, index, &(&tombstone).into()).unwrap();
+                    store.apply_tombstone(stream, tombstone.index, &stored).unwrap();
                 }
             }
             let first = if self.member == OWNER { record.batches.max(1) } else { 1 };

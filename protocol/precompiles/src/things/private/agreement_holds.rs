@@ -2,14 +2,14 @@
 //!
 //! Their number has no limit, because a party could fill a limited table to keep the arbiter out of a dispute. Holds
 //! are listed per device instead, and devices per day on which one of their holds starts. Where too many apply to check
-//! them in one transaction, every day from the start of the first unchecked one counts as held, which can delay an
-//! erasure but never grants reading.
+//! them in one transaction, an erasure stays pending and any member may challenge. That changes neither what is erased
+//! nor who may read.
 //!
 //! ```text
 //! +19  mapping(device => table of holds), in which zero is the whole stream
 //! +20  mapping(day => table of the devices with holds that start on it), +21 the set of those days
 //! ```
-use super::{Key, Reader, Row, StreamRecord, Table, abi};
+use super::{Key, Reader, Row, StreamRecord, Table, abi, past_holds::PastHolds};
 use crate::{
     Frame,
     error::check_limit,
@@ -23,23 +23,15 @@ use pervade_contracts::{
     ISettlement::{HoldReleased, HoldSet, setHoldCall},
     Rules,
     private::{
-        BatchHeader, SparedDays, day_of,
-        layout::{TOMBSTONE_SLOTS, narrow, pack, unpack},
+        BatchHeader, Tombstone, day_of,
+        layout::{DEVICE_HOLDS, HOLD_BITS, PastHold, narrow, pack, unpack},
     },
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-const DEVICE_HOLDS: u64 = 19;
 const DAY_DEVICES: u64 = 20;
 const START_DAYS: u64 = 21;
-/// The two times, followed by the readers' members.
-const AGREEMENT_HOLD_BITS: [usize; 10] = [40, 40, 16, 16, 16, 16, 16, 16, 16, 16];
 const _: () = assert!(Rules::LATEST.limits.hold_readers_max <= 8 && Rules::LATEST.limits.members_max < 1 << 16);
-// A tombstone has two words of its own, two for each checked hold, and two for the unchecked ones.
-const _: () = assert!(Rules::LATEST.limits.holds_checked_max as u64 <= TOMBSTONE_SLOTS / 2 - 2);
 
 /// A device with a hold that starts on some day.
 struct HeldDevice {
@@ -67,6 +59,8 @@ struct AgreementHold {
     id: U256,
     from_time: u64,
     to_time: u64,
+    /// The number of tombstones when the hold got its days. The later ones spare them.
+    since: u64,
     members: BTreeSet<u32>,
 }
 
@@ -77,6 +71,19 @@ impl AgreementHold {
 
     fn last_day(&self) -> u32 {
         day_of(self.to_time.saturating_sub(1))
+    }
+
+    /// Records that the hold gives up its days, if a tombstone must go on sparing them.
+    fn end_days(&self, frame: &mut Frame<'_>, stream: &StreamRecord, device: B256) -> Result<()> {
+        let until = stream.counters(frame)?.tombstones;
+        if until == self.since {
+            return Ok(());
+        }
+        let past_holds = PastHolds::of(stream);
+        let previous = past_holds.last_of(frame, device)?;
+        let past =
+            PastHold { first_day: self.first_day(), last_day: self.last_day(), since: self.since, until, previous };
+        past_holds.push(frame, device, past)
     }
 
     /// Announces the members that lose some of this hold's time when `next` replaces it, or when it is released.
@@ -99,14 +106,15 @@ impl Row for AgreementHold {
     }
 
     fn words(&self) -> [U256; 2] {
-        let mut fields = [self.from_time, self.to_time].into_iter().chain(self.members.iter().copied().map(u64::from));
-        [pack(AGREEMENT_HOLD_BITS, std::array::from_fn(|_| fields.next().unwrap_or_default())), self.id]
+        let members = self.members.iter().copied().map(u64::from);
+        let mut fields = [self.from_time, self.to_time, self.since].into_iter().chain(members);
+        [pack(HOLD_BITS, std::array::from_fn(|_| fields.next().unwrap_or_default())), self.id]
     }
 
     fn from_words([fields, id]: [U256; 2]) -> Self {
-        let [from_time, to_time, members @ ..] = unpack(AGREEMENT_HOLD_BITS, fields);
+        let [from_time, to_time, since, members @ ..] = unpack(HOLD_BITS, fields);
         let members = members.into_iter().filter(|member| *member != 0).map(narrow).collect();
-        Self { id, from_time, to_time, members }
+        Self { id, from_time, to_time, since, members }
     }
 }
 
@@ -187,47 +195,31 @@ impl AgreementHolds {
         Ok(true)
     }
 
-    /// Returns what a tombstone must spare if it erases some days of a device, or of all devices if `device` is zero.
-    /// A message is erased as a whole, so holds within `reach` days count too.
-    pub(super) fn spared(
-        &self,
-        frame: &mut Frame<'_>,
-        device: B256,
-        days: &RangeInclusive<u32>,
-        reach: u32,
-    ) -> Result<Vec<SparedDays>> {
-        let reached = days.start().saturating_sub(reach)..=days.end().saturating_add(reach);
-        // Every hold that starts before this day is checked.
-        let mut unchecked_from = self.first_held_day(frame)?;
-        if unchecked_from.is_none_or(|day| *reached.end() < day) {
-            return Ok(Vec::new());
+    /// Returns whether a hold is an exception of a new tombstone, or too many may be.
+    pub(super) fn may_be_spared_by(&self, frame: &mut Frame<'_>, tombstone: &Tombstone) -> Result<bool> {
+        let (first_day, last_day) = tombstone.reached_days().into_inner();
+        let mut next = self.first_held_day(frame)?;
+        if next.is_none_or(|day| last_day < day) {
+            return Ok(false);
         }
 
         let mut checked = BTreeMap::new();
-        if device.is_zero() {
-            // A busy fleet has thousands of later holds, and one exception can stand for them all.
-            while let Some(day) = unchecked_from.filter(|day| day <= days.end()) {
+        if tombstone.device.is_zero() {
+            while let Some(day) = next.filter(|day| *day <= last_day) {
                 let table = self.starting_on(frame, day)?;
                 if table.count(frame)? > frame.rules().limits.holds_checked_max {
-                    break;
+                    return Ok(true);
                 }
                 let devices = table.rows(frame)?.into_iter().map(|held| held.device);
                 if !self.check(frame, devices, &mut checked)? {
-                    break;
+                    return Ok(true);
                 }
-                unchecked_from = self.next_start(frame, day)?;
+                next = self.next_start(frame, day)?;
             }
-        } else if self.check(frame, [B256::ZERO, device], &mut checked)? {
-            unchecked_from = None;
+        } else if !self.check(frame, [B256::ZERO, tombstone.device], &mut checked)? {
+            return Ok(true);
         }
-
-        let mut spans = BTreeSet::from_iter(unchecked_from.map(|day| (B256::ZERO, day, u32::MAX)));
-        for (device, holds) in checked {
-            let earlier = holds.iter().filter(|hold| unchecked_from.is_none_or(|day| hold.first_day() < day));
-            spans.extend(earlier.map(|hold| (device, hold.first_day(), hold.last_day())));
-        }
-        let all = spans.into_iter().map(|(device, first, last)| SparedDays { device, firstDay: first, lastDay: last });
-        Ok(all.filter(|spared| spared.touches(&reached)).collect())
+        Ok(checked.values().flatten().any(|hold| hold.first_day() <= last_day && first_day <= hold.last_day()))
     }
 
     /// Returns whether an agreement entitles a member to challenge a device's part of a batch, or too many may.
@@ -285,6 +277,7 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
         if let Some(released) = replaced {
             table.remove(frame, released.key())?;
             holds.remove_start(frame, device, released.first_day())?;
+            released.end_days(frame, &stream, device)?;
             stream.retain_again(frame, released.first_day())?;
             released.end_access(frame, stream.name, device, None)?;
             stream.revise(frame)?;
@@ -293,7 +286,8 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
         return Ok(());
     }
 
-    let mut hold = AgreementHold { id, from_time, to_time, members: BTreeSet::new() };
+    let since = stream.counters(frame)?.tombstones;
+    let mut hold = AgreementHold { id, from_time, to_time, since, members: BTreeSet::new() };
     for account in call.readers {
         // Only the member's nodes read, so it does not matter who controls a contract or a revoked account.
         hold.members.extend(governance::unexpelled_member(frame, account)?);
@@ -310,6 +304,11 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
                 frame.emit(THINGS_ADDRESS, &event)?;
             }
             replaced.end_access(frame, stream.name, device, Some(&hold))?;
+            if hold.first_day() == replaced.first_day() && hold.last_day() == replaced.last_day() {
+                hold.since = replaced.since;
+            } else {
+                replaced.end_days(frame, &stream, device)?;
+            }
             if hold.first_day() != replaced.first_day() {
                 holds.add_start(frame, device, hold.first_day())?;
                 holds.remove_start(frame, device, replaced.first_day())?;

@@ -1,9 +1,9 @@
 //! Erasures, the retention period, and the tombstones that both produce.
 //!
-//! Neither waits for an agreement. A tombstone lists the devices and days that agreements hold, and spares their
-//! messages. Once an agreement has released them, another tombstone follows. Each one makes nodes rewrite files, so a
-//! tombstone that still spares something follows only on a later day.
-use super::{Key, Row, StreamRecord, Table, abi, agreement_holds::AgreementHolds};
+//! Neither waits for an agreement. A tombstone spares the devices and days that agreements hold when it is made, which
+//! nodes read from the [`HoldHistory`]. Once an agreement has released them, another tombstone follows. Each one makes
+//! nodes rewrite files, so a tombstone that may still spare something follows only on a later day.
+use super::{Key, Row, StreamRecord, Table, abi, agreement_holds::AgreementHolds, past_holds::PastHolds};
 use crate::{
     Frame,
     error::{check_limit, no_value},
@@ -14,7 +14,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
     private::{
-        SparedDays, Tombstone, day_of,
+        HoldHistory, Tombstone, day_of,
         layout::{Counters, narrow, pack, unpack},
     },
 };
@@ -69,59 +69,58 @@ impl Erasure {
         Table::at(stream.slot(PENDING_ERASURES))
     }
 
-    /// Returns the order of the retention period and what it must spare, if one is due.
-    fn expired(frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Option<(Self, Vec<SparedDays>)>> {
+    /// Returns the order of the retention period and its tombstone, if one is due.
+    fn expired(frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Option<(Self, Tombstone)>> {
         let days = stream.expired_days(frame)?;
         if days.is_empty() {
             return Ok(None);
         }
         let last_day = days.end.saturating_sub(1);
         let erasure = Self { id: 0, device: B256::ZERO, first_day: days.start, last_day, tombstone: 0 };
-        let spared = erasure.spared(frame, stream)?;
-        let is_due = spared.is_empty() || stream.settings(frame)?.expired_day < today(frame);
-        Ok(is_due.then_some((erasure, spared)))
+        let tombstone = erasure.next_tombstone(frame, stream)?;
+        let is_due = !tombstone.sparesHolds || stream.settings(frame)?.expired_day < today(frame);
+        Ok(is_due.then_some((erasure, tombstone)))
     }
 
-    /// Returns what a tombstone for the erasure must spare now.
-    fn spared(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Vec<SparedDays>> {
-        let reach = stream.counters(frame)?.max_span_days;
-        AgreementHolds::of(stream).spared(frame, self.device, &(self.first_day..=self.last_day), reach)
-    }
-
-    /// Returns what the next tombstone of a pending erasure must spare, if one is due.
-    fn repetition(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Option<Vec<SparedDays>>> {
-        let spared = self.spared(frame, stream)?;
-        if spared.is_empty() {
-            return Ok(Some(spared));
-        }
-        let previous = stream.tombstone(frame, self.tombstone)?;
-        let is_released = |old: &SparedDays| {
-            let days = old.firstDay..=old.lastDay;
-            !spared.iter().any(|new| new.contains(old.device, &days))
-        };
-        let is_due = day_of(previous.time) < today(frame) && previous.spared.iter().any(is_released);
-        Ok(is_due.then_some(spared))
-    }
-
-    /// Makes the erasure take effect, except for `spared`.
-    fn add_tombstone(&mut self, frame: &mut Frame<'_>, stream: &StreamRecord, spared: Vec<SparedDays>) -> Result<()> {
+    /// Returns the tombstone that the erasure would get now.
+    fn next_tombstone(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Tombstone> {
         let counters = stream.counters(frame)?;
-        let tombstone = Tombstone {
+        let mut tombstone = Tombstone {
             device: self.device,
             firstDay: self.first_day,
             lastDay: self.last_day,
             throughBatch: counters.batches,
             time: frame.call().block_timestamp,
-            spared,
+            index: counters.tombstones,
+            reachDays: counters.max_span_days,
+            sparesHolds: false,
         };
-        let index = counters.tombstones;
-        self.tombstone = index;
-        let first = stream.tombstone_slot(frame, index)?;
+        tombstone.sparesHolds = AgreementHolds::of(stream).may_be_spared_by(frame, &tombstone)?;
+        Ok(tombstone)
+    }
+
+    /// Returns the next tombstone of a pending erasure, if one is due.
+    fn repetition(&self, frame: &mut Frame<'_>, stream: &StreamRecord) -> Result<Option<Tombstone>> {
+        let tombstone = self.next_tombstone(frame, stream)?;
+        if !tombstone.sparesHolds {
+            return Ok(Some(tombstone));
+        }
+        let previous = stream.tombstone(frame, self.tombstone)?;
+        let is_due = day_of(previous.time) < today(frame)
+            && PastHolds::of(stream).has_any_after(frame, self.device, previous.index)?;
+        Ok(is_due.then_some(tombstone))
+    }
+
+    /// Makes the result of [`Self::next_tombstone`] take effect.
+    fn add_tombstone(&mut self, frame: &mut Frame<'_>, stream: &StreamRecord, tombstone: Tombstone) -> Result<()> {
+        self.tombstone = tombstone.index;
+        let first = stream.tombstone_slot(frame, tombstone.index)?;
         for (slot, word) in tombstone.slots(first) {
             frame.store(THINGS_ADDRESS, slot, word)?;
         }
-        stream.set_counters(frame, Counters { tombstones: index.saturating_add(1), ..counters })?;
-        frame.emit(THINGS_ADDRESS, &abi::Erased { stream: stream.name, erasure: self.id, index, tombstone })
+        let counters = Counters { tombstones: tombstone.index.saturating_add(1), ..stream.counters(frame)? };
+        stream.set_counters(frame, counters)?;
+        frame.emit(THINGS_ADDRESS, &abi::Erased { stream: stream.name, erasure: self.id, tombstone })
     }
 }
 
@@ -151,13 +150,18 @@ pub(super) fn erase(frame: &mut Frame<'_>, call: abi::eraseCall) -> Result<abi::
     let mut erasure = Erasure { id: settings.erasures, device, first_day: firstDay, last_day: lastDay, tombstone: 0 };
     let event = abi::ErasureRequested { stream: stream.name, erasure: erasure.id, device, firstDay, lastDay };
     frame.emit(THINGS_ADDRESS, &event)?;
-    let spared = erasure.spared(frame, &stream)?;
-    let is_complete = spared.is_empty();
-    erasure.add_tombstone(frame, &stream, spared)?;
+    let tombstone = erasure.next_tombstone(frame, &stream)?;
+    let is_complete = !tombstone.sparesHolds;
+    erasure.add_tombstone(frame, &stream, tombstone)?;
     if !is_complete {
         let table = Erasure::pending(&stream);
         table.put(frame, &erasure)?;
         check_limit(Limit::PendingErasures, table.count(frame)?, frame.rules().limits.private_erasures_max)?;
+        // Nodes store the exceptions for all held devices with each tombstone of such an erasure, which no gas pays for.
+        if settings.is_fleet && device.is_zero() {
+            let count = table.rows(frame)?.iter().filter(|pending| pending.device.is_zero()).count();
+            check_limit(Limit::PendingErasures, count, frame.rules().limits.private_fleet_erasures_max)?;
+        }
     }
     Ok(abi::eraseReturn { erasure: erasure.id, isComplete: is_complete })
 }
@@ -167,10 +171,10 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
     let table = Erasure::pending(&stream);
     let key = (U256::from(call.erasure), B256::ZERO);
     let mut erasure = table.get(frame, key)?.ok_or_else(|| custom(&abi::UnknownErasure { erasure: call.erasure }))?;
-    let spared = erasure.repetition(frame, &stream)?.ok_or_else(|| stream.under_agreement())?;
-    let is_complete = spared.is_empty();
+    let tombstone = erasure.repetition(frame, &stream)?.ok_or_else(|| stream.under_agreement())?;
+    let is_complete = !tombstone.sparesHolds;
     stream.revise(frame)?;
-    erasure.add_tombstone(frame, &stream, spared)?;
+    erasure.add_tombstone(frame, &stream, tombstone)?;
     if is_complete {
         table.remove(frame, key)?;
     } else {
@@ -181,7 +185,7 @@ pub(super) fn complete(frame: &mut Frame<'_>, call: abi::completeErasureCall) ->
 
 pub(super) fn expire(frame: &mut Frame<'_>, call: abi::expireCall) -> Result<abi::expireReturn> {
     let stream = StreamRecord::load(frame, call.stream)?;
-    let Some((mut erasure, spared)) = Erasure::expired(frame, &stream)? else {
+    let Some((mut erasure, tombstone)) = Erasure::expired(frame, &stream)? else {
         return stream
             .remove_batches(frame)?
             .then_some(abi::expireReturn {})
@@ -192,13 +196,47 @@ pub(super) fn expire(frame: &mut Frame<'_>, call: abi::expireCall) -> Result<abi
     let mut settings = stream.settings(frame)?;
     settings.expired_day = today(frame);
     stream.set_settings(frame, settings)?;
-    erasure.add_tombstone(frame, &stream, spared)?;
+    erasure.add_tombstone(frame, &stream, tombstone)?;
     Ok(abi::expireReturn {})
 }
 
-pub(super) fn tombstone_of(frame: &mut Frame<'_>, call: abi::tombstoneOfCall) -> Result<Tombstone> {
+pub(super) fn tombstone_of(frame: &mut Frame<'_>, call: abi::tombstoneOfCall) -> Result<abi::tombstoneOfReturn> {
     let stream = StreamRecord::load(frame, call.stream)?;
-    if call.index < stream.counters(frame)?.tombstones { stream.tombstone(frame, call.index) } else { Err(no_value()) }
+    if call.index >= stream.counters(frame)?.tombstones {
+        return Err(no_value());
+    }
+    let tombstone = stream.tombstone(frame, call.index)?;
+    let holds = hold_history_of(frame, call.stream, &[call.device], std::slice::from_ref(&tombstone))?;
+    Ok(abi::tombstoneOfReturn { spared: holds.spared_by(&tombstone), tombstone })
+}
+
+/// Returns the holds that these tombstones of a stream spare. The state must have the tombstones.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn hold_history(frame: &mut Frame<'_>, stream: B256, tombstones: &[Tombstone]) -> Result<HoldHistory> {
+    let sparing = tombstones.iter().filter(|tombstone| tombstone.sparesHolds);
+    let mut devices = Vec::from_iter(sparing.clone().map(|tombstone| tombstone.device));
+    if let Some(oldest) = sparing.filter(|tombstone| tombstone.device.is_zero()).map(|tombstone| tombstone.index).min()
+    {
+        let record = StreamRecord::load(frame, stream)?;
+        devices.extend(AgreementHolds::of(&record).devices(frame)?);
+        devices.extend(PastHolds::of(&record).devices_after(frame, oldest)?);
+    }
+    hold_history_of(frame, stream, &devices, tombstones)
+}
+
+/// Like [`hold_history`], but only for some devices, so that the work does not grow with the holds on the others.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn hold_history_of(
+    frame: &mut Frame<'_>,
+    stream: B256,
+    devices: &[B256],
+    tombstones: &[Tombstone],
+) -> Result<HoldHistory> {
+    HoldHistory::load(stream, devices, tombstones, |slot| frame.load(THINGS_ADDRESS, slot))
 }
 
 /// Returns the tombstones of a stream, oldest first, without the first `skip`.

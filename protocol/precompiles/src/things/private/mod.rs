@@ -12,6 +12,7 @@
 //!           +14 mapping(member and batch => is disputed)                 challenges.rs
 //!   +15     table of pending erasures                                    erasure.rs
 //!   +19-21  the holds of agreements                                      agreement_holds.rs
+//!   +22-23  the past holds, which old tombstones spare                   past_holds.rs
 //!   +32     the batches that have left the state                         stream.rs
 //! ```
 mod agreement_holds;
@@ -19,6 +20,7 @@ mod batches;
 mod challenges;
 mod decoder;
 mod erasure;
+mod past_holds;
 mod readers;
 mod stream;
 mod table;
@@ -28,7 +30,7 @@ pub(super) use agreement_holds::set_hold;
 pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
-pub use erasure::{PendingErasure, can_expire, pending_erasures, tombstones};
+pub use erasure::{PendingErasure, can_expire, hold_history, hold_history_of, pending_erasures, tombstones};
 pub use readers::{Reader, Scope, readers, readers_of, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};

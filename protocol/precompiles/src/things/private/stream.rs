@@ -296,7 +296,7 @@ impl StreamRecord {
 
     pub(super) fn tombstone_slot(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
         let first = frame.elements(self.slot(layout::TOMBSTONES))?;
-        Ok(offset(first, index.saturating_mul(layout::TOMBSTONE_SLOTS)))
+        Ok(offset(first, index.saturating_mul(2)))
     }
 
     pub(super) fn removed(&self, frame: &mut Frame<'_>) -> Result<RemovedBatches> {

@@ -7,13 +7,17 @@ use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded, NotAuthorized},
     IPrivateStreams as abi,
     ISettlement::{UnderAgreement, setHoldCall, startDeadlineCall},
-    IThings,
+    IThings, Rules,
     addresses::{AGREEMENTS_ADDRESS, THINGS_ADDRESS},
-    private::{BatchHeader, DAY_SECONDS},
+    private::{BatchHeader, DAY_SECONDS, DEVICE_EXCEPTIONS_MAX, SparedDays},
 };
 use pervade_evm_ext::test_utils::{Failure, Harness, forwarder};
 use pervade_precompiles::things::private::{self, Scope};
-use std::ops::Range;
+use rand::{Rng, SeedableRng, rngs::StdRng};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 const ARBITER: Address = Address::repeat_byte(0xa4);
 /// The day after the last one that a tombstone can name.
@@ -22,6 +26,15 @@ const FOREVER: u64 = 1 << 32;
 /// Returns the tag of a device. Number zero is the whole fleet.
 fn tag(number: u64) -> B256 {
     U256::from(number).into()
+}
+
+fn days(first: u32, last: u32) -> Range<u64> {
+    u64::from(first)..u64::from(last) + 1
+}
+
+/// Returns exceptions by device number.
+fn numbered(spared: &[SparedDays]) -> Vec<(u64, Range<u64>)> {
+    spared.iter().map(|it| (U256::from_be_bytes(it.device.0).to(), days(it.firstDay, it.lastDay))).collect()
 }
 
 /// A private fleet of member 1. [`OTHER`] acts for member 2, and [`ARBITER`] for member 3.
@@ -67,15 +80,36 @@ impl Fleet {
         send(&mut self.harness, OWNER, &call).unwrap().isComplete
     }
 
-    /// Returns the days of the latest tombstone, and its exceptions by device number.
+    /// Returns the days and the exceptions of a tombstone, as a node reads them now.
+    fn tombstone(&mut self, index: u64) -> (Range<u64>, Vec<(u64, Range<u64>)>) {
+        let stream = self.stream;
+        let found = self.harness.as_protocol(THINGS_ADDRESS, |frame| {
+            let tombstone = private::tombstones(frame, stream, index)?.remove(0);
+            let holds = private::hold_history(frame, stream, std::slice::from_ref(&tombstone))?;
+            Ok((days(tombstone.firstDay, tombstone.lastDay), numbered(&holds.spared_by(&tombstone))))
+        });
+        found.unwrap()
+    }
+
     fn last_tombstone(&mut self) -> (Range<u64>, Vec<(u64, Range<u64>)>) {
         let stream = self.stream;
-        let all = self.harness.as_protocol(THINGS_ADDRESS, |frame| private::tombstones(frame, stream, 0));
-        let last = all.unwrap().pop().unwrap();
-        let days = |first: u32, last: u32| u64::from(first)..u64::from(last) + 1;
-        let spared =
-            last.spared.iter().map(|it| (U256::from_be_bytes(it.device.0).to(), days(it.firstDay, it.lastDay)));
-        (days(last.firstDay, last.lastDay), spared.collect())
+        let record = self.harness.as_protocol(THINGS_ADDRESS, |frame| private::stream(frame, stream));
+        self.tombstone(record.unwrap().tombstones - 1)
+    }
+
+    /// Returns the exceptions of a tombstone that apply to one device.
+    fn spared(&mut self, index: u64, device: u64) -> Vec<(u64, Range<u64>)> {
+        let call = abi::tombstoneOfCall { stream: self.stream, index, device: tag(device) };
+        numbered(&send(&mut self.harness, OTHER, &call).unwrap().spared)
+    }
+
+    /// Commits a batch of one day, and sets a retention period that has expired it.
+    fn commit_expired(&mut self, day: u64) {
+        let stream = self.stream;
+        let time_ms = day * DAY_SECONDS * 1_000;
+        let commit = abi::commitCall { stream, sequence: 1, root: tag(1), count: 1, firstMs: time_ms, lastMs: time_ms };
+        send(&mut self.harness, RELAYER, &commit).unwrap();
+        send(&mut self.harness, OWNER, &abi::setRetentionCall { stream, retentionDays: 1 }).unwrap();
     }
 
     /// Returns what a member may read of a batch from the first second of a day.
@@ -180,11 +214,12 @@ fn a_long_agreement_and_a_misdated_message_delay_the_retention_of_nothing_else()
     fleet.hold(1, 7, long.clone(), &[OTHER]).unwrap();
     fleet.hold(2, 8, short.clone(), &[OTHER]).unwrap();
     fleet.hold(3, 9, today..today + 1, &[OTHER]).unwrap();
-    let later = (0, today..FOREVER);
+    // The long batch can have a message that reaches into this hold.
+    let later = (9, today..today + 1);
 
     let expire = abi::expireCall { stream };
     send(&mut fleet.harness, OTHER, &expire).unwrap();
-    let spared = vec![later.clone(), (7, long.clone()), (8, short.clone())];
+    let spared = vec![(7, long.clone()), (8, short.clone()), later.clone()];
     assert_eq!(fleet.last_tombstone(), (today - 365..today - 10, spared));
 
     // The days of the short agreement expire on the day after its end, although the long one is still open.
@@ -192,7 +227,7 @@ fn a_long_agreement_and_a_misdated_message_delay_the_retention_of_nothing_else()
     assert!(send(&mut fleet.harness, OTHER, &expire).is_err_and(|it| it.is(&abi::NothingExpired {})));
     fleet.harness.next_block(DAY_SECONDS);
     send(&mut fleet.harness, OTHER, &expire).unwrap();
-    assert_eq!(fleet.last_tombstone(), (today - 30..today - 9, vec![later, (7, long)]));
+    assert_eq!(fleet.last_tombstone(), (today - 30..today - 9, vec![(7, long), later]));
 }
 
 #[test]
@@ -220,20 +255,104 @@ fn a_pending_erasure_is_repeated_for_what_agreements_have_released() {
 }
 
 #[test]
-fn a_tombstone_with_the_most_exceptions_fits_a_transaction() {
-    let mut fleet = Fleet::new();
-    let erase = abi::eraseCall { stream: fleet.stream, device: tag(0), firstDay: 0, lastDay: 999 };
-    for id in 1..=257 {
-        fleet.hold(id, id, id..id + 1, &[OTHER]).unwrap();
+fn retention_spares_only_the_held_devices_however_many_they_are() {
+    let most_checked = Rules::LATEST.limits.holds_checked_max as u64;
+    for count in [most_checked, most_checked + 1] {
+        let mut fleet = Fleet::new();
+        let expire = abi::expireCall { stream: fleet.stream };
+        let day = fleet.harness.block().1 / DAY_SECONDS - 10;
+        fleet.commit_expired(day);
+        // Each hold starts on a day of its own, which makes the check the most expensive.
+        let holds = Vec::from_iter((1..=count).map(|device| (device, day - device..day + 1)));
+        for (device, held) in holds.clone() {
+            fleet.hold(device, device, held, &[OTHER]).unwrap();
+        }
+        send(&mut fleet.harness, OTHER, &expire).unwrap();
+        assert!(fleet.harness.gas_used < pervade_chainspec::params::TRANSACTION_GAS_MAX, "{}", fleet.harness.gas_used);
+        assert_eq!(fleet.last_tombstone(), (day..day + 1, holds.clone()));
+        assert_eq!(fleet.spared(0, count), [(count, day - count..day + 1)]);
+        assert!(fleet.spared(0, count + 1).is_empty());
+
+        // The next tombstone erases a released device, and the first one stays as it was.
+        fleet.hold(1, 1, 0..0, &[]).unwrap();
+        fleet.harness.next_block(DAY_SECONDS);
+        send(&mut fleet.harness, OTHER, &expire).unwrap();
+        assert_eq!(fleet.last_tombstone(), (day - 1..day + 1, holds[1..].to_vec()));
+        assert_eq!(fleet.tombstone(0).1, holds);
     }
-    send(&mut fleet.harness, OWNER, &erase).unwrap();
-    assert!(fleet.harness.gas_used < pervade_chainspec::params::TRANSACTION_GAS_MAX, "{}", fleet.harness.gas_used);
-    let checked = (1..=256).map(|id| (id, id..id + 1));
-    assert_eq!(fleet.last_tombstone().1, Vec::from_iter([(0, 257..FOREVER)].into_iter().chain(checked)));
+}
+
+/// The model copies the holds whenever a tombstone is made, which the chain cannot afford.
+#[test]
+fn a_tombstone_spares_forever_exactly_what_was_held_when_it_was_made() {
+    let device_days = |spans: Vec<(u64, Range<u64>)>| {
+        BTreeSet::from_iter(spans.into_iter().flat_map(|(device, held)| held.map(move |day| (device, day))))
+    };
+    for seed in 0..8 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut fleet = Fleet::new();
+        let mut holds = BTreeMap::<(u64, u64), Range<u64>>::new();
+        let mut expected = Vec::new();
+        for step in 0..64 {
+            let device: u64 = rng.random_range(0..4);
+            let first: u64 = rng.random_range(1..4);
+            if step % 8 == 7 {
+                let applies = |held_device: u64| device == 0 || held_device == 0 || held_device == device;
+                let spared = holds.iter().filter(|(key, held)| applies(key.1) && held.contains(&first));
+                let spared = device_days(spared.map(|(key, held)| (key.1, held.clone())).collect());
+                assert_eq!(fleet.erases(device, first as u32), spared.is_empty(), "seed {seed}");
+                expected.push(spared);
+            } else {
+                // An empty span releases the hold, and another one may replace it.
+                let id: u64 = rng.random_range(0..2);
+                let length: u64 = rng.random_range(0..3);
+                fleet.hold(id, device, first..first + length, &[OTHER]).unwrap();
+                holds.insert((id, device), first..first + length);
+            }
+        }
+
+        for (index, expected) in (0..).zip(expected) {
+            assert_eq!(device_days(fleet.tombstone(index).1), expected, "seed {seed}");
+            for device in 0..4 {
+                let own = BTreeSet::from_iter(expected.iter().copied().filter(|it| it.0 == 0 || it.0 == device));
+                assert_eq!(device_days(fleet.spared(index, device)), own, "seed {seed}");
+            }
+        }
+    }
 }
 
 #[test]
-fn too_many_holds_to_check_cover_all_later_days() {
+fn the_last_exception_of_a_device_extends_over_its_further_holds() {
+    let mut fleet = Fleet::new();
+    let erase = abi::eraseCall { stream: fleet.stream, device: tag(7), firstDay: 0, lastDay: 999 };
+    let last = DEVICE_EXCEPTIONS_MAX as u64;
+    let mut expected = Vec::from_iter((1..=last).map(|id| (7, 2 * id..2 * id + 1)));
+    for id in 1..=last {
+        fleet.hold(id, 7, 2 * id..2 * id + 1, &[OTHER]).unwrap();
+    }
+    send(&mut fleet.harness, OWNER, &erase).unwrap();
+    assert_eq!(fleet.last_tombstone().1, expected);
+
+    fleet.hold(last + 1, 7, 900..901, &[OTHER]).unwrap();
+    send(&mut fleet.harness, OWNER, &erase).unwrap();
+    expected[DEVICE_EXCEPTIONS_MAX - 1] = (7, 2 * last..901);
+    assert_eq!(fleet.last_tombstone().1, expected);
+}
+
+#[test]
+fn a_fleet_has_few_pending_erasures_for_all_devices() {
+    let mut fleet = Fleet::new();
+    let most = Rules::LATEST.limits.private_fleet_erasures_max;
+    fleet.hold(1, 7, 10..11, &[OTHER]).unwrap();
+    assert!((0..most).all(|_| !fleet.erases(0, 10)));
+    let erase = abi::eraseCall { stream: fleet.stream, device: tag(0), firstDay: 10, lastDay: 10 };
+    let exceeded = LimitExceeded { limit: Limit::PendingErasures, maximum: U256::from(most) };
+    assert!(send(&mut fleet.harness, OWNER, &erase).is_err_and(|it| it.is(&exceeded)));
+    assert_eq!([fleet.erases(7, 10), fleet.erases(0, 11)], [false, true]);
+}
+
+#[test]
+fn too_many_holds_to_check_keep_an_erasure_pending_but_spare_nothing_more() {
     for erased in [7, 0] {
         let mut fleet = Fleet::new();
         for id in 1..=257 {
@@ -241,6 +360,7 @@ fn too_many_holds_to_check_cover_all_later_days() {
             fleet.hold(id, if erased == 0 { id } else { erased }, 10..12, &[OTHER]).unwrap();
         }
         assert_eq!([fleet.erases(erased, 9), fleet.erases(erased, 30), fleet.erases(8, 30)], [true, false, true]);
+        assert_eq!(fleet.tombstone(2), (30..31, Vec::new()));
         assert_eq!(fleet.scope(2, 30), Scope::None);
     }
 }
@@ -254,7 +374,10 @@ fn long_gas_does_not_grow_with_twenty_thousand_holds_on_a_fleet() {
     }
     for (device, day, is_erased) in [(9_999, 11, false), (9_999, 12, true), (20_001, 11, true), (0, 11, false)] {
         assert_eq!(fleet.erases(device, day), is_erased);
-        // An erasure that stays pending stores a tombstone with an exception, and its own row.
+        // An erasure that stays pending also stores its own row.
         assert!(fleet.harness.gas_used < if is_erased { 200_000 } else { 300_000 }, "{}", fleet.harness.gas_used);
     }
+    assert_eq!(fleet.last_tombstone().1, Vec::from_iter((1..=20_000).map(|device| (device, 10..12))));
+    assert_eq!(fleet.spared(3, 9_999), [(9_999, 10..12)]);
+    assert!(fleet.harness.gas_used < 100_000, "{}", fleet.harness.gas_used);
 }

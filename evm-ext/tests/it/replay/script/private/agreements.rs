@@ -93,8 +93,13 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
     send(chain, ADMIN, abi::ruleCall { offer: offer(), period: 0, arbiter, statement: statement(), basis });
     meanwhile(chain);
     chain.send(OWNER, completeErasureCall { stream, erasure }).gives("UnderAgreement");
-    for count in (1..=256).filter(|_| is_fleet) {
-        let outcome = if count < 256 { "ok" } else { "Limit.PendingErasures" };
+    for count in (1..=9).filter(|_| is_fleet) {
+        let outcome = if count < 9 { "ok" } else { "Limit.PendingErasures" };
+        chain.send(OWNER, eraseCall { stream, device: B256::ZERO, firstDay: 0, lastDay: u32::MAX }).gives(outcome);
+    }
+    // Nine of the 256 erasures are pending already.
+    for count in (10..=257).filter(|_| is_fleet) {
+        let outcome = if count <= 256 { "ok" } else { "Limit.PendingErasures" };
         chain.send(OWNER, eraseCall { stream, device, firstDay: 0, lastDay: u32::MAX }).gives(outcome);
     }
     for (party, outcome) in [(OWNER, "ok"), (OTHER, "HoldReleased")] {
@@ -102,6 +107,7 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
         send(chain, party, share).gives(outcome);
     }
     chain.send(OWNER, completeErasureCall { stream, erasure });
+    chain.send(OUTSIDER, tombstoneOfCall { stream, index: 1, device });
     chain.send(OWNER, IThings::retireCall { thing: stream });
 }
 

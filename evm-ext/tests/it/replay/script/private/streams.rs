@@ -155,7 +155,7 @@ fn erasures(chain: &mut Recorder) {
     chain.send(OWNER, erase(device, 1, 0)).gives("InvalidDays");
     chain.send(OTHER, erase(device, 0, 0)).gives("NotAuthorized");
     chain.send(OUTSIDER, completeErasureCall { stream, erasure: 1 }).gives("UnknownErasure");
-    chain.limit(OUTSIDER, "NoValue", 2, |index| tombstoneOfCall { stream, index: index as u64 });
+    chain.limit(OUTSIDER, "NoValue", 2, |index| tombstoneOfCall { stream, index: index as u64, device });
     chain.send(OWNER, IThings::retireCall { thing: stream });
     chain.send(OWNER, erase(B256::ZERO, 0, u32::MAX)).gives("Erased");
 }
@@ -173,6 +173,6 @@ fn retention(chain: &mut Recorder) {
     }
     chain.send(OUTSIDER, expireCall { stream });
     chain.send(OUTSIDER, expireCall { stream }).gives("NothingExpired");
-    chain.send(OUTSIDER, tombstoneOfCall { stream, index: 0 });
+    chain.send(OUTSIDER, tombstoneOfCall { stream, index: 0, device: B256::ZERO });
     chain.blocks(3);
 }

@@ -32,17 +32,23 @@ fn a_tombstone_covers_the_batches_committed_so_far() {
     fleet.assert_reverts(OTHER, &erasure(stream, TRUCK, 0, 0), &NotAuthorized { caller: OTHER });
     fleet.assert_reverts(OWNER, &erasure(stream, TRUCK, 1, 0), &abi::InvalidDays {});
     assert!(fleet.send(OWNER, &erasure(stream, TRUCK, TODAY, TODAY)).isComplete);
-    let spared = Vec::new();
-    let tombstone = Tombstone { device: TRUCK, firstDay: TODAY, lastDay: TODAY, throughBatch: 2, time: START, spared };
+    let tombstone = Tombstone {
+        device: TRUCK,
+        firstDay: TODAY,
+        lastDay: TODAY,
+        throughBatch: 2,
+        time: START,
+        ..Tombstone::default()
+    };
     assert_eq!(events::<abi::Erased>(&fleet.harness.logs)[0].tombstone, tombstone);
-    assert_eq!(fleet.send(OTHER, &abi::tombstoneOfCall { stream, index: 0 }), tombstone);
+    assert_eq!(fleet.send(OTHER, &abi::tombstoneOfCall { stream, index: 0, device: TRUCK }).tombstone, tombstone);
     let first = layout::tombstone_slot(stream, 0);
     assert_eq!(fleet.query(|frame, _| Tombstone::load(first, |slot| frame.load(THINGS_ADDRESS, slot))), tombstone);
-    let missing = abi::tombstoneOfCall { stream, index: 1 };
+    let missing = abi::tombstoneOfCall { stream, index: 1, device: TRUCK };
     fleet.assert_reverts(OTHER, &missing, &pervade_contracts::IPrecompile::NoValue {});
     let later = commit_days_ago(&mut fleet, 0);
     let cases = [(&recent, TRUCK), (&recent, VAN), (&old, TRUCK), (&later, TRUCK)];
-    assert_eq!(cases.map(|(batch, tag)| tombstone.erases(batch, tag)), [true, false, false, false]);
+    assert_eq!(cases.map(|(batch, tag)| tombstone.erases(batch, tag, &[])), [true, false, false, false]);
 }
 
 #[test]
@@ -72,8 +78,8 @@ fn an_erasure_stays_pending_for_the_agreements_that_cover_it() {
     fleet.hold(0, 0);
     fleet.send(RELAYER, &complete);
     assert_eq!(pending(&mut fleet), [(2, false)]);
-    let spared = Vec::new();
-    let tombstone = Tombstone { device: TRUCK, firstDay: 0, lastDay: first, throughBatch: 1, time: EXPIRY, spared };
+    let tombstone =
+        Tombstone { device: TRUCK, lastDay: first, throughBatch: 1, time: EXPIRY, index: 5, ..Tombstone::default() };
     assert_eq!(fleet.query(|frame, _| queries::tombstones(frame, stream, 5)), [tombstone]);
     fleet.assert_reverts(RELAYER, &complete, &abi::UnknownErasure { erasure: 1 });
 }
@@ -118,13 +124,13 @@ fn the_retention_period_returns_to_the_days_that_an_agreement_has_released() {
     assert_eq!([days_ago(&mut fleet), days_ago(&mut fleet)], [Some((6, 3)), None]);
 
     let backlog = commit_days_ago(&mut fleet, 8);
-    assert!(expire(&mut fleet).unwrap().erases(&backlog, VAN));
+    assert!(expire(&mut fleet).unwrap().erases(&backlog, VAN, &[]));
     fleet.wait(10 * DAY_SECONDS);
     assert_eq!(days_ago(&mut fleet), Some((2, 0)));
     fleet.wait(10 * DAY_SECONDS);
     assert_eq!(days_ago(&mut fleet), None);
     let backlog = commit_days_ago(&mut fleet, 4);
-    assert!(expire(&mut fleet).unwrap().erases(&backlog, TRUCK));
+    assert!(expire(&mut fleet).unwrap().erases(&backlog, TRUCK, &[]));
 }
 
 #[test]
@@ -142,8 +148,8 @@ fn a_tombstone_spares_the_agreements_into_whose_days_a_message_can_reach() {
     fleet.send(OWNER, &abi::setRetentionCall { stream, retentionDays: 1 });
     let expired = expire(&mut fleet).unwrap();
     assert_eq!((expired.firstDay, expired.lastDay), (first - 3, first - 1), "the long batch delays no day");
-    // One exception stands for all holds that start after the last expired day.
-    assert_eq!(expired.spared, [SparedDays { device: B256::ZERO, firstDay: first, lastDay: u32::MAX }]);
+    let call = abi::tombstoneOfCall { stream, index: expired.index, device: TRUCK };
+    assert_eq!(fleet.send(OTHER, &call).spared, [SparedDays { device: TRUCK, firstDay: first, lastDay: last }]);
     fleet.hold(0, 0);
     fleet.wait(10 * DAY_SECONDS);
     assert_eq!(expire(&mut fleet).map(|found| (found.firstDay, found.lastDay)), Some((first, first)));
