@@ -91,7 +91,8 @@ impl Offer {
     /// An estimate is not enough, because another transaction can turn the call into the one that pays everyone.
     pub fn step_gas_limit(&self, validators: usize) -> u64 {
         let validators = if self.arbiter.is_zero() { validators } else { 0 };
-        let parts = [(self.payees.len(), 55_000), (self.streams.len(), 200_000), (validators, 60_000)];
+        // A stream's share includes six new slots, which record its two holds if a tombstone has spared them.
+        let parts = [(self.payees.len(), 55_000), (self.streams.len(), 340_000), (validators, 60_000)];
         let parts = parts.into_iter().map(|(count, gas)| (count as u64).saturating_mul(gas));
         // EIP-7825 limits the gas of a transaction.
         parts.fold(700_000, u64::saturating_add).min(1 << 24)

@@ -199,6 +199,14 @@ fn large(payee_count: usize, streams: usize) -> Deal {
     deal
 }
 
+/// Makes a tombstone for each stream, after which it takes the most gas to release or change the holds.
+fn add_tombstones(deal: &mut Deal) {
+    for stream in Vec::from_iter(deal.offer.streams.iter().map(|shared| shared.stream)) {
+        let erase = IPrivateStreams::eraseCall { stream, device: B256::ZERO, firstDay: 0, lastDay: u32::MAX };
+        deal.things(OPERATOR, &erase).unwrap();
+    }
+}
+
 const SIZES: [(usize, usize); 4] = [(1, 0), (1, 1), (1, STREAMS_MAX), (PAYEES_MAX, STREAMS_MAX)];
 
 #[test]
@@ -206,6 +214,7 @@ fn every_step_of_the_largest_agreement_fits_its_gas_limit() {
     for ((payee_count, streams), held) in SIZES.into_iter().flat_map(|size| [(size, 0), (size, 1)]) {
         let mut deal = large(payee_count, streams);
         deal.run_to(0, Stage::Disputed);
+        add_tombstones(&mut deal);
         let last = Statement { isComplete: true, ..deal.bill(0, &vec![(10, held); payee_count]) };
         let offer = deal.offer.clone();
         let basis = vec![1; BASIS_BYTES_MAX].into();
@@ -227,6 +236,7 @@ fn the_largest_amendments_of_a_dispute_fit_into_a_transaction() {
     for ((payee_count, streams), change) in SIZES.into_iter().flat_map(|size| changes.map(|change| (size, change))) {
         let mut deal = large(payee_count, streams);
         deal.run_to(0, Stage::Disputed);
+        add_tombstones(&mut deal);
         // EIP-7825 limits the gas of a transaction.
         deal.harness.gas_limit = 1 << 24;
         deal.change(|offer| {
