@@ -37,13 +37,13 @@ def sign(node, line):
 
 
 class Agreement:
-    def __init__(self, consortium, meter, start, periods, outsider=None, **changes):
-        """Offers and accepts an agreement. Its customer is the member of that name, or an outsider's key."""
+    def __init__(self, consortium, meter, start, periods, customer=None, outsider=None, **changes):
+        """Offers and accepts an agreement. Its customer is an outsider's key, the given member, or the member of that name."""
         self.meter = meter
         self.start = start
         self.periods = periods
         supplier = consortium.supplier
-        customer = consortium.customer
+        customer = customer or consortium.customer
         self.parties = [supplier] if outsider else [supplier, customer]
         # Validators keep the blocks of the open agreements that they arbitrate, and then could prune nothing.
         has_default_arbiter = periods == 1 and not meter.is_private

@@ -10,7 +10,7 @@ from prometheus import Prometheus
 from sink import Sink
 from waiting import Refused, until
 
-# The auditor is the arbiter of private agreements, and keeps the whole history. The bystander only validates.
+# The auditor is the arbiter of private agreements, and keeps the whole history. The bystander has no open agreement.
 NAMES = ["supplier", "customer", "auditor", "bystander"]
 # Most procedures wait for several transactions in a row, and a node prunes nothing before it has 256 blocks.
 BLOCK_PERIOD_MS = 20
@@ -49,6 +49,10 @@ class Consortium:
         for meter in self.site.meters:
             self.agreements.append(Agreement(self, meter, self.supply_start, PERIODS_MAX))
             self.agree_on_the_past(meter)
+        # An open agreement makes a node download old blocks, which would hide the loss of an ended one. With the other
+        # seeds, the bystander needs no old block at all.
+        if self.seed % 3:
+            self.agree_on_the_past(self.site.public, customer=self.bystander)
         self.founded_block = self.supplier.node.head()
         self.await_block(self.customer.node, self.founded_block)
         # A sink does not go back for the readings that it had passed before its member became a reader.

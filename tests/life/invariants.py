@@ -53,7 +53,11 @@ def check_readings(consortium):
 
 def check_meter(consortium, meter, last):
     for member in consortium.members.values():
-        eventually(READINGS, lambda: find_lost_reading(consortium, member, meter, last))
+        check_member(consortium, member, meter, last)
+
+
+def check_member(consortium, member, meter, last):
+    eventually(READINGS, lambda: find_lost_reading(consortium, member, meter, last))
 
 
 def find_lost_reading(consortium, member, meter, last):

@@ -13,7 +13,6 @@ import os
 import pathlib
 import random
 import resource
-import shutil
 import signal
 import sys
 import tempfile
@@ -24,6 +23,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "kit"))
 
 import invariants
 import procedures
+import waiting
 from consortium import Consortium
 from testkit import Scope
 from waiting import Broken
@@ -51,29 +51,26 @@ def live(consortium, events, say):
     return True
 
 
-def keep_logs(scope):
-    kept = tempfile.mkdtemp(prefix="pervade-life-")
-    for log in scope.path.glob("*.log"):
-        shutil.copy(log, kept)
-    return kept
-
-
 def run_seed(listed, seed):
     """Runs one network, and returns whether it has passed."""
     def say(first, *lines):
         print(f"{first} (seed {seed})", *lines, sep="\n", flush=True)
 
+    def keep_evidence():
+        if not has_passed:
+            kept = scope.path.replace(tempfile.mkdtemp(prefix="pervade-life-"))
+            say(f"the logs and the data directories are in {kept}")
+
+    has_passed = False
     with Scope() as scope:
+        # This runs after all programs have stopped.
+        scope.callback(keep_evidence)
         consortium = Consortium(scope, seed)
         events = procedures.choose(consortium, int(listed)) if listed.isdigit() else listed.split()
-        has_passed = False
         try:
             has_passed = live(consortium, events, say)
         except Exception:
             say("FAILED  the checker has crashed", traceback.format_exc())
-        finally:
-            if not has_passed:
-                say(f"the logs are in {keep_logs(scope)}")
     return has_passed
 
 
@@ -84,10 +81,12 @@ def main():
     parser.add_argument("--seeds", type=int, default=1, help="the number of seeds")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of networks at a time")
     parser.add_argument("--events", default="30", help=f"a number, or a list of: {' '.join(procedures.EVENTS)}")
+    parser.add_argument("--patience", type=int, default=waiting.patience_seconds, help="the seconds in which an invariant must hold")
     arguments = parser.parse_args()
     if not arguments.events.isdigit() and (unknown := set(arguments.events.split()) - set(procedures.EVENTS)):
         parser.error(f"unknown events {' '.join(unknown)}; --help lists all")
 
+    waiting.patience_seconds = arguments.patience
     os.environ["PERVADE_BIN"] = os.path.abspath(arguments.binary)
     # The workers inherit this handler, so they stop their programs too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))

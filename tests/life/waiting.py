@@ -3,9 +3,10 @@ import http.client
 import time
 
 # Development builds on a busy machine are slow, and polling slows them further, so the pauses grow.
-WAIT_SECONDS_MAX = 300
 FIRST_PAUSE_SECONDS = 0.2
 PAUSE_SECONDS_MAX = 2
+# The time after which a claim counts as broken. `--patience` changes it.
+patience_seconds = 300
 
 
 class Broken(Exception):
@@ -18,7 +19,7 @@ class Refused(Broken):
 
 def eventually(claim, find_problem):
     """Polls until `find_problem` returns nothing, or else raises the claim with its last problem."""
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    deadline = time.monotonic() + patience_seconds
     pause_seconds = FIRST_PAUSE_SECONDS
     while True:
         try:
@@ -34,4 +35,4 @@ def eventually(claim, find_problem):
 
 
 def until(claim, test):
-    eventually(claim, lambda: None if test() else f"not within {WAIT_SECONDS_MAX} s")
+    eventually(claim, lambda: None if test() else f"not within {patience_seconds} s")

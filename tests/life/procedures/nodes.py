@@ -22,6 +22,13 @@ def miss_a_reading(consortium):
     until("the meters report", lambda: consortium.site.acknowledged_until() > before)
 
 
+def miss_a_batch(consortium, member):
+    """Waits until a private reading is on chain while a member's node is down. Without the supplier's node, none may get there."""
+    miss_a_reading(consortium)
+    if member is not consortium.supplier:
+        invariants.check_member(consortium, consortium.supplier, consortium.site.private, consortium.site.acknowledged_until())
+
+
 def outgrow_the_founding(consortium):
     """Lets the chain reach a block after the first offers at which peers make a snapshot, which is a power of two."""
     consortium.grow_to(1 << consortium.founded_block.bit_length())
@@ -30,14 +37,14 @@ def outgrow_the_founding(consortium):
 @procedure(of=NAMES)
 def restart(consortium, member):
     member.node.stop()
-    miss_a_reading(consortium)
+    miss_a_batch(consortium, member)
     member.node.start()
 
 
 @procedure(of=NAMES)
 def kill(consortium, member):
     member.node.kill()
-    miss_a_reading(consortium)
+    miss_a_batch(consortium, member)
     member.node.start()
 
 
@@ -84,12 +91,12 @@ def prune(consortium, member):
     node.keep_few_blocks()
     node.start()
     node.await_ready()
-    if member.name not in PARTIES:
+    if not any(member in it.parties for it in consortium.agreements):
         await_pruned(consortium, node)
     member.back_up()
 
 
-@procedure(of=PARTIES)
+@procedure(of=PRUNERS)
 def prune_too_much(consortium, member):
     """Deletes the blocks of open and ended agreements, as on a full disk. The node may fetch them again only later."""
     node = member.node
