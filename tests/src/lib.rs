@@ -13,7 +13,7 @@
 //! | [`ef`] | Runs the Ethereum conformance tests in process. |
 //! | [`iot`] | Runs third-party test vectors for signatures, tokens and data formats in process. |
 //! | [`components`], [`load`], [`gas`], [`explorer`] | Benchmark components, whole nodes, precompiles and the explorer. |
-//! | [`speed`] | Compares fleets, reads and transfers with an older binary, and measures large networks. |
+//! | [`speed`] | Compares fleets, reads and transfers with PostgreSQL and anvil, and simulates large networks. |
 //! | [`fleet_cost`] | Measures the cost of a fleet's messages on four validators. |
 //!
 //! The tests in `tests/` and the programs in `src/bin/` use these modules. The demo in `examples/demo` reuses the

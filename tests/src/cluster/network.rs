@@ -12,7 +12,6 @@ use pervade_node::keys::{read_keystore, read_password, write_light_keystore};
 use serde_json::{Value, json};
 use std::{
     path::{Path, PathBuf},
-    process::Command,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 use tokio::task::JoinSet;
@@ -32,8 +31,6 @@ pub struct LocalCluster {
     ports: Vec<Option<[u16; 2]>>,
     /// The extra arguments with which each validator was last started.
     arguments: Vec<Vec<String>>,
-    /// The binary that runs the validators, or `None` for the binary under test.
-    binary: Option<PathBuf>,
     /// The network namespace of each validator. Empty if they all run in the host's namespace.
     pub(super) namespaces: Vec<String>,
     /// The environment variables of the validators that are started from now on.
@@ -78,34 +75,6 @@ impl LocalCluster {
         Self::open(dir, &plan)
     }
 
-    /// Like [`Self::create`], but uses `binary` to create the files and run the validators, because another version may
-    /// be unable to read this version's settings and genesis files.
-    ///
-    /// # Errors
-    /// Returns an error if `testnet init` fails.
-    pub fn create_by(binary: &Path, dir: &Path, validators: usize, block_period_ms: u64) -> eyre::Result<Self> {
-        let binary = binary.canonicalize().wrap_err_with(|| binary.display().to_string())?;
-        let plan = plan(validators, block_period_ms, Vec::new(), free_port_range(validators)?);
-        let output = Command::new(&binary)
-            .args(["testnet", "init", "--dir"])
-            .arg(dir)
-            .arg(format!("--validators={validators}"))
-            .arg(format!("--chain-id={}", plan.chain_id))
-            .arg(format!("--block-period-ms={block_period_ms}"))
-            .arg(format!("--empty-block-period-ms={}", plan.empty_block_period_ms))
-            .arg(format!("--gas-limit={}", plan.gas_limit))
-            .arg(format!("--port={}", plan.port))
-            .output()?;
-        if !output.status.success() {
-            bail!("{} testnet init: {}", binary.display(), String::from_utf8_lossy(&output.stderr));
-        }
-        // Open the network like the others, without a flag that the other version may not have.
-        for file in (0..validators).map(|index| dir.join(format!("node{index}")).join(CONFIG_FILE)) {
-            std::fs::write(&file, std::fs::read_to_string(&file)?.replace("closed = true", "closed = false"))?;
-        }
-        Ok(Self { binary: Some(binary), ..Self::open(dir, &plan)? })
-    }
-
     fn open(dir: &Path, plan: &TestnetPlan) -> eyre::Result<Self> {
         let validators = plan.validators;
         let peers = (0..validators)
@@ -125,7 +94,6 @@ impl LocalCluster {
             nodes,
             ports: vec![None; validators],
             arguments: vec![Vec::new(); validators],
-            binary: None,
             namespaces: Vec::new(),
             environment: Vec::new(),
         })
@@ -232,10 +200,6 @@ impl LocalCluster {
             .arg("--metrics")
             .arg("127.0.0.1:0");
         let options = self.environment.iter().fold(options, |options, (name, value)| options.env(name, value));
-        let options = match &self.binary {
-            Some(binary) => options.binary(binary),
-            None => options,
-        };
         match self.namespaces.get(index) {
             Some(namespace) => options.in_namespace(namespace, &address(index)),
             None => options,

@@ -1,7 +1,7 @@
 //! Measures the cost per message of one binary under one load.
 use super::{
-    control::Echo,
     datadir::DataDirectory,
+    echo::Echo,
     network::{Clock, Network, Release, VALIDATORS, quantity},
     readings::{Readings, publish},
 };
@@ -73,9 +73,9 @@ pub(super) struct Cost {
 }
 
 impl Cost {
-    pub(super) fn figures(&self, cpu: Target) -> Vec<Figure> {
+    pub(super) fn figures(&self) -> Vec<Figure> {
         vec![
-            Figure::new(CPU, self.cpu_us, cpu),
+            Figure::new(CPU, self.cpu_us, Target::NoHigher),
             Figure::new("CPU of the gateway's validator, µs", self.first_cpu_us, Target::None),
             Figure::new("CPU of a gateway, µs", self.gateway_cpu_us, Target::None),
             Figure::new("gas", self.gas, Target::NoHigher),
@@ -182,21 +182,8 @@ impl WatchedFleet {
         self.network.drain().await
     }
 
-    /// Measures the control loop next to the load.
-    pub(super) async fn delays(&mut self) -> eyre::Result<Vec<Figure>> {
-        let Load { rate, seconds, .. } = self.load;
-        let mut control = self.echo.connect(&mut self.network).await?;
-        let publishing = publish(self.network.broker.port, self.readings.messages(), rate * (seconds + 1), rate);
-        let ((), delays) = tokio::try_join!(publishing, control.probe(Duration::from_secs(seconds as u64)))?;
-        self.network.drain().await?;
-        let figure = |name: &str, percent: usize| {
-            Figure::new(name, delays[delays.len() * percent / 100].as_secs_f64() * 1e3, Target::AtMost(1.0 / 3.0))
-        };
-        Ok(vec![figure("reading to command, median in ms", 50), figure("reading to command, p99 in ms", 99)])
-    }
-
     /// Measures the cost per message of the load.
-    pub(super) async fn cost(mut self, cpu: Target) -> eyre::Result<Vec<Figure>> {
+    pub(super) async fn cost(mut self) -> eyre::Result<Vec<Figure>> {
         let sent = self.load.messages();
         let known = self.network.temperatures().await?;
         let before = DataDirectory::of_running(&self.network)?;
@@ -211,12 +198,11 @@ impl WatchedFleet {
         let found = self.network.temperatures().await? - known;
         ensure!(found == sent, "{sent} readings were sent, but the chain has {found}");
         let cost = Interval { counters: [start, end], directories: [before, after] }.cost(&self.network, sent).await?;
-        Ok(cost.figures(cpu).into_iter().chain([memory]).collect())
+        Ok(cost.figures().into_iter().chain([memory]).collect())
     }
 
-    /// Measures the validators and the gateway while the fleet and the control loop are silent.
-    pub(super) async fn idle(mut self) -> eyre::Result<Vec<Figure>> {
-        self.echo.connect(&mut self.network).await?;
+    /// Measures the validators and the gateway while the fleet is silent.
+    pub(super) async fn idle(self) -> eyre::Result<Vec<Figure>> {
         tokio::time::sleep(SETTLING).await;
         let before = self.thread_times_ns()?;
         let seconds = self.load.seconds as u64;

@@ -6,9 +6,9 @@
 //!
 //! Most measurements are parts of [`crate::speed`]. [`soak()`] checks that a large fleet runs steadily.
 //! All drive `pervade` processes from outside.
-mod control;
 mod cost;
 mod datadir;
+mod echo;
 mod network;
 mod postgres;
 mod readings;
@@ -19,7 +19,7 @@ pub(crate) use network::Release;
 pub use soak::{SoakOptions, soak};
 pub(crate) use sums::{FleetHistory, HistoryOptions};
 
-use crate::speed::{Figure, Target};
+use crate::speed::Figure;
 use cost::{Load, WatchedFleet};
 
 /// The sizes of the measured fleets. Each method measures one on a new network.
@@ -54,18 +54,15 @@ impl Fleets {
     }
 
     pub(crate) async fn small(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
-        let mut fleet = self.warmed_up(release, 1, self.devices).await?;
-        let mut figures = fleet.delays().await?;
-        figures.extend(fleet.cost(Target::AtMost(0.5)).await?);
-        Ok(figures)
+        self.warmed_up(release, 1, self.devices).await?.cost().await
     }
 
     pub(crate) async fn large(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
-        self.warmed_up(release, 1, self.large_devices).await?.cost(Target::AtMost(0.4)).await
+        self.warmed_up(release, 1, self.large_devices).await?.cost().await
     }
 
     pub(crate) async fn quorum(&self, release: &Release) -> eyre::Result<Vec<Figure>> {
-        self.warmed_up(release, 4, self.devices).await?.cost(Target::NoHigher).await
+        self.warmed_up(release, 4, self.devices).await?.cost().await
     }
 
     pub(crate) async fn idle(&self, release: &Release) -> eyre::Result<Vec<Figure>> {

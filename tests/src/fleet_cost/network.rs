@@ -1,5 +1,5 @@
 //! Starts a broker, validators and gateways, and enrolls a fleet, using only the command line.
-use super::{control::echo_address, cost::Load};
+use super::{cost::Load, echo::echo_address};
 use crate::{
     gateway::{Mosquitto, allow, gateway_key, large_budget, write_gateway},
     harness::{Rpc, free_port_range, parse_quantity},
@@ -20,7 +20,7 @@ use tempfile::TempDir;
 pub(super) const VALIDATORS: u16 = 4;
 pub(super) const TEMPERATURE: &str = "http://qudt.org/vocab/quantitykind/Temperature";
 const HUMIDITY: &str = "http://qudt.org/vocab/quantitykind/RelativeHumidity";
-pub(super) const PRESSURE: &str = "http://qudt.org/vocab/quantitykind/AtmosphericPressure";
+const PRESSURE: &str = "http://qudt.org/vocab/quantitykind/AtmosphericPressure";
 const FLEET: &str = "urn:example:room:{{NAME}}";
 const BROKER_HOST: &str = "broker.example";
 pub(super) const HOUR_MS: u64 = 3_600_000;
@@ -34,7 +34,7 @@ const QUIET: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub(crate) struct Release {
     pub(super) binary: PathBuf,
-    /// Whether the control loop is urgent, and the fleet stores no latest values.
+    /// Whether the fleet stores no latest values.
     pub(super) is_tuned: bool,
 }
 
@@ -104,7 +104,6 @@ impl Network {
         init += &format!(" --validators {validators}");
         init.extend(load.empty_block_period_ms.map(|period| format!(" --empty-block-period-ms {period}")));
         output(release.command(directory.path()).args(init.split(' ')))?;
-        // Nagle's algorithm would add to the delays that are measured next to a public fleet.
         let broker = Mosquitto::with_settings(directory.path(), "set_tcp_nodelay true\n")?;
         let rpc = Rpc::new(url(port + VALIDATORS + validators - 1));
         let block_period = Duration::from_millis(block_period_ms);
@@ -188,7 +187,7 @@ impl Network {
     }
 
     /// Returns the broker's URL in Thing Descriptions.
-    pub(super) fn broker_url(&self) -> String {
+    fn broker_url(&self) -> String {
         format!("mqtt://{BROKER_HOST}:{}", self.broker.port)
     }
 

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     harness::pervade_binary,
     load::{reset_peak, usage_of},
-    speed::{Figure, Target},
+    speed::Figure,
 };
 use alloy_primitives::Bytes;
 use alloy_sol_types::SolEvent;
@@ -91,7 +91,7 @@ pub async fn soak(options: &SoakOptions) -> eyre::Result<()> {
         sum(&samples[samples.len() - window..]) / sum(&samples[half - window..half])
     };
     let growth = (0..samples[0].memory_mib.len()).map(growth_of).fold(0.0, f64::max);
-    for Figure { name, value, .. } in cost.figures(Target::None) {
+    for Figure { name, value, .. } in cost.figures() {
         println!("{name:36}{value:>12.3}");
     }
     println!("peak memory {peak_mib:.0} MiB, {:+.1}% in the second half", (growth - 1.0) * 100.0);

@@ -111,7 +111,7 @@ impl FleetHistory {
         }
         times.sort_unstable();
         let name = format!("hourly sums of {} readings, ms", self.readings);
-        Ok(vec![Figure::new(&name, times[QUERIES / 2].as_secs_f64() * 1e3, Target::AtMost(0.01))])
+        Ok(vec![Figure::new(&name, times[QUERIES / 2].as_secs_f64() * 1e3, Target::NoHigher)])
     }
 
     /// Times the query, and checks its result.

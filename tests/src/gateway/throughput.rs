@@ -50,8 +50,8 @@ pub struct ThroughputOptions {
     /// Number of messages of each kind
     #[arg(long, default_value_t = 40_000)]
     pub messages: u64,
-    /// Number of devices in the fleet with gateway-attested messages; 0 measures only signed messages
-    #[arg(long, default_value_t = 10_000)]
+    /// Number of devices in the fleet with gateway-attested messages
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub devices: u64,
     /// Number of requests, which are sent sequentially
     #[arg(long, default_value_t = 50)]
@@ -124,7 +124,7 @@ impl fmt::Display for ThroughputReport {
 pub async fn throughput(dir: &Path, options: ThroughputOptions) -> eyre::Result<ThroughputReport> {
     let ThroughputOptions { messages: count, devices, .. } = options;
     let mut messages = vec![("signed, from one device".to_owned(), signed(&dir.join("signed"), count).await?)];
-    for devices in [1, devices].into_iter().filter(|_| devices > 0) {
+    for devices in [1, devices] {
         let measured = attested(&dir.join(format!("attested-{}", messages.len())), count, devices).await?;
         messages.push((format!("gateway-attested, from a fleet of {devices}"), measured));
     }

@@ -27,8 +27,6 @@ pub struct NodeOptions {
     args: Vec<OsString>,
     env: Vec<(OsString, OsString)>,
     working_dir: Option<PathBuf>,
-    /// A binary to run instead of the one under test.
-    binary: Option<PathBuf>,
     /// The network namespace to run in, and the node's IP address there.
     namespace: Option<(String, String)>,
     log: PathBuf,
@@ -60,13 +58,8 @@ impl NodeOptions {
         self.arg("--http.addr").arg("0.0.0.0").arg("--ws.addr").arg("0.0.0.0")
     }
 
-    /// Runs a different binary, such as an older version.
-    pub fn binary(self, binary: &Path) -> Self {
-        Self { binary: Some(binary.to_owned()), ..self }
-    }
-
     fn command(&self) -> eyre::Result<Command> {
-        let binary = self.binary.clone().map_or_else(pervade_binary, Ok)?;
+        let binary = pervade_binary()?;
         let mut command = match &self.namespace {
             None => Command::new(binary),
             Some((name, _)) => {
@@ -83,15 +76,7 @@ impl NodeOptions {
 
     fn new(datadir: &Path) -> Self {
         let log = datadir.with_extension("log");
-        Self {
-            datadir: datadir.to_owned(),
-            args: Vec::new(),
-            env: Vec::new(),
-            working_dir: None,
-            binary: None,
-            namespace: None,
-            log,
-        }
+        Self { datadir: datadir.to_owned(), args: Vec::new(), env: Vec::new(), working_dir: None, namespace: None, log }
     }
 
     /// Adds a command line argument.

@@ -1,7 +1,7 @@
-//! The benchmarks behind the Performance page of the book.
+//! The benchmarks that compare Pervade with PostgreSQL and anvil. `tests/users` has those of `make bench`.
 //!
-//! [`measure`] runs fleets, reads and transfers against the current binary, an older one, and PostgreSQL or anvil in
-//! turn. [`scaling`] shows how the cost of a block grows with the number of validators and their distance.
+//! [`measure`] runs fleets, reads and transfers against the current binary, a baseline, and PostgreSQL or anvil in
+//! turn. [`scaling`] shows how the latency of a block grows with the number of validators and their distance.
 mod delays;
 mod scaling;
 mod table;
@@ -10,15 +10,14 @@ pub use scaling::{ScalingOptions, scaling};
 pub(crate) use table::{Figure, Target};
 
 use crate::{
-    cluster::LocalCluster,
     fleet_cost::{FleetHistory, Fleets, HistoryOptions, Release},
-    harness::pervade_binary,
-    load::{LoadOptions, Program, Read, ReadLoad, ServerOptions, ServerUnderTest, receipt_latency_p99, run, usage_of},
+    harness::{pervade_binary, require_optimized},
+    load::{LoadOptions, Program, Read, ReadLoad, ServerOptions, ServerUnderTest, receipt_latency_p99, run},
 };
 use eyre::{WrapErr, ensure};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::Duration,
 };
 use table::{Results, Subject};
@@ -26,10 +25,6 @@ use tokio::runtime::Runtime;
 
 /// The block gas limit of a single node.
 const GAS_LIMIT: u64 = 1_000_000_000;
-/// The block period of the four validators, in milliseconds.
-const CLUSTER_PERIOD_MS: u64 = 200;
-/// The maximum wait for a block.
-const BLOCK_MAX: Duration = Duration::from_secs(120);
 /// The duration of a latency measurement, as a multiple of the duration of a read measurement.
 const LATENCY_TIMES: u64 = 3;
 
@@ -39,7 +34,7 @@ pub struct SpeedOptions {
     /// Anvil binary to compare reads and transfers with
     #[arg(long, value_name = "FILE")]
     anvil: Option<PathBuf>,
-    /// Older `pervade` binary to compare with. Without it, the targets that refer to it are not checked
+    /// Another `pervade` binary to compare with. Without it, the targets that refer to it are not checked
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
     /// Number of runs per program
@@ -52,12 +47,7 @@ pub struct SpeedOptions {
     #[arg(long, default_value_t = 50_000)]
     transfers: u64,
     /// Parts to run
-    #[arg(
-        long,
-        value_enum,
-        value_delimiter = ',',
-        default_value = "fleet,large,sums,idle,reads,transfers,latency,cluster"
-    )]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "fleet,large,sums,idle,reads,transfers,latency")]
     only: Vec<Part>,
     /// Columns to leave out
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -71,7 +61,7 @@ pub struct SpeedOptions {
 /// A group of figures that are measured on one freshly started node or network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Part {
-    /// The time from a reading to a command, and the cost per message, of a fleet with a threshold trigger
+    /// The cost per message of a fleet with a threshold trigger
     Fleet,
     /// The cost per message of a large fleet
     Large,
@@ -87,8 +77,6 @@ enum Part {
     Transfers,
     /// The time from a transaction to its receipt on one node
     Latency,
-    /// Transfers and receipts on four validators
-    Cluster,
 }
 
 impl Part {
@@ -97,9 +85,8 @@ impl Part {
         match self {
             Self::Fleet => &[Tuned, Baseline, Current, Reference],
             Self::Large | Self::Quorum => &[Tuned, Baseline, Current],
-            Self::Idle => &[Tuned, Baseline],
             Self::Reads | Self::Transfers => &[Current, Baseline, Reference],
-            Self::Sums | Self::Latency | Self::Cluster => &[Current, Baseline],
+            Self::Idle | Self::Sums | Self::Latency => &[Current, Baseline],
         }
     }
 }
@@ -109,8 +96,9 @@ impl Part {
 /// # Errors
 /// Returns an error if a process fails, a result is wrong, or a target is missed. The other parts still run.
 pub fn measure(options: &SpeedOptions) -> eyre::Result<()> {
+    require_optimized(&pervade_binary()?)?;
     if let Some(baseline) = &options.baseline {
-        crate::harness::require_optimized(baseline)?;
+        require_optimized(baseline)?;
     }
     let mut problems = Vec::new();
     for &part in &options.only {
@@ -193,7 +181,6 @@ impl PartBench<'_> {
                 ])
             }
             Part::Latency => Ok(vec![latency(start("0")?.url(), options)?]),
-            Part::Cluster => cluster(&binary, options),
         }
     }
 }
@@ -221,32 +208,4 @@ fn transfers(url: &str, pid: u32, options: &SpeedOptions) -> LoadOptions {
 fn latency(url: &str, options: &SpeedOptions) -> eyre::Result<Figure> {
     let p99 = receipt_latency_p99(url, LATENCY_TIMES * options.seconds)?;
     Ok(Figure::new("receipt, p99 in ms", p99.as_secs_f64() * 1e3, Target::NoHigher))
-}
-
-/// Measures four validators, of which the first receives all requests.
-fn cluster(binary: &Path, options: &SpeedOptions) -> eyre::Result<Vec<Figure>> {
-    let runtime = Runtime::new()?;
-    let directory = tempfile::Builder::new().prefix("pervade-bench-").tempdir()?;
-    let mut cluster = LocalCluster::create_by(binary, directory.path(), 4, CLUSTER_PERIOD_MS)?;
-    runtime.block_on(cluster.start_all())?;
-    let first = cluster.node(0);
-    runtime.block_on(first.wait_for_height(1, BLOCK_MAX))?;
-    let receipt = latency(first.rpc.url(), options)?;
-
-    let others_cpu_s = || (1..4).map(|index| Ok(usage_of(cluster.node(index).pid())?.cpu_s)).sum::<eyre::Result<f64>>();
-    let before = others_cpu_s()?;
-    let report = run(&transfers(first.rpc.url(), first.pid(), options))?;
-    let others_cpu_s = (others_cpu_s()? - before) / 3.0;
-    let last = report.blocks.end - 1;
-    for index in 1..4 {
-        runtime.block_on(cluster.node(index).wait_for_height(last, BLOCK_MAX))?;
-    }
-    runtime.block_on(cluster.assert_same_block(last))?;
-    let each_us = |cpu_s: f64| cpu_s * 1e6 / report.count as f64;
-    Ok(vec![
-        Figure::new("transfers per second", report.rate(), Target::NoLower),
-        Figure::new("CPU of the receiving node, µs", report.cpu_s.map_or(f64::NAN, each_us), Target::NoHigher),
-        Figure::new("CPU of the other nodes, µs", each_us(others_cpu_s), Target::NoHigher),
-        receipt,
-    ])
 }

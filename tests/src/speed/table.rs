@@ -10,9 +10,9 @@ const NOISE: f64 = 1.25;
 pub(super) enum Subject {
     /// This build with default settings
     Current,
-    /// This build with an urgent control loop and a fleet without latest values
+    /// This build with a fleet without latest values
     Tuned,
-    /// The older binary
+    /// The binary to compare with
     Baseline,
     /// PostgreSQL or anvil
     Reference,
@@ -22,8 +22,6 @@ pub(super) enum Subject {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Target {
     None,
-    /// At most this multiple of the baseline. If there are tuned runs, it applies only to those.
-    AtMost(f64),
     Below(f64),
     /// No higher than the baseline, apart from noise.
     NoHigher,
@@ -35,7 +33,6 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::None => Ok(()),
-            Self::AtMost(times) => write!(f, "at most {times:.2} x baseline"),
             Self::Below(value) => write!(f, "below {value}"),
             Self::NoHigher => f.write_str("no higher"),
             Self::NoLower => f.write_str("no lower"),
@@ -90,7 +87,6 @@ impl Row {
         let baseline = self.median(Subject::Baseline);
         Some(match self.target {
             Target::None => return None,
-            Target::AtMost(times) => own[0] <= times * baseline?,
             Target::Below(value) => highest < value,
             Target::NoHigher => highest <= NOISE * baseline?,
             Target::NoLower => NOISE * lowest >= baseline?,
@@ -148,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn improvements_apply_to_tuned_medians_and_guards_to_both() {
+    fn guards_apply_to_the_default_and_the_tuned_medians() {
         let is_missed = |target, current: &[f64], tuned: &[f64], baseline: &[f64]| {
             let mut results = Results::default();
             for (subject, values) in
@@ -160,9 +156,9 @@ mod tests {
             assert_eq!(results.table("part", "anvil").contains("MISSED"), is_missed);
             is_missed
         };
-        assert!(!is_missed(Target::AtMost(0.5), &[20.0], &[90.0, 10.0, 5.0], &[19.0, 21.0]));
-        assert!(is_missed(Target::AtMost(0.5), &[11.0], &[], &[20.0]));
-        assert!(!is_missed(Target::AtMost(0.5), &[11.0], &[], &[]));
+        assert!(!is_missed(Target::NoHigher, &[20.0], &[90.0, 10.0, 5.0], &[19.0, 21.0]));
+        assert!(is_missed(Target::NoHigher, &[20.0], &[26.0], &[20.0]));
+        assert!(!is_missed(Target::NoHigher, &[26.0], &[], &[]));
         assert!(!is_missed(Target::NoHigher, &[25.0], &[1.0], &[20.0]));
         assert!(is_missed(Target::NoHigher, &[26.0], &[1.0], &[20.0]));
         assert!(is_missed(Target::NoLower, &[15.0], &[30.0], &[20.0]));

@@ -23,8 +23,10 @@ fn benchmarks_refuse_a_development_build_of_the_node() {
     let binary = pervade_binary().unwrap();
     let expected = format!("{} is a development build", binary.display());
 
-    let error = refusal(Command::new(env!("CARGO_BIN_EXE_bench")).arg("scaling").env("PERVADE_BIN", &binary));
-    assert!(error.contains(&expected), "{error}");
+    for part in ["components", "speed"] {
+        let error = refusal(Command::new(env!("CARGO_BIN_EXE_bench")).arg(part).env("PERVADE_BIN", &binary));
+        assert!(error.contains(&expected), "{error}");
+    }
 
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/site/bench.py");
     let error = refusal(Command::new("python3").arg(script).arg(&binary));
