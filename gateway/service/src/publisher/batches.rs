@@ -85,7 +85,10 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
     let numbers =
         read::<Submitted>(cx.store, SUBMITTED, &key(stream, *hash))?.map(|own| own.numbers).unwrap_or_default();
     let has_peers = batch.stream.gateways.len() > 1;
-    cx.output.is_restored |= *submitter == cx.own && numbers.is_empty();
+    if *submitter == cx.own && numbers.is_empty() {
+        cx.output.is_restored = true;
+        cx.ledger.position.intact_since_ms = cx.input.now_ms;
+    }
 
     // Only a batch that this journal has submitted has numbers. The entries of any other one are reconciled.
     for (index, entry) in batch.entries.iter().enumerate() {

@@ -8,6 +8,9 @@
 //!                                │                              └─► no answer: publish them with a flag
 //!  another one                   └─► publishes all that it has ──► assurance
 //! ```
+//!
+//! An assurance covers only the time since the other gateway has had its journal. An earlier copy may be a message that
+//! was lost with that gateway's disk, so it is published with a flag too.
 use super::{
     Context, Ingested, Input, PeerMessage,
     limits::{GRACE_MS, PAGE_ROWS, RESEND_MS, TAKEOVER_MS},
@@ -36,13 +39,21 @@ struct Promise {
     until: u64,
 }
 
+/// The last answer about a source.
+#[derive(Debug, Clone, Copy, Default)]
+struct Assurance {
+    /// The number in the inquiry.
+    number: u64,
+    /// The time before which the other gateway may have lost messages.
+    since_ms: u64,
+}
+
 /// The inquiries of one stream, by source.
 #[derive(Debug, Default)]
 pub(super) struct Inquiries {
     /// One that has gone unanswered stays, so that later copies need not wait for a gateway that is down.
     open: BTreeMap<B256, Inquiry>,
-    /// The number of the last inquiry that was answered.
-    assured: BTreeMap<B256, u64>,
+    assured: BTreeMap<B256, Assurance>,
     promises: BTreeMap<(Address, B256), Promise>,
 }
 
@@ -83,14 +94,14 @@ impl Inquiries {
         }
     }
 
-    pub(super) fn on_assurance(&mut self, source: B256, number: u64) {
+    pub(super) fn on_assurance(&mut self, source: B256, number: u64, since_ms: u64) {
         if self.open.get(&source).is_some_and(|inquiry| inquiry.number == number) {
             self.open.remove(&source);
-            self.assured.insert(source, number);
+            self.assured.insert(source, Assurance { number, since_ms });
         }
     }
 
-    /// Deletes the copies that have an answer. Returns the inquiry about the others if it is time to send one.
+    /// Resolves the copies that have an answer. Returns the inquiry about the others if it is time to send one.
     pub(super) fn ask(
         &mut self,
         cx: &mut Context<'_>,
@@ -106,8 +117,11 @@ impl Inquiries {
             if !cx.ledger.has_copies(source) {
                 continue;
             }
-            let until = if is_quorum { u64::MAX } else { self.assured.get(&source).copied().unwrap_or_default() };
-            cx.output.has_more |= cx.ledger.delete_copies(cx.store, source, until)?;
+            let Assurance { number, since_ms } = match is_quorum {
+                true => Assurance { number: u64::MAX, since_ms: 0 },
+                false => self.assured.get(&source).copied().unwrap_or_default(),
+            };
+            cx.output.has_more |= cx.ledger.resolve_copies(cx.store, source, number, since_ms)?;
             if is_quorum || !cx.ledger.has_copies(source) {
                 continue;
             }
@@ -144,6 +158,7 @@ impl Inquiries {
                 answers.entry(asker).or_default().push((source, promise.number));
             }
         }
-        Ok(answers.into_iter().map(|(asker, sources)| PeerMessage::Assurance { asker, sources }).collect())
+        let since_ms = cx.ledger.position.intact_since_ms;
+        Ok(answers.into_iter().map(|(asker, sources)| PeerMessage::Assurance { asker, since_ms, sources }).collect())
     }
 }

@@ -10,14 +10,14 @@
 //! | certain       | doubtful    | The journal entry becomes doubtful.                |
 //! | doubtful      | doubtful    | Nothing changes.                                   |
 //!
-//! A paired journal entry is settled if it was waiting before the block came, or if its content identifies it.
-//! Otherwise it stays as a copy, on which [`super::inquiries`] decides. Times never pair entries or keep them apart.
-//! They only limit how far a doubt reaches.
+//! A paired journal entry is settled if its content identifies it, or if it was waiting before the block came and its
+//! partner is not much newer. Otherwise it stays as a copy, on which [`super::inquiries`] decides. Times never pair
+//! entries or keep them apart. They only decide how far a doubt reaches.
 use super::{
     lanes::{Lane, Lanes},
     limits::{
         ABSENT_AFTER_MS, BACKLOG_MS, CURSOR_SAVE_BLOCKS, PAGE_ROWS, REMEMBERED_MAX, REMEMBERED_MS, REMEMBERED_PAUSE,
-        SOURCES_MAX, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
+        SOURCES_MAX, TAKEOVER_MS, TOLERANCE_MS, UNSUBSCRIBED_KEPT_MS,
     },
     matching::{ChainEntry, Content, Pending, REMEMBERED, Standing},
     reception::Reception,
@@ -62,6 +62,9 @@ pub(super) struct Position {
     /// The number of times that the gateway's key has been replaced.
     #[prost(uint64, tag = "6")]
     pub(super) key_changes: u64,
+    /// The time at which the journal was created or found to be restored. The gateway may have lost earlier messages.
+    #[prost(uint64, tag = "7")]
+    pub(super) intact_since_ms: u64,
 }
 
 /// The admitted entries of a thing or fleet.
@@ -124,8 +127,12 @@ impl Ledger {
     /// Loads the ledger, or creates one that begins at `start`.
     pub(super) fn open(store: &mut dyn Store, start: Start, now_ms: u64) -> Result<Self> {
         let stored = read(store, POSITION, &[])?;
-        let position =
-            stored.unwrap_or(Position { block: start.block, horizon_ms: start.time_ms, ..Position::default() });
+        let position = stored.unwrap_or(Position {
+            block: start.block,
+            horizon_ms: start.time_ms,
+            intact_since_ms: now_ms,
+            ..Position::default()
+        });
         let mut sources = BTreeMap::new();
         for row in store.rows(SOURCES, &[], None, usize::MAX)? {
             let source = B256::try_from(row.key.as_slice()).map_err(|_| JournalError::Corrupt(SOURCES.0))?;
@@ -363,7 +370,10 @@ impl Ledger {
         pending: Pending,
         published: &ChainEntry,
     ) -> Result<()> {
-        if entry.number <= self.current_until || published.identifies(entry) {
+        // A much newer partner may be the next equal message, if the other gateway has lost this one.
+        let is_concurrent =
+            entry.number <= self.current_until && published.time_ms <= entry.arrived_at_ms.saturating_add(TAKEOVER_MS);
+        if is_concurrent || published.identifies(entry) {
             return self.settle(store, entry.number, Some(published.time_ms)).map(drop);
         }
         pending.move_to(store, entry, Standing::Paired)?;
@@ -389,12 +399,28 @@ impl Ledger {
         self.remember(store, published)
     }
 
-    /// Deletes a page of a source's copies up to the number `until`. Returns whether more may be left.
-    pub(super) fn delete_copies(&mut self, store: &mut dyn Store, source: B256, until: u64) -> Result<bool> {
+    /// Deletes a page of a source's copies up to the number `until`, but keeps and flags those that may have been sent
+    /// before `since_ms`. Returns whether more may be left.
+    pub(super) fn resolve_copies(
+        &mut self,
+        store: &mut dyn Store,
+        source: B256,
+        until: u64,
+        since_ms: u64,
+    ) -> Result<bool> {
         for _ in 0..PAGE_ROWS {
             let first = Pending::first_number(store, Standing::Paired, source.as_slice(), 0)?;
             let Some(number) = first.filter(|number| *number <= until) else { return Ok(false) };
-            self.settle(store, number, None)?;
+            match store.entry(number)?.filter(|entry| entry.earliest_ms < since_ms) {
+                Some(entry) => {
+                    Pending::load(store, &entry)?.move_to(store, &entry, Standing::Doubtful)?;
+                    let state = self.source_mut(source);
+                    state.copies = state.copies.saturating_sub(1);
+                }
+                None => {
+                    self.settle(store, number, None)?;
+                }
+            }
         }
         Ok(true)
     }

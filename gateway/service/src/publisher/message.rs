@@ -17,8 +17,9 @@ pub(crate) enum PeerMessage {
     Returned,
     /// Asks whether the others have published all that they have received. Each source has a number for the answer.
     Inquiry(Vec<(B256, u64)>),
-    /// States that the sender is connected to the sources, and has published all that it had when it was asked.
-    Assurance { asker: Address, sources: Vec<(B256, u64)> },
+    /// States that the sender is connected to the sources, and has published all that it had when it was asked. It
+    /// may have lost messages before `since_ms`.
+    Assurance { asker: Address, since_ms: u64, sources: Vec<(B256, u64)> },
 }
 
 fn encode_sources(sources: &[(B256, u64)]) -> impl Iterator<Item = u8> {
@@ -44,8 +45,9 @@ impl PeerMessage {
             Self::Release => vec![5],
             Self::Returned => vec![6],
             Self::Inquiry(sources) => [7].into_iter().chain(encode_sources(sources)).collect(),
-            Self::Assurance { asker, sources } => {
-                [8].into_iter().chain(asker.into_array()).chain(encode_sources(sources)).collect()
+            Self::Assurance { asker, since_ms, sources } => {
+                let header = [8].into_iter().chain(asker.into_array()).chain(since_ms.to_be_bytes());
+                header.chain(encode_sources(sources)).collect()
             }
         };
         bytes.into()
@@ -73,7 +75,9 @@ impl PeerMessage {
             (7, rest) => Self::Inquiry(decode_sources(rest)?),
             (8, rest) => {
                 let (asker, rest) = rest.split_first_chunk::<20>()?;
-                Self::Assurance { asker: Address::new(*asker), sources: decode_sources(rest)? }
+                let (since_ms, rest) = rest.split_first_chunk::<8>()?;
+                let since_ms = u64::from_be_bytes(*since_ms);
+                Self::Assurance { asker: Address::new(*asker), since_ms, sources: decode_sources(rest)? }
             }
             _ => return None,
         })
@@ -98,8 +102,8 @@ mod tests {
             (PeerMessage::Returned, "06".to_owned()),
             (PeerMessage::Inquiry(vec![(batch, 5)]), format!("07{hash}0000000000000005")),
             (
-                PeerMessage::Assurance { asker: Address::repeat_byte(0xcc), sources: vec![(batch, 5)] },
-                format!("08{}{hash}0000000000000005", "cc".repeat(20)),
+                PeerMessage::Assurance { asker: Address::repeat_byte(0xcc), since_ms: 6, sources: vec![(batch, 5)] },
+                format!("08{}0000000000000006{hash}0000000000000005", "cc".repeat(20)),
             ),
         ] {
             let golden: Bytes = golden.parse().unwrap();

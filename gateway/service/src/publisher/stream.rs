@@ -566,9 +566,9 @@ impl StreamState {
                 }
                 return;
             }
-            PeerMessage::Assurance { asker, sources } => {
+            PeerMessage::Assurance { asker, since_ms, sources } => {
                 for (source, number) in sources.iter().filter(|_| *asker == cx.own) {
-                    self.inquiries.on_assurance(*source, *number);
+                    self.inquiries.on_assurance(*source, *number, *since_ms);
                 }
                 return;
             }

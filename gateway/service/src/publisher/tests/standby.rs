@@ -78,6 +78,34 @@ fn standby_that_has_missed_a_message_keeps_the_next_equal_one_until_that_is_on_c
 }
 
 #[test]
+fn gateway_with_a_new_journal_gives_no_assurance_for_what_it_may_have_lost() {
+    let mut world = after_a_miss();
+    world.gas_max = 0;
+    world.send(DOOR, "open");
+    world.run(500);
+    // The gateway is back in time to answer, and has nothing left to publish.
+    destroy_disk(&mut world, 0, 1_000);
+    world.gas_max = TRANSACTION_GAS_MAX;
+    world.drain(15_000);
+    assert_eq!(readings(&world), (2, 1));
+}
+
+#[test]
+fn standby_keeps_a_lost_message_although_it_misses_the_next_equal_one() {
+    let mut world = World::new(0, 2, false);
+    world.gas_max = 0;
+    world.send(DOOR, "open");
+    world.run(2_000);
+    world.crash(1, 20_000);
+    destroy_disk(&mut world, 0, 1_000);
+    world.gas_max = TRANSACTION_GAS_MAX;
+    world.run(10_000);
+    world.send_to(DOOR, "open", |gateway| gateway == 0);
+    world.drain(30_000);
+    assert_eq!(readings(&world), (2, 1));
+}
+
+#[test]
 fn gateway_that_is_not_connected_to_the_source_gives_no_assurance() {
     let mut world = after_a_miss();
     world.gateways[0].is_connected = false;

@@ -174,7 +174,7 @@ fn stores_golden_bytes() {
         format!("stream_leaders {id:x} {}", "a2".repeat(20)),
         format!("stream_pending 00{}0000000000000001 0000000000000186a0", content("overtaken")),
         format!("stream_pending 02{thing}0000000000000002 00"),
-        "stream_position  0802100218022801".to_owned(),
+        "stream_position  080210021802280138a08d06".to_owned(),
         format!("stream_remembered 00{}00000000000186a00000000000000001 00{thing}", content("new")),
         format!("stream_sources {thing} 08022220{id:x}4801"),
         format!("stream_submitted {id:x}{hash:x} 0a20{}12020102", "00".repeat(32)),

@@ -1,7 +1,7 @@
 //! A deterministic simulation of devices, a broker, gateways, the relay and the chain.
 use super::{chain::Chain, gateway::Gateway, hostile::Hostile};
 use crate::{
-    publisher::{Incoming, PeerMessage},
+    publisher::{Incoming, PeerMessage, Start, ledger::Ledger},
     rotation,
 };
 use alloy_primitives::{Address, B256, Bytes};
@@ -72,6 +72,9 @@ impl World {
         let gateway = |address| {
             let mut gateway = Gateway::new(address, START_MS);
             gateway.clock_offset_ms = random.random_range(-500..=500);
+            // The journals are older than the first messages.
+            let created_ms = START_MS - 4_000;
+            Ledger::open(&mut gateway.store, Start { block: 0, time_ms: created_ms }, created_ms).unwrap();
             gateway
         };
         let mut world = Self {
