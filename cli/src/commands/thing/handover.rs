@@ -29,6 +29,8 @@ const STEP_TIME_MAX: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(500);
 /// The amount by which the clocks of the gateways may be ahead of this host's, in seconds.
 const SKEW_SECONDS: u64 = 3;
+/// The age of a gateway's progress beyond which it has had an outage, in milliseconds.
+const BACKLOG_AGE_MS_MAX: u64 = 300_000;
 const FORCE: &str = "If no message is in transit, or a gateway is lost for good, pass --no-handover";
 
 /// Moves a thing that has readings to other gateways. The caller assigns those of a public thing afterward.
@@ -159,6 +161,19 @@ impl Handover<'_> {
     async fn await_reception(&self, gateways: &[Address], leaving: &[Address]) -> Result<(), CliError> {
         self.wait(gateways, "subscribe", |_, _| true).await?;
         let since_ms = (now() + 1 + SKEW_SECONDS) * 1_000;
+        for status in self.statuses(leaving).await? {
+            let is_behind =
+                |source: &SharedSource| since_ms.saturating_sub(source.received_until_ms) > BACKLOG_AGE_MS_MAX;
+            if status.shared.get(&self.thing).is_some_and(is_behind) {
+                let warning = format!(
+                    "{} may still be receiving a backlog. Without current timestamps, it counts a busy source as caught \
+                     up only after twice its outage. If the broker needs longer to empty its queue, stop this command \
+                     and repeat it later",
+                    status.account
+                );
+                print_field("warning", &warning);
+            }
+        }
         self.wait(gateways, "receive earlier messages", |_, source| source.received_until_ms >= since_ms).await?;
         for status in self.statuses(leaving).await? {
             if status.shared.get(&self.thing).is_some_and(|source| source.exclusive_at_ms >= since_ms) {

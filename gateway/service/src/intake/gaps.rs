@@ -4,7 +4,10 @@
 //! since the start of a gap: a period in which the gateway was down, disconnected, paused, overloaded or out of journal
 //! space, or in which the connection was silent and may have stalled.
 //!
-//! A backlog has arrived once the source has had enough time for it, or has been silent for longer than a stall.
+//! MQTT does not say where a backlog ends. It has arrived once the source has had enough time for it, or has been silent
+//! for longer than a stall. Timestamps give an earlier proof: a queue keeps its order, so nothing old follows a
+//! message that was measured a moment ago.
+use pervade_contracts::Rules;
 
 /// The longest delay that does not count as a gap, in milliseconds.
 pub(super) const DELAY_MS_MAX: u64 = 2_000;
@@ -14,6 +17,12 @@ const ACKNOWLEDGMENT_MS_MAX: u64 = 1_000;
 pub(super) const STALL_MS_MAX: u64 = 60_000;
 /// The time that a backlog may take to arrive, as a multiple of the length of its gap.
 const CATCH_UP_FACTOR: u64 = 2;
+/// The amount by which a device's clock may be ahead. The chain rejects the readings of one that is further ahead.
+pub(super) const AHEAD_MS_MAX: u64 = Rules::LATEST.limits.observed_ahead_ms_max;
+/// The longest time for which a message can have waited if its timestamp is within that amount of its arrival.
+const FRESH_AGE_MS_MAX: u64 = 2 * AHEAD_MS_MAX;
+/// The time for which all sampled messages must be that fresh, so that a few wrong clocks prove nothing.
+const FRESH_PERIOD_MS: u64 = 60_000;
 /// The time without an interruption after which a source that is never silent counts as drained, in milliseconds.
 const DRAIN_MS_MAX: u64 = 600_000;
 
@@ -26,6 +35,8 @@ struct Gap {
     /// The remaining silence that may be a stall within the backlog. Each silence uses some of it, so that the messages
     /// of a periodic source do not count as a backlog for long.
     stall_ms: u64,
+    /// The time since which all sampled messages have been fresh.
+    fresh_since_ms: Option<u64>,
 }
 
 /// The gaps of one subscription. All times are in Unix milliseconds.
@@ -47,7 +58,8 @@ pub(crate) struct Gaps {
 impl Gaps {
     /// Starts with a gap since `complete_until_ms`, which is 0 if the subscription has never had a message.
     pub(crate) fn new(complete_until_ms: u64, now_ms: u64) -> Self {
-        let gap = Some(Gap { start_ms: complete_until_ms, caught_up_ms: None, stall_ms: STALL_MS_MAX });
+        let gap =
+            Some(Gap { start_ms: complete_until_ms, caught_up_ms: None, stall_ms: STALL_MS_MAX, fresh_since_ms: None });
         Self { gap, received_ms: 0, running_ms: now_ms, interrupted_ms: now_ms, disconnected_ms: now_ms, session_ms: 0 }
     }
 
@@ -78,7 +90,7 @@ impl Gaps {
     /// Opens or extends the gap, and allows its backlog to stall for another `stall_ms`.
     fn interrupt(&mut self, stall_ms: u64, now_ms: u64) {
         let stall_ms = self.gap.map_or(0, |gap| gap.stall_ms).saturating_add(stall_ms).min(STALL_MS_MAX);
-        self.gap = Some(Gap { start_ms: self.complete_until_ms(), caught_up_ms: None, stall_ms });
+        self.gap = Some(Gap { start_ms: self.complete_until_ms(), caught_up_ms: None, stall_ms, fresh_since_ms: None });
         self.interrupted_ms = now_ms;
         self.running_ms = now_ms;
     }
@@ -115,6 +127,26 @@ impl Gaps {
         let is_unused = self.received_ms.max(self.complete_until_ms()) == 0;
         self.gap.take_if(|gap| silence_ms >= DELAY_MS_MAX && (is_unused || silence_ms >= gap.stall_ms));
         self.running_ms = now_ms;
+    }
+
+    /// Returns whether the next message's timestamp could shorten the gap. Reading it is costly, so only the first
+    /// message of each second is sampled.
+    pub(super) fn wants_own_time(&self, arrived_ms: u64) -> bool {
+        let is_long = |gap: Gap| arrived_ms.saturating_sub(gap.start_ms) > FRESH_AGE_MS_MAX;
+        self.gap.is_some_and(is_long) && arrived_ms / 1_000 != self.received_ms / 1_000
+    }
+
+    /// Records the timestamp of the last message, or that it has none.
+    pub(super) fn on_own_time(&mut self, own_ms: Option<u64>, arrived_ms: u64) {
+        let Some(gap) = &mut self.gap else { return };
+        let is_fresh = own_ms.is_some_and(|own_ms| own_ms.abs_diff(arrived_ms) <= AHEAD_MS_MAX);
+        gap.fresh_since_ms = is_fresh.then_some(gap.fresh_since_ms.unwrap_or(arrived_ms));
+        if gap.fresh_since_ms.is_some_and(|since_ms| arrived_ms.saturating_sub(since_ms) >= FRESH_PERIOD_MS) {
+            // What remains of the backlog is that of a short gap.
+            let caught_up_ms = arrived_ms.saturating_add(CATCH_UP_FACTOR * FRESH_AGE_MS_MAX);
+            gap.start_ms = gap.start_ms.max(arrived_ms.saturating_sub(FRESH_AGE_MS_MAX));
+            gap.caught_up_ms = gap.caught_up_ms.map(|time_ms| time_ms.min(caught_up_ms));
+        }
     }
 
     /// Records a message and returns the earliest time at which the source can have had it.
@@ -176,6 +208,40 @@ mod tests {
             let caught_up = resumed + CATCH_UP_FACTOR * (resumed - start);
             assert_eq!(stream(&mut gaps, resumed, caught_up - 100), start);
             assert_eq!(stream(&mut gaps, caught_up, caught_up), caught_up - 100 - DELAY_MS_MAX);
+        }
+    }
+
+    #[test]
+    fn timestamps_end_the_backlog_of_a_long_outage_once_all_are_fresh() {
+        /// Receives ten messages a second, and returns the time up to which the source is complete.
+        fn receive(gaps: &mut Gaps, times: std::ops::RangeInclusive<u64>, own_ms: impl Fn(u64) -> Option<u64>) -> u64 {
+            for now in times.step_by(100) {
+                let is_sampled = gaps.wants_own_time(now);
+                gaps.on_message(now, now);
+                if is_sampled {
+                    gaps.on_own_time(own_ms(now), now);
+                }
+            }
+            gaps.complete_until_ms()
+        }
+
+        let proven = START + FRESH_PERIOD_MS;
+        let mut gaps = Gaps::new(1, START);
+        assert_eq!(receive(&mut gaps, START..=proven - 100, |now| Some(now - AHEAD_MS_MAX)), 1);
+        assert_eq!(receive(&mut gaps, proven..=proven, Some), proven - FRESH_AGE_MS_MAX);
+        let ended = proven + CATCH_UP_FACTOR * FRESH_AGE_MS_MAX;
+        assert_eq!(receive(&mut gaps, proven + 100..=ended, Some), ended - DELAY_MS_MAX);
+
+        // These are a backlog that only keeps pace with its devices, a wrong clock, payloads without timestamps, and a
+        // backlog in which some clocks are ahead.
+        let unproven: [fn(u64) -> Option<u64>; 4] = [
+            |now| Some(now - AHEAD_MS_MAX - 1),
+            |now| Some(now + AHEAD_MS_MAX + 1),
+            |_| None,
+            |now| Some(if now.is_multiple_of(10_000) { 1 } else { now }),
+        ];
+        for own_ms in unproven {
+            assert_eq!(receive(&mut Gaps::new(1, START), START..=ended, own_ms), 1);
         }
     }
 

@@ -43,7 +43,7 @@ use pervade_journal::{
 };
 use pervade_private_store::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
-use repeats::{Repeats, has_own_time};
+use repeats::{Repeats, own_time_ms};
 use std::{
     ops::Range,
     sync::{
@@ -305,8 +305,9 @@ impl Intake {
         let is_compared = self.feed.has_peers.load(Ordering::Relaxed)
             && converted.kind == EntryKind::Unsigned
             && message.presence.is_none();
-        let is_unique =
-            is_compared && (is_uplink(&message) || has_own_time(&self.feed, &converted.payload, arrived_ms));
+        let is_sampled = self.gaps.wants_own_time(arrived_ms) && message.presence.is_none();
+        let own_ms = if is_compared || is_sampled { self.own_time_ms(&converted, arrived_ms) } else { None };
+        let is_unique = is_compared && (is_uplink(&message) || own_ms.is_some());
         let is_quorum = is_compared && self.feed.needs_quorum.load(Ordering::Relaxed);
         let is_repeat = match is_quorum {
             true => !self.repeats.insert(delivered.digest),
@@ -322,6 +323,9 @@ impl Intake {
             self.gaps.on_interruption(now_ms);
         }
         let earliest_ms = self.gaps.on_message(arrived_ms, now_ms);
+        if is_sampled {
+            self.gaps.on_own_time(own_ms, arrived_ms);
+        }
         // A restored journal lacks receipts. Public messages are compared with the chain, but private ones cannot be.
         let may_repeat = message.identity.is_redelivered || matches!(message.identity.id, MessageId::Offset(_));
         let is_unproven = verdict == DeliveryStatus::New && may_repeat && self.feed.private.is_some();
@@ -393,6 +397,14 @@ impl Intake {
         }
         if self.feed.is_urgent.load(Ordering::Relaxed) {
             self.to.journal.hurry();
+        }
+    }
+
+    /// Returns the time that a device has put into its signature or its payload.
+    fn own_time_ms(&self, entry: &JournaledMessage, arrived_ms: u64) -> Option<u64> {
+        match entry.kind {
+            EntryKind::Signed => envelope::read(&entry.payload, entry.thing).ok().map(|signed| signed.observedAtMs),
+            _ => own_time_ms(&self.feed, &entry.payload, arrived_ms),
         }
     }
 

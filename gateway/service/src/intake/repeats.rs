@@ -9,15 +9,16 @@ use schnellru::{ByLength, LruMap};
 /// The number of a subscription's different messages that are remembered.
 pub(super) const REMEMBERED_MAX: u32 = 4_096;
 
-/// Returns whether a payload dates all of its readings, so that an equal payload is the same measurement.
-pub(super) fn has_own_time(feed: &Feed, payload: &[u8], arrived_ms: u64) -> bool {
-    let Some(mapping) = feed.decoder.get() else { return false };
+/// Returns the time of a payload's newest reading, if the payload dates all of them. An equal payload is then the same
+/// measurement.
+pub(super) fn own_time_ms(feed: &Feed, payload: &[u8], arrived_ms: u64) -> Option<u64> {
+    let mapping = feed.decoder.get()?;
     let [now, later] = [arrived_ms, arrived_ms + 1_000].map(|ms| {
         let decoded =
             mapping.read_message(feed.source, payload, EventTime::of_message(ms, ms), &mut WorkCounter::default());
         decoded.map(|decoded| decoded.observations).unwrap_or_default()
     });
-    !now.is_empty() && now == later
+    now.iter().map(|observation| observation.time_ms).max().filter(|_| now == later)
 }
 
 /// The hashes of the recent messages, with their devices.
@@ -43,7 +44,7 @@ impl Repeats {
         }) {
             return !self.insert(digest);
         }
-        feed.drops_repeats && !self.insert(digest) && has_own_time(feed, payload, arrived_ms)
+        feed.drops_repeats && !self.insert(digest) && own_time_ms(feed, payload, arrived_ms).is_some()
     }
 
     /// Remembers a message, and returns whether it is new.
