@@ -361,10 +361,13 @@ class Sinks(unittest.TestCase):
         self.once(url, *arguments)
         self.assertEqual(accepted, [(reading.id, reading.id in refused) for reading in self.expected])
         self.assertEqual(omitted.read_text().split(), list(refused))
-        self.assertEqual(self.node.sink_status("small").get("problem"), "rejected")
+        held = self.node.sink_status("small-omitted")
+        first_block = int(self.expected[1].id.split("-")[0])
+        self.assertEqual((held["problem"], held["nextBlock"]), ("rejected", hex(first_block)))
+        self.assertIsNone(self.node.sink_status("small").get("problem"))
         omitted.unlink()
         self.once(url, *arguments)
-        self.assertIsNone(self.node.sink_status("small").get("problem"))
+        self.assertEqual(self.node.sink_status("small-omitted"), {})
 
     def test_exports_have_the_readings_of_the_period(self):
         self.node.run("readings", "export", "all.jsonl")

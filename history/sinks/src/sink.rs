@@ -11,7 +11,9 @@ use crate::{
 use alloy_primitives::{B256, U64};
 use futures_util::future::BoxFuture;
 use pervade_client::ClientError;
-use pervade_rpc_types::{ARCHIVE_SINK, EventFilter, EventKind, SinkProblem, SinkReport, check_sink_name};
+use pervade_rpc_types::{
+    ARCHIVE_SINK, EventFilter, EventKind, SINK_NAME_BYTES_MAX, SinkProblem, SinkReport, check_sink_name,
+};
 use serde_json::json;
 use std::{
     path::Path,
@@ -36,6 +38,8 @@ const LOG_PERIOD: Duration = Duration::from_secs(300);
 const HOLD_ATTEMPTS_MAX: usize = 8;
 /// The JSON-RPC error code of a method that the API key does not allow.
 const UNAUTHORIZED: i32 = 4_100;
+/// The suffix of the name under which the node holds the blocks of a sink's omitted events.
+const OMITTED_SUFFIX: &str = "-omitted";
 
 /// A filter and a target.
 pub struct Sink {
@@ -53,8 +57,11 @@ pub struct Sink {
     next_block: Option<u64>,
     /// The error since which nothing has been delivered, and the time at which it was last logged.
     failure: Option<(SinkError, Instant)>,
-    /// Whether the target has refused events that the operator has not dealt with yet.
-    has_omissions: bool,
+    /// The first block with an event that the target has refused, and that the operator has not dealt with yet. It is
+    /// known once `next_block` is.
+    first_omitted: Option<u64>,
+    /// Whether the node may hold blocks for omitted events, possibly since an earlier run.
+    may_hold_omitted: bool,
     retry_delay: Duration,
 }
 
@@ -69,6 +76,12 @@ impl Sink {
         check_sink_name(&name).map_err(|rule| SinkError::config(format!("--name: {rule}")))?;
         if name == ARCHIVE_SINK {
             return Err(SinkError::config("--name: archive is reserved for pervade-archiver; choose another name"));
+        }
+        let can_omit = destination.can_omit();
+        if can_omit && (name.ends_with(OMITTED_SUFFIX) || name.len() + OMITTED_SUFFIX.len() > SINK_NAME_BYTES_MAX) {
+            let most = SINK_NAME_BYTES_MAX - OMITTED_SUFFIX.len();
+            let rule = format!("a webhook's name has at most {most} characters, and does not end in {OMITTED_SUFFIX}");
+            return Err(SinkError::config(format!("--name: {rule}")));
         }
         if destination.needs_cursor_file() && config.cursor.is_none() {
             let missing = || SinkError::config("--cursor: name a file in which the sink can keep its position");
@@ -85,7 +98,8 @@ impl Sink {
             last_report: None,
             next_block: None,
             failure: None,
-            has_omissions: false,
+            first_omitted: None,
+            may_hold_omitted: can_omit,
             retry_delay: RETRY_DELAY_MIN,
         })
     }
@@ -148,8 +162,8 @@ impl Sink {
         let filter = EventFilter { kinds, to_block: last.map(U64::from), limit, private, ..filter };
 
         loop {
+            self.first_omitted = target.first_omitted_block();
             let from = self.start(&**node, &mut *target, genesis_hash).await?;
-            self.has_omissions = target.has_omissions();
             self.report(&**node, Some(from.first_block())).await;
             if last.is_some_and(|last| from.first_block() > last) {
                 return Ok(());
@@ -182,7 +196,7 @@ impl Sink {
                         break;
                     }
                 }
-                self.has_omissions = target.has_omissions();
+                self.first_omitted = target.first_omitted_block();
                 self.note_progress(&**node, target.cursor()).await;
             }
         }
@@ -238,16 +252,36 @@ impl Sink {
         }
     }
 
+    /// Reports the omitted events as a sink of their own that is stuck at the first one, so the node holds their blocks
+    /// and alerts as for any other. Returns `false` if there are such events, and the node has not taken that report.
+    async fn hold_omitted(&mut self, node: &dyn NodeClient) -> bool {
+        let forget = self.first_omitted.is_none();
+        if forget && !self.may_hold_omitted {
+            return true;
+        }
+        let name = format!("{}{OMITTED_SUFFIX}", self.name);
+        let next_block = self.first_omitted.map(U64::from);
+        let report = SinkReport { name, next_block, problem: Some(SinkProblem::Rejected), forget };
+        let result = call::<bool>(node, "pervade_submitSinkStatus", json!([report])).await;
+        // The node refuses to forget a name that it does not have.
+        self.may_hold_omitted = !forget || matches!(result, Err(ClientError::Transport { .. }));
+        forget || result.is_ok()
+    }
+
     /// Sends the position and the current problem to the node. Delivery does not depend on it.
     async fn report(&mut self, node: &dyn NodeClient, next_block: Option<u64>) {
         if !self.is_registered {
             return;
         }
         let problem = self.failure.as_ref().map(|(error, _)| error.problem);
-        let problem = problem.or(self.has_omissions.then_some(SinkProblem::Rejected));
         self.next_block = next_block.or(self.next_block);
-        let report =
+        let mut report =
             SinkReport { name: self.name.clone(), next_block: self.next_block.map(U64::from), problem, forget: false };
+        if self.next_block.is_some() && !self.hold_omitted(node).await {
+            // The sink's own position must not release those blocks meanwhile.
+            report.next_block = report.next_block.min(self.first_omitted.map(U64::from));
+            report.problem = problem.or(Some(SinkProblem::Rejected));
+        }
         self.last_report = Some(Instant::now());
         match call::<bool>(node, "pervade_submitSinkStatus", json!([report])).await {
             // Reading from the node fails too, and logs the error.
@@ -310,6 +344,39 @@ mod tests {
         let config =
             SinkConfig { url: "postgres://db/erp".into(), name: Some("archive".into()), ..SinkConfig::default() };
         assert!(Sink::new(config, None).err().unwrap().detail.contains("reserved"));
+    }
+
+    fn webhook(name: &str) -> Result<Sink, SinkError> {
+        let name = Some(name.to_owned());
+        let config = SinkConfig { url: "https://erp".into(), name, secret: Some("s".into()), ..SinkConfig::default() };
+        Sink::new(config, Some(Path::new("sinks")))
+    }
+
+    #[test]
+    fn a_webhooks_name_leaves_room_for_its_omitted_events() {
+        let names = ["a".repeat(55), "a".repeat(56), "erp-omitted".to_owned()];
+        assert_eq!(names.map(|name| webhook(&name).is_ok()), [true, false, false]);
+    }
+
+    #[tokio::test]
+    async fn omitted_events_hold_their_blocks_until_the_operator_has_dealt_with_them() {
+        let mut sink = webhook("erp").unwrap();
+        let (sender, mut calls) = mpsc::channel(2);
+        let node = MockNode(sender);
+        let steps = [
+            // A sink that cannot open its cursor does not know of any, and must release nothing.
+            (None, None, json!([["erp", null, false]])),
+            (Some(5), Some(9), json!([["erp-omitted", "0x5", false], ["erp", "0x9", false]])),
+            (None, Some(10), json!([["erp-omitted", null, true], ["erp", "0xa", false]])),
+            (None, Some(11), json!([["erp", "0xb", false]])),
+        ];
+        for (first_omitted, next_block, expected) in steps {
+            sink.first_omitted = first_omitted;
+            sink.report(&node, next_block).await;
+            let reports = std::iter::from_fn(|| calls.try_recv().ok());
+            let reports = reports.map(|it| json!([it[0]["name"], it[0]["nextBlock"], it[0]["forget"]]));
+            assert_eq!(reports.collect::<Value>(), expected);
+        }
     }
 
     #[tokio::test]

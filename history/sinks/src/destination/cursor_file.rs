@@ -13,6 +13,7 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
+    sync::atomic::{AtomicU64, Ordering},
 };
 
 const VERSION: u32 = 1;
@@ -31,6 +32,8 @@ pub(super) struct CursorFile {
     path: PathBuf,
     genesis_hash: B256,
     next: Option<Cursor>,
+    /// The first block with an omitted event, or `u64::MAX` if there is none.
+    first_omitted: AtomicU64,
     _lock: File,
 }
 
@@ -40,7 +43,15 @@ impl CursorFile {
         let lock = File::create(&lock_path).map_err(SinkError::file(&lock_path))?;
         lock.try_lock().map_err(|_| SinkError::file(path)("another sink is using this cursor"))?;
         let next = read_cursor(path, genesis_hash)?;
-        Ok(Self { path: path.to_owned(), genesis_hash, next, _lock: lock })
+        let omissions = omissions_of(path);
+        let listed = match fs::read_to_string(&omissions) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            text => text.map_err(SinkError::file(&omissions))?,
+        };
+        // The cursor has not passed an event whose line a crash has cut off.
+        let blocks = listed.lines().filter_map(|line| line.parse::<EventId>().ok()).map(|id| id.block);
+        let first_omitted = AtomicU64::new(blocks.min().unwrap_or(u64::MAX));
+        Ok(Self { path: path.to_owned(), genesis_hash, next, first_omitted, _lock: lock })
     }
 
     pub(super) fn next(&self) -> Option<Cursor> {
@@ -49,11 +60,20 @@ impl CursorFile {
 
     /// Returns the file that lists the omitted events. The operator deletes it once they have been dealt with.
     pub(super) fn omissions(&self) -> PathBuf {
-        self.path.with_added_extension("omitted")
+        omissions_of(&self.path)
+    }
+
+    /// Returns the first block with an omitted event, unless the operator has deleted their list.
+    pub(super) fn first_omitted_block(&self) -> Option<u64> {
+        if self.omissions().try_exists().is_ok_and(|exists| !exists) {
+            self.first_omitted.store(u64::MAX, Ordering::Relaxed);
+        }
+        Some(self.first_omitted.load(Ordering::Relaxed)).filter(|block| *block != u64::MAX)
     }
 
     /// Durably lists an event that the cursor may pass although the target has refused it.
     pub(super) async fn note_omission(&self, id: EventId) -> Result<(), SinkError> {
+        self.first_omitted.fetch_min(id.block, Ordering::Relaxed);
         let path = self.omissions();
         let written = tokio::task::spawn_blocking(move || append(&path, &format!("{id}\n"))).await;
         written.unwrap_or_else(|error| Err(error.into())).map_err(SinkError::file(&self.omissions()))
@@ -102,6 +122,10 @@ pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, Si
     })
 }
 
+fn omissions_of(cursor: &Path) -> PathBuf {
+    cursor.with_added_extension("omitted")
+}
+
 fn append(path: &Path, line: &str) -> io::Result<()> {
     let mut file = File::options().append(true).create(true).open(path)?;
     file.write_all(line.as_bytes())?;
@@ -129,6 +153,22 @@ mod tests {
         assert_eq!(open().next(), Some(cursor(9, 5)));
         open().save_within(&Batch::empty(B256::ZERO, cursor(12, 5)), at(10)).await.unwrap();
         assert_eq!(open().next().unwrap().to_string(), format!("{} 1@{} 7@{}", at(10), at(2), at(5)));
+    }
+
+    #[tokio::test]
+    async fn knows_the_first_omitted_block_until_the_list_is_deleted() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || CursorFile::open(&directory.path().join("erp.cursor"), B256::ZERO).unwrap();
+        assert_eq!(open().first_omitted_block(), None);
+        for block in [9, 7, 8] {
+            open().note_omission(EventId::start_of(block)).await.unwrap();
+        }
+        let file = open();
+        assert_eq!(file.first_omitted_block(), Some(7));
+        fs::remove_file(file.omissions()).unwrap();
+        assert_eq!(file.first_omitted_block(), None);
+        file.note_omission(EventId::start_of(12)).await.unwrap();
+        assert_eq!(file.first_omitted_block(), Some(12));
     }
 
     #[tokio::test]

@@ -33,9 +33,9 @@ pub(crate) trait Target: Send {
         false
     }
 
-    /// Returns whether the target has refused events that the cursor has passed, and that the operator must look into.
-    fn has_omissions(&self) -> bool {
-        false
+    /// Returns the first block with an event that the target has refused, and that the operator must look into.
+    fn first_omitted_block(&self) -> Option<u64> {
+        None
     }
 
     /// Delivers a batch that starts at the cursor, and then moves the cursor to its end. If the cursor ends up
@@ -94,6 +94,11 @@ impl Destination {
 
     pub(crate) const fn needs_cursor_file(&self) -> bool {
         !matches!(self, Self::Postgres(_))
+    }
+
+    /// Returns whether the cursor can pass an event that the target has refused.
+    pub(crate) const fn can_omit(&self) -> bool {
+        matches!(self, Self::Webhook(_))
     }
 
     /// Connects to the target. It reads secrets and certificates again, so correcting them needs no restart.

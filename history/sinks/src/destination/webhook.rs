@@ -248,8 +248,8 @@ impl Target for WebhookTarget {
         Some(EVENTS_PER_SAVE as u64)
     }
 
-    fn has_omissions(&self) -> bool {
-        self.cursor.omissions().exists()
+    fn first_omitted_block(&self) -> Option<u64> {
+        self.cursor.first_omitted_block()
     }
 
     async fn deliver(&mut self, batch: &Batch) -> Result<(), SinkError> {
