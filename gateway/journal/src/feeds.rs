@@ -48,6 +48,9 @@ pub struct FeedState {
     /// Whether the subscription belongs to a private stream, so that its receipts are encrypted.
     #[prost(bool, tag = "10")]
     pub is_private: bool,
+    /// The time at which the journal took over a session that it did not know, in Unix milliseconds, or 0.
+    #[prost(uint64, tag = "11")]
+    pub inherited_at_ms: u64,
 }
 
 impl FeedState {

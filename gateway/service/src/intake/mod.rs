@@ -124,6 +124,8 @@ pub(super) struct Intake {
     has_stale_backlog: bool,
     /// The warning that is due if the broker turns out to have a backlog.
     backlog_warning: Option<&'static str>,
+    /// The start of a subscription that the journal did not know, until its first message.
+    unrecorded_at_ms: Option<u64>,
     /// A token of which each message holds a clone until it is durable. The value is the longest time that this has
     /// taken since it was last read, in milliseconds.
     unsynced: Arc<AtomicU64>,
@@ -140,6 +142,7 @@ impl Intake {
         let (state, abandoned) = read(&to.journal, load).await;
         let has_stale_backlog = feed.has_unsaved_end || feed.sessions.iter().any(|session| abandoned.contains(session));
         let backlog_warning = if has_stale_backlog { Some(RETURNED) } else { state.is_none().then_some(UNRECORDED) };
+        let unrecorded_at_ms = state.is_none().then(|| to.journal.now_ms());
         let mut state = state.unwrap_or_default();
         state.is_private = feed.private.is_some();
         let latest = LatestValues::new(state.endpoint != 0);
@@ -155,6 +158,7 @@ impl Intake {
             withheld: None,
             has_stale_backlog,
             backlog_warning,
+            unrecorded_at_ms,
             unsynced: Arc::default(),
         }
     }
@@ -346,6 +350,13 @@ impl Intake {
         if let Some(warning) = self.backlog_warning.take().filter(|_| is_suspect) {
             self.to.status.reject(self.feed.source, warning);
         }
+        if let Some(time_ms) = self.unrecorded_at_ms.take().filter(|_| connection.is_resumed && is_own) {
+            self.redeliveries.state.inherited_at_ms = time_ms;
+        }
+        // However slowly such a session delivers its backlog, a timestamp shows that a message can be part of it.
+        let inherited_at_ms = self.redeliveries.state.inherited_at_ms;
+        let is_inherited =
+            is_compared && own_ms.is_some_and(|ms| ms.saturating_sub(gaps::AHEAD_MS_MAX) < inherited_at_ms);
 
         count_messages(
             match verdict {
@@ -380,7 +391,7 @@ impl Intake {
             drop(unsynced);
         });
         let entry = (verdict != DeliveryStatus::Duplicate).then_some(JournaledMessage {
-            earliest_ms: if is_retained { 0 } else { earliest_ms },
+            earliest_ms: if is_retained || is_inherited { 0 } else { earliest_ms },
             is_possible_duplicate: converted.is_possible_duplicate || verdict == DeliveryStatus::Uncertain,
             is_unique,
             ..converted

@@ -51,3 +51,33 @@ async fn quorum_refuses_a_repeated_payload_without_an_id_counter_or_timestamp() 
         assert_eq!(refused, needs_quorum.then_some((AMBIGUOUS, 1)));
     }
 }
+
+#[tokio::test]
+async fn timestamp_identifies_the_backlog_of_a_lost_journal_however_late_it_arrives() {
+    for is_resumed in [true, false] {
+        let journal = Journal::in_memory();
+        let mut window = AckWindow::new();
+        let rule = serde_json::json!({"value": "$.v", "time": {"path": "$.t", "format": "unix-ms"}});
+        let feed = || Feed { has_peers: true.into(), sessions: vec![1], ..dead_letters::feed(rule.clone()) };
+        let connection = ConnectionId { is_resumed, ..ConnectionId::default() };
+        let identity = Identity { connection, ..Identity::default() };
+        let mut message = |time_ms: u64| {
+            let body = format!(r#"{{"v":1,"t":{time_ms}}}"#);
+            InboundMessage { identity, ..window.put(body.into(), None) }
+        };
+        let old_ms = journal.now_ms() - 3_600_000;
+        intake_of(&journal, feed()).await.receive(message(old_ms)).await;
+
+        // After a restart, the estimate says that the backlog has ended.
+        let mut intake = intake_of(&journal, feed()).await;
+        intake.gaps = Gaps::new(journal.now_ms(), journal.now_ms());
+        let live_ms = journal.now_ms() + gaps::AHEAD_MS_MAX;
+        for time_ms in [old_ms + 1, live_ms] {
+            intake.receive(message(time_ms)).await;
+        }
+
+        // The publisher marks a message that may be older than its journal.
+        let is_older = Vec::from_iter(journal.all().await.iter().map(|entry| entry.earliest_ms == 0));
+        assert_eq!(is_older, [is_resumed, is_resumed, false]);
+    }
+}
