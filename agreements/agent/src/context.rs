@@ -7,7 +7,9 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, KECCAK256_EMPTY};
 use parking_lot::Mutex;
-use pervade_agreements::{Agreement, AgreementError, AgreementRecord, Agreements, Membership, SharedRecord};
+use pervade_agreements::{
+    Agreement, AgreementError, AgreementRecord, Agreements, Membership, SharedRecord, export_evidence,
+};
 use pervade_chainspec::{ChainSpec, NodeId, ValidatorConfig};
 use pervade_contracts::agreements::{
     AgreementState,
@@ -18,6 +20,7 @@ use pervade_evm_ext::governance::{nodes_by_member, validator_set};
 use pervade_host::clock::unix_seconds;
 use pervade_private_sync::{PrivateThreads, append_item};
 use pervade_storage::{StateReader, Storage};
+use pervade_terms::Evidence;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -57,6 +60,7 @@ fn place_of(agreement: &Agreement, record: SharedRecord) -> Option<(B256, Agreem
     match record {
         SharedRecord::Items(offer) => Some((agreement.items_key(offer)?, AgreementRecord::Items)),
         SharedRecord::Bills(root) => Some((agreement.hash, AgreementRecord::Bills(root))),
+        SharedRecord::Evidence { .. } => None,
     }
 }
 
@@ -262,13 +266,18 @@ impl Context {
         let id = request.agreement;
         let length = PAGE_BYTES as u64;
         let read = |offer, record| self.records.read(offer, record, u64::from(request.page) * length, length).ok();
+        let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
         let offer = self.agreements.offer(id).ok()?;
+        if let SharedRecord::Evidence { period, item } = request.record {
+            admit(&[offer.supplier, offer.customer])?;
+            let evidence = export_evidence(&self.agreements, id, period, item as usize).ok()??;
+            return Some(evidence.chunks(PAGE_BYTES).nth(request.page as usize).unwrap_or_default().to_vec());
+        }
         if offer.is_public() {
             let SharedRecord::Bills(root) = request.record else { return None };
             return read(self.agreements.view(&agreementOfCall { id }).ok()?.offerHash, AgreementRecord::Bills(root));
         }
 
-        let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
         // Reading the history is expensive, so an outsider must not be able to cause it.
         admit(&[offer.supplier, offer.customer, offer.arbiter, offer.referee])?;
         let agreement = self.agreements.get_offers(id).ok()?;
@@ -279,6 +288,26 @@ impl Context {
         let to_judge = records_to_judge(&agreement, &periods, agreement.time);
         admit(&recipients(&agreement.offer, &periods, &to_judge, record))?;
         read(key, stored)
+    }
+
+    /// Implements [`pervade_agreements::AgreementHost::fetch_evidence`].
+    pub(crate) fn fetch_evidence(
+        &self,
+        agreement: &Agreement,
+        record: SharedRecord,
+        check: &dyn Fn(&[u8]) -> Option<Evidence>,
+    ) -> Option<Evidence> {
+        let offer = &agreement.offer;
+        if !self.serves_party(offer).ok()? {
+            return None;
+        }
+        let nodes = self.nodes_of(&[offer.supplier, offer.customer]).ok()?;
+        self.private.stay_connected(&nodes);
+        let first = RecordRequest { agreement: agreement.id, record, page: 0 };
+        // A client's call waits for this, so slow peers share one limit.
+        let started = Instant::now();
+        let mut nodes = nodes.into_iter().take_while(|_| started.elapsed() < PEER_TIME_MAX);
+        nodes.find_map(|node| check(&download(first, |request| self.private.ask(node, request.encode()))?))
     }
 
     /// Asks the nodes that may have a record until one delivers it. It is no error if none does.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  logs, clock ──► agenda ──► turns ──► case ──► engine: bills ────► policy ──► sender: state, rule, proceed
-//!                    │                   ├─► transport ◄──► peers: items, bills
+//!                    │                   ├─► transport ◄──► peers: items, bills, evidence
 //!                    │                   └─► records: logs, bills; private streams: batches
 //!                    └─► metrics, the bookmark, and the hold on blocks
 //! ```

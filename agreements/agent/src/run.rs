@@ -79,6 +79,7 @@ impl AgentSetup {
             retry_interval: self.settings.retry_interval,
             offered_bytes: Default::default(),
         });
+        context.records.context.get_or_init(|| Arc::downgrade(&context));
         let agenda = Agenda::new(context.clone(), self.block);
         AgreementAgent { context, settings: self.settings, senders, agenda, gauges: RiskGauges::default(), swept: None }
     }

@@ -1,19 +1,22 @@
 //! Keeps each record of an agreement in a file. Readers check the contents against the hashes on chain.
 use crate::{
     bookmark::{BOOKMARK_FILE, Bookmark},
+    context::Context,
     leases::{self, Fate, Lease, Purpose, RULING_SECONDS},
     problems::Problems,
 };
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use pervade_agreements::{AgreementHost, AgreementRecord};
+use pervade_agreements::{Agreement, AgreementHost, AgreementRecord, SharedRecord};
 use pervade_contracts::{agreements::Phase, private::day_of};
+use pervade_terms::Evidence;
 use std::{
     collections::BTreeMap,
     fs::{self, DirBuilder, File},
     io::{self, ErrorKind, Read, Seek, SeekFrom},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
+    sync::{OnceLock, Weak},
 };
 
 /// The directory with the leases.
@@ -44,6 +47,8 @@ pub struct RecordStore {
     bookmark: Mutex<Option<Bookmark>>,
     /// What the agent has last reported for clients.
     pub(crate) problems: Mutex<Problems>,
+    /// The way to the peers, once the node runs.
+    pub(crate) context: OnceLock<Weak<Context>>,
 }
 
 impl RecordStore {
@@ -64,6 +69,7 @@ impl RecordStore {
             invoice_blocks,
             bookmark,
             problems: Mutex::default(),
+            context: OnceLock::new(),
         })
     }
 
@@ -264,6 +270,15 @@ impl AgreementHost for RecordStore {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             read => read.map(Some).map_err(|error| format!("failed to read {record:?}: {error}")),
         }
+    }
+
+    fn fetch_evidence(
+        &self,
+        agreement: &Agreement,
+        record: SharedRecord,
+        check: &dyn Fn(&[u8]) -> Option<Evidence>,
+    ) -> Option<Evidence> {
+        self.context.get()?.upgrade()?.fetch_evidence(agreement, record, check)
     }
 }
 

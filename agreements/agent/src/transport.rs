@@ -1,12 +1,12 @@
-//! Exchanges unpublished items and decided bills over `/pervade/private/1`. All integers are big-endian.
+//! Exchanges unpublished items, decided bills and their readings over `/pervade/private/1`. All integers are big-endian.
 //!
 //! ```text
 //! offset  bytes  request                                   response
 //!      0      1  kind: 16                                  one item, as for a batch, with up to 1 MiB of the record.
 //!      1      8  agreement                                 A shorter one is the last.
 //!      9      4  page
-//!     13      1  0 for items, 1 for bills
-//!     14     32  the hash of the items' offer, or the root of the bills
+//!     13      1  0 for items, 1 for bills, 2 for evidence
+//!     14     32  the hash of the items' offer, the root of the bills, or 26 zeros, the period (2) and the item (4)
 //! ```
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
@@ -18,9 +18,12 @@ use std::time::{Duration, Instant};
 const KIND: u8 = 16;
 const ITEMS: u8 = 0;
 const BILLS: u8 = 1;
+const EVIDENCE: u8 = 2;
+/// The zeros that fill a request for evidence up to the length of the others.
+const PADDING: [u8; 26] = [0; 26];
 /// The size of a page. Larger responses would delay votes on the same connection.
 pub(crate) const PAGE_BYTES: usize = 1 << 20;
-/// The largest bills that are fetched, which is 8 KiB for each item of the largest offer.
+/// The largest bills or evidence that are fetched, which is 8 KiB for each item of the largest offer.
 const BILLS_BYTES_MAX: usize = 128 << 20;
 /// The time after which a peer is asked for no further page, and after which the work on its own request ends.
 pub(crate) const PEER_TIME_MAX: Duration = Duration::from_secs(120);
@@ -42,6 +45,9 @@ impl RecordRequest {
         let (kind, hash) = match self.record {
             SharedRecord::Items(offer) => (ITEMS, offer),
             SharedRecord::Bills(root) => (BILLS, root),
+            SharedRecord::Evidence { period, item } => {
+                (EVIDENCE, B256::left_padding_from(&[&period.to_be_bytes()[..], &item.to_be_bytes()].concat()))
+            }
         };
         [&[KIND][..], &self.agreement.to_be_bytes(), &self.page.to_be_bytes(), &[kind], hash.as_slice()].concat().into()
     }
@@ -53,6 +59,11 @@ impl RecordRequest {
         let record = match rest.split_first()? {
             (&ITEMS, offer) => SharedRecord::Items(B256::try_from(offer).ok()?),
             (&BILLS, root) => SharedRecord::Bills(B256::try_from(root).ok()?),
+            (&EVIDENCE, padded) => {
+                let (period, item) = padded.strip_prefix(&PADDING[..])?.split_first_chunk()?;
+                let item = u32::from_be_bytes(item.try_into().ok()?);
+                SharedRecord::Evidence { period: u16::from_be_bytes(*period), item }
+            }
             _ => return None,
         };
         Some(Self { agreement: u64::from_be_bytes(*agreement), record, page: u32::from_be_bytes(*page) })
@@ -104,7 +115,7 @@ pub(crate) fn recipients(
 pub(crate) fn download(mut request: RecordRequest, ask: impl Fn(RecordRequest) -> Option<Bytes>) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let started = Instant::now();
-    let bytes_max = if matches!(request.record, SharedRecord::Bills(_)) { BILLS_BYTES_MAX } else { ANNEX_BYTES_MAX };
+    let bytes_max = if matches!(request.record, SharedRecord::Items(_)) { ANNEX_BYTES_MAX } else { BILLS_BYTES_MAX };
     while started.elapsed() < PEER_TIME_MAX {
         let page = decode_response(&ask(request)?, 1)?.pop()?.filter(|page| bytes.len() + page.len() <= bytes_max)?;
         bytes.extend_from_slice(&page);
@@ -136,6 +147,15 @@ mod tests {
             bytes[13] = 2;
             assert_eq!(RecordRequest::decode(&bytes), None);
         }
+    }
+
+    #[test]
+    fn a_request_for_evidence_matches_golden_bytes() {
+        let request = RecordRequest { record: SharedRecord::Evidence { period: 3, item: 0x0102 }, ..REQUEST };
+        let bytes = request.encode();
+        assert_eq!(hex::encode(&bytes), format!("1000000000000000070000000002{}000300000102", "00".repeat(26)));
+        assert_eq!(RecordRequest::decode(&bytes), Some(request));
+        assert_eq!(RecordRequest::decode(&bytes[..bytes.len() - 1]), None);
     }
 
     #[test]

@@ -261,6 +261,7 @@ impl Agreements {
                 bills.items.iter_mut().for_each(|item| item.failure = None);
                 self.put(agreement, agreement.hash, AgreementRecord::Bills(root), &bills.to_bytes())
             }
+            SharedRecord::Evidence { .. } => Err(internal("the readings of a bill are not stored")),
         }
     }
 

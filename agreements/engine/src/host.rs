@@ -1,5 +1,7 @@
 //! The node's side of agreements: its agent's account, and the records that are not on chain.
+use crate::Agreement;
 use alloy_primitives::{Address, B256};
+use pervade_terms::Evidence;
 
 /// A document of one agreement that a node keeps outside the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -9,7 +11,7 @@ pub enum AgreementRecord {
     Items,
     /// The bills with this Merkle root. Their only readings are those that the terms carry to the next period.
     Bills(B256),
-    /// The inputs of the bills with this root, which contain the readings. They are never sent to a peer.
+    /// The inputs of the bills with this root, which contain the readings. Only those of public agreements are stored.
     Inputs(B256),
     /// The agreement's logs, with the proofs of its offer and decisions. They stand in for pruned blocks.
     Logs,
@@ -22,6 +24,13 @@ pub enum SharedRecord {
     Items(B256),
     /// The bills with this Merkle root.
     Bills(B256),
+    /// A decided bill with its readings, as JSON. Neither side stores it, because an erasure would not reach that copy.
+    Evidence {
+        /// The index of the period.
+        period: u16,
+        /// The index of the item.
+        item: u32,
+    },
 }
 
 /// The store and the agent of a node. An error is a message for the client.
@@ -51,4 +60,12 @@ pub trait AgreementHost: Send + Sync {
     /// # Errors
     /// Returns an error if the record cannot be read.
     fn get(&self, offer: B256, record: AgreementRecord) -> Result<Option<Vec<u8>>, String>;
+    /// Asks the nodes of an agreement's parties for a [`SharedRecord::Evidence`], until `check` accepts a response. It
+    /// blocks on the network.
+    fn fetch_evidence(
+        &self,
+        agreement: &Agreement,
+        record: SharedRecord,
+        check: &dyn Fn(&[u8]) -> Option<Evidence>,
+    ) -> Option<Evidence>;
 }

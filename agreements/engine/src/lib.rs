@@ -80,7 +80,7 @@ pub use invoice::render_invoice;
 pub use logs::Logged;
 pub use mandates::list_mandates;
 pub use membership::Membership;
-pub use proof::{archive_bills, prove_bill};
+pub use proof::{archive_bills, export_evidence, prove_bill};
 pub use record::{Agreement, Pending, PeriodRecord, Version};
 pub use review::review_offer;
 pub use sources::{device_of, sources_of};

@@ -1,6 +1,6 @@
 //! The files with which an outsider checks a bill: one for a client, or all of a period for an archive.
 use crate::{
-    Agreement, AgreementRecord, Agreements, Viewer,
+    Agreement, AgreementRecord, Agreements, SharedRecord, Viewer,
     choice::Choice,
     decided::History,
     error::{AgreementError, Deadline, Result, internal, invalid},
@@ -10,7 +10,10 @@ use crate::{
 };
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolValue;
-use pervade_contracts::{agreements::merkle_proof, private::day_of};
+use pervade_contracts::{
+    agreements::{item_hash, merkle_proof},
+    private::day_of,
+};
 use pervade_history::{
     HistoryError,
     proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, link_checkpoint, prove_block, validator_changes, validators},
@@ -19,7 +22,10 @@ use pervade_rpc_types::{
     ArchiveBill, ArchiveBills, ArchiveBillsQuery, BillQuery, BundleBlock, BundleCheckpoint, PROOF_BUNDLE_VERSION,
     ProofBundle,
 };
-use pervade_terms::proof::{BillFile, BillProof};
+use pervade_terms::{
+    Evidence, Input, Limits, Period,
+    proof::{BillFile, BillProof},
+};
 use serde_json::value::RawValue;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +33,8 @@ use std::{
 };
 
 const ERASED: &str = "this node does not have the readings of the bill; they may have been erased";
+const NOT_DELIVERED: &str = "this node does not have the readings of the bill, and no node of a party has sent them; \
+     retry while the other party's node is connected, unless they have been erased";
 
 /// Returns the file with which an outsider checks the bill of one item.
 pub fn prove_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Result<BillFile> {
@@ -35,9 +43,54 @@ pub fn prove_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Re
     let terms = terms(engine, &agreement.offer)?;
     let history =
         History { agreement: &agreement, evaluator: Evaluator::of(engine, &agreement, period, &annex, &terms)? };
-    let bill = prove_item(&history, &annex.leaves(), period, item)?.ok_or_else(|| invalid(ERASED))?;
+    let evidence = match history.decided(period, item)? {
+        Some(billed) => billed.evidence,
+        None => fetch_evidence(&history, period, item)?.ok_or_else(|| invalid(NOT_DELIVERED))?,
+    };
+    let bill = prove_item(&history, &annex.leaves(), period, item, evidence)?;
     let receipts = prove_receipts(engine, &agreement, period, query.checkpoint)?;
     Ok(BillFile { bill: BillProof { code: terms.code(), receipts, ..bill } })
+}
+
+/// Returns a [`SharedRecord::Evidence`] for the node of a party, unless this node lacks the readings too.
+pub fn export_evidence(engine: &Agreements, id: u64, period: u16, item: usize) -> Result<Option<Vec<u8>>> {
+    let agreement = Agreement::load(engine, id)?;
+    agreement.bills_root(period)?;
+    let annex = agreement.annex_for(engine, period, true)?;
+    if item >= annex.items.len() {
+        return Ok(None);
+    }
+    let terms = terms(engine, &agreement.offer)?;
+    let history =
+        History { agreement: &agreement, evaluator: Evaluator::of(engine, &agreement, period, &annex, &terms)? };
+    history.decided(period, item)?.map(|billed| serde_json::to_vec(&billed.evidence).map_err(internal)).transpose()
+}
+
+/// Gets the readings of a decided bill from a party's node. A node that is new or restored has no other source, because
+/// the right to fetch private batches ends with the agreement.
+fn fetch_evidence(history: &History<'_>, period: u16, index: usize) -> Result<Option<Evidence>> {
+    let Evaluator { engine, offer, annex, terms, .. } = history.evaluator;
+    let Some(host) = &engine.host else { return Ok(None) };
+    let item = &annex.items[index];
+    let hash = item_hash(annex.item_salt(index), index, item);
+    let limits = Limits::of(offer, item);
+    let leaf = history.bills(period)?.items[index].leaf;
+    let carry = history.carries(period)?.swap_remove(index);
+
+    // The leaf does not bind every field, so the node takes only what it cannot know, and bills the item itself.
+    let check = |bytes: &[u8]| -> Option<Evidence> {
+        let sent: Evidence = serde_json::from_slice(bytes).ok()?;
+        let times = Period { is_last: sent.input.period.is_last, ..history.agreement.period(period) };
+        let is_refused = sent.is_refused;
+        let input = Input { series: sent.input.series, ..Input::new(item, times, carry.clone()) };
+        let evidence = if is_refused {
+            Evidence::refused(terms, hash, limits, input, "the item has too many readings".into())
+        } else {
+            Deadline::of_call(engine).run(terms, |terms| Evidence::new(terms, hash, limits, input)).ok()?
+        };
+        (evidence.leaf() == leaf).then_some(evidence)
+    };
+    Ok(host.fetch_evidence(history.agreement, SharedRecord::Evidence { period, item: index as u32 }, &check))
 }
 
 /// Returns a page of a period's proofs. An error stops the archive, so no other member may be able to cause one.
@@ -88,10 +141,11 @@ fn fill(
         if index > from_item && (bytes >= PROOF_BYTES_MAX || started.elapsed() > BUILD_TIME_MAX) {
             return Ok(());
         }
-        let Some(bill) = prove_item(&history, &leaves, period, index)? else {
+        let Some(billed) = history.decided(period, index)? else {
             page.problem = Some(ERASED.into());
             continue;
         };
+        let bill = prove_item(&history, &leaves, period, index, billed.evidence)?;
         let proof = without_shared_parts(&bill).map_err(internal)?;
         bytes += proof.len();
         let sources = agreement.sources(&annex, index).map(|source| [source.thing, device_of(source)]).collect();
@@ -108,21 +162,26 @@ fn without_shared_parts(bill: &BillProof) -> serde_json::Result<String> {
     serde_json::to_string(&members)
 }
 
-/// Returns a proof with empty `code` and `receipts`, or `None` if the node lacks the readings.
-fn prove_item(history: &History<'_>, leaves: &[B256], period: u16, item: usize) -> Result<Option<BillProof>> {
-    let Some(billed) = history.decided(period, item)? else { return Ok(None) };
+/// Returns a proof with empty `code` and `receipts`.
+fn prove_item(
+    history: &History<'_>,
+    leaves: &[B256],
+    period: u16,
+    item: usize,
+    evidence: Evidence,
+) -> Result<BillProof> {
     let annex = history.evaluator.annex;
-    Ok(Some(BillProof {
+    Ok(BillProof {
         agreement: history.agreement.id,
         index: item,
         item: annex.items[item].abi_encode().into(),
         item_salt: annex.item_salt(item),
         item_proof: merkle_proof(leaves, item),
         code: Bytes::new(),
-        evidence: billed.evidence,
+        evidence,
         bill_proof: history.bills(period)?.proof(item),
         receipts: ProofBundle::default(),
-    }))
+    })
 }
 
 fn prove_receipts(

@@ -13,7 +13,7 @@ use alloy_primitives::{Address, B256, I256, TxKind, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
-use pervade_agreements::{AgreementHost, AgreementRecord};
+use pervade_agreements::{Agreement, AgreementHost, AgreementRecord, SharedRecord};
 use pervade_chainspec::{
     ChainSpec, MemberConfig, NetworkParams, PrecompileActivations, ProtocolVersion, ValidatorConfig,
     params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
@@ -31,6 +31,7 @@ use pervade_rpc::{LocalCalls, RpcConfig};
 use pervade_rpc_types::{PrivateDefinition, PrivateStaging, PrivateStatus, PrivateSubmission};
 use pervade_sinks::NodeClient;
 use pervade_storage::{BlockObservations, StateReader, StateView, StorageError, StorageOptions, Transaction};
+use pervade_terms::Evidence;
 use serde_json::{Value, json, value::RawValue};
 use std::{collections::BTreeSet, sync::Arc};
 use tempfile::TempDir;
@@ -110,9 +111,12 @@ impl PrivateStreams for Service {
     }
 }
 
-/// The records of agreements. The node's own store has its own tests.
+/// The records of agreements, and what peers respond if asked for evidence. The node's own store has its own tests.
 #[derive(Default)]
-struct Records(parking_lot::Mutex<std::collections::BTreeMap<(B256, AgreementRecord), Vec<u8>>>);
+struct Records(
+    parking_lot::Mutex<std::collections::BTreeMap<(B256, AgreementRecord), Vec<u8>>>,
+    parking_lot::Mutex<Vec<Vec<u8>>>,
+);
 
 impl AgreementHost for Records {
     fn agent(&self) -> Option<Address> {
@@ -133,6 +137,14 @@ impl AgreementHost for Records {
     }
     fn get(&self, offer: B256, record: AgreementRecord) -> Result<Option<Vec<u8>>, String> {
         Ok(self.0.lock().get(&(offer, record)).cloned())
+    }
+    fn fetch_evidence(
+        &self,
+        _: &Agreement,
+        _: SharedRecord,
+        check: &dyn Fn(&[u8]) -> Option<Evidence>,
+    ) -> Option<Evidence> {
+        self.1.lock().iter().find_map(|response| check(response))
     }
 }
 

@@ -98,6 +98,16 @@ pub async fn run(root: &Path, market: &Market, cluster: &mut LocalCluster) -> ey
     disputed.answer(south, 0, Some(0)).await?;
     disputed.expect(&[], Decider::Arbiter).await?;
 
+    // A bill's evidence has its amounts as text. Only a party gets it, and the arbiter does not.
+    let evidence = |deal: &Deal<'_>| RecordRequest {
+        agreement: deal.id,
+        record: SharedRecord::Evidence { period: 0, item: 0 },
+        page: 0,
+    };
+    rival.request_record(north, evidence(&agreed)).await?.has_none(&of_agreed)?;
+    judge.request_record(north, evidence(&disputed)).await?.has_none(&of_disputed)?;
+    eventually(async || rival.request_record(north, evidence(&disputed)).await?.has_all(&of_disputed[5..6])).await?;
+
     responses(&retailer.rpc, &agreed).await.has_all(&of_agreed[2..4])?;
     eventually(async || responses(&south.rpc, &disputed).await.has_all(&of_disputed[2..4])).await?;
     for rpc in [&south.rpc, &auditor.rpc, &north.anonymous, &retailer.anonymous] {

@@ -326,11 +326,13 @@ async fn start_without_records(market: &Market, cluster: &mut LocalCluster) -> e
     let pending = Deal::offer_changed(market.honest(), truck.shipment("2000.00"), |_| {}).await?;
 
     restore_from_snapshot(market, cluster, true).await?;
-    // Its right to the private readings has ended with the agreement, so only the owner's node can still prove the bill.
-    let [periods, _, invoice, _] = documents(north, ended.id).await?;
+    let [periods, _, invoice, proof] = documents(north, ended.id).await?;
     let query = json!([{ "agreement": ended.id, "period": 0 }]);
     let found = eventually(async || Ok(retailer.rpc.call("pervade_getInvoice", query.clone()).await?)).await?;
     ensure!(found == invoice, "{found} instead of {invoice}");
+    // Its right to the private batches has ended with the agreement, so the supplier's node sends the bill's readings.
+    let found = eventually(async || Ok(retailer.rpc.call("pervade_getAgreementProof", query.clone()).await?)).await?;
+    ensure!(found["bill"]["evidence"] == proof["bill"]["evidence"], "{found} instead of {proof}");
     let found = retailer.rpc.call("pervade_getAgreement", json!([{ "agreement": ended.id }])).await?;
     ensure!(found["periods"] == periods && periods[0]["isPaid"] == true, "{found} instead of {periods}");
     pending.accept().await?;

@@ -1,6 +1,8 @@
 //! Who may see a bill, and what its proof shows.
 use super::*;
+use pervade_agreements::{Viewer, export_evidence, prove_bill};
 use pervade_proofs::BundleVerifier;
+use pervade_rpc_types::BillQuery;
 use pervade_terms::{
     Evidence, Terms,
     proof::{BillFile, BillProof},
@@ -77,6 +79,46 @@ async fn proof_shows_one_item_and_fails_after_any_change() {
             changed.evidence = Evidence::new(&Terms::new(changed.code.clone()), item, limits, input);
             assert_eq!(verify(&market, &changed).is_ok(), index == 5, "forgery {index} in agreement {id}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_the_readings_proves_a_bill_with_those_of_a_party_and_rejects_others() {
+    let mut market = Market::new(OWNER, (START_MS + MOVE_IN_MS) / 1_000).await;
+    let id = market.agree(PRIVATE, &[1], |offer| offer.timing.boundaries.truncate(2)).await;
+    let engine = market.fixture.node.rpc.agreements.clone();
+    market.wait_until(61);
+    market.deliver(1, [2, 5]).await;
+    assert!(
+        export_evidence(&engine, id, 0, 0).is_err(),
+        "an undecided bill would show what the node is about to state"
+    );
+    let evaluation = market.evaluate(id, Default::default()).unwrap();
+    engine.store(&market.get(id), &evaluation).unwrap();
+    market.state(id, &evaluation).await;
+    let honest = export_evidence(&engine, id, 0, 0).unwrap().unwrap();
+    assert_eq!(export_evidence(&engine, id, 0, 1).unwrap(), None);
+
+    // The node has bills, but no readings, like one that has joined after the end. It then has none for others either.
+    market.fixture.erase(None, ((START_MS + MOVE_IN_MS) / DAY_MS) as u32).await;
+    assert_eq!(export_evidence(&engine, id, 0, 0).unwrap(), None);
+    let changed = |change: fn(&mut Evidence)| {
+        let mut evidence: Evidence = serde_json::from_slice(&honest).unwrap();
+        change(&mut evidence);
+        serde_json::to_vec(&evidence).unwrap()
+    };
+    let prove = |responses: Vec<Vec<u8>>| {
+        *market.fixture.records.1.lock() = responses;
+        let checkpoint = Some(market.fixture.node.storage.head().number());
+        let query = BillQuery { agreement: id, checkpoint, ..Default::default() };
+        prove_bill(&engine, &Viewer { has_private_role: true, customer: None }, &query).map(|file| file.bill)
+    };
+    let forged = changed(|it| it.input.series[0][0].value += 1);
+    let error = prove(vec![b"{".to_vec(), forged.clone()]).map(drop).unwrap_err().to_string();
+    assert!(error.contains("no node of a party has sent them"), "{error}");
+    // The leaf does not bind the text of a failure, with which a peer could spoil the proof.
+    for response in [honest.clone(), changed(|it| it.failure = Some("spoiled".into()))] {
+        assert_eq!(verify(&market, &prove(vec![forged.clone(), response]).unwrap()), Ok(7));
     }
 }
 
