@@ -231,7 +231,7 @@ impl Bindings {
             response.body = plain.into();
         }
         if let Some(decryptor) = decryptor {
-            response = BindingResponse { body: decryptor.decrypt(&response.body)?, content_type: None, ..response };
+            response = BindingResponse { body: decryptor.decrypt(&response.body)?.0, content_type: None, ..response };
         }
         if exchange.handover.stage() == Stage::Sent { exchange.conclude_with_reply(response) } else { Ok(response) }
     }

@@ -93,7 +93,7 @@ pub use sparkplug::{
 };
 pub use subscription::{AckHandle, AckWindow, Delivery, InboundMessage, Presence, Settlement, Subscription};
 pub use target::percent_decoded;
-pub use telegram::CIPHER_TERM;
+pub use telegram::{CIPHER_TERM, TelegramCounter};
 pub use tenant::{Principal, Tenant, Tenants};
 pub use thing::{Assignment, DescriptionOrigin, Input, MAPPING_TERM, Operation, Thing};
 pub use tls::{known_time, note_time, noted_time_ms};

@@ -1,5 +1,11 @@
 //! The steps between the body of a message and the payload that a mapping reads.
-use crate::{Failure, InboundMessage, compression::decompress, device_field::DeviceField, limits, telegram::Decryptor};
+use crate::{
+    Failure, InboundMessage,
+    compression::decompress,
+    device_field::DeviceField,
+    limits,
+    telegram::{Decryptor, TelegramCounter},
+};
 use std::fmt;
 
 /// The steps that a form asks for. The default has none.
@@ -18,12 +24,13 @@ impl Unpacker {
     }
 
     /// Decompresses and decrypts a message, and finds its device if the body names it. A failure leaves the body as it is.
+    /// Returns the counter of a telegram that has one.
     ///
     /// # Errors
     /// Returns a [`Failure`] if the message has a fault or is too large, or if a step fails.
-    pub fn unpack(&self, message: &mut InboundMessage) -> Result<(), Failure> {
+    pub fn unpack(&self, message: &mut InboundMessage) -> Result<Option<TelegramCounter>, Failure> {
         if message.presence.is_some() {
-            return Ok(());
+            return Ok(None);
         }
         if let Some(fault) = &message.fault {
             return Err(Failure::clone(fault));
@@ -37,8 +44,9 @@ impl Unpacker {
         {
             body = plain.into();
         }
+        let mut counter = None;
         if let Some(decryptor) = &self.decryptor {
-            body = decryptor.decrypt(&body)?;
+            (body, counter) = decryptor.decrypt(&body)?;
             message.content_type = None;
         }
         if let Some(field) = &self.device_field {
@@ -47,7 +55,7 @@ impl Unpacker {
             message.variables.extend(variable);
         }
         message.body = body;
-        Ok(())
+        Ok(counter)
     }
 }
 

@@ -1,4 +1,5 @@
 //! The stored state of subscriptions, by which redeliveries are recognized after a restart.
+use pervade_bindings::TelegramCounter;
 use prost::Message;
 
 /// The maximum number of topics whose last message is remembered.
@@ -102,6 +103,8 @@ pub struct FeedUpdate {
     pub receipt: Option<Receipt>,
     /// The message as the last one of its topic, if it has no identity.
     pub latest: Option<LatestValue>,
+    /// The counter of a telegram, if it is the highest of its meter.
+    pub counter: Option<TelegramCounter>,
 }
 
 /// The result of comparing a message with the last one of its topic.

@@ -11,7 +11,7 @@ use super::{
     spans::Spans,
 };
 use alloy_primitives::{Address, B256, B512};
-use pervade_bindings::Tenant;
+use pervade_bindings::{TelegramCounter, Tenant};
 use pervade_private_store::{DeviceMessage, Message, decode_messages, encode_messages};
 use prost::Message as _;
 use std::{
@@ -26,6 +26,9 @@ const FEEDS: Table = Table("feeds");
 const RECEIPTS: Table = Table("receipts");
 /// The digest of the last message that had no identity, by subscription and topic.
 const LATEST: Table = Table("latest");
+/// The value and the digest of the highest [`TelegramCounter`], by subscription and meter. Only the meters in the
+/// operator's key files can have a row.
+const COUNTERS: Table = Table("telegram_counters");
 /// The maximum number of rows that are deleted at once.
 const DELETE_ROWS_MAX: usize = 1_024;
 /// The key is a source followed by the hash of a session. The value is empty while the session is in use. Otherwise it is
@@ -357,6 +360,19 @@ impl<'a> Transaction<'a> {
         Ok(pairs.iter().skip(pairs.len().saturating_sub(state.needed_receipts() as usize)).map(decode).collect())
     }
 
+    /// Returns the highest counter of each meter from which a subscription has had a telegram.
+    pub fn counters(&self, id: FeedId) -> Result<Vec<TelegramCounter>, JournalError> {
+        let decode = |row: Row| {
+            Some(TelegramCounter {
+                meter: u64::from_be_bytes(*row.key.last_chunk()?),
+                value: u32::from_be_bytes(*row.value.first_chunk()?),
+                digest: u64::from_be_bytes(*row.value.last_chunk()?),
+            })
+        };
+        let rows = self.rows(COUNTERS, &id.0, None, usize::MAX)?;
+        rows.into_iter().map(|row| decode(row).ok_or(JournalError::Corrupt(COUNTERS.0))).collect()
+    }
+
     /// Stores the updates of one commit, with one row of receipts for each subscription.
     pub(super) fn update_feeds(
         &mut self,
@@ -365,6 +381,10 @@ impl<'a> Transaction<'a> {
     ) -> Result<(), JournalError> {
         let mut feeds = BTreeMap::<FeedId, (FeedState, Vec<u8>)>::new();
         for update in updates {
+            if let Some(TelegramCounter { meter, value, digest }) = update.counter {
+                let row = [value.to_be_bytes().as_slice(), &digest.to_be_bytes()].concat();
+                self.put(COUNTERS, &update.id.key(meter), &row)?;
+            }
             let (state, receipts) = feeds.entry(update.id).or_default();
             *state = update.state;
             receipts.extend(update.receipt.iter().flat_map(|one| [one.id, one.digest]).flat_map(u64::to_be_bytes));
@@ -416,7 +436,7 @@ impl<'a> Transaction<'a> {
             if decode_state(&feed.value)?.arrived_at_ms >= unix_ms {
                 continue;
             }
-            for table in [FEEDS, RECEIPTS, LATEST] {
+            for table in [FEEDS, RECEIPTS, LATEST, COUNTERS] {
                 while let Some(row) = self.rows(table, &feed.key, None, 1)?.pop() {
                     self.delete(table, &row.key)?;
                 }

@@ -4,7 +4,7 @@
 //!  db  08 system title  length  security control  invocation counter (4)  ciphertext  [tag (12)]
 //! ```
 use super::{
-    Decryptor, TelegramError, aes,
+    Decrypted, Decryptor, TelegramCounter, TelegramError, aes,
     frame::{self, field, take},
 };
 use alloy_primitives::hex;
@@ -19,7 +19,7 @@ const ENCRYPTED: u8 = 0x20;
 const COMPRESSED: u8 = 0x80;
 
 /// Decrypts a telegram and returns the plaintext APDU.
-pub(super) fn decrypt(telegram: &[u8], decryptor: &Decryptor) -> Result<Vec<u8>, TelegramError> {
+pub(super) fn decrypt(telegram: &[u8], decryptor: &Decryptor) -> Result<Decrypted, TelegramError> {
     let apdu = unframed(telegram)?;
     let rest = &mut apdu.as_slice();
     match field(rest)? {
@@ -36,7 +36,8 @@ pub(super) fn decrypt(telegram: &[u8], decryptor: &Decryptor) -> Result<Vec<u8>,
     if control & SUITE > 1 || control & COMPRESSED != 0 {
         return Err(TelegramError::Format("only security suites 0 and 1 without compression are supported"));
     }
-    let nonce = [title, take(rest, 4)?].concat();
+    let invocation: [u8; 4] = field(rest)?;
+    let nonce = [title, invocation.as_slice()].concat();
     let is_encrypted = control & ENCRYPTED != 0;
     let has_tag = control & AUTHENTICATED != 0;
     let text_bytes = rest.len().checked_sub(if has_tag { TAG_BYTES } else { 0 }).ok_or(TelegramError::Truncated)?;
@@ -57,7 +58,11 @@ pub(super) fn decrypt(telegram: &[u8], decryptor: &Decryptor) -> Result<Vec<u8>,
         _ if keys.must_authenticate => return Err(TelegramError::Unauthenticated),
         _ => is_push(&plain),
     };
-    if is_valid { Ok(plain) } else { Err(TelegramError::WrongKey(meter)) }
+    if !is_valid {
+        return Err(TelegramError::WrongKey(meter));
+    }
+    let counter = TelegramCounter::new(&meter, keys, u32::from_be_bytes(invocation), &plain);
+    Ok((plain, Some(counter)))
 }
 
 /// Returns whether a plaintext looks like a push: a data-notification with an array or structure, or a P1 telegram.

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Anyone can register a thing that names a gateway. A key file is therefore restricted to the things of its
-//! tenants and to telegrams from the configured source. Decryption is stateless, so replayed telegrams are
-//! not detected.
+//! tenants and to telegrams from the configured source. Decryption is stateless. A subscriber detects replays by the
+//! [`TelegramCounter`].
 mod aes;
 mod dlms;
 mod frame;
@@ -22,6 +22,7 @@ pub(crate) use keys::{KeyFile, RawKeyFile};
 use crate::{
     Input, Operation, Thing,
     error::{Failure, FailureCode},
+    identity::fingerprint,
     target::Target,
     tenant::Scope,
     thing::Form,
@@ -59,6 +60,29 @@ enum TelegramError {
     #[error("wrong key for meter {0}, or the telegram was modified")]
     WrongKey(String),
 }
+
+/// The place of a telegram among those of its meter: the message counter of M-Bus mode 7, or the invocation counter of
+/// DLMS. It rises for as long as the meter keeps its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TelegramCounter {
+    /// A hash of the meter and its key.
+    pub meter: u64,
+    /// The value of the counter.
+    pub value: u32,
+    /// A hash of the plaintext.
+    pub digest: u64,
+}
+
+impl TelegramCounter {
+    fn new(meter: &str, keys: &MeterKeys, value: u32, plaintext: &[u8]) -> Self {
+        // With the key in it, the hash reveals nothing about a private reading.
+        let hash = |bytes: &[u8]| fingerprint([keys.key.as_slice(), bytes]);
+        Self { meter: hash(meter.as_bytes()), value, digest: hash(plaintext) }
+    }
+}
+
+/// A plaintext, and its counter if the security mode has one.
+type Decrypted = (Vec<u8>, Option<TelegramCounter>);
 
 /// A decryptor for the telegrams of one affordance.
 pub(crate) struct Decryptor {
@@ -108,15 +132,15 @@ impl Decryptor {
     ///
     /// # Errors
     /// Returns a `NotAllowed` failure if there is no key for the meter, and `Malformed` for any other problem.
-    pub(crate) fn decrypt(&self, body: &[u8]) -> Result<Bytes, Failure> {
-        self.plaintext(body).map(Bytes::from).map_err(|error| {
+    pub(crate) fn decrypt(&self, body: &[u8]) -> Result<(Bytes, Option<TelegramCounter>), Failure> {
+        self.open(body).map(|(plaintext, counter)| (Bytes::from(plaintext), counter)).map_err(|error| {
             let code =
                 if matches!(error, TelegramError::NoKey(_)) { FailureCode::NotAllowed } else { FailureCode::Malformed };
             Failure::new(code, format!("telegram rejected: {error}"))
         })
     }
 
-    fn plaintext(&self, body: &[u8]) -> Result<Vec<u8>, TelegramError> {
+    fn open(&self, body: &[u8]) -> Result<Decrypted, TelegramError> {
         // A raw telegram cannot be mistaken for hexadecimal text, because its headers contain other bytes.
         let digits: Vec<u8> = body.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect();
         let decoded = hex::decode(digits).ok();

@@ -60,6 +60,12 @@ fn decryptor(settings: &str, keys: &str) -> Decryptor {
     Decryptor { cipher, files: config(settings, keys).unwrap().keys }
 }
 
+impl Decryptor {
+    fn plaintext(&self, body: &[u8]) -> Result<Vec<u8>, TelegramError> {
+        self.open(body).map(|(plaintext, _)| plaintext)
+    }
+}
+
 fn decrypt(cipher: &str, keys: &str, telegram: &str) -> Result<String, TelegramError> {
     let decryptor = decryptor(&settings(cipher), keys);
     let raw = decryptor.plaintext(&hex::decode(telegram).unwrap());
@@ -112,6 +118,19 @@ fn decrypts_dlms_with_and_without_tag_in_all_frame_formats() {
     }
     let example = include_str!("../../../../contracts/models/energy-meter/dlms-push.payload.hex");
     assert_eq!(decrypt("dlms", KAIFA_KEY, KAIFA).unwrap(), example);
+}
+
+#[test]
+fn reads_the_counters_of_mode_7_and_dlms() {
+    let counter = |cipher: &str, keys: &str, telegram: &str| {
+        decryptor(&settings(cipher), keys).open(telegram.as_bytes()).unwrap().1
+    };
+    let direct = counter("wmbus", MODE_7_KEY, MODE_7).unwrap();
+    assert_eq!(direct.value, 0x0ab3);
+    assert_eq!(counter("wmbus", MODE_7_KEY, MODE_7_ADAPTER), Some(direct));
+    let [first, second] = [HDLC, GREEN].map(|telegram| counter("dlms", GREEN_KEYS, telegram).unwrap());
+    assert_eq!((first.value, second.value, first.meter), (7, 0x0123_4567, second.meter));
+    assert_eq!([counter("wmbus", MODE_5_KEY, MODE_5), counter("wmbus", ELL_KEY, ELL)], [None; 2]);
 }
 
 #[test]

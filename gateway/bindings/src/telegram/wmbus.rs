@@ -9,7 +9,7 @@
 //! The output does not depend on the receiver, repeater or adapter that relayed the telegram, so all gateways produce
 //! identical bytes.
 use super::{
-    Decryptor, TelegramError, aes,
+    Decrypted, Decryptor, TelegramCounter, TelegramError, aes,
     frame::{self, field, take},
     keys::MeterKeys,
 };
@@ -47,7 +47,7 @@ impl MeterAddress {
 }
 
 /// Decrypts a wired or wireless frame and returns the plaintext telegram.
-pub(super) fn decrypt(mut telegram: &[u8], decryptor: &Decryptor) -> Result<Vec<u8>, TelegramError> {
+pub(super) fn decrypt(mut telegram: &[u8], decryptor: &Decryptor) -> Result<Decrypted, TelegramError> {
     if frame::is_wired(telegram) {
         return transport(frame::wired(&mut telegram)?, None, false, decryptor);
     }
@@ -62,7 +62,7 @@ pub(super) fn decrypt(mut telegram: &[u8], decryptor: &Decryptor) -> Result<Vec<
 }
 
 /// Decrypts a wireless frame whose CRCs have been removed.
-fn wireless(mut frame: &[u8], decryptor: &Decryptor) -> Result<Vec<u8>, TelegramError> {
+fn wireless(mut frame: &[u8], decryptor: &Decryptor) -> Result<Decrypted, TelegramError> {
     let rest = &mut frame;
     let [_length, _kind, sender @ ..] = field::<10>(rest)?;
     let sender = MeterAddress(sender);
@@ -104,7 +104,7 @@ fn transport(
     sender: Option<MeterAddress>,
     is_decrypted: bool,
     decryptor: &Decryptor,
-) -> Result<Vec<u8>, TelegramError> {
+) -> Result<Decrypted, TelegramError> {
     let mac = Mac::take(&mut rest)?;
     let message = rest;
     let [header] = field(&mut rest)?;
@@ -122,12 +122,13 @@ fn transport(
     let verified = |plain: Vec<u8>| {
         if plain.starts_with(&VERIFICATION) { Ok(plain) } else { Err(TelegramError::WrongKey(meter.name())) }
     };
+    let mut counter = None;
     let records = match mode {
         // One meter's key must not authenticate data of another meter.
         0 if !is_decrypted || sender != Some(meter) => return Err(TelegramError::NotEncrypted),
         5 | 7 if encrypted_bytes == 0 => return Err(TelegramError::NotEncrypted),
         0 | 5 if keys.must_authenticate => return Err(TelegramError::Unauthenticated),
-        0 => return framed(meter, message),
+        0 => return Ok((framed(meter, message)?, None)),
         // Drop plaintext records after the encrypted ones, because anyone could have appended them.
         5 => verified(aes::cbc(&keys.key, &[meter.0, [access; 8]].concat(), take(&mut rest, encrypted_bytes)?)?)?,
         7 => {
@@ -135,13 +136,19 @@ fn transport(
             if extension >> 4 & 7 != 1 {
                 return Err(TelegramError::Format("security mode 7 is supported with key derivation A only"));
             }
-            let key = mac.ok_or(TelegramError::Unauthenticated)?.check(keys, meter, message)?;
+            let mac = mac.ok_or(TelegramError::Unauthenticated)?;
+            let key = mac.check(keys, meter, message)?;
             let plain = verified(aes::cbc(key.as_ref(), &[0; aes::BLOCK_BYTES], take(&mut rest, encrypted_bytes)?)?)?;
-            [&plain, rest].concat()
+            let records = [&plain, rest].concat();
+            // The MAC covers the meter's number, but not the rest of the link layer's address.
+            let number = u32::from_le_bytes(meter.number()).to_string();
+            let value = mac.counter.first_chunk().copied().map(u32::from_le_bytes);
+            counter = value.map(|value| TelegramCounter::new(&number, keys, value, &records));
+            records
         }
         _ => return Err(TelegramError::Format("only security modes 5 and 7 are supported")),
     };
-    framed(meter, &[&[SHORT_HEADER, access, status, 0, 0][..], &records].concat())
+    Ok((framed(meter, &[&[SHORT_HEADER, access, status, 0, 0][..], &records].concat())?, counter))
 }
 
 fn framed(meter: MeterAddress, message: &[u8]) -> Result<Vec<u8>, TelegramError> {

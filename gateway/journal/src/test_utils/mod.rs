@@ -60,8 +60,13 @@ impl Journal {
     pub async fn push_private(&self, stream: B256, messages: impl IntoIterator<Item = DeviceMessage>) {
         for DeviceMessage { device_id, message } in messages {
             let entry = Some(JournaledMessage::private(Tenant::Anyone, stream, device_id, message));
-            let feed =
-                Some(FeedUpdate { id: FeedId([9; 16]), state: FeedState::default(), receipt: None, latest: None });
+            let feed = Some(FeedUpdate {
+                id: FeedId([9; 16]),
+                state: FeedState::default(),
+                receipt: None,
+                latest: None,
+                counter: None,
+            });
             self.append(Tenant::Anyone, Append { parts: Vec::new(), entry, feed, on_synced: Box::new(|| {}) }).await;
         }
         self.flush().await;

@@ -34,8 +34,13 @@ fn numbered(index: u64, acknowledged: &Arc<AtomicU64>) -> Append {
         arrived_at_ms: u64::MAX,
         ..FeedState::default()
     };
-    let feed =
-        FeedUpdate { id: FeedId::default(), state, receipt: Some(Receipt { id: index, digest: 0 }), latest: None };
+    let feed = FeedUpdate {
+        id: FeedId::default(),
+        state,
+        receipt: Some(Receipt { id: index, digest: 0 }),
+        latest: None,
+        counter: None,
+    };
     let on_synced = Box::new(move || assert_eq!(acknowledged.swap(index, Ordering::SeqCst), index - 1));
     Append { parts: Vec::new(), entry: Some(entry), feed: Some(feed), on_synced }
 }
@@ -258,7 +263,13 @@ async fn flags_retained_messages_of_topics_beyond_the_limit() {
     let journal = Journal::in_memory();
     for topic in (0..=LATEST_VALUES_MAX).chain([0]) {
         let latest = Some(LatestValue { topic, digest: 0, repetition: Repetition::Retained });
-        let feed = Some(FeedUpdate { id: FeedId::default(), state: FeedState::default(), receipt: None, latest });
+        let feed = Some(FeedUpdate {
+            id: FeedId::default(),
+            state: FeedState::default(),
+            receipt: None,
+            latest,
+            counter: None,
+        });
         journal
             .append(
                 Tenant::Anyone,
@@ -314,7 +325,14 @@ async fn format_is_stable() {
         ..FeedState::default()
     };
     let latest = Some(LatestValue { topic: 10, digest: 11, repetition: Repetition::New });
-    let feed = Some(FeedUpdate { id: FeedId([0xff; 16]), state, receipt: Some(Receipt { id: 8, digest: 9 }), latest });
+    let counter = Some(pervade_bindings::TelegramCounter { meter: 12, value: 13, digest: 14 });
+    let feed = Some(FeedUpdate {
+        id: FeedId([0xff; 16]),
+        state,
+        receipt: Some(Receipt { id: 8, digest: 9 }),
+        latest,
+        counter,
+    });
     let journal = Journal::in_memory();
     journal
         .append(
@@ -325,7 +343,7 @@ async fn format_is_stable() {
     assert_eq!(journal.all().await, [entry]);
     let dump = |transaction: &mut Transaction<'_>| {
         let mut lines = Vec::new();
-        for table in ["feeds", "receipts", "latest", "usage"] {
+        for table in ["feeds", "receipts", "latest", "telegram_counters", "usage"] {
             let rows = transaction.rows(Table(table), &[], None, 2)?;
             lines.extend(rows.iter().map(|row| format!("{} {}", hex::encode(&row.key), hex::encode(&row.value))));
         }
@@ -336,6 +354,7 @@ async fn format_is_stable() {
         format!("{feed} 090100000000000000100218032001280530063807"),
         format!("{feed}0000000000000003 00000000000000080000000000000009"),
         format!("{feed}000000000000000a 000000000000000b"),
+        format!("{feed}000000000000000c 0000000d000000000000000e"),
         format!("{tenant} 00000000000000010000000000000121"),
     ];
     assert_eq!(journal.transact(dump).await.unwrap(), golden);

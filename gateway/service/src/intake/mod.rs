@@ -35,7 +35,7 @@ use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_bindings::{
-    Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, StreamPosition, fingerprint,
+    Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, StreamPosition, TelegramCounter, fingerprint,
 };
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_journal::{
@@ -45,6 +45,7 @@ use pervade_private_store::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
 use repeats::{Repeats, own_time_ms};
 use std::{
+    collections::BTreeMap,
     ops::Range,
     sync::{
         Arc,
@@ -70,6 +71,10 @@ const UNMATCHED: &str = "the payload matches no rule of the mapping";
 /// The rejection reason for a message that the gateways of a quorum could not tell from an earlier one.
 const AMBIGUOUS: &str = "the payload repeats an earlier one, but a quorum needs an ID, counter or timestamp in each; add \
                          one, or use the gateways as standbys with --min-trust gateway";
+
+/// The rejection reason for a telegram that may be a recording.
+const REPLAYED: &str = "the telegram's counter is not above the meter's last one, so it may be a replay; if the meter has \
+                        restarted its counter, give it a new key, or map the telegram's own time";
 
 /// The rejection reason for a message whose timestamp is too far in the future.
 const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; check the device's clock";
@@ -118,6 +123,8 @@ pub(super) struct Intake {
     latest: LatestValues,
     gaps: Gaps,
     repeats: Repeats,
+    /// The highest counter of each meter that has sent an encrypted telegram.
+    counters: BTreeMap<u64, TelegramCounter>,
     /// The acknowledgments that wait for the chain, once there has been one.
     withheld: Option<Withheld>,
     /// Whether the broker may still have messages from a period in which this subscription had ended.
@@ -137,9 +144,9 @@ impl Intake {
         let id = feed.key;
         let source = feed.source;
         let load = move |transaction: &mut Transaction<'_>| {
-            Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?))
+            Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?, transaction.counters(id)?))
         };
-        let (state, abandoned) = read(&to.journal, load).await;
+        let (state, abandoned, counters) = read(&to.journal, load).await;
         let has_stale_backlog = feed.has_unsaved_end || feed.sessions.iter().any(|session| abandoned.contains(session));
         let backlog_warning = if has_stale_backlog { Some(RETURNED) } else { state.is_none().then_some(UNRECORDED) };
         let unrecorded_at_ms = state.is_none().then(|| to.journal.now_ms());
@@ -155,6 +162,7 @@ impl Intake {
             latest,
             gaps,
             repeats: Repeats::new(),
+            counters: counters.into_iter().map(|counter| (counter.meter, counter)).collect(),
             withheld: None,
             has_stale_backlog,
             backlog_warning,
@@ -184,7 +192,8 @@ impl Intake {
         let state = &mut self.redeliveries.state;
         if state.arrived_at_ms == 0 {
             state.arrived_at_ms = started_ms;
-            let feed = Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None });
+            let feed =
+                Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None, counter: None });
             self.to
                 .journal
                 .append(self.feed.tenant, Append { parts: Vec::new(), entry: None, feed, on_synced: Box::new(|| ()) })
@@ -248,11 +257,14 @@ impl Intake {
         // Decode and convert the message. One that the chain could never accept goes no further.
         let packed = message.body.clone();
         let received_at = message.received_at;
-        if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
-            let reason = rejected("rejected", self.feed.conceal(code, reason));
-            let is_too_large = code == FailureCode::TooLarge;
-            return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
-        }
+        let counter = match self.unpack(&mut message) {
+            Ok(counter) => counter,
+            Err(Failure { code, reason, .. }) => {
+                let reason = rejected("rejected", self.feed.conceal(code, reason));
+                let is_too_large = code == FailureCode::TooLarge;
+                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
+            }
+        };
         let decoded = self.decode(&message, arrived_ms).await;
         let parts = decoded.parts().unwrap_or_default().to_vec();
         let is_refused = decoded == Decoded::TooLarge && message.ack_handle.reaches_sender();
@@ -319,9 +331,21 @@ impl Intake {
         };
         let is_same_measurement = is_unique || is_retained || self.feed.drops_repeats;
         let is_ambiguous = is_quorum && is_repeat && verdict == DeliveryStatus::New && !is_same_measurement;
+        let mut refusal = is_ambiguous.then_some(AMBIGUOUS);
         if is_repeat {
             verdict = DeliveryStatus::Duplicate;
         }
+
+        // An old telegram without its own time would count as a current reading.
+        let highest = counter.and_then(|counter| self.counters.get(&counter.meter).copied());
+        let is_old = counter.zip(highest).is_some_and(|(counter, highest)| counter.value <= highest.value);
+        if is_old && verdict == DeliveryStatus::New && self.own_time_ms(&converted, arrived_ms).is_none() {
+            // Repeaters and further receivers deliver the last telegram again.
+            refusal = (counter != highest).then_some(REPLAYED);
+            verdict = DeliveryStatus::Duplicate;
+        }
+        let counter = counter.filter(|_| !is_old);
+        self.counters.extend(counter.map(|counter| (counter.meter, counter)));
 
         if self.to.journal.is_full(self.feed.tenant) {
             self.gaps.on_interruption(now_ms);
@@ -362,7 +386,7 @@ impl Intake {
             match verdict {
                 DeliveryStatus::New => "received",
                 DeliveryStatus::Uncertain => "possible-duplicate",
-                DeliveryStatus::Duplicate if is_ambiguous => "rejected",
+                DeliveryStatus::Duplicate if refusal.is_some() => "rejected",
                 DeliveryStatus::Duplicate => "duplicate",
             },
             1,
@@ -372,10 +396,10 @@ impl Intake {
         let state = &mut self.redeliveries.state;
         state.arrived_at_ms = arrived_ms;
         state.complete_until_ms = self.gaps.complete_until_ms();
-        let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest };
-        let mut acknowledge = match is_ambiguous {
-            true => self.refuse_repeat(message, arrived_ms),
-            false => self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms),
+        let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest, counter };
+        let mut acknowledge = match refusal {
+            Some(reason) => self.refuse_repeat(message, arrived_ms, reason),
+            None => self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms),
         };
         self.feed.is_withholding.store(is_withheld, Ordering::Relaxed);
         if is_withheld {
@@ -419,8 +443,8 @@ impl Intake {
         }
     }
 
-    fn unpack(&self, message: &mut InboundMessage) -> Result<(), Failure> {
-        self.feed.unpacker.lock().as_ref().map_or(Ok(()), |unpacker| unpacker.unpack(message))
+    fn unpack(&self, message: &mut InboundMessage) -> Result<Option<TelegramCounter>, Failure> {
+        self.feed.unpacker.lock().as_ref().map_or(Ok(None), |unpacker| unpacker.unpack(message))
     }
 
     /// Converts a message for the journal. Its newest part, if it has any, stands for it while it is checked and cached.
@@ -586,10 +610,10 @@ impl Intake {
         self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count)
     }
 
-    /// Reports a repeated payload of a quorum, and returns the acknowledgment that first stores its dead letter.
-    fn refuse_repeat(&self, message: InboundMessage, arrived_ms: u64) -> Acknowledge {
-        self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), AMBIGUOUS);
-        self.count(AMBIGUOUS.to_owned());
+    /// Reports a message that may repeat an earlier one, and returns the acknowledgment that first stores its dead letter.
+    fn refuse_repeat(&self, message: InboundMessage, arrived_ms: u64, reason: &str) -> Acknowledge {
+        self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), reason);
+        self.count(reason.to_owned());
         let letter = self.letter(&message, arrived_ms);
         let ack_handle = message.ack_handle;
         self.to.dead_letters.before(Box::new(move || ack_handle.accept()), &self.feed, letter, false)

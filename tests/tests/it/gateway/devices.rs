@@ -257,7 +257,9 @@ async fn long_encrypted_meter_is_read_as_a_thing_and_as_a_fleet_instance() -> ey
     let call = ISemantics::mappingOfCall { mappingId: printed_id(&defined, "mapping")? };
     let model = client.view(SEMANTICS_ADDRESS, &call).await?.model;
     let add = |what: &str| testbed.run(&format!("{what} --cipher wmbus --mapping {mapping}"));
-    let alone = printed_id(&add("thing add urn:example:water --mqtt BROKER/meter/1")?, "thing")?;
+    let added = add("thing add urn:example:water --mqtt BROKER/meter/1")?;
+    assert!(added.contains("a recorded telegram can pass for a new one"), "{added}");
+    let alone = printed_id(&added, "thing")?;
     let fleet = printed_id(&add("fleet add urn:example:{{N}} --mqtt BROKER/meter/{{N}} --admit 1")?, "fleet")?;
     let property = keccak256("http://qudt.org/vocab/quantitykind/LiquidVolume");
     for thing in [alone, instance_name(fleet, "urn:example:1")] {

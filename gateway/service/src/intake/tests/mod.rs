@@ -5,6 +5,7 @@ mod lost_session;
 mod model;
 mod peers;
 mod private;
+mod telegrams;
 
 use super::*;
 use alloy_primitives::Address;

@@ -29,7 +29,7 @@ fn message(index: u64, now_ms: u64, random: &mut StdRng) -> Append {
     let state =
         FeedState { first_receipt: index.saturating_sub(32_000), next_receipt: index + 1, ..FeedState::default() };
     let receipt = Some(Receipt { id: index % 65_536, digest: random.random() });
-    let feed = Some(FeedUpdate { id: Default::default(), state, receipt, latest: None });
+    let feed = Some(FeedUpdate { id: Default::default(), state, receipt, latest: None, counter: None });
     Append { entry: Some(entry), parts: Vec::new(), feed, on_synced: Box::new(|| {}) }
 }
 
