@@ -78,7 +78,7 @@ impl ChainIdentity {
         self.forks.current()
     }
 
-    /// Updates the head and returns this node's status message.
+    /// Updates the head and returns this node's status message, without a digest of its links.
     pub(crate) fn status(&mut self, head: PeerHead) -> Status {
         self.forks.set_head(eip2124::Head {
             number: head.number,
@@ -95,6 +95,7 @@ impl ChainIdentity {
             head,
             supported_version: newest.map_or(0, |(version, _)| version.get()),
             rules_digest: newest.map_or(B256::ZERO, |(_, digest)| *digest),
+            links_digest: B256::ZERO,
         }
     }
 

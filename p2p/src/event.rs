@@ -85,6 +85,14 @@ pub struct MessageToken {
     pub(crate) id: MessageId,
     pub(crate) peer: PeerId,
     pub(crate) topic: Topic,
+    pub(crate) needs_forwarding: bool,
+}
+
+impl MessageToken {
+    /// Returns whether accepting the message forwards it. In a full mesh, all peers get it from its author instead.
+    pub fn needs_forwarding(&self) -> bool {
+        self.needs_forwarding
+    }
 }
 
 /// A request from a peer.

@@ -41,6 +41,8 @@ const IHAVE_IDS_MAX: usize = 2_000;
 /// prefixes.
 const CONTROL_BYTES_MAX: usize = 64 * 1024;
 
+/// The score below which a peer no longer gets this node's own messages.
+pub(crate) const PUBLISH_SCORE_MIN: f64 = -60.0;
 /// The score below which all gossip from a peer is ignored.
 pub(crate) const GRAYLIST_SCORE: f64 = -100.0;
 
@@ -139,7 +141,7 @@ fn scores(topics: &Topics) -> PeerScoreParams {
 fn thresholds() -> PeerScoreThresholds {
     PeerScoreThresholds {
         gossip_threshold: -40.0,
-        publish_threshold: -60.0,
+        publish_threshold: PUBLISH_SCORE_MIN,
         graylist_threshold: GRAYLIST_SCORE,
         accept_px_threshold: 10.0,
         opportunistic_graft_threshold: 1.0,

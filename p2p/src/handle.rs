@@ -3,7 +3,7 @@ use crate::{
     Admission, MemberPeers, NetworkError, PeerHead, RequestError,
     event::{Direction, MessageToken},
     limits,
-    metrics::count_dropped,
+    metrics::{count_dropped, count_gossip},
     reputation::Offense,
     request::Protocol,
     topic::{GossipVerdict, Topic},
@@ -69,7 +69,14 @@ impl NetworkHandle {
 
     /// Reports the verdict on a gossip message without waiting. If the command queue is full, the message is ignored.
     pub fn validate(&self, token: MessageToken, verdict: GossipVerdict) {
-        self.send_urgent("verdicts", Command::Validate { token, verdict });
+        if token.needs_forwarding {
+            return self.send_urgent("verdicts", Command::Validate { token, verdict });
+        }
+        // Gossipsub is done with this message, so only a penalty is worth waking the network task.
+        count_gossip(token.topic, verdict.name(), 0);
+        if verdict == GossipVerdict::Reject {
+            self.report(token.peer, Offense::Invalid);
+        }
     }
 
     /// Sends a request to a connected peer and waits for the response, up to the configured timeout.

@@ -43,6 +43,8 @@
 //! - A slow consumer never blocks the swarm. Its messages are dropped and counted instead. Transactions never displace
 //!   votes, and peer events are never dropped.
 //! - A gossip message is forwarded only after the consumer accepts it. A rejection penalizes the sender.
+//! - Votes, block parts and transactions are not forwarded while the chain advances and all nodes are linked with each
+//!   other, so each node then receives one copy.
 //! - Untrusted peers never displace trusted peers. Peers from other chains fail the handshake.
 //! - In a closed network, no protocol runs on a connection to a peer that is neither trusted nor allowed.
 //! - Peer IDs are authenticated by Noise or TLS. The status and addresses that a peer reports are unverified.

@@ -32,10 +32,14 @@ pub const GOSSIP_MESSAGES_PER_SECOND_MAX: u32 = 4_000;
 /// The number of contents per topic whose repeat counter is tracked, so that rebroadcasts are not dropped as
 /// duplicates.
 pub const REPEATED_CONTENTS_MAX: usize = 16_384;
+/// The time without a new head after which a node forwards messages even in a full mesh.
+pub const FULL_MESH_HEAD_AGE_MAX: Duration = Duration::from_secs(1);
+/// The time without a ping response after which a link no longer counts for a full mesh. Pings are sent every 3 s.
+pub const FULL_MESH_SILENCE_MAX: Duration = Duration::from_secs(5);
 
 // --- Requests -------------------------------------------------------------------------------------------
 
-/// The maximum size of a status message. Version 1 has 143 bytes, and later versions may append fields.
+/// The maximum size of a status message. Version 1 has 175 bytes, and later versions may append fields.
 pub const STATUS_BYTES_MAX: usize = 512;
 /// The maximum size of a peer exchange request, which contains only a version.
 pub const PEERS_REQUEST_BYTES_MAX: usize = 16;

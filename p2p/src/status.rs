@@ -1,4 +1,4 @@
-//! The status message, which peers exchange in the handshake and whenever their head changes.
+//! The status message, which peers exchange in the handshake and whenever it changes.
 //!
 //! ```text
 //! offset  bytes  status, version 1, integers big-endian
@@ -13,7 +13,8 @@
 //!    101      8  number of the oldest block that the peer can serve with its certificate
 //!    109      2  the highest protocol version that the node supports
 //!    111     32  digest of the rules of all versions up to that one
-//!    143      n  fields of later versions; ignored
+//!    143     32  digest of the node's links; may be absent
+//!    175      n  fields of later versions; ignored
 //!
 //! offset  bytes  response
 //!      0      1  0: accepted; 1: chain ID mismatch; 2: genesis mismatch; 3: fork mismatch; 4: rules mismatch
@@ -27,7 +28,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// The version of the status message.
 pub const STATUS_VERSION: u8 = 1;
 /// The size of a version 1 status message, in bytes.
-pub const STATUS_BYTES: usize = 143;
+pub const STATUS_BYTES: usize = 175;
+/// The size of a status message without the digest of the links, in bytes.
+const STATUS_BYTES_MIN: usize = 143;
 
 /// A node's latest block and the range of blocks that it can serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -57,6 +60,8 @@ pub struct Status {
     pub supported_version: u16,
     /// The digest of the rules of all versions up to [`Self::supported_version`].
     pub rules_digest: B256,
+    /// The digest of the node's ID and those of the peers that its gossip reaches, or zero if it reports none.
+    pub links_digest: B256,
 }
 
 impl Status {
@@ -79,11 +84,12 @@ impl Status {
         bytes.put_u64(self.head.earliest);
         bytes.put_u16(self.supported_version);
         bytes.put_slice(self.rules_digest.as_slice());
+        bytes.put_slice(self.links_digest.as_slice());
     }
 
     /// Decodes a status, or returns `None` if it is malformed.
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
-        if bytes.len() < STATUS_BYTES || bytes.len() > limits::STATUS_BYTES_MAX || bytes.get_u8() < STATUS_VERSION {
+        if !(STATUS_BYTES_MIN..=limits::STATUS_BYTES_MAX).contains(&bytes.len()) || bytes.get_u8() < STATUS_VERSION {
             return None;
         }
         let hash = |bytes: &mut &[u8]| {
@@ -106,6 +112,7 @@ impl Status {
             head,
             supported_version: bytes.get_u16(),
             rules_digest: hash(&mut bytes),
+            links_digest: bytes.first_chunk::<32>().map_or(B256::ZERO, |digest| B256::new(*digest)),
         })
     }
 }
@@ -176,6 +183,7 @@ mod tests {
             head: PeerHead { number: 7, hash: B256::repeat_byte(0xbb), timestamp: 1_700_000_000, earliest: 3 },
             supported_version: 2,
             rules_digest: B256::repeat_byte(0xcc),
+            links_digest: B256::repeat_byte(0xdd),
         }
     }
 
@@ -188,6 +196,7 @@ mod tests {
             "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
             "000000006553f100" "0000000000000003" "0002"
             "cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc"
+            "dddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddd"
         );
         assert_eq!(status().encode()[..], golden);
         assert_eq!(golden.len(), STATUS_BYTES);
@@ -210,9 +219,11 @@ mod tests {
     #[test]
     fn rejects_short_status_and_accepts_longer_future_version() {
         let bytes = status().encode();
-        for length in 0..bytes.len() {
+        for length in 0..STATUS_BYTES_MIN {
             assert_eq!(Status::decode(&bytes[..length]), None, "{length} bytes");
         }
+        let without_links = Status { links_digest: B256::ZERO, ..status() };
+        assert_eq!(Status::decode(&bytes[..STATUS_BYTES_MIN]), Some(without_links));
         let mut later = bytes.to_vec();
         later[0] = 2;
         later.resize(limits::STATUS_BYTES_MAX, 0xff);

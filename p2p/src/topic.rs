@@ -73,17 +73,34 @@ impl Topic {
     pub(crate) const fn is_urgent(self) -> bool {
         !matches!(self, Self::Transactions | Self::Streams)
     }
+
+    /// Returns whether a lost message is made up for, by a rebroadcast or by block sync. Only then may a node rely on
+    /// a full mesh, because it takes a few seconds to learn that a link has failed.
+    pub(crate) const fn is_loss_repaired(self) -> bool {
+        matches!(self, Self::Consensus | Self::BlockParts | Self::Transactions)
+    }
 }
 
 /// The consumer's validation result for a gossip message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GossipVerdict {
-    /// The message is valid and new, and is forwarded.
+    /// The message is valid and new. It is forwarded, unless all peers get it from its author.
     Accept,
     /// The message is stale, a duplicate or cannot be validated now. It is dropped without a penalty.
     Ignore,
     /// The message is invalid in a way that its sender could have detected. It is dropped and the sender is penalized.
     Reject,
+}
+
+impl GossipVerdict {
+    /// Returns the name used in metrics.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Accept => "accepted",
+            Self::Ignore => "ignored",
+            Self::Reject => "rejected",
+        }
+    }
 }
 
 /// The topics of one chain, named `/pervade/<genesis hash>/<topic>/1`. Different chains share no topics.

@@ -5,8 +5,9 @@
 //!    other commands ┼──► driver ──► swarm ──► peers     │
 //!              head ┘      ▲          │                 │
 //!                          └──────────┴─────────────────┘
-//!  every 500 ms: dial, announce the head, expire handshakes, update scores, save the address book if due
+//!  every 500 ms: dial, announce the status, expire handshakes, update scores, save the address book if due
 //! ```
+mod full_mesh;
 mod gossip;
 mod peer;
 mod requests;
@@ -19,7 +20,7 @@ use crate::{
     config::{ip_of, is_dialable, peer_of},
     event::{EventSink, GossipMessage, InboundRequest, MessageToken, queues},
     gate::ResolvedAddress,
-    gossip::GRAYLIST_SCORE,
+    gossip::{GRAYLIST_SCORE, PUBLISH_SCORE_MIN},
     handle::{Command, Commands, NetworkCounts, PeerInfo, Responder, handle},
     limits,
     metrics::{count_ban, count_gossip, count_offense, count_request, record_counts},
@@ -34,6 +35,7 @@ use crate::{
     transport::transport,
 };
 use bytes::Bytes;
+use full_mesh::FullMesh;
 use gossip::RepeatCounters;
 use libp2p::{
     Multiaddr, PeerId, Swarm,
@@ -68,7 +70,7 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(15);
 const COMMAND_BATCH_MAX: usize = 64;
 /// The time allowed for connections to close at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
-/// The minimum interval between head announcements to one peer.
+/// The minimum interval between status announcements to one peer.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The length to which a peer's agent string is truncated.
 const AGENT_BYTES_MAX: usize = 64;
@@ -146,12 +148,14 @@ pub fn start(
         swarm.add_external_address(address);
     }
 
-    let status = chain.status(head);
+    let mesh = FullMesh::new(peer_id);
+    let status = Status { links_digest: mesh.digest(), ..chain.status(head) };
     let (handle, commands) = handle(peer_id, head, config.members.clone());
     let (events, receiver) = queues();
     let driver = Driver {
         swarm,
         status,
+        mesh,
         commands,
         events,
         topics,
@@ -178,6 +182,7 @@ struct Driver {
     config: NetworkConfig,
     chain: ChainIdentity,
     status: Status,
+    mesh: FullMesh,
     swarm: Swarm<Protocols>,
     commands: Commands,
     events: EventSink,
@@ -218,7 +223,8 @@ impl Driver {
                 Some(command) = self.commands.others.recv() => { self.on_command(command); }
                 Ok(()) = self.commands.head.changed() => {
                     let head = *self.commands.head.borrow_and_update();
-                    self.status = self.chain.status(head);
+                    self.status = Status { links_digest: self.mesh.digest(), ..self.chain.status(head) };
+                    self.mesh.on_new_head(Instant::now());
                 }
                 Ok(()) = self.commands.members.changed() => {
                     self.swarm.behaviour_mut().gate.members = self.commands.members.borrow_and_update().clone();
@@ -313,7 +319,8 @@ impl Driver {
         self.expire_handshakes(now);
         self.close_dead_connections(now);
         self.exchange_scores(now);
-        self.announce_head(now);
+        self.update_links(now);
+        self.announce_status(now);
         self.dial(now);
         self.discover(now);
         self.swarm.behaviour_mut().gate.remove_expired(now);
@@ -546,17 +553,26 @@ impl Driver {
 
     fn send_status(&mut self, peer: PeerId, now: Instant) {
         if let Some(known) = self.peers.get_mut(&peer) {
-            known.announced = Some((self.status.head, now));
+            known.announced = Some((self.status, now));
             self.swarm.behaviour_mut().status.send_request(&peer, Some(self.status.encode()));
         }
     }
 
-    /// Announces the current head to the peers that have not received it, at most once per second.
-    fn announce_head(&mut self, now: Instant) {
-        let head = self.status.head;
+    /// Updates the digest of the peers that this node's own messages reach.
+    fn update_links(&mut self, now: Instant) {
+        let gossip = &self.swarm.behaviour().gossip;
+        let is_served = |id: &PeerId| gossip.peer_score(id).is_some_and(|score| score >= PUBLISH_SCORE_MIN);
+        let links = self.peers.iter().filter(|(id, peer)| peer.is_reachable(now) && is_served(id));
+        self.mesh.set_links(links.map(|(id, _)| *id).collect());
+        self.status.links_digest = self.mesh.digest();
+    }
+
+    /// Announces the current status to the peers that have not received it, at most once per second.
+    fn announce_status(&mut self, now: Instant) {
+        let status = self.status;
         let stale = |peer: &ConnectedPeer| {
             peer.announced.is_none_or(|(announced, at)| {
-                announced != head && now.saturating_duration_since(at) >= ANNOUNCE_INTERVAL
+                announced != status && now.saturating_duration_since(at) >= ANNOUNCE_INTERVAL
             })
         };
         let stale: Vec<_> = self.handshaken().filter(|(_, peer)| stale(peer)).map(|(peer, _)| *peer).collect();
@@ -852,8 +868,11 @@ impl Driver {
     fn on_gossip_message(&mut self, peer: PeerId, id: MessageId, message: gossipsub::Message) {
         let Some(topic) = self.topics.topic(&message.topic) else { return };
         let bytes = message.data.len();
-        let token = MessageToken { id, peer, topic };
-        let admitted = self.peers.get_mut(&peer).is_some_and(|peer| peer.admit_gossip(topic, Instant::now()));
+        let now = Instant::now();
+        let reported = self.peers.values().map(|peer| peer.status.as_ref().map(|status| status.links_digest));
+        let has_reached_all = topic.is_loss_repaired() && self.mesh.is_complete(reported, now);
+        let token = MessageToken { id, peer, topic, needs_forwarding: !has_reached_all };
+        let admitted = self.peers.get_mut(&peer).is_some_and(|peer| peer.admit_gossip(topic, now));
         if !admitted {
             count_gossip(topic, "flood", bytes);
             self.validate(&token, GossipVerdict::Ignore);
@@ -869,16 +888,19 @@ impl Driver {
         count_gossip(topic, "received", bytes);
         if let Some(verdict) = self.events.message(GossipMessage { topic, peer, data, token: token.clone() }) {
             self.validate(&token, verdict);
+        } else if has_reached_all {
+            let gossip = &mut self.swarm.behaviour_mut().gossip;
+            gossip.report_message_validation_result(&token.id, &peer, MessageAcceptance::Ignore);
         }
     }
 
     fn validate(&mut self, token: &MessageToken, verdict: GossipVerdict) {
-        let (acceptance, outcome) = match verdict {
-            GossipVerdict::Accept => (MessageAcceptance::Accept, "accepted"),
-            GossipVerdict::Ignore => (MessageAcceptance::Ignore, "ignored"),
-            GossipVerdict::Reject => (MessageAcceptance::Reject, "rejected"),
+        let acceptance = match verdict {
+            GossipVerdict::Accept => MessageAcceptance::Accept,
+            GossipVerdict::Ignore => MessageAcceptance::Ignore,
+            GossipVerdict::Reject => MessageAcceptance::Reject,
         };
-        count_gossip(token.topic, outcome, 0);
+        count_gossip(token.topic, verdict.name(), 0);
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         if !gossip.report_message_validation_result(&token.id, &token.peer, acceptance) {
             trace!(topic = token.topic.name(), "verdict arrived too late to forward the message");

@@ -1,6 +1,6 @@
 //! The driver's state for one connected peer.
 use crate::{
-    PeerHead, Status,
+    Status,
     config::ip_of,
     event::Direction,
     limits,
@@ -35,8 +35,8 @@ pub(super) struct ConnectedPeer {
     pub(super) since: Instant,
     pub(super) agent: String,
     pub(super) ping: Option<Duration>,
-    /// The last head that was announced to the peer, and the time of that announcement.
-    pub(super) announced: Option<(PeerHead, Instant)>,
+    /// The last status that was sent to the peer, and the time at which it was sent.
+    pub(super) announced: Option<(Status, Instant)>,
     /// The topics that the peer has subscribed to since it connected.
     pub(super) topics: BTreeSet<Topic>,
     /// The number of requests in flight to the peer.
@@ -80,8 +80,19 @@ impl ConnectedPeer {
 
     /// Returns whether the peer has failed to send an acceptable status and to subscribe to all topics in time.
     pub(super) fn is_handshake_overdue(&self, now: Instant) -> bool {
-        let is_done = self.status.is_some() && !self.is_rejected && self.topics.len() == Topic::ALL.len();
-        !is_done && now.saturating_duration_since(self.since) >= limits::HANDSHAKE_TIMEOUT
+        !self.is_handshake_done() && now.saturating_duration_since(self.since) >= limits::HANDSHAKE_TIMEOUT
+    }
+
+    /// Returns whether the peer has subscribed to all topics, and all of its connections respond to pings.
+    pub(super) fn is_reachable(&self, now: Instant) -> bool {
+        let responds = |connection: &Connection| {
+            now.saturating_duration_since(connection.last_pong) < limits::FULL_MESH_SILENCE_MAX
+        };
+        self.is_handshake_done() && self.connections.values().all(responds)
+    }
+
+    fn is_handshake_done(&self) -> bool {
+        self.status.is_some() && !self.is_rejected && self.topics.len() == Topic::ALL.len()
     }
 
     pub(super) fn ip(&self) -> Option<IpAddr> {
@@ -104,6 +115,22 @@ impl ConnectedPeer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{ChainIdentity, PeerHead};
+    use alloy_primitives::B256;
+
+    #[test]
+    fn peer_is_reachable_once_subscribed_and_until_it_is_silent() {
+        let now = Instant::now();
+        let mut peer = ConnectedPeer::new(now);
+        let endpoint = ConnectedPoint::Listener { local_addr: Multiaddr::empty(), send_back_addr: Multiaddr::empty() };
+        peer.add(ConnectionId::new_unchecked(0), &endpoint, now);
+        peer.status = Some(ChainIdentity::with_forks(1, B256::ZERO, 0, []).status(PeerHead::default()));
+        assert!(!peer.is_reachable(now));
+
+        peer.topics.extend(Topic::ALL);
+        let limit = now + limits::FULL_MESH_SILENCE_MAX;
+        assert!(peer.is_reachable(limit - Duration::from_millis(1)) && !peer.is_reachable(limit));
+    }
 
     #[test]
     fn handshake_may_take_until_its_timeout() {

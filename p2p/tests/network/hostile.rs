@@ -119,6 +119,8 @@ impl HonestPair {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_peer_from_another_chain_with_reason() {
     let node = TestNode::start().await;
+    // No peer ever subscribes, so the digest of the node's links covers only its own ID.
+    let own_status = [&status(CHAIN_ID, GENESIS.0)[..], blake3::hash(&node.id().to_bytes()).as_bytes()].concat();
     let mismatches = [(1, CHAIN_ID + 1, GENESIS.0), (2, CHAIN_ID, [9; 32])];
     for (code, chain_id, genesis) in mismatches {
         let mut attacker = RawPeer::new(status(chain_id, genesis), "/pervade/sync/1");
@@ -128,14 +130,14 @@ async fn rejects_peer_from_another_chain_with_reason() {
             continue;
         };
         assert_eq!(response[4], code);
-        assert_eq!(response[5..], status(CHAIN_ID, GENESIS.0));
+        assert_eq!(response[5..], own_status);
         within("the connection closes", attacker.closed()).await;
     }
     assert_eq!(node.handle.counts().await.unwrap().peers, 0);
     let mut right = raw_peer();
     assert_eq!(right.dial(&node.tcp()).await, RawOutcome::Connected);
     let response = within("a response", right.handshake(&node.id())).await;
-    assert_eq!(response, RawOutcome::Response(frame(&[&[0], &status(CHAIN_ID, GENESIS.0)[..]].concat())));
+    assert_eq!(response, RawOutcome::Response(frame(&[&[0], &own_status[..]].concat())));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,8 +4,8 @@ use crate::raw_peer::{RawPeer, status};
 use alloy_primitives::B256;
 use bytes::Bytes;
 use pervade_p2p::{
-    BAN_SCORE, GossipVerdict, Multiaddr, NetworkError, NetworkEvent, Offense, PeerHead, Protocol, RequestError, Topic,
-    limits,
+    Admission, BAN_SCORE, GossipMessage, GossipVerdict, Multiaddr, NetworkError, NetworkEvent, Offense, PeerHead,
+    Protocol, RequestError, Topic, limits,
 };
 use std::{collections::BTreeSet, fs, future::pending, time::Duration};
 use tokio::{
@@ -51,6 +51,68 @@ async fn gossip_reaches_indirect_peers() {
         }
     })
     .await;
+}
+
+/// Gives `receiver` a new head, as on a running chain, and returns a new message from `author` once it arrives there.
+async fn deliver_at_new_head(author: &TestNode, receiver: &mut TestNode, topic: Topic) -> GossipMessage {
+    let mut ticker = tokio::time::interval(Duration::from_millis(20));
+    loop {
+        ticker.tick().await;
+        let number: u64 = rand::random();
+        receiver.handle.update_head(PeerHead { number, ..PeerHead::default() });
+        author.publish(topic, number.to_be_bytes().to_vec()).await;
+        let is_new =
+            |event: &NetworkEvent| matches!(event, NetworkEvent::Message(new) if new.data[..] == number.to_be_bytes());
+        // A message is lost if the receiver's subscription has not reached the author yet.
+        let arrival = tokio::time::timeout(Duration::from_millis(500), receiver.wait("a message", is_new)).await;
+        if let Ok(NetworkEvent::Message(message)) = arrival {
+            return message;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_full_mesh_forwards_no_votes_until_a_link_fails() {
+    let mut first = TestNode::start().await;
+    let mut middle = TestNode::start().await;
+    let mut last = TestNode::start().await;
+    first.connect(&mut middle).await;
+    last.connect(&mut middle).await;
+    first.connect(&mut last).await;
+
+    let vote = within("the full mesh is detected", async {
+        loop {
+            let vote = deliver_at_new_head(&first, &mut middle, Topic::Consensus).await;
+            if !vote.token.needs_forwarding() {
+                break vote;
+            }
+        }
+    })
+    .await;
+    let response = within("a response", deliver_at_new_head(&first, &mut middle, Topic::Gateway)).await;
+    assert!(response.token.needs_forwarding(), "nothing would make up for a lost response");
+
+    middle.handle.validate(vote.token, GossipVerdict::Reject);
+    eventually("the rejection is penalized", || async {
+        middle.handle.peers().await.unwrap().iter().any(|peer| peer.score < 0)
+    })
+    .await;
+
+    // The middle node keeps both of its links, so it learns of the failure only from the digests.
+    last.handle.set_admission(Admission::Closed(BTreeSet::new())).await.unwrap();
+    last.wait_disconnected(first.id()).await;
+    let middle_id = middle.id();
+    let forwarding = async {
+        loop {
+            let vote = deliver_at_new_head(&first, &mut middle, Topic::Consensus).await;
+            middle.handle.validate(vote.token, GossipVerdict::Accept);
+        }
+    };
+    let is_forwarded = |event: &NetworkEvent| matches!(event, NetworkEvent::Message(vote) if vote.peer == middle_id);
+    tokio::select! {
+        () = forwarding => {}
+        _ = last.wait("a forwarded vote", is_forwarded) => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
