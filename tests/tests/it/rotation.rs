@@ -146,12 +146,9 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     }
     let rotated = operator.rotate("gateway")?;
     operator.check_replaced("gateway", &rotated).await?;
-    ensure!(webhooks(&added).len() == 2 && webhooks(&rotated).len() == 2, "{added}{rotated}");
-    for webhook in webhooks(&rotated) {
-        wait_until("a webhook to accept its new secret", async || is_accepted(webhook).await).await?;
-    }
+    ensure!(webhooks(&added).len() == 2 && rotated.matches("unchanged for").count() == 2, "{added}{rotated}");
     for webhook in webhooks(&added) {
-        ensure!(!is_accepted(webhook).await?, "the old secret still works");
+        wait_until("a webhook to accept its secret", async || is_accepted(webhook).await).await?;
     }
 
     let rotated = operator.rotate("treasury")?;

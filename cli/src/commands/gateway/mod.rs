@@ -37,8 +37,7 @@ pub enum GatewayCommand {
     List(RemoteArgs),
     /// As the owner of things, set or show how much a gateway may charge you for the gas of their messages
     Allowance(AllowanceArgs),
-    /// As the owner of things, move all of them and your allowance to a gateway's new key, and renew the secrets of
-    /// webhooks
+    /// As the owner of things, move all of them, their webhooks and your allowance to a gateway's new key
     Replace(ReplaceArgs),
 }
 

@@ -2,7 +2,7 @@
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{governance::format_wei, print_field, thing::renew_secrets},
+    commands::{governance::format_wei, print_field, thing::move_secrets},
 };
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
@@ -86,7 +86,7 @@ pub(in crate::commands) async fn move_things(
     let owner = account.address();
     for found in things {
         // The assignment comes last, because a repeated command skips the things that have it.
-        Box::pin(renew_secrets(account, found, old, new)).await?;
+        Box::pin(move_secrets(account, found, old, new)).await?;
         let others = found.gateways.iter().filter(|gateway| **gateway != new);
         let gateways = others.map(|gateway| if *gateway == old { new } else { *gateway }).collect();
         account.send(THINGS_ADDRESS, &IThings::assignGatewaysCall { thing: found.thing, gateways }).await?;

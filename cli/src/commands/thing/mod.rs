@@ -29,7 +29,7 @@ pub(super) use add::register_station;
 pub use description::WillArgs;
 pub use history::{HistoryArgs, LatestArgs};
 pub use show::ListArgs;
-pub(super) use webhook::renew_secrets;
+pub(super) use webhook::move_secrets;
 
 use super::{mapping::definitions, names, print_field, time::parse_expiry};
 use crate::{

@@ -159,8 +159,9 @@ pub(super) async fn print(account: &Account, thing: B256, url: &str, secrets: &[
     }
 }
 
-/// Replaces the secrets that a thing's webhooks have for one gateway with new ones for another, and prints those.
-pub(in crate::commands) async fn renew_secrets(
+/// Passes the secrets of a thing's webhooks from a gateway's old account to its new one. They do not depend on its key,
+/// and a sender that never retries would lose messages until it had a new secret.
+pub(in crate::commands) async fn move_secrets(
     account: &Account,
     thing: &RegisteredThing,
     old: Address,
@@ -181,16 +182,12 @@ pub(in crate::commands) async fn renew_secrets(
     }
     let description = definition.as_ref().map_or(&thing.description, |definition| &definition.description);
     let mut document: Value = serde_json::from_str(description).unwrap_or_default();
-    let renewed = renew_in(&mut document, old, new);
-    if renewed.is_empty() {
+    if !move_in(&mut document, old, new) {
         return Ok(());
     }
 
-    // The secrets are printed first, so that an interruption cannot leave a hash whose secret no one has.
-    for (url, secret) in renewed {
-        print(account, thing.thing, &url, &[secret]).await;
-    }
-    print_field("warning", "the gateway refuses this webhook's messages until its sender has the new secret");
+    let advice = "if the gateway's host was compromised, add the thing again with --new-secret";
+    print_field("secret", &format!("unchanged for {}; {advice}", thing.thing));
     let description = document.to_string();
     match definition {
         Some(mut definition) => {
@@ -205,24 +202,22 @@ pub(in crate::commands) async fn renew_secrets(
     }
 }
 
-/// Renews the secrets in each form of a description. Returns them with the URLs of their forms.
-fn renew_in(document: &mut Value, old: Address, new: Address) -> Vec<(String, Secret)> {
+/// Moves the secrets in each form of a description. Returns whether there were any.
+fn move_in(document: &mut Value, old: Address, new: Address) -> bool {
     let kinds = document.as_object_mut().into_iter().flat_map(|members| members.values_mut());
     let affordances = kinds.filter_map(Value::as_object_mut).flat_map(|by_name| by_name.values_mut());
     let forms = affordances.filter_map(|affordance| affordance.get_mut("forms")?.as_array_mut()).flatten();
-    let mut renewed = Vec::new();
+    let mut has_moved = false;
     for form in forms {
         let mut hashes: Vec<SecretHash> = serde_json::from_value(form[SECRETS_TERM].clone()).unwrap_or_default();
         if hashes.iter().all(|hash| hash.gateway != old) || hashes.iter().any(|hash| hash.gateway == new) {
             continue;
         }
-        let (text, hash) = SecretHash::generate(new);
-        hashes.retain(|hash| hash.gateway != old);
-        hashes.push(hash);
+        hashes.iter_mut().filter(|hash| hash.gateway == old).for_each(|hash| *hash = hash.moved_to(new));
         form[SECRETS_TERM] = json!(hashes);
-        renewed.push((form["href"].as_str().unwrap_or_default().to_owned(), Secret { hash, text: Some(text) }));
+        has_moved = true;
     }
-    renewed
+    has_moved
 }
 
 #[cfg(test)]

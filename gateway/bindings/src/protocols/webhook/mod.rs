@@ -148,7 +148,7 @@ fn path_filter(target: &mut Target, form: &Form) -> Result<TopicFilter, Failure>
 }
 
 /// Returns the identities of a call and the hashes of the secrets that this gateway accepts.
-fn secrets(call: Call<'_>) -> Result<(Assignment, Vec<B256>), Failure> {
+fn secrets(call: Call<'_>) -> Result<(Assignment, Vec<SecretHash>), Failure> {
     if call.context.policy.config().settings::<WebhookSettings>().is_none() {
         return Err(Failure::not_allowed(
             "the gateway receives no webhooks; its operator must add --gateway.webhooks or a [webhook] section",
@@ -156,8 +156,8 @@ fn secrets(call: Call<'_>) -> Result<(Assignment, Vec<B256>), Failure> {
     }
     let assignment =
         call.context.assignment.ok_or_else(|| Failure::unsupported("a webhook needs a running gateway"))?;
-    let own = SecretHash::of(&call.exchange.form)?.into_iter().filter(|secret| secret.gateway == assignment.gateway);
-    let hashes: Vec<_> = own.map(|secret| secret.hash).collect();
+    let mut hashes = SecretHash::of(&call.exchange.form)?;
+    hashes.retain(|secret| secret.gateway == assignment.gateway);
     if hashes.is_empty() {
         return Err(Failure::not_allowed(format!(
             "the description has no secret for this gateway; add the thing again with --gateway {}",
@@ -224,7 +224,7 @@ struct Route {
     assignment: Assignment,
     tenant: crate::Tenant,
     filter: TopicFilter,
-    secrets: Vec<B256>,
+    secrets: Vec<SecretHash>,
     sender: Option<WebhookSender>,
     /// Whether a GET request is a message, which consists of its query.
     accepts_get: bool,

@@ -1,5 +1,5 @@
 //! Handles one request to the webhook server.
-use super::{Hub, Post, Route, SecretHash};
+use super::{Hub, Post, Route};
 use crate::{
     Tenant,
     error::Failure,
@@ -142,8 +142,7 @@ fn is_authorized(route: &Route, head: &Parts) -> bool {
         let pair = BASE64.decode(value.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
         String::from_utf8(pair).ok()?.split_once(':').map(|(_, password)| password.to_owned())
     };
-    let is_known =
-        |secret: String| route.secrets.contains(&SecretHash::new(route.assignment.gateway, secret.as_bytes()).hash);
+    let is_known = |secret: String| route.secrets.iter().any(|hash| hash.matches(secret.as_bytes()));
     in_header().into_iter().chain(query(head, "secret")).any(is_known)
 }
 

@@ -14,9 +14,12 @@ pub struct SecretHash {
     /// The account of the gateway.
     #[serde(rename = "pervade:gateway")]
     pub gateway: Address,
-    /// The Keccak-256 hash of the gateway's 20-byte address followed by the text of the secret.
+    /// The Keccak-256 hash of a 20-byte address followed by the text of the secret.
     #[serde(rename = "pervade:hash")]
     pub hash: B256,
+    /// That address, if it is not `gateway`. It is the account that the gateway had when the secret was made.
+    #[serde(rename = "pervade:salt", default, skip_serializing_if = "Option::is_none")]
+    pub salt: Option<Address>,
 }
 
 impl SecretHash {
@@ -25,7 +28,17 @@ impl SecretHash {
         let mut hasher = Keccak256::new();
         hasher.update(gateway);
         hasher.update(secret);
-        Self { gateway, hash: hasher.finalize() }
+        Self { gateway, hash: hasher.finalize(), salt: None }
+    }
+
+    /// Returns the hash of the same secret for the gateway's next account, so that senders need no change.
+    pub fn moved_to(self, gateway: Address) -> Self {
+        Self { gateway, hash: self.hash, salt: self.salt.or(Some(self.gateway)) }
+    }
+
+    /// Returns whether this is the hash of a secret.
+    pub(super) fn matches(&self, secret: &[u8]) -> bool {
+        Self::new(self.salt.unwrap_or(self.gateway), secret).hash == self.hash
     }
 
     /// Generates a secret with 256 random bits, and returns it with its hash.
@@ -58,5 +71,13 @@ mod tests {
         let (first, hash) = SecretHash::generate(gateway);
         let (second, _) = SecretHash::generate(gateway);
         assert!(first != second && first.len() == 68 && hash == SecretHash::new(gateway, first.as_bytes()));
+    }
+
+    #[test]
+    fn secret_survives_any_number_of_new_keys() {
+        let [first, second, third] = [1, 2, 3].map(Address::repeat_byte);
+        let moved = SecretHash::new(first, b"abc").moved_to(second).moved_to(third);
+        let listed: SecretHash = serde_json::from_value(serde_json::json!(moved)).unwrap();
+        assert!(listed.gateway == third && listed.matches(b"abc") && !listed.matches(b"abd"));
     }
 }
