@@ -595,6 +595,10 @@ impl Driver {
                 };
                 let result = self.chain.check_status(&status);
                 let reply = StatusResponse { result, status: self.status };
+                // The response is an announcement too, so one exchange per second serves both sides.
+                if let Some(known) = self.peers.get_mut(&peer) {
+                    known.announced = Some((self.status, Instant::now()));
+                }
                 // An error means that the peer has already disconnected.
                 let _ = self.swarm.behaviour_mut().status.send_response(channel, reply.encode());
                 self.on_status(peer, status, result, true);
