@@ -48,7 +48,7 @@ class World:
         self.path = scope.path
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
-        (self.path / "gateway.toml").write_text("[private]\ncommit_ms = 100\n")
+        (self.path / "gateway.toml").write_text("[batch]\ndelay_ms = 100\n")
         for kind, (model, rules) in MAPPINGS.items():
             mapping = {"model": f"urn:pervade:model:{model}:1", "format": "Json", "observations": rules}
             (self.path / f"{kind}.json").write_text(json.dumps(mapping))

@@ -1,6 +1,6 @@
 //! Decides what the gateway offers for gas, and how much gas it can afford.
 //!
-//! Telemetry is steady and not urgent, so the gateway pays no tip unless its operator or its node demands one, or other
+//! Telemetry is steady and not urgent, so the gateway pays no tip unless its node demands one, or other
 //! transactions keep displacing its own. Three limits apply: the operator's price, the node's cap on the fee of one
 //! transaction, and the balance. The last two bound the product of price and gas, so smaller batches stay within them.
 use super::{publisher::Hold, transactions::GAS_MAX};
@@ -27,7 +27,7 @@ pub(super) struct Prices {
 impl Prices {
     pub(super) fn new(settings: FeeSettings) -> Self {
         let max_per_gas = settings.max_per_gas.map_or(u128::MAX, u128::from);
-        Self { tip: settings.tip.into(), max_per_gas, transaction_fee_max: u128::MAX }
+        Self { tip: 0, max_per_gas, transaction_fee_max: u128::MAX }
     }
 
     /// Adopts the limit that a node's error names. Returns whether that changes the next offer.
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn sends_nothing_above_the_limit_of_the_operator() {
-        let prices = Prices::new(FeeSettings { tip: 1, max_per_gas: Some(100) });
+        let prices = Prices { tip: 1, ..Prices::new(FeeSettings { max_per_gas: Some(100) }) };
         assert_eq!((prices.offer(99, 1, RICH).unwrap(), prices.gas_max(99, RICH)), (fees(100, 1), GAS_MAX));
         assert!(prices.offer(100, 1, RICH).is_err());
         assert_eq!((prices.gas_max(100, RICH), reason(&prices, 100, RICH)), (0, Some(HoldReason::Price)));

@@ -258,8 +258,7 @@ mod tests {
     const LIMITED: Tenant = Tenant::Account(Address::repeat_byte(1));
 
     fn usage(now: Instant) -> Usage {
-        let mut config =
-            GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\ngas = 100\nattempts = 4"));
+        let mut config = GatewayConfig::from_text(&format!("[[tenant]]\naccount = '{LIMITED}'\ngas = 100"));
         config.bindings.allow_url("mqtt://localhost", &[LIMITED, Tenant::Anyone]).unwrap();
         Usage::new(&config.into_setup().settings, now)
     }
@@ -325,11 +324,16 @@ mod tests {
 
     #[test]
     fn limits_attempts_and_retries_per_tenant() {
+        // Each of the two tenants has half of the attempts, and may use half of those for retries.
+        let share = crate::limits::ATTEMPTS_RUNNING_MAX / 2;
         let usage = usage(Instant::now());
         let mut permits: Vec<_> = std::iter::from_fn(|| usage.start_attempt(LIMITED, 2)).collect();
-        assert_eq!((permits.len(), usage.may_attempt(LIMITED, 2), usage.may_attempt(LIMITED, 1)), (2, false, true));
+        assert_eq!(
+            (permits.len(), usage.may_attempt(LIMITED, 2), usage.may_attempt(LIMITED, 1)),
+            (share / 2, false, true)
+        );
         permits.extend(std::iter::from_fn(|| usage.start_attempt(LIMITED, 1)));
-        assert_eq!((permits.len(), usage.may_attempt(LIMITED, 1)), (4, false));
+        assert_eq!((permits.len(), usage.may_attempt(LIMITED, 1)), (share, false));
         assert!(usage.may_attempt(Tenant::Anyone, 2));
         permits.pop();
         assert!(usage.may_attempt(LIMITED, 1));

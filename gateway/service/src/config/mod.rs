@@ -6,7 +6,6 @@
 //! never_rolled_back = false         # if true, open commands are still sent after a reboot
 //!
 //! [fees]                            # optional; in wei per gas
-//! tip = 0                           # the priority fee
 //! max_per_gas = 1000000000          # nothing is sent while the base fee and the tip exceed this
 //!
 //! [batch]                           # optional
@@ -14,7 +13,6 @@
 //!
 //! [private]                         # optional; for private streams
 //! heartbeat_seconds = 60            # the time without a commitment after which an empty one is sent
-//! split = "hash"                    # commit only this gateway's part of the devices; "none" commits all messages
 //!
 //! [[allow]]                         # everything else is denied
 //! scheme = "https"
@@ -52,7 +50,7 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use private::{PrivateSettings, Split};
+pub(crate) use private::PrivateSettings;
 pub(crate) use tenants::TenantLimits;
 
 use crate::{GatewayError, limits::BATCH_DELAY_MS};
@@ -98,11 +96,10 @@ struct ServiceFields {
     tenant: Vec<RawTenant>,
 }
 
-/// The prices that the gateway offers, in wei per gas.
+/// The highest price that the gateway offers, in wei per gas.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct FeeSettings {
-    pub(crate) tip: u64,
     pub(crate) max_per_gas: Option<u64>,
 }
 
@@ -150,9 +147,6 @@ impl GatewayConfig {
 
 impl ServiceFields {
     fn check(self) -> Result<Self, ConfigError> {
-        if let Some(max_per_gas) = self.fees.max_per_gas.filter(|max_per_gas| *max_per_gas < self.fees.tip) {
-            return Err(invalid_field("fees.max_per_gas".to_owned(), max_per_gas, "must not be less than fees.tip"));
-        }
         let batch = self.batch.check()?;
         let private = self.private.check()?.with_delay(batch.delay_ms);
         Ok(Self { batch, private, ..self })

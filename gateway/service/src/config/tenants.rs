@@ -21,7 +21,6 @@ pub(super) struct RawTenant {
     #[serde(default)]
     must_pay: bool,
     subscriptions: Option<usize>,
-    attempts: Option<usize>,
 }
 
 /// A tenant's budget and its shares of the gateway.
@@ -74,18 +73,19 @@ pub(super) fn divide_capacity(
     }
 
     // The tenants without an explicit share divide the rest equally, and each of them must get at least one.
-    let share = |field: &str, total: usize, explicit: fn(&RawTenant) -> Option<usize>| {
-        let shares: Vec<usize> = sections.values().copied().filter_map(explicit).collect();
-        let taken = shares.iter().fold(0, |sum: usize, share| sum.saturating_add(*share));
-        let others = named.len().saturating_sub(shares.len());
+    let shares: Vec<usize> = sections.values().filter_map(|section| section.subscriptions).collect();
+    let taken = shares.iter().fold(0, |sum: usize, share| sum.saturating_add(*share));
+    let others = named.len().saturating_sub(shares.len());
+    let Some(rest) = SUBSCRIPTIONS_MAX.checked_sub(taken).filter(|rest| *rest >= others) else {
         let problem = "the shares exceed the gateway's capacity or leave nothing for another tenant; lower them";
-        match total.checked_sub(taken).filter(|rest| *rest >= others) {
-            Some(rest) => Ok(rest.checked_div(others).unwrap_or_default()),
-            None => Err(invalid_field(format!("tenant.{field}"), format!("{taken} of {total}"), problem)),
-        }
+        return Err(invalid_field(
+            "tenant.subscriptions".to_owned(),
+            format!("{taken} of {SUBSCRIPTIONS_MAX}"),
+            problem,
+        ));
     };
-    let subscriptions = share("subscriptions", SUBSCRIPTIONS_MAX, |section| section.subscriptions)?;
-    let attempts = share("attempts", ATTEMPTS_RUNNING_MAX, |section| section.attempts)?;
+    let subscriptions = rest.checked_div(others).unwrap_or_default();
+    let attempts = ATTEMPTS_RUNNING_MAX.checked_div(named.len()).unwrap_or_default();
 
     let limits = named.iter().map(|tenant| {
         let section = sections.get(tenant);
@@ -95,7 +95,7 @@ pub(super) fn divide_capacity(
             period: section.and_then(|section| section.period_seconds).map_or(BUDGET_PERIOD, Duration::from_secs),
             must_pay: section.is_some_and(|section| section.must_pay),
             subscriptions: section.and_then(|section| section.subscriptions).unwrap_or(subscriptions),
-            attempts: section.and_then(|section| section.attempts).unwrap_or(attempts),
+            attempts,
         };
         (*tenant, limits)
     });

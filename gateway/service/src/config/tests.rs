@@ -60,10 +60,9 @@ fn divides_what_explicit_shares_leave_equally() {
 fn enforces_limits_of_tenant_sections() {
     let named = [Tenant::Account(A), Tenant::Account(B)];
     let with = |line: &str| tenants(&named, &format!("[[tenant]]\naccount = '{A}'\n{line}"));
-    with(&format!("subscriptions = {}\nattempts = {}", SUBSCRIPTIONS_MAX - 1, ATTEMPTS_RUNNING_MAX - 1)).unwrap();
+    with(&format!("subscriptions = {}", SUBSCRIPTIONS_MAX - 1)).unwrap();
     for (line, field) in [
         (format!("subscriptions = {SUBSCRIPTIONS_MAX}"), "tenant.subscriptions"),
-        (format!("attempts = {ATTEMPTS_RUNNING_MAX}"), "tenant.attempts"),
         ("gas = 0".to_owned(), "tenant[0].gas"),
         ("period_seconds = 0".to_owned(), "tenant[0].period_seconds"),
         ("period_seconds = 86401".to_owned(), "tenant[0].period_seconds"),

@@ -250,7 +250,7 @@ impl Intake {
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
         self.gaps.on_unacknowledged(self.unsynced.swap(0, Ordering::Relaxed), now_ms);
-        if self.is_exclusive(&message) {
+        if is_exclusive(&message) {
             self.feed.exclusive_at_ms.store(now_ms, Ordering::Relaxed);
         }
 
@@ -488,7 +488,7 @@ impl Intake {
         let feed = &self.feed;
         let id = if feed.is_fleet { fleet::instance_id(&feed.id, &message.variables) } else { Ok(feed.id.clone()) };
         let device_id = id.map_err(|_| rejected("rejected", NO_DEVICE.to_owned()))?;
-        let duty = if self.is_exclusive(message) { Duty::Sole } else { private.duty(&device_id) };
+        let duty = if is_exclusive(message) { Duty::Sole } else { private.duty(&device_id) };
         if duty == Duty::None {
             count_messages("other-gateway", 1);
             return Ok(None);
@@ -499,13 +499,6 @@ impl Intake {
         message.claimed_id().map(|signed| self.check_signed_time(signed.time_ms, time_ms)).transpose()?;
         let entry = JournaledMessage::private(feed.tenant, feed.source, device_id, message);
         Ok(Some(JournaledMessage { is_possible_duplicate: duty == Duty::Shared, ..entry }))
-    }
-
-    /// Returns whether no other gateway receives a message.
-    fn is_exclusive(&self, message: &InboundMessage) -> bool {
-        // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
-        (message.identity.connection.is_exclusive && !matches!(message.identity.id, MessageId::Offset(_)))
-            || self.feed.private.as_ref().is_some_and(|private| private.has_own_source())
     }
 
     fn check_signed_time(&self, signed_ms: u64, arrived_ms: u64) -> Result<(), String> {
@@ -536,7 +529,7 @@ impl Intake {
             payload: Bytes::copy_from_slice(payload),
             arrived_at_ms,
             is_retained: message.delivery == Delivery::Retained,
-            is_exclusive: self.is_exclusive(message) && !is_uplink(message),
+            is_exclusive: is_exclusive(message) && !is_uplink(message),
             ..JournaledMessage::default()
         };
 
@@ -686,13 +679,18 @@ impl Intake {
             affordance: self.feed.affordance.to_string(),
             topic: message.topic.clone(),
             variables: message.variables.clone(),
-            is_exclusive: message.identity.connection.is_exclusive
-                && !matches!(message.identity.id, MessageId::Offset(_)),
+            is_exclusive: is_exclusive(message),
             is_opaque: message.fault.is_some(),
             payload: Bytes::copy_from_slice(&message.body),
             ..Letter::default()
         }
     }
+}
+
+/// Returns whether no other gateway receives a message.
+fn is_exclusive(message: &InboundMessage) -> bool {
+    // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
+    message.identity.connection.is_exclusive && !matches!(message.identity.id, MessageId::Offset(_))
 }
 
 /// Returns whether a message is the uplink of a LoRaWAN server. It has a frame counter, and the server posts it to all

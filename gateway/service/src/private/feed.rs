@@ -1,5 +1,5 @@
 //! The parts of a subscription that differ for a private stream.
-use crate::{config::Split, envelope};
+use crate::envelope;
 use alloy_primitives::{Address, B256, Bytes, keccak256};
 use parking_lot::RwLock;
 use pervade_bindings::fingerprint;
@@ -27,7 +27,6 @@ struct Division {
 pub(crate) struct PrivateFeed {
     /// The current and the former accounts of this gateway.
     own: Vec<Address>,
-    split: Split,
     division: RwLock<Division>,
     /// A secret for the names of sessions. The journal stores hashes of them together with brokers and topics.
     pub(crate) salt: B256,
@@ -35,13 +34,13 @@ pub(crate) struct PrivateFeed {
 }
 
 impl PrivateFeed {
-    pub(crate) fn new(own: Address, gateways: &[Address], split: Split, secret: B256, is_fleet: bool) -> Self {
-        Self::with_salt(own, gateways, split, keccak256([b"pervade.gateway", secret.as_slice()].concat()), is_fleet)
+    pub(crate) fn new(own: Address, gateways: &[Address], secret: B256, is_fleet: bool) -> Self {
+        Self::with_salt(own, gateways, keccak256([b"pervade.gateway", secret.as_slice()].concat()), is_fleet)
     }
 
-    pub(crate) fn with_salt(own: Address, gateways: &[Address], split: Split, salt: B256, is_fleet: bool) -> Self {
+    pub(crate) fn with_salt(own: Address, gateways: &[Address], salt: B256, is_fleet: bool) -> Self {
         let division = RwLock::new(Division { gateways: gateways.to_vec(), handover: Vec::new() });
-        Self { own: vec![own], split, division, salt, is_fleet }
+        Self { own: vec![own], division, salt, is_fleet }
     }
 
     /// Adds the lists of a handover, which may name any of the `accounts` that this gateway has had.
@@ -59,11 +58,6 @@ impl PrivateFeed {
     pub(crate) fn follow(&self, later: &Self) {
         let division = later.division.read().clone();
         *self.division.write() = division;
-    }
-
-    /// Returns whether this gateway receives other messages than the stream's other gateways.
-    pub(crate) fn has_own_source(&self) -> bool {
-        self.split == Split::None
     }
 
     /// Returns whether this gateway commits the messages of a device. It does if the hash of its position in a list
@@ -88,7 +82,7 @@ impl PrivateFeed {
 impl PartialEq for PrivateFeed {
     /// Compares the settings that cannot change while a subscription runs.
     fn eq(&self, other: &Self) -> bool {
-        (self.split, self.salt, self.is_fleet) == (other.split, other.salt, other.is_fleet)
+        (self.salt, self.is_fleet) == (other.salt, other.is_fleet)
     }
 }
 

@@ -107,7 +107,7 @@ impl StreamTask {
 
         let Definition { id, is_fleet, secret, .. } = definition.clone();
         let description = definition.gateway_description();
-        let feed = PrivateFeed::new(context.own, &registered.gateways, context.settings.split, secret, is_fleet)
+        let feed = PrivateFeed::new(context.own, &registered.gateways, secret, is_fleet)
             .with_handover(handover, context.journal.accounts());
         context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(Hold::node)?;
         let registered = RegisteredThing { id, description, trust_level: TrustLevel::Gateway, ..registered };

@@ -642,10 +642,8 @@ impl SubscriptionManager {
         if !registered.gateways.contains(&self.own) {
             registered.gateways.iter_mut().filter(|one| former.contains(one)).for_each(|one| *one = self.own);
         }
-        let split = self.settings.private.split;
         let private = feed.map(|(salt, is_fleet)| {
-            PrivateFeed::with_salt(self.own, &registered.gateways, split, salt, is_fleet)
-                .with_handover(handover, former)
+            PrivateFeed::with_salt(self.own, &registered.gateways, salt, is_fleet).with_handover(handover, former)
         });
         let thing = OwnedThing { principal: self.bindings.tenants().principal(registered.owner), registered };
         self.update(id, Some(thing), private.map(Arc::new));

@@ -62,7 +62,7 @@ pub fn prepare(root: &Path) -> eyre::Result<(Mosquitto, String)> {
     fs::create_dir(root.join("broker"))?;
     let broker = Mosquitto::start(&root.join("broker"))?;
     let rule = allow("mqtt", "127.0.0.1", "127.0.0.1", broker.port).replace(&dev_account(0).address().to_string(), "*");
-    Ok((broker, format!("[private]\ncommit_ms = 500\n{rule}")))
+    Ok((broker, format!("[batch]\ndelay_ms = 500\n{rule}")))
 }
 
 impl Market {

@@ -11,7 +11,7 @@ fn key(device: usize) -> Ed25519Key {
 #[tokio::test(flavor = "multi_thread")]
 async fn long_bad_rows_are_named_a_repetition_resumes_and_the_devices_sign() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200\n").await?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 200\n").await?;
     let file = dir.path().join("devices.csv");
     let genesis_hash = from_value(testbed.node.rpc.call("pervade_signingDomain", json!([])).await?["salt"].take())?;
     for (name, flag, count) in [("open", "", 4), ("hidden", " --private", 9_000)] {

@@ -109,7 +109,7 @@ async fn long_signed_backlog_through_two_gateways_is_the_same_on_both_paths() ->
 async fn compare_backlogs(gateway_count: u32, is_signed: bool) -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
-    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()) + "\n[private]\ncommit_ms = 200\n";
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()) + "\n[batch]\ndelay_ms = 200\n";
     let file = dir.path().join("mapping.json");
     let now = UNIX_EPOCH.elapsed()?.as_secs();
     let mut gateways = Vec::new();
@@ -224,7 +224,7 @@ async fn remove_private_gateway(testbed: &CliTestbed, model: &str, remaining: &G
 #[tokio::test(flavor = "multi_thread")]
 async fn long_device_beyond_the_quota_waits_for_its_enrollment_on_both_paths() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200").await?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 200").await?;
     for (path, flags) in PATHS.into_iter().zip(["--admit 1", "--admit 1 --private"]) {
         let fleet = format!("urn:{path}:{{{{N}}}}");
         let mapping = "models/climate/json-sensor.mapping.json";

@@ -11,7 +11,7 @@ const HOURS: u64 = 96;
 
 async fn late_and_repeated_messages_count_once(is_private: bool) -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[private]\ncommit_ms = 200\n").await?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 200\n").await?;
     let mut owner = testbed.client().await?;
     let secret = B256::repeat_byte(7);
     let genesis_hash = from_value(testbed.node.rpc.call("pervade_signingDomain", json!([])).await?["salt"].take())?;

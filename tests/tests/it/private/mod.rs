@@ -32,7 +32,7 @@ use std::{
 };
 
 /// The gateways' settings for private streams. The defaults are longer.
-const GATEWAY_SETTINGS: &str = "[private]\ncommit_ms = 500\nheartbeat_seconds = 3\n";
+const GATEWAY_SETTINGS: &str = "[batch]\ndelay_ms = 500\n[private]\nheartbeat_seconds = 3\n";
 /// The index of the account of north's separate gateway.
 const SEPARATE_GATEWAY: u32 = 2;
 

@@ -1,6 +1,5 @@
 //! Checks that every acknowledged message yields its readings once: at once, or after a replay.
 use super::*;
-use crate::config::Split;
 use pervade_bindings::Unpacker;
 use pervade_semantics::{Format, Mapping, SemanticModel};
 use serde_json::{Value, json};
@@ -94,7 +93,7 @@ async fn a_message_is_not_acknowledged_without_its_letter() {
 #[tokio::test]
 async fn private_letters_need_the_secret_and_keep_what_cannot_be_unpacked() {
     let directory = tempfile::tempdir().unwrap();
-    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
+    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], B256::repeat_byte(3), false));
     let unpacker = Some(Arc::new(Unpacker::decompressing())).into();
     let mut bomb = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::Write::write_all(&mut bomb, &vec![b' '; pervade_bindings::limits::BACKLOG_BYTES_MAX + 1]).unwrap();
@@ -154,7 +153,7 @@ async fn a_signed_record_is_replayed_under_the_mapping_to_which_its_key_is_bound
 async fn a_private_message_is_replayed_with_its_signature() {
     let directory = tempfile::tempdir().unwrap();
     let signed_for = B256::repeat_byte(6);
-    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
+    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], B256::repeat_byte(3), false));
     let stream = |mapping| Feed { private: Some(private.clone()), mapping, ..feed(json!({"value": "$.a"})) };
     let payload = Bytes::from(r#"{"a":1}"#);
     let body =
@@ -185,7 +184,7 @@ async fn a_private_message_is_replayed_with_its_signature() {
 async fn a_private_message_for_a_wrong_mapping_is_replayed_under_the_marked_copy() {
     let wrong = (B256::repeat_byte(6), "$.a");
     let fixed = (B256::repeat_byte(7), "$.b");
-    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], Split::Hash, B256::repeat_byte(3), false));
+    let private = Arc::new(PrivateFeed::new(OWN, &[OWN], B256::repeat_byte(3), false));
     let stream = |(mapping, path)| Feed { private: Some(private.clone()), mapping, ..feed(json!({"value": path})) };
     let payload = Bytes::from(r#"{"b":1}"#);
     let body = json!({"sequence": 5, "observedAtMs": 9, "mappingId": wrong.0, "payload": payload, "signature": "0x01"});

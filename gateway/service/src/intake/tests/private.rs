@@ -1,6 +1,6 @@
 //! Tests of the intake of private streams.
 use super::*;
-use crate::{config::Split, limits::PRIVATE_TOPICS_MAX};
+use crate::limits::PRIVATE_TOPICS_MAX;
 use alloy_primitives::{hex, keccak256};
 use pervade_private_store::DeviceMessage;
 use pervade_private_store::{PAYLOAD_BYTES_MAX, SIGNATURE_BYTES_MAX};
@@ -10,7 +10,7 @@ const OWN: Address = Address::repeat_byte(1);
 const MAPPING: B256 = B256::repeat_byte(6);
 
 async fn fleet_intake(journal: &Journal, own: Address, gateways: &[Address]) -> Intake {
-    let private = Some(Arc::new(PrivateFeed::new(own, gateways, Split::Hash, B256::ZERO, true)));
+    let private = Some(Arc::new(PrivateFeed::new(own, gateways, B256::ZERO, true)));
     let id = "urn:{{NAME}}".to_owned();
     let feed = Feed { source: STREAM, id, is_fleet: true, mapping: MAPPING, private, ..Feed::default() };
     let to = Destinations::new(journal.clone(), StatusBoard::default());
@@ -228,7 +228,7 @@ async fn handover_loses_nothing_and_marks_every_copy_while_gateways_are_a_step_a
         let mut intake = fleet_intake(&journal, own, &old).await;
         for (step, ahead) in cases() {
             let (gateways, handover) = steps[step + (ahead >> index & 1)].clone();
-            let later = PrivateFeed::new(own, gateways, Split::Hash, B256::ZERO, true).with_handover(handover, vec![]);
+            let later = PrivateFeed::new(own, gateways, B256::ZERO, true).with_handover(handover, vec![]);
             intake.feed.private.as_ref().unwrap().follow(&later);
             for device in ["a", "b", "c", "d", "e", "f"] {
                 intake.receive(from(&mut window, device, &format!("{step}{ahead}{device}"), Identity::default())).await;
