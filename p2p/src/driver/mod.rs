@@ -596,7 +596,7 @@ impl Driver {
                 let result = self.chain.check_status(&status);
                 let reply = StatusResponse { result, status: self.status };
                 // The response is an announcement too, so one exchange per second serves both sides.
-                if let Some(known) = self.peers.get_mut(&peer) {
+                if let Some(known) = self.peers.get_mut(&peer).filter(|known| known.has_own_status) {
                     known.announced = Some((self.status, Instant::now()));
                 }
                 // An error means that the peer has already disconnected.
