@@ -22,6 +22,12 @@ const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The number of heartbeats (5 s in total) for which messages are cached for retransmission or await their verdict.
 const HISTORY_HEARTBEATS: usize = 10;
 const GOSSIPED_HEARTBEATS: usize = 4;
+/// The least number of peers outside the mesh to which a heartbeat advertises the recent messages of a topic (IHAVE).
+/// Those peers nearly always have the messages from their authors already.
+const ADVERTISED_PEERS_MIN: usize = 2;
+/// The size above which the mesh is asked not to forward a received message (IDONTWANT), in bytes. A smaller duplicate
+/// costs little more than that request.
+const UNWANTED_BYTES_MIN: usize = 16 * 1024;
 /// The time for which a message ID is remembered for deduplication.
 const DUPLICATES_TIME: Duration = Duration::from_secs(60);
 /// The maximum time that a message waits in a slow peer's queue. After that, newer votes are more useful.
@@ -69,6 +75,8 @@ pub(crate) fn new_behavior(topics: &Topics) -> Result<Gossip, NetworkError> {
         .heartbeat_initial_delay(Duration::from_millis(50))
         .history_length(HISTORY_HEARTBEATS)
         .history_gossip(GOSSIPED_HEARTBEATS)
+        .gossip_lazy(ADVERTISED_PEERS_MIN)
+        .idontwant_message_size_threshold(UNWANTED_BYTES_MIN)
         .duplicate_cache_time(DUPLICATES_TIME)
         .prune_backoff(PRUNE_BACKOFF)
         .unsubscribe_backoff(PRUNE_BACKOFF)
