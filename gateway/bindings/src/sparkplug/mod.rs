@@ -49,10 +49,6 @@ const REBIRTH: &str = "Node Control/Rebirth";
 /// The Sparkplug data type code for Boolean.
 const BOOLEAN: u32 = 11;
 
-/// The problem of a death that a new gateway receives before any other message of the edge node.
-const UNKNOWN_DEVICES: &str =
-    "the edge node has died before this gateway has seen any of its devices, so they are not marked as offline";
-
 /// The effect of an incoming Sparkplug message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SparkplugEvent {
@@ -60,6 +56,9 @@ pub(crate) enum SparkplugEvent {
     Data { topic: String, payload: Vec<u8> },
     /// The edge node or device with this data topic is offline.
     Death { topic: String },
+    /// The edge node has died on this topic without a birth on this connection, so it may have devices that the host
+    /// does not know.
+    UnknownDevices { topic: String },
     /// The message is data that cannot be read, because its birth is missing or outdated.
     Unborn,
     /// Messages of the edge node were lost before the one on this topic.
@@ -310,10 +309,13 @@ impl SparkplugHost {
                 }
 
                 let has_any_device = self.data_topic.ends_with("/+") && self.data_topic.contains("/DDATA/");
-                let is_unknown = session.is_none() && self.nodes.peek(&key).is_none_or(|node| node.births.is_empty());
-                if has_any_device && topic.device.is_empty() && is_unknown {
-                    return Err(Failure::malformed(UNKNOWN_DEVICES));
-                }
+                // All devices follow their edge node's birth with their own. A node that is dead already has none.
+                let knows_devices = self.nodes.peek(&key).is_some_and(|node| match node.births.get("") {
+                    Some(birth) => !birth.is_outdated,
+                    None => session.is_some() && node.births.is_empty(),
+                });
+                let unknown = (has_any_device && topic.device.is_empty() && !knows_devices)
+                    .then(|| SparkplugEvent::UnknownDevices { topic: name.to_owned() });
 
                 let mut dead = self.remove_births(&key, topic.device);
                 let named =
@@ -324,6 +326,7 @@ impl SparkplugHost {
                 Ok(dead
                     .iter()
                     .map(|device| SparkplugEvent::Death { topic: SparkplugTopic { device, ..topic }.with_kind("DATA") })
+                    .chain(unknown)
                     .collect())
             }
             _ => Ok(Vec::new()),

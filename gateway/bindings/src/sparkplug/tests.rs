@@ -218,7 +218,7 @@ fn enforces_decompression_limit() {
 }
 
 #[test]
-fn death_after_a_start_covers_the_remembered_devices_or_is_reported() {
+fn death_after_a_start_covers_the_remembered_devices_and_is_reported() {
     let mut host = host("DDATA/+/+");
     let topic = "spBv1.0/plant/DDATA/line-1/lathe";
     host.remember(topic);
@@ -226,6 +226,14 @@ fn death_after_a_start_covers_the_remembered_devices_or_is_reported() {
     assert_eq!(handle_message(&mut host, "DDATA/line-1/lathe", DATA), [SparkplugEvent::Unborn]);
     let events = handle_message(&mut host, "NDEATH/line-1", &death(3));
     assert!(events.contains(&SparkplugEvent::Death { topic: topic.to_owned() }), "{events:?}");
-    let unknown = host.handle_message("spBv1.0/plant/NDEATH/line-2", &death(3), Instant::now());
-    assert_eq!(unknown.unwrap_err().reason, UNKNOWN_DEVICES);
+    let unknown = |node: &str| SparkplugEvent::UnknownDevices { topic: format!("spBv1.0/plant/NDEATH/{node}") };
+    assert!(events.contains(&unknown("line-1")), "{events:?}");
+
+    // The birth of one device says nothing about the others.
+    handle_message(&mut host, "DBIRTH/line-3/mill", BIRTH);
+    handle_message(&mut host, "NBIRTH/line-4", BIRTH);
+    for (node, is_reported) in [("line-2", true), ("line-3", true), ("line-4", false), ("line-4", false)] {
+        let events = handle_message(&mut host, &format!("NDEATH/{node}"), &death(0));
+        assert_eq!(events.contains(&unknown(node)), is_reported, "{node}");
+    }
 }

@@ -17,6 +17,9 @@ use std::time::Instant;
 
 const UNBORN: &str = "the Sparkplug data has no birth that defines its metrics; the gateway requests one";
 
+const UNKNOWN_DEVICES: &str = "the edge node has died before this gateway had its birth, so only the devices that have \
+                               reported to this gateway are marked as offline";
+
 /// A device message that does not have an ack handle yet.
 #[derive(Default)]
 pub(super) struct RoutedMessage {
@@ -236,6 +239,10 @@ impl<'a> Route<'a> {
                     (topic, RoutedMessage { presence: Some(Presence::Offline), ..RoutedMessage::default() })
                 }
                 SparkplugEvent::Unborn => continue,
+                SparkplugEvent::UnknownDevices { topic } => {
+                    sink.report_error(Failure::malformed(UNKNOWN_DEVICES).of_message(topic, Variables::new()));
+                    continue;
+                }
                 SparkplugEvent::Gap { topic, missing } => {
                     let reason = format!(
                         "{missing} of the edge node's messages were lost before this one, as its sequence numbers \
