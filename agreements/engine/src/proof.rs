@@ -8,7 +8,7 @@ use crate::{
     record::terms,
     sources::device_of,
 };
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_contracts::{
     agreements::{item_hash, merkle_proof},
@@ -16,7 +16,9 @@ use pervade_contracts::{
 };
 use pervade_history::{
     HistoryError,
-    proof_bundle::{BUILD_TIME_MAX, PROOF_BYTES_MAX, link_checkpoint, prove_block, validator_changes, validators},
+    proof_bundle::{
+        ANCESTORS_MAX, BUILD_TIME_MAX, PROOF_BYTES_MAX, link_checkpoint, prove_block, validator_changes, validators,
+    },
 };
 use pervade_rpc_types::{
     ArchiveBill, ArchiveBills, ArchiveBillsQuery, BillQuery, BundleBlock, BundleCheckpoint, PROOF_BUNDLE_VERSION,
@@ -224,13 +226,24 @@ fn link(engine: &Agreements, checkpoint: u64, first: u64, offered: &BundleBlock)
         let headers = vec![offered.block.header.clone()];
         return Ok(BundleCheckpoint { headers, validators: validators(&engine.stores, first + 1)? });
     }
-    let first_stored = engine.storage().first_block();
-    if checkpoint.min(first) < first_stored {
-        return Err(invalid(format!(
-            "checkpoint: this node lacks the blocks before {first_stored}; choose block {first}, which has the offer"
-        )));
+    let storage = engine.storage();
+    let first_stored = storage.first_block();
+    if checkpoint.min(first) >= first_stored && checkpoint.saturating_sub(first) <= ANCESTORS_MAX {
+        return Ok(link_checkpoint(&engine.stores, checkpoint, Some(first))?);
     }
-    Ok(link_checkpoint(&engine.stores, checkpoint, Some(first))?)
+
+    // The headers in between are not needed if the checkpoint names the validators that have certified the blocks.
+    let obstacle = match storage.last_validator_change(checkpoint)? {
+        _ if checkpoint < first_stored => format!("this node lacks the blocks before {first_stored}"),
+        _ if offered.block.certificate.is_none() => "a development node's blocks have no certificates".to_owned(),
+        Some(change) if change.number >= first => format!("the validators have changed in block {}", change.number),
+        _ => return Ok(link_checkpoint(&engine.stores, checkpoint, None)?),
+    };
+    let hash = keccak256(&offered.block.header);
+    Err(invalid(format!(
+        "checkpoint: block {checkpoint} cannot prove this bill, because {obstacle}; choose block {first}, which has the \
+         offer, as {first}:{hash}"
+    )))
 }
 
 /// Proves some receipts with an agreement's offers or decisions, from their block or else from the node's record.

@@ -32,6 +32,7 @@ use alloy_primitives::{B256, I256, Log, keccak256, map::B256Map};
 use alloy_trie::{Nibbles, nodes::TrieNode, proof::verify_proof};
 use pervade_client::{CertifiedHeader, ChainIdentity, LightClient, ProofError, ValidatorChange, ValidatorConfig};
 use pervade_contracts::{ISemantics::Observed, SigningDomain};
+use pervade_light::{CommitCertificate, Secp256k1Verifier, ValidatorSet};
 use pervade_rpc_types::{
     BundleReceipt, BundleSelection, COUNTED_BUNDLE_VERSION, PRIVATE_BUNDLE_VERSION, PROOF_BUNDLE_VERSION, ProofBundle,
     ReadingKind, TimeSource, TrustLevel,
@@ -59,7 +60,7 @@ pub enum BundleError {
     #[error("the bundle was not made for this checkpoint; ask for one made with the same --checkpoint")]
     OtherCheckpoint,
     /// A block needs its certificate, which can only be checked with the chain's identity.
-    #[error("block {0} is after the checkpoint; pass --from-genesis too")]
+    #[error("the checkpoint alone does not prove block {0}; pass --from-genesis too")]
     GenesisRequired(u64),
     /// A block has no certificate.
     #[error(
@@ -155,6 +156,8 @@ struct HeaderChain<'a> {
     ancestors: Vec<B256>,
     /// The client for later blocks, if the genesis file is known.
     light: Option<LightClient>,
+    /// The chain, and the validators that the checkpoint names, if both are known.
+    signers: Option<(ChainIdentity, &'a [ValidatorConfig])>,
     changes: Peekable<slice::Iter<'a, ValidatorChange>>,
 }
 
@@ -286,7 +289,7 @@ impl BundleVerifier {
         let mut logs = Vec::new();
         let mut last = 0;
         for block in &bundle.blocks {
-            let header = chain.verify(&block.block, last)?;
+            let header = chain.verify_at_any_age(&block.block, last)?;
             last = header.number;
             for receipt in &block.receipts {
                 logs.extend_from_slice(receipt_in(&header, receipt)?.logs());
@@ -306,7 +309,7 @@ impl BundleVerifier {
             let missing = BundleError::Inconsistent("neither a genesis file nor a checkpoint is trusted");
             let GenesisAnchor { chain, header, validators } = self.genesis.as_ref().ok_or(missing)?;
             let light = LightClient::new(*chain, chain.genesis_hash, header, validators).map_err(failed_at(0))?;
-            return Ok(HeaderChain { trusted: 0, ancestors: Vec::new(), light: Some(light), changes });
+            return Ok(HeaderChain { trusted: 0, ancestors: Vec::new(), light: Some(light), signers: None, changes });
         };
         let link = bundle.checkpoint.as_ref().ok_or(BundleError::OtherCheckpoint)?;
         let first = link.headers.first().filter(|header| keccak256(header) == trusted_hash);
@@ -323,11 +326,33 @@ impl BundleVerifier {
         }
         let light =
             self.genesis.as_ref().map(|genesis| LightClient::new(genesis.chain, trusted_hash, first, &link.validators));
-        Ok(HeaderChain { trusted, ancestors, light: light.transpose().map_err(failed_at(trusted))?, changes })
+        // The client has checked the validators against the checkpoint's header.
+        let light = light.transpose().map_err(failed_at(trusted))?;
+        let signers = self.genesis.as_ref().map(|genesis| (genesis.chain, &link.validators[..]));
+        Ok(HeaderChain { trusted, ancestors, light, signers, changes })
     }
 }
 
 impl HeaderChain<'_> {
+    /// Like [`Self::verify`], but also accepts a block before the listed ancestors if the checkpoint's validators have
+    /// certified it. That takes no more trust, because they could put the same logs into a later block.
+    fn verify_at_any_age(&mut self, block: &CertifiedHeader, after: u64) -> Result<Header, BundleError> {
+        let header = decode_header(&block.header)?;
+        let number = header.number;
+        let is_linked = self.trusted.checked_sub(number).is_none_or(|age| age < self.ancestors.len() as u64);
+        if is_linked || number <= after {
+            return self.verify(block, after);
+        }
+        let (chain, validators) = self.signers.ok_or(BundleError::GenesisRequired(number))?;
+        let certificate = block.certificate.as_ref().ok_or(BundleError::NoCertificate(number))?;
+        let hash = keccak256(&block.header);
+        let verified = ValidatorSet::new(validators).and_then(|set| {
+            let certificate = CommitCertificate::decode_exact(certificate)?;
+            certificate.verify_block(number, hash, &chain, &set, &Secp256k1Verifier::default())
+        });
+        verified.map(|()| header).map_err(|error| failed_at(number)(error.into()))
+    }
+
     /// Verifies a header that must be later than block `after`.
     fn verify(&mut self, block: &CertifiedHeader, after: u64) -> Result<Header, BundleError> {
         let header = decode_header(&block.header)?;

@@ -30,7 +30,7 @@ pub const BUILD_TIME_MAX: Duration = Duration::from_secs(2);
 /// The maximum number of changes of the validator set in a bundle.
 const CHANGES_MAX: usize = 1_024;
 /// The maximum number of blocks by which a reading may precede the checkpoint. Each adds its header to the bundle.
-const ANCESTORS_MAX: u64 = 8_192;
+pub const ANCESTORS_MAX: u64 = 8_192;
 /// The maximum number of days whose counts a bundle proves. Each takes about two kilobytes.
 const COUNTED_DAYS_MAX: usize = 1_024;
 

@@ -2,6 +2,11 @@
 use super::*;
 use pervade_agreements::{Viewer, prove_bill};
 use pervade_contracts::agreements::{Amendment, Annex, Item, Offer};
+use pervade_light::{
+    CommitCertificate, CommitSignature,
+    signing::{ChainIdentity, VoteKind, digest},
+};
+use pervade_proofs::{BundleVerifier, GenesisAnchor};
 use pervade_rpc_types::{BillQuery, EventDetail, EventPage};
 
 /// Lets the supplier propose a change of the version in force.
@@ -138,7 +143,56 @@ async fn kept_logs_have_all_versions_but_no_annex_of_a_dropped_proposal() {
     let trusted = keccak256(&receipts.blocks[0].block.header);
     // The later blocks of a development node have no certificates.
     receipts.blocks.truncate(1);
-    assert!(!pervade_proofs::BundleVerifier::new(None, Some(trusted)).verify_logs(&receipts).unwrap().is_empty());
+    assert!(!BundleVerifier::new(None, Some(trusted)).verify_logs(&receipts).unwrap().is_empty());
+}
+
+/// Gives the blocks in an agreement's record the certificates that they would have on a network with one validator.
+fn certify_record(market: &Market, id: u64, chain: ChainIdentity, validator: &PrivateKeySigner) {
+    let offer = market.get(id).hash;
+    let records = &market.fixture.records;
+    let stored = records.get(offer, AgreementRecord::Logs).unwrap().unwrap();
+    let mut record: Value = serde_json::from_slice(&stored[33..]).unwrap();
+    for (number, kept) in record["blocks"].as_object_mut().unwrap() {
+        if kept["proof"].is_null() {
+            continue;
+        }
+        let height: u64 = number.parse().unwrap();
+        let block_hash: B256 = kept["hash"].as_str().unwrap().parse().unwrap();
+        let precommit = digest(&chain.vote_bytes(VoteKind::Precommit, height, 0, block_hash));
+        let signature = validator.sign_hash_sync(&precommit).unwrap().as_bytes().into();
+        let signatures = vec![CommitSignature { address: validator.address(), signature }];
+        let certificate = CommitCertificate { height, round: 0, block_hash, signatures };
+        kept["proof"]["block"]["certificate"] = json!(hex::encode_prefixed(certificate.encoded()));
+    }
+    let json = serde_json::to_vec(&record).unwrap();
+    records.put(offer, AgreementRecord::Logs, &[&stored[..1], keccak256(&json).as_slice(), &json].concat()).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recent_checkpoint_proves_a_pruned_bill_that_its_validators_have_certified() {
+    let (market, id) = amended_and_corrected(PUBLIC).await;
+    let node = &market.fixture.node;
+    node.rpc.agreements.keep_logs(&market.get(id)).unwrap();
+    (0..257).for_each(|_| market.fixture.wait(1));
+    node.storage.prune_history(1).unwrap();
+    node.storage.prune_blocks(256).unwrap();
+
+    let spec = node.rpc.agreements.spec();
+    let chain = ChainIdentity { chain_id: CHAIN_ID, genesis_hash: spec.genesis_hash() };
+    let validators = spec.pervade().unwrap().validators.clone();
+    let genesis = GenesisAnchor { chain, header: alloy_rlp::encode(spec.genesis_header()), validators };
+    let head = node.storage.head();
+    // The second key stands for a former validator, which can still sign.
+    for (validator, is_valid) in [(signer(), true), (reader_key(), false)] {
+        certify_record(&market, id, chain, &validator);
+        let engine = node.rpc.agreements.with_empty_caches();
+        let query = BillQuery { agreement: id, period: Some(1), checkpoint: Some(head.number()), ..Default::default() };
+        let proof = prove_bill(&engine, &Viewer { has_private_role: false, customer: None }, &query).unwrap().bill;
+        let logs = BundleVerifier::new(Some(genesis.clone()), Some(head.hash)).verify_logs(&proof.receipts);
+        assert_eq!(logs.as_ref().is_ok_and(|logs| proof.verify(logs).is_ok()), is_valid, "{logs:?}");
+        let error = BundleVerifier::new(None, Some(head.hash)).verify_logs(&proof.receipts).unwrap_err();
+        assert!(error.to_string().contains("--from-genesis"), "{error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
