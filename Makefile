@@ -187,15 +187,15 @@ conformance-iot: build ## Run third-party test suites for IoT formats: make conf
 ##@ Benchmarks
 BENCHES = scaling components gateway client scheduled gas explorer
 .PHONY: bench bench-all bench-build bench-site bench-sink bench-fleet-soak bench-speed bench-hostile-member $(BENCHES:%=bench-%)
-# An older `pervade` binary to compare with, and further options of the benchmark.
+# Another `pervade` binary to compare with, and further options of the benchmark.
 BASELINE ?=
 BENCH_OPTIONS ?=
-bench: test-deps release ## Measure signing devices, private fleets and agreements: make bench [BASELINE=FILE] [ONLY=carrier]
+bench: test-deps release ## Measure settlement, blocks, transfers and commands: make bench [BASELINE=FILE] [ONLY=shipments]
 	tests/clients/run.sh --install
 	"$${PERVADE_CLIENTS_VENV:-tests/clients/.venv}/bin/python" tests/users/bench.py $(RELEASE_BIN)/pervade \
 		$(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
 
-bench-speed: test-deps bench-build ## Compare unsigned fleets, reads and transfers with BASELINE, PostgreSQL and anvil
+bench-speed: test-deps bench-build ## Compare unsigned fleets, reads and transfers with PostgreSQL, anvil and any BASELINE
 	$(RELEASE_BIN)/bench speed --anvil "$$(tests/install-anvil.sh)" $(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
 
 bench-all: bench-build ## Run all other benchmarks
@@ -209,7 +209,7 @@ bench-all: bench-build ## Run all other benchmarks
 bench-build: deps
 	cargo build --release --package pervade-cli --package pervade-tests --bins
 
-bench-scaling: bench-build ## Measure blocks with 4 to 32 validators, at round-trip times of 1 to 150 ms
+bench-scaling: bench-build ## Simulate blocks with 4 to 32 validators, at round-trip times of 1 to 150 ms
 	$(RELEASE_BIN)/bench scaling
 
 bench-components: bench-build ## Measure sender recovery, execution, state root and commit
@@ -226,11 +226,11 @@ bench-scheduled: bench-build ## Measure blocks with 100,000 scheduled calls wait
 bench-gateway: bench-build ## Measure gateway throughput from MQTT to the chain
 	PATH="$$PATH:/usr/sbin" $(RELEASE_BIN)/gateway throughput
 
-bench-site: test-deps release ## Measure the traffic, writes and delays of a gateway at a remote site, next to BASELINE
-	tests/site/bench.py $(BASELINE) $(RELEASE_BIN)/pervade $(BENCH_OPTIONS)
+bench-site: test-deps release ## Measure the traffic, writes and delays of a gateway at a remote site
+	tests/site/bench.py $(RELEASE_BIN)/pervade $(BENCH_OPTIONS)
 
-bench-sink: test-deps release ## Compare the PostgreSQL sink with a script on BASELINE, a binary without sinks
-	tests/sinks/run.sh $(RELEASE_BIN)/pervade bench $(BASELINE:%=--baseline %)
+bench-sink: test-deps release ## Measure how fast the PostgreSQL sink catches up
+	tests/sinks/run.sh $(RELEASE_BIN)/pervade bench $(BENCH_OPTIONS)
 
 # The duration of the soak test.
 MINUTES ?= 30

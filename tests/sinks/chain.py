@@ -39,8 +39,8 @@ def reading_of(data):
 class Node:
     """A running node. By default, it is a development node with an embedded gateway."""
 
-    def __init__(self, scope, *flags, name="node", program=None, cwd=None):
-        self.scope, self.program, self.cwd = scope, program or binary(), cwd or scope.path
+    def __init__(self, scope, *flags, name="node", cwd=None):
+        self.scope, self.program, self.cwd = scope, binary(), cwd or scope.path
         port, self.metrics_port, self.publisher = free_port(), free_port(), None
         self.url = f"http://127.0.0.1:{port}"
         self.broker_port = free_port() if cwd else start_mosquitto(scope, "max_queued_messages 1000000")

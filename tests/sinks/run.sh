@@ -3,7 +3,7 @@
 #
 #     run.sh PERVADE [TEST...]                 all tests or the named ones, including a short run of kills.py
 #     run.sh PERVADE kills [--kills N ...]     kills sinks, the node and the targets under load
-#     run.sh PERVADE bench --baseline OLD      compares the PostgreSQL sink with a script on an older version
+#     run.sh PERVADE bench [--messages N]      measures how fast the PostgreSQL sink catches up
 #     run.sh PERVADE archive [--readings N]    checks pervade-archiver, which must be next to PERVADE
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures a gateway at a remote site: its traffic, writes, CPU time and delays. Prints one column per build.
+"""Measures a gateway at a remote site: its traffic, writes, CPU time and delays.
 
-Each build gets a development node, Mosquitto and a proxy that counts and delays the link. Its gateway is the
-`pervade-gateway` next to its binary, or else `pervade gateway`. Every phase fails unless all of its messages reach the chain.
+It starts a development node, Mosquitto, and a proxy that counts and delays the link. The gateway is the `pervade-gateway`
+next to the binary. Every phase fails unless all of its messages reach the chain.
 """
 import argparse
 import json
@@ -33,12 +33,11 @@ def until(what, condition):
 
 
 class Site:
-    """The processes of one build. The node's embedded gateway serves another member's fleet."""
+    """The processes of one phase. The node's embedded gateway serves another member's fleet."""
 
     def __init__(self, binary, block_period, scope):
         self.binary, self.scope, self.gateway, self.publishers = binary, scope, None, {}
-        own = binary.with_name("pervade-gateway")
-        self.program = [own] if binary.name == "pervade" and own.exists() else [binary, "gateway"]
+        self.program = binary.with_name("pervade-gateway")
         self.dir, self.metrics, port = scope.path, free_port(), free_port()
         self.mqtt = start_mosquitto(scope, "max_queued_messages 0\nset_tcp_nodelay true\nlog_type error")
         self.url, self.broker, self.link = f"http://127.0.0.1:{port}", f"mqtt://127.0.0.1:{self.mqtt}", Link(port)
@@ -98,11 +97,10 @@ class Site:
         if self.gateway:
             self.gateway.terminate()
             self.gateway.wait()
-        # The builds without a program of their own have no such setting.
-        batch = f"[batch]\ndelay_ms = {delay_ms}\n" if len(self.program) == 1 and delay_ms else ""
+        batch = f"[batch]\ndelay_ms = {delay_ms}\n" if delay_ms else ""
         (self.dir / "gateway.toml").write_text(f"{batch}[[tenant]]\naccount = '{OWNER}'\ngas = 1_000_000_000_000\n")
         self.gateway, self.sent = self.spawn(
-            *self.program, "--rpc", f"http://127.0.0.1:{self.link.port}", "--key", "key.json", "--password", "password",
+            self.program, "--rpc", f"http://127.0.0.1:{self.link.port}", "--key", "key.json", "--password", "password",
             "--journal-dir", "journal", "--config", "gateway.toml", "--allow", self.broker, "--tenants", OWNER,
             "--metrics", f"127.0.0.1:{self.metrics}", env={**os.environ, "RUST_LOG": "error"}), 0
         until("the subscriptions", lambda: (status := self.status())["subscriptions"] == 2 and not status["lookups"])
@@ -205,37 +203,36 @@ def large_site(site, options):
     yield "50 ms away: ms for 100 commands to 100 devices", (max(commands.get(timeout=300) for _ in range(100)) - started) * 1e3
 
 
-def measure(binary, phase, block_period, options):
+def measure(phase, block_period, options):
     # /tmp can be in memory, where writes are not counted.
     with Scope(ROOT / "target") as scope:
-        site = Site(binary.resolve(), block_period, scope)
+        site = Site(options.binary.resolve(), block_period, scope)
         site.add_fleet("other")
         site.add_fleet("site", "--gateway", site.account, "--no-check")
         sensor = site.add_thing("sensor", "--mqtt", f"{site.broker}/sensor", "--mapping", MAPPING)
         site.call(THINGS, "fund(address)", site.contract, ether=100)
         site.call(site.contract, "connect(bytes32,bytes32)", sensor, site.add_valve("main"), ether=100)
-        results = {"Program: MB": site.program[0].stat().st_size / 1e6}
+        results = {"Program: MB": site.program.stat().st_size / 1e6}
         for name, value in phase(site, options):
-            print(f"{binary}: {name}: {value:,.1f}", file=sys.stderr)
+            print(f"{name}: {value:,.1f}", file=sys.stderr)
             results[name] = value
         return results
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binaries", nargs="+", type=Path, help="the `pervade` binary of each build")
+    parser.add_argument("binary", type=Path, help="the `pervade` binary")
     parser.add_argument("--period", type=int, default=60, help="seconds between the messages of each of the small site's ten devices")
     parser.add_argument("--devices", type=int, default=2_000, help="devices of the large site and of the other member")
     parser.add_argument("--messages", type=int, default=10_000, help="messages under load and in the backlog")
     parser.add_argument("--rate", type=int, default=1_000, help="messages per second under load")
     options = parser.parse_args()
-    testkit.require_optimized(*options.binaries)
+    testkit.require_optimized(options.binary)
     os.environ["PATH"] += ":/usr/sbin"
     (ROOT / "target").mkdir(exist_ok=True)
-    columns = [measure(binary, small_site, "1s", options) | measure(binary, large_site, "50ms", options) for binary in options.binaries]
-    print("| |", " | ".join(map(str, options.binaries)), "|\n" + "|---" * (len(columns) + 1) + "|")
-    for name in columns[0]:
-        print(f"| {name} |", " | ".join(f"{column[name]:,.1f}" for column in columns), "|")
+    results = measure(small_site, "1s", options) | measure(large_site, "50ms", options)
+    for name, value in results.items():
+        print(f"{name:60}{value:12,.1f}")
 
 
 if __name__ == "__main__":

@@ -1,14 +1,17 @@
 """Agreements of member 0 with its customers, and the amounts that they must settle for."""
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from eth_abi import decode
-from fleets import COUNTERS, POSITION, TEMPERATURE
-from network import ACCOUNTS, RpcError, chunks, cpu_seconds
+from fleets import COUNTERS, POSITION, QUARTER_HOUR, TEMPERATURE
+from network import ACCOUNTS, RpcError, chunks, cpu_seconds, progress
 from signing import calldata, raw, word
 
 AGREEMENTS = "0x0000000000000000000000000000000000007105"
 # The number of offers that wait for their customers at a time.
 WAVE = 300
+# The number of drafts that the supplier's node makes at a time.
+DRAFT_THREADS = 4
 
 
 def transactions(review):
@@ -60,17 +63,21 @@ class Agreements:
             self.accept_selector = calls[-1][1][:4]
         for wave in chunks(offers[first:], WAVE):
             proposals, acceptances = [], {}
-            for customer, offer, amount in wave:
-                [(to, data, deposit)] = self.draft(customer, offer)
+            with ThreadPoolExecutor(DRAFT_THREADS) as pool:
+                drafts = list(pool.map(lambda it: self.draft(*it[:2]), wave))
+            for (customer, _, amount), [(to, data, deposit)] in zip(wave, drafts):
                 proposals.append((to, data, deposit))
-                # `accept` takes the first two arguments of `propose`. With no review, it claims to have seen every block.
-                start, end = (4 + int.from_bytes(data[at:at + 32], "big") for at in (4, 68))
-                encoded = data[start:end]
-                accept = self.accept_selector + word(96) + data[36:68] + word(2**64 - 1) + encoded
-                acceptances.setdefault(customer, []).append((to, accept, deposit))
+                acceptances.setdefault(customer, []).append((to, self.acceptance(data), deposit))
                 self.expect(amount)
             for member, calls in (0, proposals), *acceptances.items():
                 self.network.send(member, calls)
+            progress(f"{self.count} agreements")
+
+    def acceptance(self, proposal):
+        """Returns the calldata of `accept`, which takes the first two arguments of `propose`."""
+        start, end = (4 + int.from_bytes(proposal[at:at + 32], "big") for at in (4, 68))
+        # With no review, the customer claims to have seen every block.
+        return self.accept_selector + word(96) + proposal[36:68] + word(2**64 - 1) + proposal[start:end]
 
     def review(self, customer, request):
         try:
@@ -99,22 +106,23 @@ class Agreements:
     def ship(self, trucks, start, end, currency="EUR"):
         self.conclude([self.shipment(truck, start, end, currency) for truck in trucks])
 
-    def supply(self, start, end):
-        """Puts all meters under one agreement, at a cent for 10 Wh. They must not count any further."""
-        meters = self.devices
-        registers = [{"label": label, "counter": {"maxPerHour": "43"}, "prices": [{"from": "00:00", "value": price}]}
+    def supply(self, meters, start, end, interval=QUARTER_HOUR):
+        """Returns an offer for meters of one fleet, at a cent for 10 Wh."""
+        counter = {"maxPerHour": str(43 * QUARTER_HOUR // interval), "maxStepSeconds": f"{3 * interval // 2}s"}
+        registers = [{"label": label, "counter": counter, "prices": [{"from": "00:00", "value": price}]}
                      for label, price in (("Import", "1.00"), ("Export", "0.10"))]
-        offer = {"terms": "metered", **timing(start, end), "parameters": {"registers": registers},
-                 "sources": [{"fleet": meters.fleet(0), "property": it} for it in COUNTERS],
-                 "items": [{"device": meters.id(it)} for it in meters.all]}
-        self.conclude([(1, offer, sum(meters.watt_hours) // 10)])
+        return {"terms": "metered", **timing(start, end), "parameters": {"registers": registers},
+                "sources": [{"fleet": self.devices.fleet(meters[0]), "property": it} for it in COUNTERS],
+                "items": [{"device": self.devices.id(it)} for it in meters]}
 
-    def settle(self, count):
-        """Waits until the parties have settled `count` agreements, and checks the amounts."""
-        for log in self.network.await_events("Settled(uint64,uint16,uint8,uint16[],int128[])", count):
+    def settle(self, count, first_block=0):
+        """Waits until the parties have settled `count` periods, checks the amounts, and returns the time of the last."""
+        logs = self.network.await_events("Settled(uint64,uint16,uint8,uint16[],int128[])", count, first_block)
+        for log in logs:
             id = int(log["topics"][1], 16)
             _, _, [amount] = decode(["uint8", "uint16[]", "int128[]"], raw(log["data"]))
             assert amount == self.expected[id], f"agreement {id} has settled for {amount}, not {self.expected[id]}"
+        return int(logs[-1]["blockTimestamp"], 16)
 
     def withdraw(self):
         for member in 0, 1:

@@ -1,21 +1,50 @@
-"""Measures devices that sign, private fleets and agreements. docs/development/benchmarks.md describes the parts."""
+"""Measures settlement, blocks, transfers and commands. docs/development/benchmarks.md describes the parts."""
 import argparse
 import inspect
 import signal
 import statistics
 import sys
 import traceback
+from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "kit"))
 from network import Network, progress
-from parts import COMPARED, SUSTAINED
+from office import office
+from parts import backlog, billing, control, escrow, keys, private, public, watching
+from sustained import carrier, shipments, utility
 from testkit import Scope, require_optimized
+from transfers import blocks, flood, singly
 
-PARTS = {part.__name__: part for part in COMPARED + SUSTAINED}
-SIZES = {"devices": "number of devices", "seconds": "duration of the load", "rate": "public messages per second",
-         "days": "length of the billed period", "readings": "quarter hours in each message of a billed meter",
-         "agreements": "number of agreements in the tables"}
+DEFAULT_PARTS = {
+    "rush": partial(shipments, devices=20_000),
+    "shipments": shipments,
+    **{f"blocks{count}": partial(blocks, validators=count) for count in (4, 16, 32)},
+    "singly": singly,
+    "control": control,
+    "flood": flood,
+    "public": public,
+}
+PARTS = DEFAULT_PARTS | {
+    "urgent": partial(control, is_urgent=True),
+    "month": partial(billing, devices=10_000, days=30, readings=96),
+    **{part.__name__: part for part in (keys, private, billing, backlog, escrow, watching, utility, carrier, office)},
+}
+# The parts that take so long that they run once per binary.
+LONG_PARTS = ["rush", "utility", "carrier", "month", "office"]
+SIZES = {
+    "devices": "number of devices",
+    "seconds": "duration of the load",
+    "rate": "public messages or single transfers per second",
+    "transfers": "number of transfers in the flood",
+    "interval": "seconds between two reports of a private truck or meter",
+    "reports": "number of those reports per device",
+    "setup": "seconds in which their agreements must be concluded, instead of an estimate",
+    "billed": "number of the utility's meters under an agreement",
+    "days": "length of the billed period",
+    "readings": "quarter hours in each message of a billed meter",
+    "agreements": "number of agreements in the tables",
+}
 
 
 def number(value):
@@ -26,10 +55,9 @@ def measure(part, binary, sizes, record):
     """Runs a part on a new network, and returns whether it has succeeded."""
     with Scope() as scope:
         try:
-            for name, value in part(lambda validators: Network(scope, binary.resolve(), validators), **sizes):
-                if value is not None:
-                    progress(f"{name}: {number(value)}")
-                    record(name, value)
+            for name, value in part(partial(Network, scope, binary.resolve()), **sizes):
+                progress(f"{name}: {number(value)}")
+                record(name, value)
             return True
         except (Exception, KeyboardInterrupt) as error:
             traceback.print_exc()
@@ -42,38 +70,38 @@ def measure(part, binary, sizes, record):
 
 
 def print_table(rows, columns):
-    print(f"{'median ± half of the range':74}", *(f"{it:>20}" for it in columns), "     ratio" * (len(columns) - 1))
+    print(f"{'median ± half of the range':82}", *(f"{it:>20}" for it in columns), "     ratio" * (len(columns) - 1))
     for (part, name), row in rows.items():
         medians = {column: statistics.median(values) for column, values in row.items()}
         cells = {it: f"{number(medians[it])} ±{number((max(row[it]) - min(row[it])) / 2)}" for it in row}
         ratio = number(medians["current"] / medians["baseline"]) if len(row) == 2 and medians["baseline"] else ""
-        print(f"{part:9}{name:65}", *(f"{cells.get(it, ''):>20}" for it in columns), f"{ratio:>10}")
+        print(f"{part:10}{name:72}", *(f"{cells.get(it, ''):>20}" for it in columns), f"{ratio:>10}")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
-    parser.add_argument("--baseline", type=Path, help="an older binary, from release 0.2.0 on")
-    parser.add_argument("--only", default=",".join(it.__name__ for it in COMPARED), help="some of " + ",".join(PARTS))
-    parser.add_argument("--runs", type=int, default=3, help="runs per binary; utility, carrier, month and office run once")
+    parser.add_argument("--baseline", type=Path, help="another binary to compare with")
+    parser.add_argument("--only", default=",".join(DEFAULT_PARTS), help="some of " + ", ".join(PARTS))
+    parser.add_argument("--runs", type=int, default=3, help="runs per binary, except for " + ", ".join(LONG_PARTS))
     parser.add_argument("--unoptimized", action="store_true", help="accept a development build, which is slower")
     for name, text in SIZES.items():
         parser.add_argument(f"--{name}", type=int, help=text)
     options = parser.parse_args()
-    parts = [PARTS.get(name) or parser.error(f"--only: there is no part {name}") for name in options.only.split(",")]
+    parts = {name: PARTS.get(name) or parser.error(f"--only: there is no part {name}") for name in options.only.split(",")}
     binaries = ({"baseline": options.baseline} if options.baseline else {}) | {"current": options.binary}
     if not options.unoptimized:
         require_optimized(*binaries.values())
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     rows, failed = {}, []
-    for part in parts:
+    for title, part in parts.items():
         sizes = {name: size for name in inspect.signature(part).parameters if (size := vars(options).get(name))}
-        for column in ["current"] if part in SUSTAINED else list(binaries) * options.runs:
+        for column in list(binaries) * (1 if title in LONG_PARTS else options.runs):
             def record(name, value):
-                rows.setdefault((part.__name__, name), {}).setdefault(column, []).append(value)
-            print(f"{part.__name__}, {column}", file=sys.stderr)
+                rows.setdefault((title, name), {}).setdefault(column, []).append(value)
+            print(f"{title}, {column}", file=sys.stderr)
             if not measure(part, binaries[column], sizes, record):
-                failed.append(f"{part.__name__} ({column})")
+                failed.append(f"{title} ({column})")
     print_table(rows, binaries)
     sys.exit(f"these runs have failed: {', '.join(failed)}" if failed else 0)
 

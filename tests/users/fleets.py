@@ -3,7 +3,7 @@ import json
 import random
 
 from eth_abi import encode
-from network import chunks
+from network import RpcError, chunks, progress
 from signing import CHAIN_ID, THINGS, InsecureSigner, calldata, keccak, raw, word
 
 QUANTITY = "http://qudt.org/vocab/quantitykind/"
@@ -12,13 +12,19 @@ COUNTERS = [QUANTITY + "ActiveEnergy", "urn:pervade:meter/ExportedEnergy"]
 DOMAIN = keccak("EIP712Domain(string name,string version,uint256 chainId,address verifyingContract,bytes32 salt)")
 MESSAGE = keccak("DeviceMessage(bytes32 thing,uint64 generation,uint64 sequence,uint64 observedAtMs,bytes32 mappingId,"
                  "bytes32 payloadHash)")
-# Release 0.2.0 keeps the keys of a private fleet in its description, which fits a few more than this.
-DESCRIBED_KEYS = 154
+QUARTER_HOUR, READINGS_PER_DAY = 900, 96
+# The number of messages that may wait in the broker and the gateway during an upload.
+BACKLOG_MAX = 20_000
+
+
+def check_count(found, sent):
+    assert found == sent, f"{sent} readings were sent, but a query finds {found}"
 
 
 class Devices:
     def __init__(self, network, count, curve="p256"):
         self.network, self.all, self.curve, self.sequences = network, range(count), curve, [0] * count
+        self.reading_counts = [0] * count
         self.signer, self.random = curve and InsecureSigner(curve), random.Random(1)
         self.keys = [self.signer.next_key() for _ in self.all if curve]
         network.write("model.json", {"iri": "urn:example:model", "properties": self.PROPERTIES})
@@ -33,14 +39,14 @@ class Devices:
     def fleet(self, device):
         return self.fleets[device % len(self.fleets)]["fleet"]
 
-    def add_command(self, fleet, options, described=()):
-        keys = (f"--device-key urn:example:f{fleet}:d{it}={self.curve}:{self.keys[it][1].hex()}" for it in described)
-        return (f"fleet add urn:example:f{fleet}:{{{{NAME}}}} --mqtt {self.network.broker}/f{fleet}/{{{{NAME}}}} "
-                f"--gateway {self.network.gateway_account} --mapping mapping.json {options} {' '.join(keys)}")
+    def add_fleet(self, number, options):
+        network = self.network
+        return network.cli(f"fleet add urn:example:f{number}:{{{{NAME}}}} --mqtt {network.broker}/f{number}/{{{{NAME}}}} "
+                           f"--gateway {network.gateway_account} --mapping mapping.json {options}")
 
     def add_public(self, options=""):
         self.is_private = False
-        self.fleets = [self.network.cli(self.add_command(0, f"--admit {len(self.all)} {options}"))]
+        self.fleets = [self.add_fleet(0, f"--admit {len(self.all)} {options}")]
         fleet = raw(self.fleet(0))
         self.names = [keccak(encode(["bytes32", "string"], [fleet, self.id(it)])) for it in self.all]
         calls = [calldata("enroll", ["bytes32", "string[][]"], fleet, [[f"d{it}"] for it in part])
@@ -53,15 +59,11 @@ class Devices:
     def add_private(self, fleets=1, senders=None):
         """Enrolls all devices, and looks up the tags of `senders`, by default of all."""
         network, senders, self.is_private, self.fleets = self.network, senders or self.all, True, []
-        if network.is_release_0_2:
-            fleets = -(-len(self.all) // DESCRIBED_KEYS)
         for fleet in range(fleets):
-            own = self.all[fleet::fleets]
-            self.fleets.append(network.cli(self.add_command(fleet, "--private", own if network.is_release_0_2 else ())))
-            if not network.is_release_0_2:
-                rows = "".join(f"d{it},{self.curve}:{self.keys[it][1].hex()}\n" for it in own)
-                network.write("keys.csv", "NAME,key\n" + rows)
-                network.cli(f"fleet enroll urn:example:f{fleet}:{{{{NAME}}}} --csv keys.csv")
+            self.fleets.append(self.add_fleet(fleet, "--private"))
+            rows = "".join(f"d{it},{self.curve}:{self.keys[it][1].hex()}\n" for it in self.all[fleet::fleets])
+            network.write("keys.csv", "NAME,key\n" + rows)
+            network.cli(f"fleet enroll urn:example:f{fleet}:{{{{NAME}}}} --csv keys.csv")
         tags = network.batch("pervade_getPrivateTag", [[self.fleet(it), self.id(it)] for it in senders])
         self.names = dict(zip(senders, map(raw, tags)))
         return self
@@ -73,10 +75,11 @@ class Devices:
                  for index, it in enumerate(self.fleets)]
         self.network.send(0, [(THINGS, data) for data in calls])
 
-    def message(self, device, seconds, values):
+    def message(self, device, seconds, values, readings=1):
         """Returns the topic and the payload of a device's next message."""
         payload, sequence, ms = json.dumps(values, separators=(",", ":")), self.sequences[device], int(1_000 * seconds)
         self.sequences[device] += 1
+        self.reading_counts[device] += readings
         if self.curve:
             mapping = self.fleets[0]["mapping"]
             fields = self.names[device] + word(1) + word(sequence) + word(ms) + raw(mapping) + keccak(payload)
@@ -84,6 +87,14 @@ class Devices:
             payload = (f'{{"sequence":{sequence},"observedAtMs":{ms},"mappingId":"{mapping}",'
                        f'"payload":"0x{payload.encode().hex()}","signature":"0x{r:064x}{s:064x}"}}')
         return f"f{device % len(self.fleets)}/d{device}", payload
+
+    def readings(self, device, node, **criteria):
+        """Returns the first page of a device's readings, which is empty if the node cannot answer."""
+        query = {"fleet": self.fleet(device), "source": "0x" + self.names[device].hex(), **criteria}
+        try:
+            return self.network.rpc("pervade_getObservations", query, node=node)["observations"]
+        except RpcError:
+            return []
 
     def count(self, node=0, fleets=None):
         """Queries the hourly aggregates, and returns the number of readings of one property."""
@@ -102,10 +113,10 @@ class Trucks(Devices):
                   {"iri": POSITION, "kind": "Position", "unit": "deg"}]
     RULES = [{"property": TEMPERATURE, "value": "$.t"}, {"property": HUMIDITY, "value": "$.h"},
              {"property": POSITION, "position": {"latitude": "$.lat", "longitude": "$.lon"}}]
+    can_freeze = True
 
-    @staticmethod
-    def is_frozen(truck):
-        return truck % 7 == 6
+    def is_frozen(self, truck):
+        return self.can_freeze and truck % 7 == 6
 
     def report(self, truck, seconds, has_arrived=False):
         between = self.random.randrange
@@ -123,10 +134,20 @@ class Meters(Devices):
         super().__init__(network, count)
         self.watt_hours = [0] * count
 
+    def upload(self, meters, first, times, readings):
+        """Publishes the meters' values at the time `first`, and then those of `times` in messages of some readings."""
+        network = self.network
+        network.publish([self.report(it, first, is_idle=True) for it in meters])
+        for part in chunks(times, readings):
+            network.publish([self.report(it, *part) for it in meters])
+            network.until("the gateway", lambda: network.backlog() < BACKLOG_MAX)
+        network.await_readers()
+        progress(f"stored {network.sent} messages")
+
     def report(self, meter, *times, is_idle=False):
         """Returns a message with both counters at each of these times. No meter exports anything."""
         log = []
         for seconds in times:
             self.watt_hours[meter] += 0 if is_idle else 10 * self.random.randrange(20)
             log.append([int(seconds), 1_000_000 + meter + self.watt_hours[meter], 5_000 + meter])
-        return self.message(meter, times[-1], {"log": log})
+        return self.message(meter, times[-1], {"log": log}, len(log))

@@ -31,6 +31,8 @@ ACCOUNTS = [
 ]
 STATE_COLUMNS = {"accounts", "slots", "code", "content", "content_refs", "account_trie", "storage_trie"}
 WAIT_SECONDS_MAX = 3_600
+# The time after a load in which a node still writes its state and its index, which belongs to the load's cost.
+AFTERMATH_SECONDS = 2
 
 
 class RpcError(Exception):
@@ -67,10 +69,44 @@ def peak_mib(process):
         return int(re.search(r"VmHWM:\s+(\d+)", status.read())[1]) / 1024
 
 
-def request(port, path, body=None):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=300)) as connection:
-        connection.request("POST" if body else "GET", path, body, {"content-type": "application/json"})
-        return connection.getresponse().read().decode()
+def stopwatch(processes):
+    """Returns a function that returns the CPU seconds that each process has used since now."""
+    before = list(map(cpu_seconds, processes))
+    return lambda: [cpu_seconds(it) - old for it, old in zip(processes, before)]
+
+
+def percentile(values, percent):
+    return sorted(values)[len(values) * percent // 100]
+
+
+class Connection(http.client.HTTPConnection):
+    def __init__(self, port, path):
+        super().__init__("127.0.0.1", port, timeout=300)
+        self.path = path
+
+    def exchange(self, body=None):
+        self.request("POST" if body else "GET", self.path, body, {"content-type": "application/json"})
+        return self.getresponse().read().decode()
+
+    def results(self, body):
+        """Sends an encoded call or batch of JSON-RPC, and returns the list of its results."""
+        replies = json.loads(self.exchange(body))
+        replies = sorted(replies, key=lambda it: it["id"]) if isinstance(replies, list) else [replies]
+        for reply in replies:
+            if "error" in reply:
+                raise RpcError(f"{reply['error']} for {body[:100]}")
+        return [reply["result"] for reply in replies]
+
+
+def encode_calls(method, parameters):
+    """Encodes one call for each list of parameters, and more than one as a batch."""
+    calls = [{"jsonrpc": "2.0", "id": id, "method": method, "params": each} for id, each in enumerate(parameters)]
+    return json.dumps(calls if len(calls) > 1 else calls[0]).encode()
+
+
+def request(port, path):
+    with contextlib.closing(Connection(port, path)) as connection:
+        return connection.exchange()
 
 
 class Mqtt:
@@ -104,16 +140,20 @@ class Mqtt:
 
 
 class Network:
-    def __init__(self, scope, binary, validators):
+    def __init__(self, scope, binary, validators, senders=()):
+        """Starts the validators. `senders` are further funded accounts, which the members own in turn."""
         self.scope, self.binary, self.signer = scope, binary, InsecureSigner("secp256k1")
         self.rpc_port, self.nodes, self.api_keys, self.gateway, self.sent = port_range(validators), [], [""], None, 0
         self.metrics_ports = [free_port() for _ in range(validators + 1)]
         self.cli(f"testnet init --dir . --validators {validators} --port {port_range(validators)} "
                  f"--http.port {self.rpc_port}")
         genesis = json.loads((scope.path / "genesis.json").read_text())
-        self.is_release_0_2 = genesis["config"]["pervade"]["protocolVersion"] < 3
-        for member, account in zip(genesis["config"]["pervade"]["members"], ACCOUNTS):
+        members = genesis["config"]["pervade"]["members"]
+        for member, account in zip(members, ACCOUNTS):
             member["accounts"].append(account.address)
+        for index, sender in enumerate(senders):
+            members[index % validators]["accounts"].append(sender.address)
+            genesis["alloc"][sender.address] = {"balance": hex(10**21)}
         names = [f"node{index}" for index in range(validators)]
         self.api_keys = [(scope.path / name / "api-keys.txt").read_text().split()[0] for name in names]
         for directory in ".", *names:
@@ -173,22 +213,18 @@ class Network:
         rows = map(str.split, reversed(result.stdout.splitlines()))
         return {row[0].lower().strip(":"): row[1] for row in rows if len(row) > 1}
 
+    def connect(self, node):
+        return contextlib.closing(Connection(self.rpc_port + node, "/" + self.api_keys[node]))
+
     def batch(self, method, parameters, node=0):
-        results = []
-        for part in chunks(parameters, 50):
-            calls = [{"jsonrpc": "2.0", "id": id, "method": method, "params": each} for id, each in enumerate(part)]
-            replies = json.loads(request(self.rpc_port + node, "/" + self.api_keys[node], json.dumps(calls).encode()))
-            for reply in sorted(replies, key=lambda it: it["id"]) if isinstance(replies, list) else [replies]:
-                if "error" in reply:
-                    raise RpcError(f"{method}: {reply['error']}")
-                results.append(reply["result"])
-        return results
+        with self.connect(node) as connection:
+            return [it for part in chunks(parameters, 50) for it in connection.results(encode_calls(method, part))]
 
     def rpc(self, method, *parameters, node=0):
         return self.batch(method, [parameters], node)[0]
 
-    def head(self):
-        return int(self.rpc("eth_blockNumber"), 16)
+    def head(self, node=0):
+        return int(self.rpc("eth_blockNumber", node=node), 16)
 
     def metric(self, name, node=0):
         """Returns a metric of a node, or with -1 of the gateway."""
@@ -208,21 +244,20 @@ class Network:
             assert receipt["status"] == "0x1", self.run(f"explain {receipt['transactionHash']}")
         return receipts
 
-    def await_events(self, signature, count):
-        """Waits until the chain has emitted `count` events, and returns them."""
-        found, first = [], 0
+    def await_events(self, signature, count, first):
+        """Waits until the blocks from `first` on have `count` events, and returns those."""
+        found, topics = [], ["0x" + keccak(signature).hex()]
 
         def has_all():
             nonlocal first
             blocks = range(first, self.head() + 1)
-            for part in chunks(blocks, 100):
-                found.extend(self.rpc("eth_getLogs", {"topics": ["0x" + keccak(signature).hex()],
-                                                      "fromBlock": hex(part[0]), "toBlock": hex(part[-1])}))
+            for part in chunks(blocks, 20):
+                found.extend(self.rpc("eth_getLogs", {"topics": topics, "fromBlock": hex(part[0]), "toBlock": hex(part[-1])}))
             if first // 32 < blocks.stop // 32:
                 progress(f"{len(found)} of {count} events {signature.split('(')[0]}")
             first = blocks.stop
             return len(found) >= count
-        self.until(f"{count} times {signature}", has_all)
+        self.until(f"{count} times {signature}", has_all, 1)
         return found
 
     def publish(self, messages, rate=10**6):

@@ -35,7 +35,7 @@ ACCEPTED, SETTLED, PAID = 9, 7, 4
 
 
 def call(name, *values, wei=0):
-    return AGREEMENTS, calldata(name, get_abi_input_types(FUNCTIONS[name])[:len(values)], *values), wei
+    return AGREEMENTS, calldata(name, get_abi_input_types(FUNCTIONS[name]), *values), wei
 
 
 def variant(offer, number):
@@ -72,8 +72,7 @@ def fill(network, count):
         *setup, (_, data, deposit) = drafts.draft(CUSTOMER, file | details)
         # This deploys the terms, but names no agent, which would state other bills.
         network.send(0, [it for it in setup if (it[0] or "").lower() != AGREEMENTS])
-        # An older binary's `propose` has fewer arguments. Their number follows from the offset of the first one.
-        types = get_abi_input_types(FUNCTIONS["propose"])[:int.from_bytes(data[4:36], "big") // 32]
+        types = get_abi_input_types(FUNCTIONS["propose"])
         proposals.append((*decode(types, data[4:]), deposit))
 
     for numbers in chunks(range(1, count + 1), 500):

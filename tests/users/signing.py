@@ -49,13 +49,18 @@ class InsecureSigner:
         self.scalar, self.point = self.scalar + 1, (new_x, (slope * (x - new_x) - y) % prime)
         return self.scalar, bytes([2 + self.point[1] % 2]) + word(new_x)
 
+    def next_account(self):
+        """Returns the address and the secret of the next key."""
+        secret, _ = self.next_key()
+        return "0x" + keccak(b"".join(map(word, self.point)))[12:].hex(), secret
+
     def sign(self, secret, digest):
         """Returns the recovery bit, r and the low s."""
         (nonce, _), (r, y) = self.next_key(), self.point
         s = (int.from_bytes(digest, "big") + r * secret) * pow(nonce, -1, self.order) % self.order
         return (y + (2 * s > self.order)) % 2, r, min(s, self.order - s)
 
-    def transaction(self, secret, nonce, to, data, value=0):
-        fields = [nonce, GAS_PRICE, GAS_LIMIT, raw(to or "0x"), value, data]
+    def transaction(self, secret, nonce, to, data, value=0, gas=GAS_LIMIT):
+        fields = [nonce, GAS_PRICE, gas, raw(to or "0x"), value, data]
         bit, r, s = self.sign(secret, keccak(rlp.encode([*fields, CHAIN_ID, 0, 0])))
         return "0x" + rlp.encode([*fields, 2 * CHAIN_ID + 35 + bit, r, s]).hex()
