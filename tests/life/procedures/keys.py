@@ -4,6 +4,7 @@ import shutil
 import invariants
 from commands import Key, field
 from consortium import NAMES
+from waiting import Refused
 
 from .registry import PARTIES, procedure
 
@@ -31,7 +32,12 @@ def rotate_voter_key(consortium, member):
 @procedure(of=[*PARTIES, "auditor"])
 def rotate_admin_key(consortium, member):
     """The open agreements stay with the old key, and must go on settling."""
-    member.rotate("admin")
+    try:
+        member.rotate("admin")
+    except Refused as refusal:
+        if "a part in agreements" not in str(refusal) and "unpaid bills" not in str(refusal):
+            raise
+        member.rotate("admin --old-account freeze")
 
 
 @procedure(of=PARTIES)

@@ -18,6 +18,7 @@ use serde_json::json;
 use std::{fs, path::PathBuf, time::Duration};
 
 const WAIT: Duration = Duration::from_secs(60);
+const ETHER: u128 = 10_u128.pow(18);
 
 /// The operator of the first of two members.
 struct Operator {
@@ -60,15 +61,22 @@ impl Operator {
     }
 
     /// Rotates a key with the other member's vote. The command is repeated, and must not propose again.
-    fn rotate_by_vote(&self, role: &str) -> eyre::Result<String> {
+    async fn rotate_by_vote(&self, role: &str) -> eyre::Result<String> {
         let first = self.attempt(role, "--no-wait")?;
         let again = self.attempt(role, "--no-wait")?;
         let proposal = printed(&first, "proposal");
         ensure!(again.contains("waiting") && printed(&again, "proposal") == proposal, "{first}{again}");
+        let new: Address = printed(&first, "new").parse()?;
+        ensure!(self.balance(new).await? == 0, "a rejection would strand the funds of the new key");
         let voted = self.run_as(1, "voter", &format!("governance vote {}", proposal.trim_end_matches(':')))?;
         let last = self.rotate(role)?;
         ensure!(printed(&last, "new") == printed(&first, "new"), "{first}{voted}{last}");
         Ok(last)
+    }
+
+    async fn balance(&self, account: Address) -> eyre::Result<u128> {
+        let balance = self.cluster.node(0).rpc.call("eth_getBalance", json!([account, "latest"])).await?;
+        Ok(parse_quantity(&balance)?.to())
     }
 
     fn account(&self, role: &str) -> eyre::Result<Address> {
@@ -153,17 +161,21 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
 
     let rotated = operator.rotate("treasury")?;
     operator.check_replaced("treasury", &rotated).await?;
-    let balance =
-        operator.cluster.node(0).rpc.call("eth_getBalance", json!([operator.account("treasury")?, "latest"])).await?;
     // The treasury starts with 100,000 ether.
-    ensure!(parse_quantity(&balance)?.to::<u128>() > 99_990 * 10_u128.pow(18), "{rotated}");
+    ensure!(operator.balance(operator.account("treasury")?).await? > 99_990 * ETHER, "{rotated}");
 
     let first_admin = operator.account("admin")?;
     operator.run_as(0, "admin", "agreement agent --yes")?;
-    operator.check_replaced("admin", &operator.rotate("admin")?).await?;
+    // This account has things, which cannot move.
+    let refusal = operator.attempt("admin", "").err().wrap_err("the rotation has frozen things")?.to_string();
+    let named = ["urn:example:public", "private things", "pervade thing offer", "--old-account freeze"];
+    ensure!(named.iter().all(|text| refusal.contains(text)) && !operator.keys.join("admin.next").exists(), "{refusal}");
+    let rotated = operator.attempt("admin", "--old-account freeze")?;
+    ensure!(printed(&rotated, "frozen") == "things", "{rotated}");
+    operator.check_replaced("admin", &rotated).await?;
     fs::remove_file(operator.keys.join("admin.json"))?;
-    operator.check_replaced("admin", &operator.rotate_by_vote("admin")?).await?;
-    operator.check_replaced("voter", &operator.rotate_by_vote("voter")?).await?;
+    operator.check_replaced("admin", &operator.rotate_by_vote("admin").await?).await?;
+    operator.check_replaced("voter", &operator.rotate_by_vote("voter").await?).await?;
 
     // After a theft, the operator may have revoked the agent first. The first admin can no longer name another.
     operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;
@@ -173,7 +185,8 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
         ensure!(operator.agent_of(account).await? == operator.account("agent")?, "{account} has the old agent");
     }
 
-    operator.rotate_by_vote("validator")?;
+    let consensus_key: Address = printed(&operator.rotate_by_vote("validator").await?, "new").parse()?;
+    ensure!(operator.balance(consensus_key).await? < ETHER / 100, "the key has more than the change of its vote");
     let rotated = operator.rotate("node")?;
     let members = operator.run("member list")?;
     let is_listed = |label: &str| printed(&rotated, label).rsplit('/').next().is_some_and(|id| members.contains(id));

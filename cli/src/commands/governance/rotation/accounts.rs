@@ -3,6 +3,7 @@ use super::{
     Interruption, KeyRole,
     member::{Member, Standing},
     print_field,
+    retirement::{begin, retire},
     votes::Motion,
 };
 use crate::{
@@ -15,23 +16,22 @@ use pervade_contracts::IGovernance;
 
 pub(super) async fn treasury(member: &Member<'_>) -> Result<(), Interruption> {
     let slot = member.slot(KeyRole::Treasury);
-    let change = slot.begin(None)?;
+    let change = Box::pin(begin(member, &slot, None)).await?;
     if !slot.is_installed() {
         member.add_account(&change.new).await?;
         slot.install()?;
     }
-    member.retire(&slot, &change).await?;
+    Box::pin(retire(member, &slot, &change)).await?;
     Ok(slot.end()?)
 }
 
 pub(super) async fn admin(member: &Member<'_>) -> Result<(), Interruption> {
     let slot = member.slot(KeyRole::Admin);
     let entry = member.entry().await?;
-    let change = slot.begin(Some(entry.admin))?;
+    let change = Box::pin(begin(member, &slot, Some(entry.admin))).await?;
     let old = change.old;
     let admin = change.new.address();
     if !slot.is_installed() {
-        member.fund(admin).await?;
         let is_admin = async || member.entry().await.map(|entry| entry.admin == admin);
         let coming = member.coming_admin().await?;
         if coming == old && entry.admin == old && slot.current().exists() {
@@ -50,11 +50,12 @@ pub(super) async fn admin(member: &Member<'_>) -> Result<(), Interruption> {
             );
             Box::pin(motion.pass(member, &is_admin)).await?;
         }
+        member.fund(admin).await?;
         Box::pin(member.advance(&member.account(&change.new).await?, &is_admin)).await?;
         slot.install()?;
     }
 
-    member.retire(&slot, &change).await?;
+    Box::pin(retire(member, &slot, &change)).await?;
     // The old key's agreements continue, also if a thief has named another agent for them.
     if let Some(agent) = own_agent(member, old).await? {
         member.name_agent(admin, agent).await?;
@@ -74,12 +75,11 @@ pub(super) async fn voter(member: &Member<'_>) -> Result<(), Interruption> {
             on_chain = Some(validator.account);
         }
     }
-    let change = slot.begin(on_chain)?;
+    let change = Box::pin(begin(member, &slot, on_chain)).await?;
     let old = change.old;
     let account = change.new.address();
     if !slot.is_installed() {
         member.add_account(&change.new).await?;
-        member.fund(account).await?;
         if let Some(agent) = own_agent(member, old).await? {
             member.name_agent(account, agent).await?;
         }
@@ -89,9 +89,10 @@ pub(super) async fn voter(member: &Member<'_>) -> Result<(), Interruption> {
             let has_seat = async || member.validators().await.map(|all| all.iter().any(|it| it.account == account));
             Box::pin(Motion { change: moved, arguments, key: &change.new, slot: &slot }.pass(member, has_seat)).await?;
         }
+        member.fund(account).await?;
         slot.install()?;
     }
-    member.retire(&slot, &change).await?;
+    Box::pin(retire(member, &slot, &change)).await?;
     Ok(slot.end()?)
 }
 

@@ -1,15 +1,12 @@
 //! The member whose key is rotated, and the steps on chain that the rotations share.
-use super::{
-    KeyRole, POLL_PERIOD, RotationArgs, print_field,
-    slot::{KeyChange, KeySlot},
-};
+use super::{KeyRole, POLL_PERIOD, RotationArgs, print_field, slot::KeySlot};
 use crate::{
     CliError,
     account::Account,
     commands::{founding::own_file, governance::members},
     remote::Remote,
 };
-use alloy_primitives::{Address, Bytes, U64, U256, utils::format_ether};
+use alloy_primitives::{Address, Bytes, U64, U256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::{ENACTMENT_DELAY_BLOCKS, GOVERNANCE_ADDRESS};
@@ -31,8 +28,8 @@ use std::{
 const OFFLINE_ROLES: [KeyRole; 3] = [KeyRole::Admin, KeyRole::Voter, KeyRole::Treasury];
 /// The most that a new account gets before it takes over the funds of the old one, in wei.
 const FIRST_FUNDS_WEI: u64 = 1_000_000_000_000_000_000;
-/// The gas whose price an old account keeps for its last transfer, even if the base fee rises.
-const TRANSFER_RESERVE_GAS: u64 = 200_000;
+/// The funds for one call, as a multiple of its cost. A transaction reserves up to 2.4 times its cost.
+const CALL_COST_FACTOR: u64 = 4;
 
 /// The relation of an account to the member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,8 +134,7 @@ impl<'a> Member<'a> {
 
     /// Sends a transaction as the admin.
     pub(super) async fn manage(&self, to: Address, call: &impl SolCall) -> Result<(), CliError> {
-        let admin = self.account_of(KeyRole::Admin).await?;
-        Box::pin(admin.transact(to, U256::ZERO, call.abi_encode().into())).await.map(drop)
+        send(&self.account_of(KeyRole::Admin).await?, to, call).await
     }
 
     pub(super) async fn name_agent(&self, account: Address, agent: Address) -> Result<(), CliError> {
@@ -159,15 +155,29 @@ impl<'a> Member<'a> {
         self.manage(GOVERNANCE_ADDRESS, &IGovernance::addAccountCall { account, consent }).await
     }
 
-    async fn balance(&self, account: Address) -> Result<U256, CliError> {
+    pub(super) async fn balance(&self, account: Address) -> Result<U256, CliError> {
         self.node.call("eth_getBalance", json!([account, "latest"])).await
     }
 
-    /// Gives a new account its first funds, from the richest of the offline keys that may still send.
+    pub(super) async fn gas_price(&self) -> Result<U256, CliError> {
+        self.node.call("eth_gasPrice", json!([])).await
+    }
+
+    /// Gives a new account its first funds. No vote may remain that could leave them with a key that is never used.
     pub(super) async fn fund(&self, account: Address) -> Result<(), CliError> {
-        if !self.balance(account).await?.is_zero() {
-            return Ok(());
-        }
+        self.top_up(account, U256::from(FIRST_FUNDS_WEI)).await
+    }
+
+    /// Gives a new key only the price of one call of Governance, because a consensus key cannot return the rest.
+    pub(super) async fn fund_call(&self, account: Address, call: &impl SolCall) -> Result<(), CliError> {
+        let transaction = json!({ "from": account, "to": GOVERNANCE_ADDRESS, "data": Bytes::from(call.abi_encode()) });
+        let gas: U256 = self.node.call("eth_estimateGas", json!([transaction])).await?;
+        let cost = gas.saturating_mul(self.gas_price().await?);
+        self.top_up(account, cost.saturating_mul(U256::from(CALL_COST_FACTOR))).await
+    }
+
+    /// Raises a balance to about `wanted` wei, from the richest of the offline keys that may still send.
+    async fn top_up(&self, account: Address, wanted: U256) -> Result<(), CliError> {
         let mut payers = Vec::new();
         for role in OFFLINE_ROLES {
             let Some(payer) = self.slot(role).address()? else { continue };
@@ -175,35 +185,14 @@ impl<'a> Member<'a> {
                 payers.push((self.balance(payer).await?, role));
             }
         }
-        let richest = payers.into_iter().max_by_key(|(balance, _)| *balance);
+        let Some((funds, role)) = payers.into_iter().max_by_key(|(funds, _)| *funds) else { return Ok(()) };
         // On a chain with free gas, no one may have any funds.
-        let Some((balance, role)) = richest.filter(|(balance, _)| !balance.is_zero()) else { return Ok(()) };
-        let amount = (balance / U256::from(10)).min(U256::from(FIRST_FUNDS_WEI));
-        transfer(&self.account_of(role).await?, account, amount).await
-    }
-
-    /// Moves the old account's funds to the new one, and revokes it.
-    pub(super) async fn retire(&self, slot: &KeySlot, change: &KeyChange) -> Result<(), CliError> {
-        let old = change.old;
-        let is_active = self.standing(old).await? == Standing::Active;
-        let price: U256 = self.node.call("eth_gasPrice", json!([])).await?;
-        let amount = self.balance(old).await?.saturating_sub(price.saturating_mul(U256::from(TRANSFER_RESERVE_GAS)));
-        if !amount.is_zero() {
-            let funds = format!("{} ether of {old}", format_ether(amount).trim_end_matches('0').trim_end_matches('.'));
-            // A thief who spends at the same time must not prevent the revocation.
-            match slot.former_key(old)?.filter(|_| is_active) {
-                Some(key) => match transfer(&self.account(&key).await?, change.new.address(), amount).await {
-                    Ok(()) => print_field("moved", &funds),
-                    Err(error) => print_field("warning", &format!("the {funds} stay frozen: {error}")),
-                },
-                None => print_field("warning", &format!("the {funds} stay frozen, because its key is lost or revoked")),
-            }
+        let wanted = wanted.min(funds / U256::from(10));
+        let missing = wanted.saturating_sub(self.balance(account).await?);
+        if missing <= wanted / U256::from(4) {
+            return Ok(());
         }
-        if is_active {
-            self.manage(GOVERNANCE_ADDRESS, &IGovernance::revokeAccountCall { account: old }).await?;
-            print_field("revoked", &old.to_string());
-        }
-        Ok(())
+        transfer(&self.account_of(role).await?, account, missing).await
     }
 
     /// Causes the blocks after which an enacted change is in effect, because an idle chain may not produce them.
@@ -237,7 +226,11 @@ impl<'a> Member<'a> {
     }
 }
 
-async fn transfer(from: &Account, to: Address, amount: U256) -> Result<(), CliError> {
+pub(super) async fn send(from: &Account, to: Address, call: &impl SolCall) -> Result<(), CliError> {
+    Box::pin(from.transact(to, U256::ZERO, call.abi_encode().into())).await.map(drop)
+}
+
+pub(super) async fn transfer(from: &Account, to: Address, amount: U256) -> Result<(), CliError> {
     Box::pin(from.transact(to, amount, Bytes::new())).await.map(drop)
 }
 

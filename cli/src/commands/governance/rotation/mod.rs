@@ -8,8 +8,10 @@
 //! Each step first checks the files and the chain, so the command resumes wherever it was interrupted.
 mod accounts;
 mod api_keys;
+mod holdings;
 mod member;
 mod node_keys;
+mod retirement;
 mod slot;
 mod votes;
 
@@ -35,6 +37,9 @@ pub struct RotationArgs {
     /// Exit instead of waiting for votes, or for a process that you must restart. Repeat the command afterward
     #[arg(long)]
     pub no_wait: bool,
+    /// Needed if the old account has things or open agreements
+    #[arg(long, value_name = "CHOICE")]
+    pub old_account: Option<OldAccount>,
     /// The directories of the keys.
     #[command(flatten)]
     pub dirs: KeyDirs,
@@ -47,6 +52,15 @@ pub struct RotationArgs {
     /// The member's node.
     #[command(flatten)]
     pub remote: RemoteArgs,
+}
+
+/// The choices for an account that a rotation replaces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OldAccount {
+    /// It loses its role, but stays an account of the member with all that it has
+    Keep,
+    /// It is revoked even if that freezes something, as after a theft
+    Freeze,
 }
 
 /// The keys of a member.

@@ -1,8 +1,10 @@
 //! The rotations of the keys that a node or gateway loads when it starts.
 use super::{
     Interruption, KeyRole, POLL_PERIOD,
+    holdings::agreements,
     member::{Member, Standing},
     print_field,
+    retirement::{begin, retire},
     slot::KeySlot,
     votes::Motion,
 };
@@ -22,7 +24,7 @@ use alloy_primitives::Address;
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance;
 use pervade_node::{cluster::ROTATED_FILE, datadir::DataDir, keys::compressed_public_key};
-use pervade_rpc_types::{AgreementPage, ClusterStatus, GatewayContact, GatewayStatus, NodeStatus};
+use pervade_rpc_types::{ClusterStatus, GatewayContact, GatewayStatus, NodeStatus};
 use serde_json::json;
 use std::{
     collections::BTreeSet,
@@ -55,7 +57,6 @@ pub(super) async fn validator(member: &Member<'_>) -> Result<(), Interruption> {
         let validators = member.validators().await?;
         let seat = validators.iter().find(|validator| validator.account == voter);
         let seat = seat.ok_or_else(|| member.node.error(format!("{voter} is not a validator")))?;
-        member.fund(change.new.address()).await?;
         let arguments = format!("validator {voter}:{public_key}:{}", seat.power);
         let rotation =
             GovernanceChange::Validator { account: voter, public_key: public_key.clone(), power: seat.power };
@@ -80,7 +81,7 @@ pub(super) async fn agent(member: &Member<'_>) -> Result<(), Interruption> {
     require_own_node(member, &slot).await?;
     // This fails before anything has changed if the API key lacks the role.
     node_status(&member.node).await?;
-    let change = slot.begin(None)?;
+    let change = Box::pin(begin(member, &slot, None)).await?;
     let agent = change.new.address();
     if !slot.is_installed() {
         member.add_account(&change.new).await?;
@@ -101,7 +102,7 @@ pub(super) async fn agent(member: &Member<'_>) -> Result<(), Interruption> {
             Standing::Active | Standing::Revoked => member.name_agent(account, agent).await?,
         }
     }
-    member.retire(&slot, &change).await?;
+    Box::pin(retire(member, &slot, &change)).await?;
     if member.entry().await?.nodes.len() > 1 {
         let file = slot.current();
         print_field(
@@ -119,17 +120,11 @@ async fn possible_principals(member: &Member<'_>) -> Result<BTreeSet<Address>, C
     let mut accounts = BTreeSet::from_iter(entry.accounts);
     accounts.extend(member.validators().await?.iter().map(|validator| validator.account));
     accounts.extend(member.offline_keys()?.iter().map(|key| key.address()));
-    let mut filter = json!({ "limit": 1_000 });
-    loop {
-        // A node that has just started may still be reading its lists.
-        let page: AgreementPage =
-            retry(async || member.node.call("pervade_getAgreements", json!([filter])).await).await?;
-        let parties = page.agreements.into_iter().flat_map(|row| [row.supplier, row.customer]);
-        let parties = parties.filter(|party| party.member.as_ref().is_none_or(|name| *name == entry.name));
-        accounts.extend(parties.map(|party| party.address));
-        let Some(next) = page.next else { return Ok(accounts) };
-        filter["cursor"] = json!(next);
-    }
+    let rows = Box::pin(agreements(&member.node, json!({}))).await?;
+    let parties = rows.into_iter().flat_map(|row| [row.supplier, row.customer]);
+    let parties = parties.filter(|party| party.member.as_ref().is_none_or(|name| *name == entry.name));
+    accounts.extend(parties.map(|party| party.address));
+    Ok(accounts)
 }
 
 pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
@@ -140,20 +135,20 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
         let reason = "this node runs no gateway; pass the directory of the separate gateway".into();
         return Err(CliError::Setting { setting: "dir", reason }.into());
     }
-    let change = slot.begin(None)?;
+    let change = Box::pin(begin(member, &slot, None)).await?;
     let old = change.old;
     let new = change.new.address();
     let is_gateway_of_chain =
         async |account: Address| member.view(&IGovernance::gatewaysCall {}).await.map(|all| all.contains(&account));
     if !slot.is_installed() {
         member.add_account(&change.new).await?;
-        member.fund(new).await?;
         if is_gateway_of_chain(old).await? {
             let addition = GovernanceChange::Gateway { account: new, serves: true };
             let motion =
                 Motion { change: addition, arguments: format!("gateway {new}"), key: &change.new, slot: &slot };
             Box::pin(motion.pass(member, async || is_gateway_of_chain(new).await)).await?;
         }
+        member.fund(new).await?;
         slot.install()?;
     }
     let has_key = async || -> Result<bool, CliError> {
@@ -175,7 +170,7 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
             );
         }
     }
-    member.retire(&slot, &change).await?;
+    Box::pin(retire(member, &slot, &change)).await?;
     print_field("next", &format!("within seven days, any other owner runs `pervade gateway replace {old} {new}`"));
     if is_gateway_of_chain(old).await? {
         print_field("next", &format!("run `pervade governance propose gateway --remove {old}`"));
@@ -251,7 +246,7 @@ async fn restart(
 }
 
 /// Repeats a request for as long as a restart may take.
-async fn retry<T>(request: impl AsyncFn() -> Result<T, CliError>) -> Result<T, CliError> {
+pub(super) async fn retry<T>(request: impl AsyncFn() -> Result<T, CliError>) -> Result<T, CliError> {
     let started = Instant::now();
     loop {
         match Box::pin(request()).await {

@@ -114,13 +114,6 @@ impl KeySlot {
         let new = self.read(&self.new_file())?.ok_or_else(|| self.missing())?;
         print_field("old", &old.to_string());
         print_field("new", &new.address().to_string());
-        if self.role != KeyRole::Validator {
-            let warning = format!(
-                "this revokes {old}. Its ether moves, but its tokens, its money in agreements and its things stay frozen \
-                 until `pervade member add-account {old}` restores it, which is safe only if no one else has that key"
-            );
-            print_field("warning", &warning);
-        }
         Ok(KeyChange { old, new })
     }
 

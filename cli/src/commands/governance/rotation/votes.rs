@@ -1,5 +1,10 @@
 //! The rotations that the validators must approve.
-use super::{Interruption, KeyRole, member::Member, print_field, slot::KeySlot};
+use super::{
+    Interruption, KeyRole,
+    member::{Member, send},
+    print_field,
+    slot::KeySlot,
+};
 use crate::{
     CliError,
     account::Account,
@@ -10,9 +15,7 @@ use crate::{
         now_s, quorum,
     },
 };
-use alloy_primitives::U256;
 use alloy_signer_local::PrivateKeySigner;
-use alloy_sol_types::SolCall;
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance::{self, ProposalStatus};
 
@@ -24,7 +27,7 @@ pub(super) struct Motion<'a> {
     pub(super) change: GovernanceChange,
     /// The arguments of `pervade governance propose` with which another validator can propose it.
     pub(super) arguments: String,
-    /// The new key, which must have funds.
+    /// The new key. It gets funds only once the validators have approved it.
     pub(super) key: &'a PrivateKeySigner,
     pub(super) slot: &'a KeySlot,
 }
@@ -56,13 +59,17 @@ impl Motion<'_> {
             match ballot.status {
                 ProposalStatus::Open if ballot.waits_for_key() => {
                     let vote = IGovernance::voteCall { proposalId: id, support: true };
-                    send(&member.account(self.key).await?, &vote).await?;
+                    Box::pin(member.fund_call(self.key.address(), &vote)).await?;
+                    send(&member.account(self.key).await?, GOVERNANCE_ADDRESS, &vote).await?;
                 }
                 ProposalStatus::Enacted => {
                     // A consensus key may send only its vote on a chain with permissions.
                     let sender = match (member.args.role, voter(member).await?) {
                         (KeyRole::Validator, Some(voter)) => voter,
-                        _ => member.account(self.key).await?,
+                        _ => {
+                            Box::pin(member.fund(self.key.address())).await?;
+                            member.account(self.key).await?
+                        }
                     };
                     Box::pin(member.advance(&sender, &is_in_effect)).await?;
                 }
@@ -95,7 +102,7 @@ impl Motion<'_> {
         quorum::ensure_quorum(&member.node, &self.change).await?;
         let (action, arguments) = self.change.encode();
         let expiry = member.node.now().await?.max(now_s()).saturating_add(OPEN_SECONDS);
-        send(voter, &IGovernance::proposeCall { action, arguments, expiry }).await
+        send(voter, GOVERNANCE_ADDRESS, &IGovernance::proposeCall { action, arguments, expiry }).await
     }
 }
 
@@ -106,8 +113,4 @@ async fn voter(member: &Member<'_>) -> Result<Option<Account>, CliError> {
         return Ok(None);
     }
     member.account(&key).await.map(Some)
-}
-
-async fn send(from: &Account, call: &impl SolCall) -> Result<(), CliError> {
-    Box::pin(from.transact(GOVERNANCE_ADDRESS, U256::ZERO, call.abi_encode().into())).await.map(drop)
 }
