@@ -208,7 +208,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let mut private = Registration::prepare(&account, args, &draft).await?;
     let gateways = gateways(&account, args).await?;
     super::quorum::check(args, &gateways)?;
-    super::quorum::warn_of_replays(args)?;
+    super::quorum::warn_without_time(args, &gateways);
     check::probe(&account, &draft, &gateways, &args.check).await?;
     let mapping = match (&args.mapping, args.webhook.server()) {
         (Some(file), Some(server)) => {

@@ -1,4 +1,4 @@
-//! Checks that gateways can tell one message from another, where a quorum or an encrypted meter needs that.
+//! Checks that gateways can tell one message from another, where a quorum, a standby or an encrypted meter needs that.
 use super::{AddArgs, add::TrustLevel, print_field};
 use crate::{CliError, commands::mapping::load};
 use alloy_primitives::Address;
@@ -26,17 +26,29 @@ pub(super) fn check(args: &AddArgs, gateways: &[Address]) -> Result<(), CliError
     })
 }
 
-/// Warns if an M-Bus meter may have neither a counter nor a time by which a replayed telegram is recognized.
-pub(super) fn warn_of_replays(args: &AddArgs) -> Result<(), CliError> {
-    let file = args.mapping.as_deref().filter(|_| args.cipher.as_deref() == Some("wmbus"));
-    if let Some(file) = file
-        && !reads_time(file, args)?
-    {
+/// Warns of what an M-Bus meter or a standby cannot guarantee if the mapping reads no time.
+pub(super) fn warn_without_time(args: &AddArgs, gateways: &[Address]) {
+    let is_wmbus = args.cipher.as_deref() == Some("wmbus");
+    // The uplinks of a LoRaWAN server are unique, and the gateways of a private stream divide its devices.
+    let has_standby = gateways.len() > 1
+        && args.min_trust != Some(TrustLevel::Quorum)
+        && args.webhook.server().is_none()
+        && !args.private.private;
+    let file = args.mapping.as_deref().filter(|_| is_wmbus || has_standby);
+    if file.is_none_or(|file| reads_time(file, args).unwrap_or(true)) {
+        return;
+    }
+
+    if is_wmbus {
         let warning = "the mapping reads no time, so a recorded telegram can pass for a new one unless the meter uses \
                        security mode 7. Map the meter's time if it sends one";
         print_field("warning", warning);
     }
-    Ok(())
+    if has_standby {
+        let warning = "the mapping reads no time. If the source drops different messages for each gateway, two equal \
+                       payloads can count as one. Map a timestamp if the device sends one";
+        print_field("warning", warning);
+    }
 }
 
 fn reads_time(file: &Path, args: &AddArgs) -> Result<bool, CliError> {
