@@ -193,5 +193,11 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     ensure!(is_listed("new") && !is_listed("old"), "{rotated}{members}");
     // This needs the new voter, the new consensus key and the new node key.
     operator.run_as(0, "voter", "governance propose parameter emptyBlockPeriodMs 5s")?;
+
+    // The validator can still rule on disputes. As a control, its node says so if the voter names another agent.
+    let cannot_rule = || operator.run("status").map(|status| status.contains("cannot rule"));
+    ensure!(!cannot_rule()?, "the rotations have left the validator without an agent");
+    operator.run_as(0, "voter", &format!("agreement agent {} --yes", operator.account("treasury")?))?;
+    wait_until("the node to report that it cannot rule", async || cannot_rule()).await?;
     Ok(())
 }

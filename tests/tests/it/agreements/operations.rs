@@ -401,19 +401,43 @@ async fn halt(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
     Ok(())
 }
 
+/// Reads a node's feed as a sink does, from block `next` until after `last`, and counts its private values.
+async fn count_values(member: &Member, mut next: u64, last: u64) -> eyre::Result<usize> {
+    let mut delivered = 0;
+    wait_until("the feed to pass the batches", async || {
+        let filter = json!([{ "kinds": ["reading"], "private": true, "fromBlock": format!("{next:#x}") }]);
+        // A node refuses private readings until it has caught up.
+        let Ok(page) = member.rpc.call("pervade_getEvents", filter).await else { return Ok(false) };
+        let page: EventPage = serde_json::from_value(page)?;
+        delivered += page.blocks.iter().flat_map(|it| &it.batches).map(|it| it.readings.len()).sum::<usize>();
+        next = page.next_block.to();
+        Ok(next > last)
+    })
+    .await?;
+    Ok(delivered)
+}
+
 /// The customer's node is down while the supplier commits private readings, and proposes a new meter and a new price
 /// from the fourth hour on. The node is then read as a sink reads it, and must fetch the amendment's items.
 pub async fn restart(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
     let Market { north, retailer, .. } = market;
     let meter = market.device(north, Private).await?;
     let rows = readings();
-    let (before, missed) = rows[..40].split_at(34);
+    let (before, later) = rows[..40].split_at(34);
+    let (seen, missed) = later.split_at(2);
     let mut new = market.device(north, Private).await?;
     new.start = meter.start;
     meter.report(before).await?;
     let deal = Deal::agree(market.honest(), meter.supply()).await?;
     deal.wait_for_stage(1, Stage::Open).await?;
-    let mut next = retailer.height().await? + 1;
+
+    // As a control, the feed of a running node has all values, of which each message has five.
+    let first = north.height().await? + 1;
+    meter.report(seen).await?;
+    let delivered = count_values(retailer, first, north.height().await?).await?;
+    ensure!(delivered == 5 * seen.len(), "the feed has {delivered} values of {} messages", seen.len());
+
+    let next = retailer.height().await? + 1;
     cluster.stop(retailer.index).await?;
     meter.report(missed).await?;
     new.report(&Vec::from_iter(rows[41..].iter().map(|row| Row { watt_hours: row.watt_hours - 57_000, ..*row })))
@@ -424,18 +448,7 @@ pub async fn restart(market: &Market, cluster: &mut LocalCluster) -> eyre::Resul
     let last = north.height().await?;
     cluster.restart_in_place(retailer.index).await?;
 
-    let mut delivered = 0;
-    wait_until("the feed to pass the missed batches", async || {
-        let filter = json!([{ "kinds": ["reading"], "private": true, "fromBlock": format!("{next:#x}") }]);
-        // A node refuses private readings until it has caught up.
-        let Ok(page) = retailer.rpc.call("pervade_getEvents", filter).await else { return Ok(false) };
-        let page: EventPage = serde_json::from_value(page)?;
-        delivered += page.blocks.iter().flat_map(|it| &it.batches).map(|it| it.readings.len()).sum::<usize>();
-        next = page.next_block.to();
-        Ok(next > last)
-    })
-    .await?;
-    // Each message has five values.
+    let delivered = count_values(retailer, next, last).await?;
     ensure!(delivered == 5 * missed.len(), "the feed has {delivered} values of {} messages", missed.len());
 
     deal.accept().await?;
