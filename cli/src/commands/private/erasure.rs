@@ -104,6 +104,14 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     let data = log.and_then(|log| log["data"].as_str()?.parse::<Bytes>().ok());
     let event = data.and_then(|data| IPrivateStreams::Erased::abi_decode_data(&data).ok());
     print_field("erased", "each node removes them when it reaches this block; see `pervade private status`");
+    let spared_days = event.as_ref().and_then(|(_, tombstone)| super::status::days_spared_for_all(tombstone));
+    if let Some(days) = spared_days.filter(|_| stream.on_chain.isFleet) {
+        let warning = format!(
+            "no device is erased {days}, because agreements cover the whole fleet or too many of its devices; in the \
+             second case, erase each of the others with --device"
+        );
+        print_field("warning", &warning);
+    }
     if event.is_none_or(|(_, tombstone)| !tombstone.spared.is_empty()) {
         print_field("pending", "the readings that agreements cover stay until those end; see `pervade agreement list`");
     }

@@ -112,7 +112,7 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
 }
 
 /// Describes the days on which a tombstone for all devices has spared them all, and not only the billed ones.
-fn days_spared_for_all(tombstone: &Tombstone) -> Option<String> {
+pub(super) fn days_spared_for_all(tombstone: &Tombstone) -> Option<String> {
     let days = tombstone.firstDay..=tombstone.lastDay;
     let spared = tombstone.spared.iter().filter(|it| it.device.is_zero() && it.touches(&days));
     let first = spared.clone().map(|it| it.firstDay).min()?.max(tombstone.firstDay);

@@ -1,4 +1,4 @@
-//! The end of an old account. Its money moves, and nothing that the node knows of is frozen without the operator's choice.
+//! The end of an old account. Its money moves, and anything else is frozen only by the operator's choice.
 use super::{
     OldAccount,
     holdings::{Holdings, move_token, withdraw_credit},
@@ -74,8 +74,8 @@ async fn movable_holdings(member: &Member<'_>, old: Address) -> Result<Holdings,
 
 fn refusal(cause: String) -> CliError {
     let reason = format!(
-        "{cause}\nPass `--old-account keep` to replace the key only in its role, or `--old-account freeze` to revoke the \
-         account anyway, as after a theft"
+        "{cause}\nPass `--old-account keep` to replace the key only in its role, or `--old-account freeze` to revoke \
+         the account anyway, as after a theft"
     );
     CliError::Argument { name: "KEY", reason }
 }
