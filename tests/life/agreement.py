@@ -62,7 +62,8 @@ class Agreement:
         file.write_text(json.dumps(offer))
         self.id = int(field(sign(supplier.node, f"offer {file} {supplier.admin}"), "agreement"))
 
-        signers = [(consortium.bystander.node, outsider) if outsider else (customer.node, customer.admin)]
+        # A node that has pruned refuses to review an offer on the past, so the outsider uses the one that never does.
+        signers = [(consortium.auditor.node, outsider) if outsider else (customer.node, customer.admin)]
         if not has_default_arbiter:
             signers.append((consortium.auditor.node, consortium.auditor.admin))
         if meter.is_private:
