@@ -283,7 +283,7 @@ impl CanonicalContext for ObserverContext<'_> {
 }
 
 /// Retries `read` if its state was pruned concurrently.
-fn retry_if_pruned<T>(read: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
+pub(crate) fn retry_if_pruned<T>(read: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
     let mut left = READ_ATTEMPTS_MAX;
     loop {
         left -= 1;

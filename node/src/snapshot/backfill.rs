@@ -16,6 +16,7 @@ use super::{
 use crate::{
     NodeError,
     ledger::{Certificates, Ledger},
+    observer::retry_if_pruned,
     shutdown::Shutdown,
 };
 use pervade_chainspec::{encode_validator_set, validator_set_hash};
@@ -231,13 +232,14 @@ impl Backfill {
         let mut certificates = Certificates::new(spec.clone(), storage.clone());
         // The state contains every validator set. A snapshot's list of changes may omit changes that cancel out, so
         // they are restored here.
-        let state = storage.latest_view();
+        // A node that is catching up can prune a state before the segment is done.
+        let validators_of = |number| retry_if_pruned(|| validator_set(spec, storage.latest_view(), number));
         for (executed, certificate) in &mut blocks {
             let number = executed.block.number();
-            let validators = validator_set(spec, &state, number)?;
+            let validators = validators_of(number)?;
             let set_hash = validator_set_hash(&validators);
             if executed.block.header().extra_data[..] != set_hash[..] {
-                executed.next_validators = Some(encode_validator_set(&validator_set(spec, &state, number + 1)?).into());
+                executed.next_validators = Some(encode_validator_set(&validators_of(number + 1)?).into());
             }
             match certificates.check_by(number, executed.block.hash, certificate, &set_hash[..], |_| Ok(validators)) {
                 Err(error @ NodeError::Unverified { .. }) => return Err(SegmentError::Forged(error.to_string())),
