@@ -124,7 +124,7 @@ struct Handover<'a> {
 }
 
 impl Handover<'_> {
-    /// Returns whether a gateway has published for the thing.
+    /// Returns whether a gateway has published for the thing, or may have in blocks that the node lacks.
     async fn is_served(&self) -> Result<bool, CliError> {
         let node = &self.account.node;
         if self.known.private {
@@ -135,8 +135,9 @@ impl Handover<'_> {
             return Ok(false);
         }
         for name in ["source", "fleet"] {
-            let page: Value = node.call("pervade_getObservations", json!([{name: self.thing, "limit": "0x1"}])).await?;
-            if !page["observations"][0].is_null() {
+            let filter = json!([{ name: self.thing, "fromBlock": "earliest", "limit": "0x1" }]);
+            let page: Value = node.call("pervade_getObservations", filter).await?;
+            if !page["observations"][0].is_null() || !page["retained"].is_null() {
                 return Ok(true);
             }
         }

@@ -236,6 +236,12 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         ensure!(after == before && after[0][0]["isPaid"] == true, "{after:?} instead of {before:?}");
         ensure!(refuses_for_pruned_blocks().await?, "the review allows the offer although the first bill lacks blocks");
 
+        // All of the truck's readings are pruned, but it may have more in transit, so new gateways need a handover.
+        let url = truck.id.replace("urn:example:", &format!("mqtt://127.0.0.1:{}/", market.broker.port));
+        let add = format!("thing add {} --mqtt {url} --mapping station.mapping.json --no-check", truck.id);
+        let gateway = market.south.address();
+        market.north.fails(&format!("{add} --gateway {gateway}"), "does not report to this node").await?;
+
         // The backup lacks the note of the refund. Without any records, the node cannot even read its agreements.
         let lack = "this node lacks the blocks before";
         ensure!(!market.north.read("status").await?.contains(lack), "a healthy node reports a problem");
