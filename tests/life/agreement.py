@@ -12,6 +12,8 @@ PERIOD_SECONDS = 15 * STEP_SECONDS
 PERIODS_MAX = 120
 # An agent states a period once four readings have followed it.
 NEIGHBOR_SECONDS = 4 * STEP_SECONDS
+# The default of four days would reach back beyond the first block.
+MARGIN_SECONDS = 2 * NEIGHBOR_SECONDS
 # At this price, a Wh costs a cent, so no bill is rounded.
 PRICE_PER_KWH = Decimal("10.00")
 ADDRESS = {"street": "Kai 1", "postalCode": "20457", "city": "Hamburg", "country": "DE"}
@@ -54,8 +56,7 @@ class Agreement:
             "supplier": supplier.name, "customer": outsider.address if outsider else customer.name,
             "arbiter": "validators" if has_default_arbiter else consortium.auditor.name,
             "start": datetime.fromtimestamp(start, timezone.utc).isoformat(), "period": f"{PERIOD_SECONDS}s", "periods": periods,
-            # The default of four days would reach back beyond the first block.
-            "margin": f"{2 * NEIGHBOR_SECONDS}s",
+            "margin": f"{MARGIN_SECONDS}s",
             "sources": [{"device": meter.id, "property": "ActiveEnergy"}], "parameters": {"registers": [register]}, **changes,
         }
         file = supplier.workstation / "offer.json"

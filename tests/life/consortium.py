@@ -49,15 +49,16 @@ class Consortium:
         for meter in self.site.meters:
             self.agreements.append(Agreement(self, meter, self.supply_start, PERIODS_MAX))
             self.agree_on_the_past(meter)
-        # An open agreement makes a node download old blocks, which would hide the loss of an ended one. With the other
-        # seeds, the bystander needs no old block at all.
-        if self.seed % 3:
-            self.agree_on_the_past(self.site.public, customer=self.bystander)
+        # An open agreement makes a node download old blocks and readings, which would hide the loss of an ended one, and
+        # so would a later backup. With every third seed, the bystander needs no old block at all.
+        self.bystander.back_up()
+        if meter := [None, self.site.public, self.site.private][self.seed % 3]:
+            self.agree_on_the_past(meter, customer=self.bystander)
         self.founded_block = self.supplier.node.head()
         self.await_block(self.customer.node, self.founded_block)
         # A sink does not go back for the readings that it had passed before its member became a reader.
         self.customer.sink.first_private_time = int(time.time()) + 1
-        for member in self.members.values():
+        for member in self.others(self.bystander):
             member.back_up()
 
     def agree_on_the_past(self, meter, **changes):

@@ -3,7 +3,7 @@ import shutil
 import time
 from decimal import Decimal
 
-from agreement import NEIGHBOR_SECONDS, PERIOD_SECONDS
+from agreement import MARGIN_SECONDS, NEIGHBOR_SECONDS, PERIOD_SECONDS
 from commands import field
 from meter import REGISTER, STEP_SECONDS
 from waiting import Refused, eventually, until
@@ -65,7 +65,8 @@ def find_lost_reading(consortium, member, meter, last):
     if meter.is_private and member is consortium.customer:
         first = consortium.supply_start
     elif meter.is_private and member is not consortium.supplier:
-        return find_leak(member.node, meter)
+        shared = [it.end_of(it.periods) + MARGIN_SECONDS for it in consortium.agreements if it.meter is meter and member in it.parties]
+        return find_leak(member.node, meter, max(shared, default=-1) + 1)
 
     for node in member.nodes():
         # Queries are expensive, so a process returns the older readings only once, and again at the end.
@@ -90,14 +91,14 @@ def find_difference(meter, times, readings, gaps):
         return f"lacks {len(lost)} of {len(expected)} readings of {meter.id}, from {lost[0]} to {lost[-1]}"
 
 
-def find_leak(node, meter):
+def find_leak(node, meter, start):
     try:
-        return query(node, meter)[0] and f"{node.name} can read {meter.id}"
+        return query(node, meter, start)[0] and f"{node.name} can read {meter.id} from {start} on"
     except Refused as refusal:
         return "not a reader" not in str(refusal) and refusal
 
 
-def query(node, meter, start=0):
+def query(node, meter, start):
     """Returns a node's readings as pairs of a time and a value, and the times that it reports as pruned or lost."""
     readings = set()
     gaps = []
