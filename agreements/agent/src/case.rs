@@ -71,6 +71,20 @@ pub(crate) struct Memory {
     wanted: Option<SharedRecord>,
 }
 
+impl Memory {
+    /// Notes the record that a turn has lacked, and returns whether the turn has not asked for it.
+    ///
+    /// A turn fetches one record, so it is no failure if a restored node then lacks the next period's.
+    fn want(&mut self, record: Option<SharedRecord>) -> bool {
+        let asked = std::mem::replace(&mut self.wanted, record);
+        let is_new = record.is_some() && record != asked;
+        if is_new && asked.is_some() {
+            self.failures = 0;
+        }
+        is_new
+    }
+}
+
 /// Everything but the readings on which the bills of a period depend.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Conditions {
@@ -216,25 +230,27 @@ impl Task {
         });
 
         let memory = &mut *self.memory;
-        let has_asked = memory.wanted.take().is_some();
         plan.work = (memory.billing.timeouts > 0).then_some(Work::Slow(memory.billing.timeouts));
         let Err(error) = result else {
+            memory.wanted = None;
             memory.failures = 0;
             return plan;
         };
 
-        match error {
-            AgreementError::NoAnnex { offer } => memory.wanted = Some(SharedRecord::Items(offer)),
-            AgreementError::NoBills { root, .. } => memory.wanted = Some(SharedRecord::Bills(root)),
-            AgreementError::NoHistory { first_block } => plan.need_blocks_before(first_block),
-            _ => {}
+        let lacks_another = memory.want(match error {
+            AgreementError::NoAnnex { offer } => Some(SharedRecord::Items(offer)),
+            AgreementError::NoBills { root, .. } => Some(SharedRecord::Bills(root)),
+            _ => None,
+        });
+        if let AgreementError::NoHistory { first_block } = error {
+            plan.need_blocks_before(first_block);
         }
         if memory.wanted.is_some() {
             plan.work = Some(if phase == Phase::Active { Work::Fetch } else { Work::Offer });
         }
 
         // Work that needs another lane is retried at once. Other failures wait.
-        let changes_lane = matches!(error, AgreementError::Timeout) || (memory.wanted.is_some() && !has_asked);
+        let changes_lane = matches!(error, AgreementError::Timeout) || lacks_another;
         let pause = retry_seconds(phase, memory.failures, context.retry_interval);
         plan.wake_at(if changes_lane { 0 } else { unix_seconds().saturating_add(pause) });
         memory.failures = memory.failures.saturating_add(1);
@@ -938,5 +954,21 @@ impl Case<'_> {
         let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
         *timeouts = timeouts.saturating_add(is_late.into());
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_record_that_has_not_arrived_delays_the_next_attempt() {
+        let [first, second] = [1, 2].map(|root| Some(SharedRecord::Bills(B256::repeat_byte(root))));
+        let mut memory = Memory { failures: 9, ..Memory::default() };
+        assert_eq!([first, first, None, first].map(|record| memory.want(record)), [true, false, false, true]);
+        assert_eq!(memory.failures, 9);
+
+        assert!(memory.want(second));
+        assert_eq!(memory.failures, 0);
     }
 }
