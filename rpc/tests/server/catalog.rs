@@ -93,6 +93,16 @@ async fn follows_fleets_and_readings_and_is_rebuilt_from_the_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn loads_if_the_index_lacks_the_oldest_blocks() {
+    let node = things_node(with_explorer(), |_| {}).await;
+    register(&node, 0, "urn:dev:lathe").await;
+    node.mine();
+    node.storage.start_observation_index(node.storage.head().number()).unwrap();
+    index(&node, &[]);
+    listed(&node, json!({}), &["<b>urn:dev:lathe</b>"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn needs_the_explorer() {
     let node = things_node(config(), |_| ()).await;
     assert!(node.error("pervade_getAlarms", json!([])).await.1.contains("--http.explorer"));

@@ -161,8 +161,10 @@ impl Follower {
 
     fn follow(&mut self) -> Result {
         // The scan of the state sees only what is on disk, so the last blocks are followed in any case.
-        let oldest = self.storage.first_block().saturating_sub(1);
-        let mut done = self.wait_for_index(None)?.saturating_sub(STEP_BLOCKS_MAX).max(oldest);
+        let indexed = self.wait_for_index(None)?;
+        // A pruning node does not index the blocks that it downloads for agreements.
+        let oldest = self.storage.first_indexed_block().saturating_sub(1);
+        let mut done = indexed.saturating_sub(STEP_BLOCKS_MAX).max(oldest);
         self.load_things()?;
         self.load_alarms(done)?;
         let mut is_starting = true;
