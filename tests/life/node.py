@@ -94,8 +94,13 @@ class Node:
         history = f"\n[history]\nblocks = {KEPT_BLOCKS}\nchain = {KEPT_BLOCKS}\n"
         self.edit_settings(lambda text: text if "[history]" in text else text + history)
 
+    def trust(self, address):
+        self.cli(f"member trust {address} --dir .")
+        self.cli("admin reload")
+
     def distrust(self, address):
         self.edit_settings(lambda text: text.replace(f'"{address}",', "").replace(f'"{address}"', ""))
+        self.cli("admin reload")
 
     def problems(self):
         """Returns what the node's status reports as wrong."""

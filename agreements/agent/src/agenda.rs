@@ -76,8 +76,6 @@ struct Standing {
     is_validator: bool,
     /// The account of the node's validator, if none of the node's keys can rule for it.
     unrepresented: Option<Address>,
-    /// The node's agent, if it cannot send transactions.
-    revoked_agent: Option<Address>,
 }
 
 impl Standing {
@@ -90,11 +88,7 @@ impl Standing {
                 unrepresented = Some(validator.account);
             }
         }
-        let revoked_agent = match context.records.agent() {
-            Some(agent) => context.is_revoked(agent)?.then_some(agent),
-            None => None,
-        };
-        Ok(Self { member, validators, is_validator, unrepresented, revoked_agent })
+        Ok(Self { member, validators, is_validator, unrepresented })
     }
 }
 
@@ -104,6 +98,8 @@ pub(crate) struct Agenda {
     /// The last block whose logs have been read.
     block: u64,
     standing: Option<Standing>,
+    /// The node's agent, if it cannot send transactions.
+    revoked_agent: Option<Address>,
     /// The IDs that have not been checked since the standing changed.
     unscanned: Range<u64>,
     /// The IDs without an entry that a log has named.
@@ -133,6 +129,7 @@ impl Agenda {
             context,
             block,
             standing,
+            revoked_agent: None,
             unscanned,
             mentioned,
             unreadable,
@@ -201,11 +198,17 @@ impl Agenda {
     /// Returns what keeps the agent from all of its work, or from knowing its agreements.
     pub(crate) fn general_problems(&self) -> Vec<String> {
         let Some(standing) = &self.standing else { return Vec::new() };
-        let revoked = standing.revoked_agent.map(|agent| {
+        let revoked = self.revoked_agent.map(|agent| {
             format!(
                 "the agent's account {agent} is revoked, or its member is expelled; replace a revoked key with \
                  `pervade member rotate agent`"
             )
+        });
+        // A node that is catching up may not have reached the block that lists its key.
+        let unlisted = self.block_of_lost_member().filter(|_| self.context.private.is_able()).map(|_| {
+            "this node has agreements, but its member is expelled or no longer lists it; run `pervade member add-node` \
+             for an unlisted node, or stop it and delete agreements/bookmark.json if it has left for good"
+                .to_owned()
         });
         let unrepresented = standing.unrepresented.filter(|_| self.block > FOUNDING_BLOCKS).map(|account| {
             format!(
@@ -214,7 +217,7 @@ impl Agenda {
             )
         });
         let unreadable = self.unreadable.first_key_value().map(|(id, reason)| format!("agreement {id}: {reason}"));
-        [revoked, unrepresented, unreadable].into_iter().flatten().collect()
+        [revoked, unlisted, unrepresented, unreadable].into_iter().flatten().collect()
     }
 
     /// Returns the agreements in which the node cannot do its part, with the reasons.
@@ -417,6 +420,11 @@ impl Agenda {
                 entry.has_new_readings = true;
             }
         }
+        // An expulsion and a reinstatement take effect in a later block, which has no log of them.
+        self.revoked_agent = match self.context.records.agent() {
+            Some(agent) => self.context.is_revoked(agent)?.then_some(agent),
+            None => None,
+        };
         self.mentioned.extend(self.unreadable.keys().rev().take(STEP_ITEMS_MAX));
         self.search_batches();
         self.entries.iter_mut().for_each(|(id, entry)| entry.queue(*id, &mut self.turns, now));

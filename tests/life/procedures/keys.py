@@ -73,8 +73,7 @@ def rotate_node_key(consortium, member):
     member.node.note_start()
     for peer in consortium.nodes():
         if peer is not member.node:
-            peer.cli(f"member trust {address} --dir .")
-            peer.cli("admin reload")
+            peer.trust(address)
     for each in consortium.members.values():
         each.back_up()
 

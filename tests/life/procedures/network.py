@@ -25,10 +25,20 @@ def expel(consortium, member):
     remove_validator(consortium, member)
     consortium.decide(others, f"member --expel {member.name}")
     consortium.await_effect(others[-1].node)
-    invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
+    if member is consortium.customer:
+        invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", "expelled")
+    address = member.node.address()
+    peers = [node for it in others for node in it.nodes()]
+    for peer in peers:
+        peer.distrust(address)
+    # Two nodes of one member can stay connected to each other.
+    if not member.second_node:
+        invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
     miss_a_reading(consortium)
 
     consortium.decide(others, f"member {member.name} {member.admin.address}")
+    for peer in peers:
+        peer.trust(address)
     consortium.await_effect(others[-1].node)
     add_validator(consortium, member)
 

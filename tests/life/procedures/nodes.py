@@ -136,7 +136,6 @@ def lose_second_node(consortium, member):
     member.second_node = None
     member.node.cli(f"member remove-node {second.address()} {member.admin}")
     member.node.distrust(second.address())
-    member.node.cli("admin reload")
     shutil.rmtree(second.directory)
     announce_nodes(consortium, member)
 
