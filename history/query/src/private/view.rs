@@ -462,6 +462,13 @@ impl<'a> PrivateView<'a> {
 
     /// Returns whether a feed must wait at a batch. It need not wait for earlier ones, which it has passed or skipped.
     pub(crate) fn must_wait(&self, stream: B256, header: &BatchHeader) -> bool {
+        // A node that has lost its member cannot tell whether it may read the later batches once it is listed again.
+        if self.progress.member.is_none()
+            && self.store().held(stream).any.last().is_none_or(|run| *run.end() < header.number)
+        {
+            return true;
+        }
+
         // A batch that has just arrived is still listed as missing, and would be reported as a gap.
         let is_held = || {
             !self.is_missing(stream, header.number)

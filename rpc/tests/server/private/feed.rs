@@ -93,6 +93,29 @@ async fn feed_waits_for_a_batch_until_it_arrives_or_is_disputed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn feed_skips_no_batch_while_the_node_has_no_member() {
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 0).await;
+    fixture.withheld.insert(2);
+    for value in 1..=2 {
+        fixture.commit(&[(1, 0, value)]).await;
+    }
+    // Such a node may read nothing, so it misses nothing.
+    fixture.service.progress.send_modify(|progress| {
+        let progress = Arc::make_mut(progress);
+        progress.member = None;
+        progress.missing.clear();
+        progress.streams.insert(fixture.stream, progress.block);
+    });
+    let mut from = EventId::default();
+    assert_eq!(export(&fixture, 100, &mut from).await[0]["text"], "1");
+
+    fixture.withheld.remove(&2);
+    fixture.wait(1);
+    assert_eq!(export(&fixture, 100, &mut from).await[0]["text"], "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn feed_reports_the_batches_that_the_node_had_not_fetched_when_its_access_ended() {
     for is_withheld in [true, false] {
         let mut fixture = Fixture::start(READER).await;
