@@ -30,6 +30,7 @@ def check_at_the_end(consortium):
     """Waits for the bills of the period in which the last event has happened, and asks for all readings and bills again."""
     now = int(time.time())
     end = now + (consortium.supply_start - now) % PERIOD_SECONDS
+    time.sleep(end + NEIGHBOR_SECONDS - now)
     until("the last period ends", lambda: consortium.site.acknowledged_until() >= end + NEIGHBOR_SECONDS)
     for node in consortium.nodes():
         node.note_start()
