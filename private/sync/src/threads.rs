@@ -186,7 +186,12 @@ impl PrivateThreads {
 
     /// Returns whether the node has caught up with the chain, so that it may act on its state.
     pub fn is_able(&self) -> bool {
-        self.service.report().has_caught_up && !self.sync.is_behind()
+        self.has_caught_up() && !self.sync.is_behind()
+    }
+
+    /// Returns whether the node has caught up with the chain since its start, even if it has lost its peers since.
+    pub fn has_caught_up(&self) -> bool {
+        self.service.report().has_caught_up
     }
 
     fn follow(&self, events: &mpsc::SyncSender<Event>, receiver: mpsc::Receiver<Event>) {
