@@ -254,12 +254,14 @@ fn prove_transactions(
     transactions: BTreeSet<usize>,
 ) -> Result<BundleBlock> {
     let indexes = Vec::from_iter(transactions);
-    match prove_block(engine.storage(), number, &indexes).map_err(AgreementError::from) {
-        Err(error @ AgreementError::NoHistory { .. }) => {
-            let mut proof = agreement.kept(engine)?.blocks.get(&number).and_then(|it| it.proof.clone()).ok_or(error)?;
-            proof.receipts.retain(|receipt| indexes.contains(&receipt.transaction_index.to::<usize>()));
-            Ok(proof)
-        }
-        proved => proved,
+    let proved = prove_block(engine.storage(), number, &indexes);
+    // The cache of recent blocks can still have a pruned one, but not its certificate.
+    let first_block = engine.storage().first_block();
+    if number >= first_block {
+        return Ok(proved?);
     }
+    let kept = agreement.kept(engine)?.blocks.get(&number).and_then(|it| it.proof.clone());
+    let mut proof = kept.ok_or(AgreementError::NoHistory { first_block })?;
+    proof.receipts.retain(|receipt| indexes.contains(&receipt.transaction_index.to::<usize>()));
+    Ok(proof)
 }
