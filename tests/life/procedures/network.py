@@ -1,5 +1,6 @@
 """What happens to the whole network. See docs/operate/run-a-network.md."""
 import invariants
+from consortium import NAMES
 from waiting import until
 
 from .nodes import miss_a_reading
@@ -18,14 +19,14 @@ def halt(consortium):
         node.start()
 
 
-@procedure(of=["customer", "bystander"])
+@procedure(of=NAMES)
 def expel(consortium, member):
     """Expels a member and reinstates it, so that the network keeps its four validators."""
     others = consortium.others(member)
     remove_validator(consortium, member)
     consortium.decide(others, f"member --expel {member.name}")
     consortium.await_effect(others[-1].node)
-    if member is consortium.customer:
+    if member is not consortium.bystander:
         invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", "expelled")
     address = member.node.address()
     peers = [node for it in others for node in it.nodes()]
