@@ -95,9 +95,9 @@ async fn follows_fleets_and_readings_and_is_rebuilt_from_the_state() {
 #[tokio::test(flavor = "multi_thread")]
 async fn loads_if_the_index_lacks_the_oldest_blocks() {
     let node = things_node(with_explorer(), |_| {}).await;
+    (0..2).for_each(|_| drop(node.mine()));
+    node.storage.start_observation_index(2).unwrap();
     register(&node, 0, "urn:dev:lathe").await;
-    node.mine();
-    node.storage.start_observation_index(node.storage.head().number()).unwrap();
     index(&node, &[]);
     listed(&node, json!({}), &["<b>urn:dev:lathe</b>"]).await;
 }
