@@ -27,6 +27,7 @@ class Transfers:
                        for account, to in zip(accounts, self.recipients)]
         self.each = each
         self.network = start(validators, accounts)
+        self.await_block()
 
     def send_evenly(self, pool, began, await_receipts):
         """Lets each sender send one transfer per second to its member's node, and returns a future of its delays."""
