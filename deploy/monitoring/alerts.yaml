@@ -273,8 +273,8 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} cannot settle agreements"
-          description: "Its agent cannot read an offer, send a transaction or rule. `pervade status` names the remedy."
+          summary: "{{ $labels.instance }} cannot settle agreements, or has an outdated key"
+          description: "Its agent cannot read an offer, send a transaction or rule, or the key of its gateway or validator is no longer valid. `pervade status` names the remedy."
           runbook: docs/reference/agent.md
       - alert: PervadeArchiveBehind
         expr: pervade_sink_lag_seconds{sink="archive"} > 3 * 3600

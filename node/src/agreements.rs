@@ -24,6 +24,7 @@ pub(crate) fn set_up_agent(
     storage: &Storage,
     role: &Role,
     agent: Option<Address>,
+    gateway: Option<Address>,
 ) -> Result<AgentSetup, NodeError> {
     let parse = |client: &String| {
         client.parse::<Address>().map_err(|_| NodeError::Setting {
@@ -36,6 +37,11 @@ pub(crate) fn set_up_agent(
         retry_interval: config.private.retry_interval.0,
         held_blocks_max: config.history.agreements,
         can_validate: matches!(role, Role::Member { key: Some(_) }) || config.signer().is_some(),
+        consensus_key: match role {
+            Role::Member { key: Some(key) } if config.signer().is_none() => Some(key.address()),
+            _ => None,
+        },
+        gateway,
     };
     let retained = config.history.blocks_kept().map(|blocks| blocks.saturating_add(config.history.agreements));
     let records = RecordStore::open(datadir.agreements(), agent, retained)

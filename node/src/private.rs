@@ -13,6 +13,7 @@ use crate::{
     service::Role,
     shutdown::Shutdown,
 };
+use alloy_primitives::Address;
 use async_trait::async_trait;
 use metrics::gauge;
 use pervade_agreement_agent::AgentSetup;
@@ -54,6 +55,7 @@ impl PrivateSetup {
         datadir: &DataDir,
         storage: &Storage,
         role: &Role,
+        gateway: Option<Address>,
     ) -> Result<Option<Self>, NodeError> {
         if spec.pervade().is_none() {
             return Ok(None);
@@ -74,7 +76,7 @@ impl PrivateSetup {
             gas_budget: private.gas_budget,
         };
 
-        let agreements = set_up_agent(config, datadir, storage, role, account.as_ref().map(Account::address))?;
+        let agreements = set_up_agent(config, datadir, storage, role, account.as_ref().map(Account::address), gateway)?;
         let mut agent_accounts = Vec::from_iter(account.clone());
         if let Role::Member { key: Some(key) } = role {
             agent_accounts.push(Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())?);

@@ -10,7 +10,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, BloomInput, FixedBytes, Log, U256};
 use alloy_sol_types::SolEvent;
-use pervade_agreements::{AgreementError, AgreementHost};
+use pervade_agreements::AgreementError;
 use pervade_chainspec::{
     ValidatorConfig, consensus_address,
     params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
@@ -83,13 +83,23 @@ impl Standing {
         let is_validator = !context.speakers(validators.iter().map(|it| it.account))?.is_empty();
         let mut unrepresented = None;
         for validator in validators.iter().filter(|_| context.can_validate && !is_validator) {
-            let signer = FixedBytes::try_from(&validator.public_key[..]).ok().and_then(|key| consensus_address(&key));
+            let signer = signer_of(validator);
             if signer.is_some_and(|signer| context.keys.contains(&signer)) || context.serves(validator.account)? {
                 unrepresented = Some(validator.account);
             }
         }
         Ok(Self { member, validators, is_validator, unrepresented })
     }
+
+    /// Returns whether the node rules for a validator, although no validator signs with the node's consensus key.
+    fn has_replaced(&self, key: Address) -> bool {
+        self.is_validator && self.validators.iter().all(|validator| signer_of(validator) != Some(key))
+    }
+}
+
+/// Returns the address of a validator's consensus key.
+fn signer_of(validator: &ValidatorConfig) -> Option<Address> {
+    FixedBytes::try_from(&validator.public_key[..]).ok().and_then(|key| consensus_address(&key))
 }
 
 /// The open agreements of a node.
@@ -100,6 +110,8 @@ pub(crate) struct Agenda {
     standing: Option<Standing>,
     /// The node's agent, if it cannot send transactions.
     revoked_agent: Option<Address>,
+    /// The node's gateway, if it cannot send transactions.
+    revoked_gateway: Option<Address>,
     /// The IDs that have not been checked since the standing changed.
     unscanned: Range<u64>,
     /// The IDs without an entry that a log has named.
@@ -130,6 +142,7 @@ impl Agenda {
             block,
             standing,
             revoked_agent: None,
+            revoked_gateway: None,
             unscanned,
             mentioned,
             unreadable,
@@ -201,7 +214,22 @@ impl Agenda {
         let revoked = self.revoked_agent.map(|agent| {
             format!(
                 "the agent's account {agent} is revoked, or its member is expelled; replace a revoked key with \
-                 `pervade member rotate agent`"
+                 `pervade member rotate agent`, or copy agent.json from your other node"
+            )
+        });
+        let gateway = self.revoked_gateway.map(|gateway| {
+            format!(
+                "the gateway's account {gateway} is revoked, or its member is expelled, so no readings reach the chain; \
+                 restore gateway.json from a backup made after its last rotation, or run `pervade member rotate gateway`"
+            )
+        });
+        // A node that is catching up may not have reached the block that admits its key.
+        let key = self.context.consensus_key.filter(|key| standing.has_replaced(*key));
+        let replaced = key.filter(|_| self.context.private.has_caught_up()).map(|key| {
+            format!(
+                "this node does not sign, because its validator has another consensus key than {key}; restore \
+                 a backup made after its last rotation, or run `pervade member rotate validator` \
+                 to finish or repeat the rotation"
             )
         });
         // A node that is catching up may not have reached the block that lists its key.
@@ -217,7 +245,7 @@ impl Agenda {
             )
         });
         let unreadable = self.unreadable.first_key_value().map(|(id, reason)| format!("agreement {id}: {reason}"));
-        [revoked, unlisted, unrepresented, unreadable].into_iter().flatten().collect()
+        [revoked, gateway, replaced, unlisted, unrepresented, unreadable].into_iter().flatten().collect()
     }
 
     /// Returns the agreements in which the node cannot do its part, with the reasons.
@@ -421,10 +449,8 @@ impl Agenda {
             }
         }
         // An expulsion and a reinstatement take effect in a later block, which has no log of them.
-        self.revoked_agent = match self.context.records.agent() {
-            Some(agent) => self.context.is_revoked(agent)?.then_some(agent),
-            None => None,
-        };
+        self.revoked_agent = self.context.revoked_agent()?;
+        self.revoked_gateway = self.context.revoked_gateway()?;
         self.mentioned.extend(self.unreadable.keys().rev().take(STEP_ITEMS_MAX));
         self.search_batches();
         self.entries.iter_mut().for_each(|(id, entry)| entry.queue(*id, &mut self.turns, now));
@@ -553,6 +579,24 @@ impl Entry {
         if self.is_due || (self.has_new_readings && self.plan.watch_from <= now) {
             let cause = if self.is_due { Cause::Step } else { Cause::Readings };
             turns.push(Turn { id, pair: self.pair, work: self.work(), cause });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::bytes;
+
+    #[test]
+    fn a_consensus_key_is_replaced_only_if_the_nodes_validator_has_another() {
+        let public_key = bytes!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
+        let validator = ValidatorConfig { account: Address::repeat_byte(1), public_key, power: 1 };
+        let current = signer_of(&validator).unwrap();
+        let other = Address::repeat_byte(2);
+        for (is_validator, key, is_replaced) in [(true, current, false), (true, other, true), (false, other, false)] {
+            let standing = Standing { validators: vec![validator.clone()], is_validator, ..Standing::default() };
+            assert_eq!(standing.has_replaced(key), is_replaced);
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::{
 use alloy_primitives::{Address, B256, KECCAK256_EMPTY};
 use parking_lot::Mutex;
 use pervade_agreements::{
-    Agreement, AgreementError, AgreementRecord, Agreements, Membership, SharedRecord, export_evidence,
+    Agreement, AgreementError, AgreementHost, AgreementRecord, Agreements, Membership, SharedRecord, export_evidence,
 };
 use pervade_chainspec::{ChainSpec, NodeId, ValidatorConfig};
 use pervade_contracts::agreements::{
@@ -36,6 +36,10 @@ pub(crate) struct Context {
     pub(crate) keys: Vec<Address>,
     /// Whether the node has a consensus key or a remote signer.
     pub(crate) can_validate: bool,
+    /// The address of the consensus key, unless a remote signer has it.
+    pub(crate) consensus_key: Option<Address>,
+    /// The account of the embedded gateway.
+    pub(crate) gateway: Option<Address>,
     pub(crate) clients: Vec<Address>,
     pub(crate) retry_interval: Duration,
     /// The bytes of the fetched items of offers that are not in force, by the proposer's member and the ID.
@@ -79,6 +83,21 @@ impl Context {
 
     pub(crate) fn is_revoked(&self, account: Address) -> Result<bool> {
         Ok(Membership::of(&self.agreements, account)?.is_revoked)
+    }
+
+    /// Returns the node's agent, if it cannot send transactions.
+    pub(crate) fn revoked_agent(&self) -> Result<Option<Address>> {
+        self.if_revoked(self.records.agent())
+    }
+
+    /// Returns the account of the embedded gateway, if it cannot send transactions.
+    pub(crate) fn revoked_gateway(&self) -> Result<Option<Address>> {
+        self.if_revoked(self.gateway)
+    }
+
+    fn if_revoked(&self, account: Option<Address>) -> Result<Option<Address>> {
+        let Some(account) = account else { return Ok(None) };
+        Ok(self.is_revoked(account)?.then_some(account))
     }
 
     /// Returns the nodes of the members of some accounts.
@@ -185,7 +204,7 @@ impl Context {
             "run `pervade agreement agent` with the key of that account, or with the admin's and `--for {account}`"
         );
         // If the node's own key is revoked, naming it again does not help.
-        Ok(if self.is_revoked(account)? && !self.keys.contains(&agent) {
+        Ok(if self.is_revoked(account)? && !self.keys.contains(&agent) && self.revoked_agent()?.is_none() {
             Some(format!(
                 "{account} is revoked and has no working agent on this node, so the arbiter decides its periods; \
                  run `pervade agreement agent --for {account}` with the admin's key"

@@ -45,6 +45,10 @@ pub struct AgentSettings {
     pub held_blocks_max: u64,
     /// Whether the node has a consensus key or a remote signer.
     pub can_validate: bool,
+    /// The address of the consensus key, unless a remote signer has it.
+    pub consensus_key: Option<Address>,
+    /// The account of the embedded gateway. The agent reports if it is revoked, as it does for the node's other keys.
+    pub gateway: Option<Address>,
 }
 
 /// The agent before the node runs.
@@ -75,6 +79,8 @@ impl AgentSetup {
             private,
             keys: senders.iter().map(Sender::address).collect(),
             can_validate: self.settings.can_validate,
+            consensus_key: self.settings.consensus_key,
+            gateway: self.settings.gateway,
             clients: self.settings.clients.clone(),
             retry_interval: self.settings.retry_interval,
             offered_bytes: Default::default(),
