@@ -91,6 +91,9 @@ pub(super) fn describe(sink: &SinkStatus) -> String {
         None => "not started".to_owned(),
     }];
     notes.extend(sink.problem.map(|problem| format!("FAILING: {}; see the sink's log", problem.describe())));
+    if sink.name.ends_with("-omitted") {
+        notes.push("deliver these events again with --from-block, then delete the file CURSOR.omitted".to_owned());
+    }
     if sink.silent_seconds > SILENT_SECONDS_MAX {
         notes.push(format!("no report for {} s", sink.silent_seconds));
     }

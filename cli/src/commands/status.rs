@@ -433,6 +433,15 @@ mod tests {
     }
 
     #[test]
+    fn names_the_remedy_for_omitted_events() {
+        for (name, has_remedy) in [("erp", false), ("erp-omitted", true)] {
+            let sink = json!({ "name": name, "lagBlocks": 0, "lagSeconds": 0, "silentSeconds": 0 });
+            let text = describe(&parse(json!({ "sinks": [sink] })), &[], &[], 0);
+            assert_eq!(text.contains("delete the file CURSOR.omitted"), has_remedy, "{text}");
+        }
+    }
+
+    #[test]
     fn formats_node_without_network() {
         assert!(describe(&parse(json!({ "number": "0x0" })), &[], &[], 0).contains("network    none"));
     }

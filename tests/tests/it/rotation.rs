@@ -173,12 +173,22 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     let rotated = operator.attempt("admin", "--old-account freeze")?;
     ensure!(printed(&rotated, "frozen") == "things", "{rotated}");
     operator.check_replaced("admin", &rotated).await?;
+    ensure!(rotated.contains("`tenants`"), "{rotated}");
+    // No one can move the frozen things to a new gateway.
+    let refusal = operator.attempt("gateway", "").err().wrap_err("the rotation has stopped things")?.to_string();
+    let remedy = format!("pervade member add-account {first_admin}");
+    ensure!(refusal.contains(&remedy) && !operator.dir.join("gateway.next").exists(), "{refusal}");
     fs::remove_file(operator.keys.join("admin.json"))?;
     operator.check_replaced("admin", &operator.rotate_by_vote("admin").await?).await?;
     operator.check_replaced("voter", &operator.rotate_by_vote("voter").await?).await?;
 
     // After a theft, the operator may have revoked the agent first. The first admin can no longer name another.
-    operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;
+    let revoked = operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;
+    ensure!(revoked.contains("frozen") && revoked.contains(&format!("add-account {first_agent}")), "{revoked}");
+    for flags in ["--yes".to_owned(), format!("--for {first_admin}")] {
+        let named = operator.run_as(0, "admin", &format!("agreement agent {flags}"));
+        ensure!(named.is_err_and(|error| error.to_string().contains("could state nothing")), "{flags}");
+    }
     ensure!(operator.agent_of(first_admin).await? == first_agent);
     operator.check_replaced("agent", &operator.rotate("agent")?).await?;
     for account in [first_admin, operator.account("admin")?, operator.account("voter")?] {
@@ -197,6 +207,11 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     // The validator can still rule on disputes. As a control, its node says so if the voter names another agent.
     let cannot_rule = || operator.run("status").map(|status| status.contains("cannot rule"));
     ensure!(!cannot_rule()?, "the rotations have left the validator without an agent");
+    let status = operator.run("status")?;
+    ensure!(!status.contains("last rotation"), "the node takes a current key for an old one: {status}");
+    operator.run_as(0, "admin", &format!("member revoke-account {}", operator.account("gateway")?))?;
+    let has_no_gateway = || operator.run("status").map(|status| status.contains("restore gateway.json"));
+    wait_until("the node to report its revoked gateway", async || has_no_gateway()).await?;
     operator.run_as(0, "voter", &format!("agreement agent {} --yes", operator.account("treasury")?))?;
     wait_until("the node to report that it cannot rule", async || cannot_rule()).await?;
     Ok(())

@@ -15,7 +15,11 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, utils::format_ether};
 use clap::{ArgGroup, Args};
-use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements::setAgentOfCall};
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::{
+    IGovernance::memberOfCall,
+    agreements::{AGREEMENTS_ADDRESS, IAgreements::setAgentOfCall},
+};
 use pervade_rpc_types::{
     ActionKind, ActionRequest, AgreementAction, AgreementPeriod, PeriodStage, PreparedTransaction, TrustRequest,
 };
@@ -222,13 +226,25 @@ pub(super) async fn trust(args: &TrustArgs) -> Result<(), CliError> {
 
 pub(super) async fn agent(args: &AgentArgs) -> Result<(), CliError> {
     let account = Account::open(&args.account).await?;
+    let agent = match args.agent {
+        Some(agent) => Some(agent),
+        None if args.principal.is_some() => node_status(&account.node).await?.account,
+        // The node fills in its agent, also for a client that may not read its private status.
+        None => node_status(&account.node).await.ok().and_then(|status| status.account),
+    };
+    if let Some(agent) = agent {
+        let found = Box::pin(account.node.view(None, GOVERNANCE_ADDRESS, &memberOfCall { account: agent })).await?;
+        if found.memberId != 0 && !found.active {
+            let reason = format!(
+                "{agent} is revoked, so it could state nothing; copy agent.json from your other node and restart this \
+                 one, or run `pervade member rotate agent`"
+            );
+            return Err(CliError::Argument { name: "ADDRESS", reason });
+        }
+    }
     let Some(principal) = args.principal else {
         let action = ActionRequest { kind: ActionKind::SetAgent, agent: args.agent, ..Default::default() };
         return take(&account, action, args.yes).await;
-    };
-    let agent = match args.agent {
-        Some(agent) => Some(agent),
-        None => node_status(&account.node).await?.account,
     };
     let agent = agent.ok_or_else(|| account.node.error("this node has no agent; pass its ADDRESS".into()))?;
     account.send(AGREEMENTS_ADDRESS, &setAgentOfCall { account: principal, agent }).await?;

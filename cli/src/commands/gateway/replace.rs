@@ -3,6 +3,7 @@ use crate::{
     CliError,
     account::{Account, AccountArgs},
     commands::{governance::format_wei, print_field, thing::move_secrets},
+    remote::Remote,
 };
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
@@ -109,17 +110,22 @@ pub(in crate::commands) async fn move_things(
 
 /// Returns the account's public things and fleets, and the private streams of a gateway.
 async fn candidates(account: &Account, gateway: Address) -> Result<BTreeSet<B256>, CliError> {
-    let mut things = BTreeSet::new();
+    let mut things = Box::pin(streams_of(&account.node, gateway)).await?;
     let mut filter = json!({ "owner": account.address() });
-    let mut cursor = None;
     loop {
         let page: ThingPage = account.node.call("pervade_getThings", json!([filter])).await?;
         things.extend(page.things.iter().map(|listed| listed.fleet.unwrap_or(listed.thing)));
-        let Some(next) = page.next else { break };
+        let Some(next) = page.next else { return Ok(things) };
         filter["cursor"] = json!(next);
     }
+}
+
+/// Returns the private streams of a gateway.
+pub(in crate::commands) async fn streams_of(node: &Remote, gateway: Address) -> Result<BTreeSet<B256>, CliError> {
+    let mut things = BTreeSet::new();
+    let mut cursor = None;
     loop {
-        let page: GatewayStreams = account.node.call("pervade_getGatewayStreams", json!([gateway, cursor])).await?;
+        let page: GatewayStreams = node.call("pervade_getGatewayStreams", json!([gateway, cursor])).await?;
         things.extend(page.streams);
         cursor = page.next;
         if cursor.is_none() {

@@ -156,7 +156,10 @@ pub fn run(command: MemberCommand) -> Result<(), CliError> {
                 manage(&admin, &IGovernance::addAccountCall { account, consent: consent.unwrap_or_default() }).await
             }
             MemberCommand::RevokeAccount(AccountOfMemberArgs { account, admin }) => {
-                manage(&admin, &IGovernance::revokeAccountCall { account }).await
+                // A thief must not gain any time, so the search comes second.
+                manage(&admin, &IGovernance::revokeAccountCall { account }).await?;
+                Box::pin(rotation::warn_of_frozen(&Remote::new(&admin.remote.rpc), account)).await;
+                Ok(())
             }
             MemberCommand::SetAdmin(AccountOfMemberArgs { account, admin }) => {
                 manage(&admin, &IGovernance::setAdminCall { admin: account }).await?;

@@ -63,6 +63,10 @@ pub(super) async fn admin(member: &Member<'_>) -> Result<(), Interruption> {
             member.name_agent(old, agent).await?;
         }
     }
+    print_field(
+        "next",
+        &format!("add {admin} to `tenants` in each gateway that lists {old}, or it refuses new things"),
+    );
     Ok(slot.end()?)
 }
 

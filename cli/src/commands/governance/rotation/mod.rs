@@ -23,6 +23,7 @@ use crate::{
 };
 use clap::{Args, ValueEnum};
 use member::Member;
+pub(super) use retirement::warn_of_frozen;
 use std::{path::PathBuf, time::Duration};
 
 /// The time between two checks while the command waits.

@@ -20,14 +20,15 @@ use crate::{
     node_dir::NodeDir,
     testnet::{CONFIG_FILE, DATA_DIR},
 };
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
+use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance;
 use pervade_node::{cluster::ROTATED_FILE, datadir::DataDir, keys::compressed_public_key};
-use pervade_rpc_types::{ClusterStatus, GatewayContact, GatewayStatus, NodeStatus};
+use pervade_rpc_types::{ClusterStatus, GatewayContact, GatewayStatus, NodeStatus, RegisteredThing, ThingPage};
 use serde_json::json;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::Path,
     time::{Duration, Instant},
 };
@@ -135,6 +136,13 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
         let reason = "this node runs no gateway; pass the directory of the separate gateway".into();
         return Err(CliError::Setting { setting: "dir", reason }.into());
     }
+    let keys = member.offline_keys()?;
+    if member.args.old_account.is_none()
+        && !slot.has_begun()
+        && let Some(old) = slot.address()?
+    {
+        Box::pin(check_owners(member, old, &keys)).await?;
+    }
     let change = Box::pin(begin(member, &slot, None)).await?;
     let old = change.old;
     let new = change.new.address();
@@ -158,9 +166,11 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
     };
     restart(member, &slot, has_key).await?;
 
-    for key in member.offline_keys()? {
+    let mut has_things = false;
+    for key in keys {
         let owner = member.account(&key).await?;
         let things = Box::pin(replace::things_to_move(&owner, old, new)).await?;
+        has_things |= !things.is_empty();
         if member.standing(key.address()).await? != Standing::Revoked {
             Box::pin(replace::move_things(&owner, &things, old, new)).await?;
         } else if !things.is_empty() {
@@ -170,12 +180,71 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
             );
         }
     }
+    if !has_things && member.standing(old).await? == Standing::Revoked {
+        let warning = format!(
+            "no thing has moved. If {old} came from an old backup, your things name a later gateway: run `pervade \
+             gateway replace` with that account and {new}"
+        );
+        print_field("warning", &warning);
+    }
     Box::pin(retire(member, &slot, &change)).await?;
     print_field("next", &format!("within seven days, any other owner runs `pervade gateway replace {old} {new}`"));
     if is_gateway_of_chain(old).await? {
         print_field("next", &format!("run `pervade governance propose gateway --remove {old}`"));
     }
     Ok(slot.end()?)
+}
+
+/// Refuses if a revoked account has things on the gateway, and warns of the owners whose keys are not in `keys`.
+async fn check_owners(member: &Member<'_>, gateway: Address, keys: &[PrivateKeySigner]) -> Result<(), CliError> {
+    for owner in Box::pin(owners(member, gateway)).await? {
+        if member.standing(owner).await? == Standing::Revoked {
+            let reason = format!(
+                "{owner} is revoked, so its things cannot leave the gateway {gateway}, and would stop.\nIf no one else \
+                 has its key, restore it with `pervade member add-account {owner}`. Otherwise add its devices with \
+                 another account, and pass `--old-account freeze` to replace the gateway's key anyway"
+            );
+            return Err(CliError::Argument { name: "KEY", reason });
+        }
+        if keys.iter().all(|key| key.address() != owner) {
+            let warning = format!(
+                "--keys lacks the key of {owner}, so its things stop until it runs `pervade gateway replace`. If that \
+                 key is lost, add its devices with another account"
+            );
+            print_field("warning", &warning);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the member's accounts whose things name a gateway. Its entry lacks the revoked ones, so all things are listed.
+async fn owners(member: &Member<'_>, gateway: Address) -> Result<BTreeSet<Address>, CliError> {
+    let mut listed: BTreeMap<Address, BTreeSet<B256>> = BTreeMap::new();
+    let mut filter = json!({});
+    loop {
+        let page: ThingPage = member.node.call("pervade_getThings", json!([filter])).await?;
+        for it in page.things {
+            listed.entry(it.owner).or_default().insert(it.fleet.unwrap_or(it.thing));
+        }
+        let Some(next) = page.next else { break };
+        filter["cursor"] = json!(next);
+    }
+    let mut candidates = Box::pin(replace::streams_of(&member.node, gateway)).await?;
+    for (owner, things) in listed {
+        if member.standing(owner).await? != Standing::Outside {
+            candidates.extend(things);
+        }
+    }
+
+    let mut owners = BTreeSet::new();
+    for thing in candidates {
+        let found: Option<RegisteredThing> = member.node.call("pervade_getThing", json!([thing])).await?;
+        let Some(found) = found.filter(|it| it.gateways.contains(&gateway)) else { continue };
+        if !owners.contains(&found.owner) && member.standing(found.owner).await? != Standing::Outside {
+            owners.insert(found.owner);
+        }
+    }
+    Ok(owners)
 }
 
 pub(super) async fn node(member: &Member<'_>) -> Result<(), Interruption> {

@@ -6,10 +6,11 @@ use super::{
     print_field,
     slot::{KeyChange, KeySlot},
 };
-use crate::{CliError, account::Account};
+use crate::{CliError, account::Account, commands::governance::format_wei, remote::Remote};
 use alloy_primitives::{Address, U256, utils::format_ether};
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IThings};
+use serde_json::json;
 use std::time::Duration;
 
 /// The gas whose price an old account keeps for its last transfer, even if the base fee rises.
@@ -42,7 +43,10 @@ pub(super) async fn retire(member: &Member<'_>, slot: &KeySlot, change: &KeyChan
     let is_active = member.standing(old).await? == Standing::Active;
     if is_active && member.args.old_account == Some(OldAccount::Keep) {
         member.fund(new).await?;
-        print_field("kept", &format!("{old} and its key still work, until `pervade member revoke-account {old}`"));
+        let kept = format!(
+            "{old} still works, and keeps its money. Move that and all else before `pervade member revoke-account {old}`"
+        );
+        print_field("kept", &kept);
         return Ok(());
     }
 
@@ -60,6 +64,40 @@ pub(super) async fn retire(member: &Member<'_>, slot: &KeySlot, change: &KeyChan
         print_field("note", &note);
     }
     Ok(())
+}
+
+/// Says what the revocation of an account has frozen. It never fails, because the account is revoked already.
+pub(in crate::commands::governance) async fn warn_of_frozen(node: &Remote, account: Address) {
+    let mut frozen: Vec<String> = Vec::new();
+    let search = async {
+        let balance: U256 = node.call("eth_getBalance", json!([account, "latest"])).await?;
+        frozen.extend((!balance.is_zero()).then(|| format_wei(balance.saturating_to())));
+        Box::pin(Holdings::read(node, account)).await
+    };
+    let found = tokio::time::timeout(FREEZE_DELAY_MAX, Box::pin(search)).await;
+    match found {
+        Ok(Ok(Holdings { tokens, prepaid, ties })) => {
+            frozen.extend((!prepaid.is_zero()).then(|| format!("{} in Things", format_wei(prepaid.saturating_to()))));
+            frozen.extend(tokens.iter().map(|token| format!("the token {token}")));
+            frozen.extend(ties.iter().map(|tie| without_remedy(tie).to_owned()));
+        }
+        Ok(Err(error)) => print_field("warning", &format!("the node cannot tell what else is frozen: {error}")),
+        Err(_) => print_field("warning", "the search for what else is frozen takes too long"),
+    }
+    for what in &frozen {
+        print_field("frozen", what);
+    }
+    if !frozen.is_empty() {
+        let warning = format!(
+            "no one can move or change these now. If no one else has the key, `pervade member add-account {account}` \
+             restores the account"
+        );
+        print_field("warning", &warning);
+    }
+}
+
+fn without_remedy(tie: &str) -> &str {
+    tie.rsplit_once(": ").map_or(tie, |(what, _)| what)
 }
 
 /// Returns an account's holdings, or an error that names those which cannot move.
@@ -101,7 +139,7 @@ async fn empty(member: &Member<'_>, from: &Account, to: Address) -> Result<(), C
     let holdings =
         found.unwrap_or_else(|_| Err(too_slow("the search for its tokens"))).map_err(warn).unwrap_or_default();
     for tie in &holdings.ties {
-        print_field("frozen", tie.rsplit_once(": ").map_or(tie.as_str(), |(what, _)| what));
+        print_field("frozen", without_remedy(tie));
     }
     let moved = async {
         for token in &holdings.tokens {
