@@ -12,6 +12,8 @@ PERIOD_SECONDS = 15 * STEP_SECONDS
 PERIODS_MAX = 120
 # An agent states a period once four readings have followed it.
 NEIGHBOR_SECONDS = 4 * STEP_SECONDS
+# The default of four days would reach back beyond the first block.
+MARGIN_SECONDS = 2 * NEIGHBOR_SECONDS
 # At this price, a Wh costs a cent, so no bill is rounded.
 PRICE_PER_KWH = Decimal("10.00")
 ADDRESS = {"street": "Kai 1", "postalCode": "20457", "city": "Hamburg", "country": "DE"}
@@ -37,13 +39,13 @@ def sign(node, line):
 
 
 class Agreement:
-    def __init__(self, consortium, meter, start, periods, outsider=None, **changes):
-        """Offers and accepts an agreement. Its customer is the member of that name, or an outsider's key."""
+    def __init__(self, consortium, meter, start, periods, customer=None, outsider=None, **changes):
+        """Offers and accepts an agreement. Its customer is an outsider's key, the given member, or the member of that name."""
         self.meter = meter
         self.start = start
         self.periods = periods
         supplier = consortium.supplier
-        customer = consortium.customer
+        customer = customer or consortium.customer
         self.parties = [supplier] if outsider else [supplier, customer]
         # Validators keep the blocks of the open agreements that they arbitrate, and then could prune nothing.
         has_default_arbiter = periods == 1 and not meter.is_private
@@ -54,15 +56,15 @@ class Agreement:
             "supplier": supplier.name, "customer": outsider.address if outsider else customer.name,
             "arbiter": "validators" if has_default_arbiter else consortium.auditor.name,
             "start": datetime.fromtimestamp(start, timezone.utc).isoformat(), "period": f"{PERIOD_SECONDS}s", "periods": periods,
-            # The default of four days would reach back beyond the first block.
-            "margin": f"{2 * NEIGHBOR_SECONDS}s",
+            "margin": f"{MARGIN_SECONDS}s",
             "sources": [{"device": meter.id, "property": "ActiveEnergy"}], "parameters": {"registers": [register]}, **changes,
         }
         file = supplier.workstation / "offer.json"
         file.write_text(json.dumps(offer))
         self.id = int(field(sign(supplier.node, f"offer {file} {supplier.admin}"), "agreement"))
 
-        signers = [(consortium.bystander.node, outsider) if outsider else (customer.node, customer.admin)]
+        # A node that has pruned refuses to review an offer on the past, so the outsider uses the one that never does.
+        signers = [(consortium.auditor.node, outsider) if outsider else (customer.node, customer.admin)]
         if not has_default_arbiter:
             signers.append((consortium.auditor.node, consortium.auditor.admin))
         if meter.is_private:

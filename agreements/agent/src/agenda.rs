@@ -10,7 +10,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, BloomInput, FixedBytes, Log, U256};
 use alloy_sol_types::SolEvent;
-use pervade_agreements::{AgreementError, AgreementHost};
+use pervade_agreements::AgreementError;
 use pervade_chainspec::{
     ValidatorConfig, consensus_address,
     params::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
@@ -86,8 +86,6 @@ struct Standing {
     is_validator: bool,
     /// The account of the node's validator, if none of the node's keys can rule for it.
     unrepresented: Option<Address>,
-    /// The node's agent, if it cannot send transactions.
-    revoked_agent: Option<Address>,
 }
 
 impl Standing {
@@ -95,17 +93,23 @@ impl Standing {
         let is_validator = !context.speakers(validators.iter().map(|it| it.account))?.is_empty();
         let mut unrepresented = None;
         for validator in validators.iter().filter(|_| context.can_validate && !is_validator) {
-            let signer = FixedBytes::try_from(&validator.public_key[..]).ok().and_then(|key| consensus_address(&key));
+            let signer = signer_of(validator);
             if signer.is_some_and(|signer| context.keys.contains(&signer)) || context.serves(validator.account)? {
                 unrepresented = Some(validator.account);
             }
         }
-        let revoked_agent = match context.records.agent() {
-            Some(agent) => context.is_revoked(agent)?.then_some(agent),
-            None => None,
-        };
-        Ok(Self { member, validators, is_validator, unrepresented, revoked_agent })
+        Ok(Self { member, validators, is_validator, unrepresented })
     }
+
+    /// Returns whether the node rules for a validator, although no validator signs with the node's consensus key.
+    fn has_replaced(&self, key: Address) -> bool {
+        self.is_validator && self.validators.iter().all(|validator| signer_of(validator) != Some(key))
+    }
+}
+
+/// Returns the address of a validator's consensus key.
+fn signer_of(validator: &ValidatorConfig) -> Option<Address> {
+    FixedBytes::try_from(&validator.public_key[..]).ok().and_then(|key| consensus_address(&key))
 }
 
 /// The open agreements of a node.
@@ -114,6 +118,10 @@ pub(crate) struct Agenda {
     /// The last block whose logs have been read.
     block: u64,
     standing: Option<Standing>,
+    /// The node's agent, if it cannot send transactions.
+    revoked_agent: Option<Address>,
+    /// The node's gateway, if it cannot send transactions.
+    revoked_gateway: Option<Address>,
     /// The IDs that have not been checked since the standing changed.
     unscanned: Range<u64>,
     /// The IDs without an entry that a log has named.
@@ -143,6 +151,8 @@ impl Agenda {
             context,
             block,
             standing,
+            revoked_agent: None,
+            revoked_gateway: None,
             unscanned,
             mentioned,
             unreadable,
@@ -216,11 +226,32 @@ impl Agenda {
     /// Returns what keeps the agent from all of its work, or from knowing its agreements.
     pub(crate) fn general_problems(&self) -> Vec<String> {
         let Some(standing) = &self.standing else { return Vec::new() };
-        let revoked = standing.revoked_agent.map(|agent| {
+        let revoked = self.revoked_agent.map(|agent| {
             format!(
                 "the agent's account {agent} is revoked, or its member is expelled; replace a revoked key with \
-                 `pervade member rotate agent`"
+                 `pervade member rotate agent`, or copy agent.json from your other node"
             )
+        });
+        let gateway = self.revoked_gateway.map(|gateway| {
+            format!(
+                "the gateway's account {gateway} is revoked, or its member is expelled, so no readings reach the chain; \
+                 restore gateway.json from a backup made after its last rotation, or run `pervade member rotate gateway`"
+            )
+        });
+        // A node that is catching up may not have reached the block that admits its key.
+        let key = self.context.consensus_key.filter(|key| standing.has_replaced(*key));
+        let replaced = key.filter(|_| self.context.private.has_caught_up()).map(|key| {
+            format!(
+                "this node does not sign, because its validator has another consensus key than {key}; restore \
+                 a backup made after its last rotation, or run `pervade member rotate validator` \
+                 to finish or repeat the rotation"
+            )
+        });
+        // A node that is catching up may not have reached the block that lists its key.
+        let unlisted = self.block_of_lost_member().filter(|_| self.context.private.has_caught_up()).map(|_| {
+            "this node has agreements, but its member is expelled or no longer lists it; run `pervade member add-node` \
+             for an unlisted node, or stop it and delete agreements/bookmark.json if it has left for good"
+                .to_owned()
         });
         let unrepresented = standing.unrepresented.filter(|_| self.block > FOUNDING_BLOCKS).map(|account| {
             format!(
@@ -229,7 +260,7 @@ impl Agenda {
             )
         });
         let unreadable = self.unreadable.first_key_value().map(|(id, reason)| format!("agreement {id}: {reason}"));
-        [revoked, unrepresented, unreadable].into_iter().flatten().collect()
+        [revoked, gateway, replaced, unlisted, unrepresented, unreadable].into_iter().flatten().collect()
     }
 
     /// Returns the agreements in which the node cannot do its part, with the reasons.
@@ -433,6 +464,9 @@ impl Agenda {
                 entry.has_new_readings = true;
             }
         }
+        // An expulsion and a reinstatement take effect in a later block, which has no log of them.
+        self.revoked_agent = self.context.revoked_agent()?;
+        self.revoked_gateway = self.context.revoked_gateway()?;
         self.mentioned.extend(self.unreadable.keys().rev().take(STEP_ITEMS_MAX));
         self.search_batches();
         self.entries.iter_mut().for_each(|(id, entry)| entry.queue(*id, &mut self.turns, now));
@@ -595,6 +629,19 @@ impl Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloy_primitives::bytes;
+
+    #[test]
+    fn a_consensus_key_is_replaced_only_if_the_nodes_validator_has_another() {
+        let public_key = bytes!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798");
+        let validator = ValidatorConfig { account: Address::repeat_byte(1), public_key, power: 1 };
+        let current = signer_of(&validator).unwrap();
+        let other = Address::repeat_byte(2);
+        for (is_validator, key, is_replaced) in [(true, current, false), (true, other, true), (false, other, false)] {
+            let standing = Standing { validators: vec![validator.clone()], is_validator, ..Standing::default() };
+            assert_eq!(standing.has_replaced(key), is_replaced);
+        }
+    }
 
     #[test]
     fn only_the_first_eight_quick_turns_for_readings_cost_no_rest() {

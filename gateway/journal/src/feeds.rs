@@ -1,4 +1,5 @@
 //! The stored state of subscriptions, by which redeliveries are recognized after a restart.
+use pervade_bindings::TelegramCounter;
 use prost::Message;
 
 /// The maximum number of topics whose last message is remembered.
@@ -48,6 +49,9 @@ pub struct FeedState {
     /// Whether the subscription belongs to a private stream, so that its receipts are encrypted.
     #[prost(bool, tag = "10")]
     pub is_private: bool,
+    /// The time at which the journal took over a session that it did not know, in Unix milliseconds, or 0.
+    #[prost(uint64, tag = "11")]
+    pub inherited_at_ms: u64,
 }
 
 impl FeedState {
@@ -99,6 +103,8 @@ pub struct FeedUpdate {
     pub receipt: Option<Receipt>,
     /// The message as the last one of its topic, if it has no identity.
     pub latest: Option<LatestValue>,
+    /// The counter of a telegram, if it is the highest of its meter.
+    pub counter: Option<TelegramCounter>,
 }
 
 /// The result of comparing a message with the last one of its topic.

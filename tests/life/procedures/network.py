@@ -1,5 +1,6 @@
 """What happens to the whole network. See docs/operate/run-a-network.md."""
 import invariants
+from consortium import NAMES
 from waiting import until
 
 from .nodes import miss_a_reading
@@ -18,17 +19,27 @@ def halt(consortium):
         node.start()
 
 
-@procedure(of=["customer", "bystander"])
+@procedure(of=NAMES)
 def expel(consortium, member):
     """Expels a member and reinstates it, so that the network keeps its four validators."""
     others = consortium.others(member)
     remove_validator(consortium, member)
     consortium.decide(others, f"member --expel {member.name}")
     consortium.await_effect(others[-1].node)
-    invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
+    if member is not consortium.bystander:
+        invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", "expelled")
+    address = member.node.address()
+    peers = [node for it in others for node in it.nodes()]
+    for peer in peers:
+        peer.distrust(address)
+    # Two nodes of one member can stay connected to each other.
+    if not member.second_node:
+        invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
     miss_a_reading(consortium)
 
     consortium.decide(others, f"member {member.name} {member.admin.address}")
+    for peer in peers:
+        peer.trust(address)
     consortium.await_effect(others[-1].node)
     add_validator(consortium, member)
 

@@ -18,6 +18,7 @@ use serde_json::json;
 use std::{fs, path::PathBuf, time::Duration};
 
 const WAIT: Duration = Duration::from_secs(60);
+const ETHER: u128 = 10_u128.pow(18);
 
 /// The operator of the first of two members.
 struct Operator {
@@ -60,15 +61,22 @@ impl Operator {
     }
 
     /// Rotates a key with the other member's vote. The command is repeated, and must not propose again.
-    fn rotate_by_vote(&self, role: &str) -> eyre::Result<String> {
+    async fn rotate_by_vote(&self, role: &str) -> eyre::Result<String> {
         let first = self.attempt(role, "--no-wait")?;
         let again = self.attempt(role, "--no-wait")?;
         let proposal = printed(&first, "proposal");
         ensure!(again.contains("waiting") && printed(&again, "proposal") == proposal, "{first}{again}");
+        let new: Address = printed(&first, "new").parse()?;
+        ensure!(self.balance(new).await? == 0, "a rejection would strand the funds of the new key");
         let voted = self.run_as(1, "voter", &format!("governance vote {}", proposal.trim_end_matches(':')))?;
         let last = self.rotate(role)?;
         ensure!(printed(&last, "new") == printed(&first, "new"), "{first}{voted}{last}");
         Ok(last)
+    }
+
+    async fn balance(&self, account: Address) -> eyre::Result<u128> {
+        let balance = self.cluster.node(0).rpc.call("eth_getBalance", json!([account, "latest"])).await?;
+        Ok(parse_quantity(&balance)?.to())
     }
 
     fn account(&self, role: &str) -> eyre::Result<Address> {
@@ -146,42 +154,65 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     }
     let rotated = operator.rotate("gateway")?;
     operator.check_replaced("gateway", &rotated).await?;
-    ensure!(webhooks(&added).len() == 2 && webhooks(&rotated).len() == 2, "{added}{rotated}");
-    for webhook in webhooks(&rotated) {
-        wait_until("a webhook to accept its new secret", async || is_accepted(webhook).await).await?;
-    }
+    ensure!(webhooks(&added).len() == 2 && rotated.matches("unchanged for").count() == 2, "{added}{rotated}");
     for webhook in webhooks(&added) {
-        ensure!(!is_accepted(webhook).await?, "the old secret still works");
+        wait_until("a webhook to accept its secret", async || is_accepted(webhook).await).await?;
     }
 
     let rotated = operator.rotate("treasury")?;
     operator.check_replaced("treasury", &rotated).await?;
-    let balance =
-        operator.cluster.node(0).rpc.call("eth_getBalance", json!([operator.account("treasury")?, "latest"])).await?;
     // The treasury starts with 100,000 ether.
-    ensure!(parse_quantity(&balance)?.to::<u128>() > 99_990 * 10_u128.pow(18), "{rotated}");
+    ensure!(operator.balance(operator.account("treasury")?).await? > 99_990 * ETHER, "{rotated}");
 
     let first_admin = operator.account("admin")?;
     operator.run_as(0, "admin", "agreement agent --yes")?;
-    operator.check_replaced("admin", &operator.rotate("admin")?).await?;
+    // This account has things, which cannot move.
+    let refusal = operator.attempt("admin", "").err().wrap_err("the rotation has frozen things")?.to_string();
+    let named = ["urn:example:public", "private things", "pervade thing offer", "--old-account freeze"];
+    ensure!(named.iter().all(|text| refusal.contains(text)) && !operator.keys.join("admin.next").exists(), "{refusal}");
+    let rotated = operator.attempt("admin", "--old-account freeze")?;
+    ensure!(printed(&rotated, "frozen") == "things", "{rotated}");
+    operator.check_replaced("admin", &rotated).await?;
+    ensure!(rotated.contains("`tenants`"), "{rotated}");
+    // No one can move the frozen things to a new gateway.
+    let refusal = operator.attempt("gateway", "").err().wrap_err("the rotation has stopped things")?.to_string();
+    let remedy = format!("pervade member add-account {first_admin}");
+    ensure!(refusal.contains(&remedy) && !operator.dir.join("gateway.next").exists(), "{refusal}");
     fs::remove_file(operator.keys.join("admin.json"))?;
-    operator.check_replaced("admin", &operator.rotate_by_vote("admin")?).await?;
-    operator.check_replaced("voter", &operator.rotate_by_vote("voter")?).await?;
+    operator.check_replaced("admin", &operator.rotate_by_vote("admin").await?).await?;
+    operator.check_replaced("voter", &operator.rotate_by_vote("voter").await?).await?;
 
     // After a theft, the operator may have revoked the agent first. The first admin can no longer name another.
-    operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;
+    let revoked = operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;
+    ensure!(revoked.contains("frozen") && revoked.contains(&format!("add-account {first_agent}")), "{revoked}");
+    for flags in ["--yes".to_owned(), format!("--for {first_admin}")] {
+        let named = operator.run_as(0, "admin", &format!("agreement agent {flags}"));
+        ensure!(named.is_err_and(|error| error.to_string().contains("could state nothing")), "{flags}");
+    }
     ensure!(operator.agent_of(first_admin).await? == first_agent);
     operator.check_replaced("agent", &operator.rotate("agent")?).await?;
     for account in [first_admin, operator.account("admin")?, operator.account("voter")?] {
         ensure!(operator.agent_of(account).await? == operator.account("agent")?, "{account} has the old agent");
     }
 
-    operator.rotate_by_vote("validator")?;
+    let consensus_key: Address = printed(&operator.rotate_by_vote("validator").await?, "new").parse()?;
+    ensure!(operator.balance(consensus_key).await? < ETHER / 100, "the key has more than the change of its vote");
     let rotated = operator.rotate("node")?;
     let members = operator.run("member list")?;
     let is_listed = |label: &str| printed(&rotated, label).rsplit('/').next().is_some_and(|id| members.contains(id));
     ensure!(is_listed("new") && !is_listed("old"), "{rotated}{members}");
     // This needs the new voter, the new consensus key and the new node key.
     operator.run_as(0, "voter", "governance propose parameter emptyBlockPeriodMs 5s")?;
+
+    // The validator can still rule on disputes. As a control, its node says so if the voter names another agent.
+    let cannot_rule = || operator.run("status").map(|status| status.contains("cannot rule"));
+    ensure!(!cannot_rule()?, "the rotations have left the validator without an agent");
+    let status = operator.run("status")?;
+    ensure!(!status.contains("last rotation"), "the node takes a current key for an old one: {status}");
+    operator.run_as(0, "admin", &format!("member revoke-account {}", operator.account("gateway")?))?;
+    let has_no_gateway = || operator.run("status").map(|status| status.contains("restore gateway.json"));
+    wait_until("the node to report its revoked gateway", async || has_no_gateway()).await?;
+    operator.run_as(0, "voter", &format!("agreement agent {} --yes", operator.account("treasury")?))?;
+    wait_until("the node to report that it cannot rule", async || cannot_rule()).await?;
     Ok(())
 }

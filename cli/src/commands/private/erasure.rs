@@ -5,7 +5,7 @@ use crate::{
     account::{Account, AccountArgs},
     commands::{names, time::parse_time},
 };
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -104,6 +104,14 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     let data = log.and_then(|log| log["data"].as_str()?.parse::<Bytes>().ok());
     let event = data.and_then(|data| IPrivateStreams::Erased::abi_decode_data(&data).ok());
     print_field("erased", "each node removes them when it reaches this block; see `pervade private status`");
+    if let Some((tombstone,)) = event.as_ref().filter(|_| stream.on_chain.isFleet) {
+        let query =
+            IPrivateStreams::tombstoneOfCall { stream: call.stream, index: tombstone.index, device: B256::ZERO };
+        let found = account.view(THINGS_ADDRESS, &query).await?;
+        if let Some(days) = super::status::days_spared_for_all(tombstone, &found.spared) {
+            print_field("warning", &format!("no device is erased {days}, because an agreement covers the whole fleet"));
+        }
+    }
     if event.is_none_or(|(tombstone,)| tombstone.sparesHolds) {
         print_field("pending", "the readings that agreements cover stay until those end; see `pervade agreement list`");
     }

@@ -1,9 +1,10 @@
-//! Refuses a quorum whose gateways could not tell one message from another.
-use super::{AddArgs, add::TrustLevel};
+//! Checks that gateways can tell one message from another, where a quorum, a standby or an encrypted meter needs that.
+use super::{AddArgs, add::TrustLevel, print_field};
 use crate::{CliError, commands::mapping::load};
 use alloy_primitives::Address;
 use pervade_semantics::Format;
 use serde_json::Value;
+use std::path::Path;
 
 /// Requires a timestamp in the mapping, or the owner's word that equal payloads are the same message.
 ///
@@ -13,11 +14,7 @@ pub(super) fn check(args: &AddArgs, gateways: &[Address]) -> Result<(), CliError
     // The uplinks of a LoRaWAN server have a frame counter.
     let is_exempt = args.drop_repeats || args.description.is_some() || args.webhook.server().is_some();
     let Some(file) = args.mapping.as_deref().filter(|_| is_quorum && !is_exempt) else { return Ok(()) };
-
-    let (mapping, program) = load(file, args.model.as_deref())?;
-    let is_dated =
-        matches!(mapping.format(), Format::SenmlJson | Format::SenmlCbor | Format::Sparkplug | Format::Epcis);
-    if is_dated || serde_json::from_slice(&program).is_ok_and(|program: Value| selects_time(&program)) {
+    if reads_time(file, args)? {
         return Ok(());
     }
     Err(CliError::Setting {
@@ -27,6 +24,38 @@ pub(super) fn check(args: &AddArgs, gateways: &[Address]) -> Result<(), CliError
                  --min-trust gateway"
             .into(),
     })
+}
+
+/// Warns of what an M-Bus meter or a standby cannot guarantee if the mapping reads no time.
+pub(super) fn warn_without_time(args: &AddArgs, gateways: &[Address]) {
+    let is_wmbus = args.cipher.as_deref() == Some("wmbus");
+    // The uplinks of a LoRaWAN server are unique, and the gateways of a private stream divide its devices.
+    let has_standby = gateways.len() > 1
+        && args.min_trust != Some(TrustLevel::Quorum)
+        && args.webhook.server().is_none()
+        && !args.private.private;
+    let file = args.mapping.as_deref().filter(|_| is_wmbus || has_standby);
+    if file.is_none_or(|file| reads_time(file, args).unwrap_or(true)) {
+        return;
+    }
+
+    if is_wmbus {
+        let warning = "the mapping reads no time, so a recorded telegram can pass for a new one unless the meter uses \
+                       security mode 7. Map the meter's time if it sends one";
+        print_field("warning", warning);
+    }
+    if has_standby {
+        let warning = "the mapping reads no time. If the source drops different messages for each gateway, two equal \
+                       payloads can count as one. Map a timestamp if the device sends one";
+        print_field("warning", warning);
+    }
+}
+
+fn reads_time(file: &Path, args: &AddArgs) -> Result<bool, CliError> {
+    let (mapping, program) = load(file, args.model.as_deref())?;
+    let is_dated =
+        matches!(mapping.format(), Format::SenmlJson | Format::SenmlCbor | Format::Sparkplug | Format::Epcis);
+    Ok(is_dated || serde_json::from_slice(&program).is_ok_and(|program: Value| selects_time(&program)))
 }
 
 fn selects_time(part: &Value) -> bool {

@@ -35,7 +35,7 @@ use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
 use pervade_bindings::{
-    Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, StreamPosition, fingerprint,
+    Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, StreamPosition, TelegramCounter, fingerprint,
 };
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_journal::{
@@ -43,8 +43,9 @@ use pervade_journal::{
 };
 use pervade_private_store::Message;
 use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
-use repeats::{Repeats, has_own_time};
+use repeats::{Repeats, own_time_ms};
 use std::{
+    collections::BTreeMap,
     ops::Range,
     sync::{
         Arc,
@@ -70,6 +71,10 @@ const UNMATCHED: &str = "the payload matches no rule of the mapping";
 /// The rejection reason for a message that the gateways of a quorum could not tell from an earlier one.
 const AMBIGUOUS: &str = "the payload repeats an earlier one, but a quorum needs an ID, counter or timestamp in each; add \
                          one, or use the gateways as standbys with --min-trust gateway";
+
+/// The rejection reason for a telegram that may be a recording.
+const REPLAYED: &str = "the telegram's counter is not above the meter's last one, so it may be a replay; if the meter has \
+                        restarted its counter, give it a new key, or map the telegram's own time";
 
 /// The rejection reason for a message whose timestamp is too far in the future.
 const FAR_AHEAD: &str = "the timestamp is more than ten minutes in the future; check the device's clock";
@@ -118,12 +123,16 @@ pub(super) struct Intake {
     latest: LatestValues,
     gaps: Gaps,
     repeats: Repeats,
+    /// The highest counter of each meter that has sent an encrypted telegram.
+    counters: BTreeMap<u64, TelegramCounter>,
     /// The acknowledgments that wait for the chain, once there has been one.
     withheld: Option<Withheld>,
     /// Whether the broker may still have messages from a period in which this subscription had ended.
     has_stale_backlog: bool,
     /// The warning that is due if the broker turns out to have a backlog.
     backlog_warning: Option<&'static str>,
+    /// The start of a subscription that the journal did not know, until its first message.
+    unrecorded_at_ms: Option<u64>,
     /// A token of which each message holds a clone until it is durable. The value is the longest time that this has
     /// taken since it was last read, in milliseconds.
     unsynced: Arc<AtomicU64>,
@@ -135,11 +144,12 @@ impl Intake {
         let id = feed.key;
         let source = feed.source;
         let load = move |transaction: &mut Transaction<'_>| {
-            Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?))
+            Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?, transaction.counters(id)?))
         };
-        let (state, abandoned) = read(&to.journal, load).await;
+        let (state, abandoned, counters) = read(&to.journal, load).await;
         let has_stale_backlog = feed.has_unsaved_end || feed.sessions.iter().any(|session| abandoned.contains(session));
         let backlog_warning = if has_stale_backlog { Some(RETURNED) } else { state.is_none().then_some(UNRECORDED) };
+        let unrecorded_at_ms = state.is_none().then(|| to.journal.now_ms());
         let mut state = state.unwrap_or_default();
         state.is_private = feed.private.is_some();
         let latest = LatestValues::new(state.endpoint != 0);
@@ -152,9 +162,11 @@ impl Intake {
             latest,
             gaps,
             repeats: Repeats::new(),
+            counters: counters.into_iter().map(|counter| (counter.meter, counter)).collect(),
             withheld: None,
             has_stale_backlog,
             backlog_warning,
+            unrecorded_at_ms,
             unsynced: Arc::default(),
         }
     }
@@ -180,7 +192,8 @@ impl Intake {
         let state = &mut self.redeliveries.state;
         if state.arrived_at_ms == 0 {
             state.arrived_at_ms = started_ms;
-            let feed = Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None });
+            let feed =
+                Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None, counter: None });
             self.to
                 .journal
                 .append(self.feed.tenant, Append { parts: Vec::new(), entry: None, feed, on_synced: Box::new(|| ()) })
@@ -237,18 +250,21 @@ impl Intake {
         let waited_ms = message.received_at.elapsed().as_millis() as u64;
         let arrived_ms = now_ms.saturating_sub(waited_ms).max(self.redeliveries.state.arrived_at_ms.min(now_ms));
         self.gaps.on_unacknowledged(self.unsynced.swap(0, Ordering::Relaxed), now_ms);
-        if self.is_exclusive(&message) {
+        if is_exclusive(&message) {
             self.feed.exclusive_at_ms.store(now_ms, Ordering::Relaxed);
         }
 
         // Decode and convert the message. One that the chain could never accept goes no further.
         let packed = message.body.clone();
         let received_at = message.received_at;
-        if let Err(Failure { code, reason, .. }) = self.unpack(&mut message) {
-            let reason = rejected("rejected", self.feed.conceal(code, reason));
-            let is_too_large = code == FailureCode::TooLarge;
-            return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
-        }
+        let counter = match self.unpack(&mut message) {
+            Ok(counter) => counter,
+            Err(Failure { code, reason, .. }) => {
+                let reason = rejected("rejected", self.feed.conceal(code, reason));
+                let is_too_large = code == FailureCode::TooLarge;
+                return self.reject(message, arrived_ms, Unpublishable { reason, is_too_large, is_packed: true });
+            }
+        };
         let decoded = self.decode(&message, arrived_ms).await;
         let parts = decoded.parts().unwrap_or_default().to_vec();
         let is_refused = decoded == Decoded::TooLarge && message.ack_handle.reaches_sender();
@@ -305,8 +321,9 @@ impl Intake {
         let is_compared = self.feed.has_peers.load(Ordering::Relaxed)
             && converted.kind == EntryKind::Unsigned
             && message.presence.is_none();
-        let is_unique =
-            is_compared && (is_uplink(&message) || has_own_time(&self.feed, &converted.payload, arrived_ms));
+        let is_sampled = self.gaps.wants_own_time(arrived_ms) && message.presence.is_none();
+        let own_ms = if is_compared || is_sampled { self.own_time_ms(&converted, arrived_ms) } else { None };
+        let is_unique = is_compared && (is_uplink(&message) || own_ms.is_some());
         let is_quorum = is_compared && self.feed.needs_quorum.load(Ordering::Relaxed);
         let is_repeat = match is_quorum {
             true => !self.repeats.insert(delivered.digest),
@@ -314,14 +331,29 @@ impl Intake {
         };
         let is_same_measurement = is_unique || is_retained || self.feed.drops_repeats;
         let is_ambiguous = is_quorum && is_repeat && verdict == DeliveryStatus::New && !is_same_measurement;
+        let mut refusal = is_ambiguous.then_some(AMBIGUOUS);
         if is_repeat {
             verdict = DeliveryStatus::Duplicate;
         }
+
+        // An old telegram without its own time would count as a current reading.
+        let highest = counter.and_then(|counter| self.counters.get(&counter.meter).copied());
+        let is_old = counter.zip(highest).is_some_and(|(counter, highest)| counter.value <= highest.value);
+        if is_old && verdict == DeliveryStatus::New && self.own_time_ms(&converted, arrived_ms).is_none() {
+            // Repeaters and further receivers deliver the last telegram again.
+            refusal = (counter != highest).then_some(REPLAYED);
+            verdict = DeliveryStatus::Duplicate;
+        }
+        let counter = counter.filter(|_| !is_old);
+        self.counters.extend(counter.map(|counter| (counter.meter, counter)));
 
         if self.to.journal.is_full(self.feed.tenant) {
             self.gaps.on_interruption(now_ms);
         }
         let earliest_ms = self.gaps.on_message(arrived_ms, now_ms);
+        if is_sampled {
+            self.gaps.on_own_time(own_ms, arrived_ms);
+        }
         // A restored journal lacks receipts. Public messages are compared with the chain, but private ones cannot be.
         let may_repeat = message.identity.is_redelivered || matches!(message.identity.id, MessageId::Offset(_));
         let is_unproven = verdict == DeliveryStatus::New && may_repeat && self.feed.private.is_some();
@@ -342,12 +374,19 @@ impl Intake {
         if let Some(warning) = self.backlog_warning.take().filter(|_| is_suspect) {
             self.to.status.reject(self.feed.source, warning);
         }
+        if let Some(time_ms) = self.unrecorded_at_ms.take().filter(|_| connection.is_resumed && is_own) {
+            self.redeliveries.state.inherited_at_ms = time_ms;
+        }
+        // However slowly such a session delivers its backlog, a timestamp shows that a message can be part of it.
+        let inherited_at_ms = self.redeliveries.state.inherited_at_ms;
+        let is_inherited =
+            is_compared && own_ms.is_some_and(|ms| ms.saturating_sub(gaps::AHEAD_MS_MAX) < inherited_at_ms);
 
         count_messages(
             match verdict {
                 DeliveryStatus::New => "received",
                 DeliveryStatus::Uncertain => "possible-duplicate",
-                DeliveryStatus::Duplicate if is_ambiguous => "rejected",
+                DeliveryStatus::Duplicate if refusal.is_some() => "rejected",
                 DeliveryStatus::Duplicate => "duplicate",
             },
             1,
@@ -357,10 +396,10 @@ impl Intake {
         let state = &mut self.redeliveries.state;
         state.arrived_at_ms = arrived_ms;
         state.complete_until_ms = self.gaps.complete_until_ms();
-        let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest };
-        let mut acknowledge = match is_ambiguous {
-            true => self.refuse_repeat(message, arrived_ms),
-            false => self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms),
+        let update = FeedUpdate { id: self.feed.key, state: *state, receipt, latest, counter };
+        let mut acknowledge = match refusal {
+            Some(reason) => self.refuse_repeat(message, arrived_ms, reason),
+            None => self.acknowledgment(message, &decoded, verdict, earliest_ms..arrived_ms),
         };
         self.feed.is_withholding.store(is_withheld, Ordering::Relaxed);
         if is_withheld {
@@ -376,7 +415,7 @@ impl Intake {
             drop(unsynced);
         });
         let entry = (verdict != DeliveryStatus::Duplicate).then_some(JournaledMessage {
-            earliest_ms: if is_retained { 0 } else { earliest_ms },
+            earliest_ms: if is_retained || is_inherited { 0 } else { earliest_ms },
             is_possible_duplicate: converted.is_possible_duplicate || verdict == DeliveryStatus::Uncertain,
             is_unique,
             ..converted
@@ -396,8 +435,16 @@ impl Intake {
         }
     }
 
-    fn unpack(&self, message: &mut InboundMessage) -> Result<(), Failure> {
-        self.feed.unpacker.lock().as_ref().map_or(Ok(()), |unpacker| unpacker.unpack(message))
+    /// Returns the time that a device has put into its signature or its payload.
+    fn own_time_ms(&self, entry: &JournaledMessage, arrived_ms: u64) -> Option<u64> {
+        match entry.kind {
+            EntryKind::Signed => envelope::read(&entry.payload, entry.thing).ok().map(|signed| signed.observedAtMs),
+            _ => own_time_ms(&self.feed, &entry.payload, arrived_ms),
+        }
+    }
+
+    fn unpack(&self, message: &mut InboundMessage) -> Result<Option<TelegramCounter>, Failure> {
+        self.feed.unpacker.lock().as_ref().map_or(Ok(None), |unpacker| unpacker.unpack(message))
     }
 
     /// Converts a message for the journal. Its newest part, if it has any, stands for it while it is checked and cached.
@@ -441,7 +488,7 @@ impl Intake {
         let feed = &self.feed;
         let id = if feed.is_fleet { fleet::instance_id(&feed.id, &message.variables) } else { Ok(feed.id.clone()) };
         let device_id = id.map_err(|_| rejected("rejected", NO_DEVICE.to_owned()))?;
-        let duty = if self.is_exclusive(message) { Duty::Sole } else { private.duty(&device_id) };
+        let duty = if is_exclusive(message) { Duty::Sole } else { private.duty(&device_id) };
         if duty == Duty::None {
             count_messages("other-gateway", 1);
             return Ok(None);
@@ -452,13 +499,6 @@ impl Intake {
         message.claimed_id().map(|signed| self.check_signed_time(signed.time_ms, time_ms)).transpose()?;
         let entry = JournaledMessage::private(feed.tenant, feed.source, device_id, message);
         Ok(Some(JournaledMessage { is_possible_duplicate: duty == Duty::Shared, ..entry }))
-    }
-
-    /// Returns whether no other gateway receives a message.
-    fn is_exclusive(&self, message: &InboundMessage) -> bool {
-        // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
-        (message.identity.connection.is_exclusive && !matches!(message.identity.id, MessageId::Offset(_)))
-            || self.feed.private.as_ref().is_some_and(|private| private.has_own_source())
     }
 
     fn check_signed_time(&self, signed_ms: u64, arrived_ms: u64) -> Result<(), String> {
@@ -489,7 +529,7 @@ impl Intake {
             payload: Bytes::copy_from_slice(payload),
             arrived_at_ms,
             is_retained: message.delivery == Delivery::Retained,
-            is_exclusive: self.is_exclusive(message) && !is_uplink(message),
+            is_exclusive: is_exclusive(message) && !is_uplink(message),
             ..JournaledMessage::default()
         };
 
@@ -563,10 +603,10 @@ impl Intake {
         self.to.dead_letters.before(acknowledge, &self.feed, letter, may_count)
     }
 
-    /// Reports a repeated payload of a quorum, and returns the acknowledgment that first stores its dead letter.
-    fn refuse_repeat(&self, message: InboundMessage, arrived_ms: u64) -> Acknowledge {
-        self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), AMBIGUOUS);
-        self.count(AMBIGUOUS.to_owned());
+    /// Reports a message that may repeat an earlier one, and returns the acknowledgment that first stores its dead letter.
+    fn refuse_repeat(&self, message: InboundMessage, arrived_ms: u64, reason: &str) -> Acknowledge {
+        self.to.status.reject(Origin::of(&self.feed, &message.variables, &message.topic), reason);
+        self.count(reason.to_owned());
         let letter = self.letter(&message, arrived_ms);
         let ack_handle = message.ack_handle;
         self.to.dead_letters.before(Box::new(move || ack_handle.accept()), &self.feed, letter, false)
@@ -639,13 +679,18 @@ impl Intake {
             affordance: self.feed.affordance.to_string(),
             topic: message.topic.clone(),
             variables: message.variables.clone(),
-            is_exclusive: message.identity.connection.is_exclusive
-                && !matches!(message.identity.id, MessageId::Offset(_)),
+            is_exclusive: is_exclusive(message),
             is_opaque: message.fault.is_some(),
             payload: Bytes::copy_from_slice(&message.body),
             ..Letter::default()
         }
     }
+}
+
+/// Returns whether no other gateway receives a message.
+fn is_exclusive(message: &InboundMessage) -> bool {
+    // Every consumer of a RabbitMQ stream gets all of its messages, even if the form names it.
+    message.identity.connection.is_exclusive && !matches!(message.identity.id, MessageId::Offset(_))
 }
 
 /// Returns whether a message is the uplink of a LoRaWAN server. It has a frame counter, and the server posts it to all

@@ -236,6 +236,12 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
         ensure!(after == before && after[0][0]["isPaid"] == true, "{after:?} instead of {before:?}");
         ensure!(refuses_for_pruned_blocks().await?, "the review allows the offer although the first bill lacks blocks");
 
+        // All of the truck's readings are pruned, but it may have more in transit, so new gateways need a handover.
+        let url = truck.id.replace("urn:example:", &format!("mqtt://127.0.0.1:{}/", market.broker.port));
+        let add = format!("thing add {} --mqtt {url} --mapping station.mapping.json --no-check", truck.id);
+        let gateway = market.south.address();
+        market.north.fails(&format!("{add} --gateway {gateway}"), "does not report to this node").await?;
+
         // The backup lacks the note of the refund. Without any records, the node cannot even read its agreements.
         let lack = "this node lacks the blocks before";
         ensure!(!market.north.read("status").await?.contains(lack), "a healthy node reports a problem");
@@ -326,11 +332,13 @@ async fn start_without_records(market: &Market, cluster: &mut LocalCluster) -> e
     let pending = Deal::offer_changed(market.honest(), truck.shipment("2000.00"), |_| {}).await?;
 
     restore_from_snapshot(market, cluster, true).await?;
-    // Its right to the private readings has ended with the agreement, so only the owner's node can still prove the bill.
-    let [periods, _, invoice, _] = documents(north, ended.id).await?;
+    let [periods, _, invoice, proof] = documents(north, ended.id).await?;
     let query = json!([{ "agreement": ended.id, "period": 0 }]);
     let found = eventually(async || Ok(retailer.rpc.call("pervade_getInvoice", query.clone()).await?)).await?;
     ensure!(found == invoice, "{found} instead of {invoice}");
+    // Its right to the private batches has ended with the agreement, so the supplier's node sends the bill's readings.
+    let found = eventually(async || Ok(retailer.rpc.call("pervade_getAgreementProof", query.clone()).await?)).await?;
+    ensure!(found["bill"]["evidence"] == proof["bill"]["evidence"], "{found} instead of {proof}");
     let found = retailer.rpc.call("pervade_getAgreement", json!([{ "agreement": ended.id }])).await?;
     ensure!(found["periods"] == periods && periods[0]["isPaid"] == true, "{found} instead of {periods}");
     pending.accept().await?;
@@ -399,19 +407,43 @@ async fn halt(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
     Ok(())
 }
 
+/// Reads a node's feed as a sink does, from block `next` until after `last`, and counts its private values.
+async fn count_values(member: &Member, mut next: u64, last: u64) -> eyre::Result<usize> {
+    let mut delivered = 0;
+    wait_until("the feed to pass the batches", async || {
+        let filter = json!([{ "kinds": ["reading"], "private": true, "fromBlock": format!("{next:#x}") }]);
+        // A node refuses private readings until it has caught up.
+        let Ok(page) = member.rpc.call("pervade_getEvents", filter).await else { return Ok(false) };
+        let page: EventPage = serde_json::from_value(page)?;
+        delivered += page.blocks.iter().flat_map(|it| &it.batches).map(|it| it.readings.len()).sum::<usize>();
+        next = page.next_block.to();
+        Ok(next > last)
+    })
+    .await?;
+    Ok(delivered)
+}
+
 /// The customer's node is down while the supplier commits private readings, and proposes a new meter and a new price
 /// from the fourth hour on. The node is then read as a sink reads it, and must fetch the amendment's items.
 pub async fn restart(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()> {
     let Market { north, retailer, .. } = market;
     let meter = market.device(north, Private).await?;
     let rows = readings();
-    let (before, missed) = rows[..40].split_at(34);
+    let (before, later) = rows[..40].split_at(34);
+    let (seen, missed) = later.split_at(2);
     let mut new = market.device(north, Private).await?;
     new.start = meter.start;
     meter.report(before).await?;
     let deal = Deal::agree(market.honest(), meter.supply()).await?;
     deal.wait_for_stage(1, Stage::Open).await?;
-    let mut next = retailer.height().await? + 1;
+
+    // As a control, the feed of a running node has all values, of which each message has five.
+    let first = north.height().await? + 1;
+    meter.report(seen).await?;
+    let delivered = count_values(retailer, first, north.height().await?).await?;
+    ensure!(delivered == 5 * seen.len(), "the feed has {delivered} values of {} messages", seen.len());
+
+    let next = retailer.height().await? + 1;
     cluster.stop(retailer.index).await?;
     meter.report(missed).await?;
     new.report(&Vec::from_iter(rows[41..].iter().map(|row| Row { watt_hours: row.watt_hours - 57_000, ..*row })))
@@ -422,18 +454,7 @@ pub async fn restart(market: &Market, cluster: &mut LocalCluster) -> eyre::Resul
     let last = north.height().await?;
     cluster.restart_in_place(retailer.index).await?;
 
-    let mut delivered = 0;
-    wait_until("the feed to pass the missed batches", async || {
-        let filter = json!([{ "kinds": ["reading"], "private": true, "fromBlock": format!("{next:#x}") }]);
-        // A node refuses private readings until it has caught up.
-        let Ok(page) = retailer.rpc.call("pervade_getEvents", filter).await else { return Ok(false) };
-        let page: EventPage = serde_json::from_value(page)?;
-        delivered += page.blocks.iter().flat_map(|it| &it.batches).map(|it| it.readings.len()).sum::<usize>();
-        next = page.next_block.to();
-        Ok(next > last)
-    })
-    .await?;
-    // Each message has five values.
+    let delivered = count_values(retailer, next, last).await?;
     ensure!(delivered == 5 * missed.len(), "the feed has {delivered} values of {} messages", missed.len());
 
     deal.accept().await?;

@@ -1,8 +1,10 @@
 //! The rotations of the keys that a node or gateway loads when it starts.
 use super::{
     Interruption, KeyRole, POLL_PERIOD,
+    holdings::agreements,
     member::{Member, Standing},
     print_field,
+    retirement::{begin, retire},
     slot::KeySlot,
     votes::Motion,
 };
@@ -18,14 +20,15 @@ use crate::{
     node_dir::NodeDir,
     testnet::{CONFIG_FILE, DATA_DIR},
 };
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
+use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance;
 use pervade_node::{cluster::ROTATED_FILE, datadir::DataDir, keys::compressed_public_key};
-use pervade_rpc_types::{AgreementPage, ClusterStatus, GatewayContact, GatewayStatus, NodeStatus};
+use pervade_rpc_types::{ClusterStatus, GatewayContact, GatewayStatus, NodeStatus, RegisteredThing, ThingPage};
 use serde_json::json;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::Path,
     time::{Duration, Instant},
 };
@@ -55,7 +58,6 @@ pub(super) async fn validator(member: &Member<'_>) -> Result<(), Interruption> {
         let validators = member.validators().await?;
         let seat = validators.iter().find(|validator| validator.account == voter);
         let seat = seat.ok_or_else(|| member.node.error(format!("{voter} is not a validator")))?;
-        member.fund(change.new.address()).await?;
         let arguments = format!("validator {voter}:{public_key}:{}", seat.power);
         let rotation =
             GovernanceChange::Validator { account: voter, public_key: public_key.clone(), power: seat.power };
@@ -80,7 +82,7 @@ pub(super) async fn agent(member: &Member<'_>) -> Result<(), Interruption> {
     require_own_node(member, &slot).await?;
     // This fails before anything has changed if the API key lacks the role.
     node_status(&member.node).await?;
-    let change = slot.begin(None)?;
+    let change = Box::pin(begin(member, &slot, None)).await?;
     let agent = change.new.address();
     if !slot.is_installed() {
         member.add_account(&change.new).await?;
@@ -101,7 +103,7 @@ pub(super) async fn agent(member: &Member<'_>) -> Result<(), Interruption> {
             Standing::Active | Standing::Revoked => member.name_agent(account, agent).await?,
         }
     }
-    member.retire(&slot, &change).await?;
+    Box::pin(retire(member, &slot, &change)).await?;
     if member.entry().await?.nodes.len() > 1 {
         let file = slot.current();
         print_field(
@@ -119,17 +121,11 @@ async fn possible_principals(member: &Member<'_>) -> Result<BTreeSet<Address>, C
     let mut accounts = BTreeSet::from_iter(entry.accounts);
     accounts.extend(member.validators().await?.iter().map(|validator| validator.account));
     accounts.extend(member.offline_keys()?.iter().map(|key| key.address()));
-    let mut filter = json!({ "limit": 1_000 });
-    loop {
-        // A node that has just started may still be reading its lists.
-        let page: AgreementPage =
-            retry(async || member.node.call("pervade_getAgreements", json!([filter])).await).await?;
-        let parties = page.agreements.into_iter().flat_map(|row| [row.supplier, row.customer]);
-        let parties = parties.filter(|party| party.member.as_ref().is_none_or(|name| *name == entry.name));
-        accounts.extend(parties.map(|party| party.address));
-        let Some(next) = page.next else { return Ok(accounts) };
-        filter["cursor"] = json!(next);
-    }
+    let rows = Box::pin(agreements(&member.node, json!({}))).await?;
+    let parties = rows.into_iter().flat_map(|row| [row.supplier, row.customer]);
+    let parties = parties.filter(|party| party.member.as_ref().is_none_or(|name| *name == entry.name));
+    accounts.extend(parties.map(|party| party.address));
+    Ok(accounts)
 }
 
 pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
@@ -140,20 +136,27 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
         let reason = "this node runs no gateway; pass the directory of the separate gateway".into();
         return Err(CliError::Setting { setting: "dir", reason }.into());
     }
-    let change = slot.begin(None)?;
+    let keys = member.offline_keys()?;
+    if member.args.old_account.is_none()
+        && !slot.has_begun()
+        && let Some(old) = slot.address()?
+    {
+        Box::pin(check_owners(member, old, &keys)).await?;
+    }
+    let change = Box::pin(begin(member, &slot, None)).await?;
     let old = change.old;
     let new = change.new.address();
     let is_gateway_of_chain =
         async |account: Address| member.view(&IGovernance::gatewaysCall {}).await.map(|all| all.contains(&account));
     if !slot.is_installed() {
         member.add_account(&change.new).await?;
-        member.fund(new).await?;
         if is_gateway_of_chain(old).await? {
             let addition = GovernanceChange::Gateway { account: new, serves: true };
             let motion =
                 Motion { change: addition, arguments: format!("gateway {new}"), key: &change.new, slot: &slot };
             Box::pin(motion.pass(member, async || is_gateway_of_chain(new).await)).await?;
         }
+        member.fund(new).await?;
         slot.install()?;
     }
     let has_key = async || -> Result<bool, CliError> {
@@ -163,9 +166,11 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
     };
     restart(member, &slot, has_key).await?;
 
-    for key in member.offline_keys()? {
+    let mut has_things = false;
+    for key in keys {
         let owner = member.account(&key).await?;
         let things = Box::pin(replace::things_to_move(&owner, old, new)).await?;
+        has_things |= !things.is_empty();
         if member.standing(key.address()).await? != Standing::Revoked {
             Box::pin(replace::move_things(&owner, &things, old, new)).await?;
         } else if !things.is_empty() {
@@ -175,12 +180,71 @@ pub(super) async fn gateway(member: &Member<'_>) -> Result<(), Interruption> {
             );
         }
     }
-    member.retire(&slot, &change).await?;
+    if !has_things && member.standing(old).await? == Standing::Revoked {
+        let warning = format!(
+            "no thing has moved. If {old} came from an old backup, your things name a later gateway: run `pervade \
+             gateway replace` with that account and {new}"
+        );
+        print_field("warning", &warning);
+    }
+    Box::pin(retire(member, &slot, &change)).await?;
     print_field("next", &format!("within seven days, any other owner runs `pervade gateway replace {old} {new}`"));
     if is_gateway_of_chain(old).await? {
         print_field("next", &format!("run `pervade governance propose gateway --remove {old}`"));
     }
     Ok(slot.end()?)
+}
+
+/// Refuses if a revoked account has things on the gateway, and warns of the owners whose keys are not in `keys`.
+async fn check_owners(member: &Member<'_>, gateway: Address, keys: &[PrivateKeySigner]) -> Result<(), CliError> {
+    for owner in Box::pin(owners(member, gateway)).await? {
+        if member.standing(owner).await? == Standing::Revoked {
+            let reason = format!(
+                "{owner} is revoked, so its things cannot leave the gateway {gateway}, and would stop.\nIf no one else \
+                 has its key, restore it with `pervade member add-account {owner}`. Otherwise add its devices with \
+                 another account, and pass `--old-account freeze` to replace the gateway's key anyway"
+            );
+            return Err(CliError::Argument { name: "KEY", reason });
+        }
+        if keys.iter().all(|key| key.address() != owner) {
+            let warning = format!(
+                "--keys lacks the key of {owner}, so its things stop until it runs `pervade gateway replace`. If that \
+                 key is lost, add its devices with another account"
+            );
+            print_field("warning", &warning);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the member's accounts whose things name a gateway. Its entry lacks the revoked ones, so all things are listed.
+async fn owners(member: &Member<'_>, gateway: Address) -> Result<BTreeSet<Address>, CliError> {
+    let mut listed: BTreeMap<Address, BTreeSet<B256>> = BTreeMap::new();
+    let mut filter = json!({});
+    loop {
+        let page: ThingPage = member.node.call("pervade_getThings", json!([filter])).await?;
+        for it in page.things {
+            listed.entry(it.owner).or_default().insert(it.fleet.unwrap_or(it.thing));
+        }
+        let Some(next) = page.next else { break };
+        filter["cursor"] = json!(next);
+    }
+    let mut candidates = Box::pin(replace::streams_of(&member.node, gateway)).await?;
+    for (owner, things) in listed {
+        if member.standing(owner).await? != Standing::Outside {
+            candidates.extend(things);
+        }
+    }
+
+    let mut owners = BTreeSet::new();
+    for thing in candidates {
+        let found: Option<RegisteredThing> = member.node.call("pervade_getThing", json!([thing])).await?;
+        let Some(found) = found.filter(|it| it.gateways.contains(&gateway)) else { continue };
+        if !owners.contains(&found.owner) && member.standing(found.owner).await? != Standing::Outside {
+            owners.insert(found.owner);
+        }
+    }
+    Ok(owners)
 }
 
 pub(super) async fn node(member: &Member<'_>) -> Result<(), Interruption> {
@@ -251,7 +315,7 @@ async fn restart(
 }
 
 /// Repeats a request for as long as a restart may take.
-async fn retry<T>(request: impl AsyncFn() -> Result<T, CliError>) -> Result<T, CliError> {
+pub(super) async fn retry<T>(request: impl AsyncFn() -> Result<T, CliError>) -> Result<T, CliError> {
     let started = Instant::now();
     loop {
         match Box::pin(request()).await {
