@@ -2,6 +2,7 @@
 from decimal import Decimal
 
 from deal import ABSENT_ARBITER, ARBITER, CUSTOMER, OWNER, REFEREE, SILENT_CUSTOMER, SUPPLIER, Deal, shipment
+from testkit import until
 from world import DAY, HOUR, MINUTE, START, text_of
 
 FREIGHT = 2_000
@@ -67,6 +68,20 @@ def an_outage_of_two_hours_costs_nothing_if_the_logger_resends(world):
     assert "resends" in forgetful.summary(SUPPLIER), review["summary"]
 
 
+def a_delivered_shipment_settles_as_soon_as_the_logger_fills_a_forgiven_gap(world):
+    """The stored readings are far from the destination, and the tracker reports nothing after them."""
+    gap = OUTAGE[: 30 * MINUTE]
+    truck = world.add("truck", [row for row in trip() if row[0] not in gap])
+    deal = Deal(world, shipment(truck, START))
+    yield START + 9 * HOUR
+    yield START + 10 * HOUR
+    assert deal.details()["periods"][0]["stage"] == "running"
+    truck.rows = [row for row in trip() if row[0] in gap]
+    world.deliver()
+    until("the early settlement", lambda: deal.details()["periods"][0]["stage"] == "settled")
+    assert deal.total() == FREIGHT
+
+
 def a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed(world):
     """The shipper jams the logger of a harmless trip. The carrier bears gaps, but has a cap or asks the referee."""
     ignored, ruled, conceded = (agree(world, outside(trip())) for _ in range(3))
@@ -109,6 +124,7 @@ STORIES = [
     a_canceled_shipment_costs_only_its_fee,
     a_carrier_gains_nothing_by_withholding_the_readings_of_a_frozen_load,
     an_outage_of_two_hours_costs_nothing_if_the_logger_resends,
+    a_delivered_shipment_settles_as_soon_as_the_logger_fills_a_forgiven_gap,
     a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed,
     an_absent_arbiter_is_replaced_but_time_alone_decides_nothing,
 ]

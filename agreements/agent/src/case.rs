@@ -101,6 +101,7 @@ struct Computed {
     statement: Statement,
     basis: Bytes,
     has_all_neighbors: bool,
+    awaited: Option<Delivery>,
     /// The time since which the readings are verified and the bills are stored, so that it can be stated.
     stored_at: Option<Instant>,
 }
@@ -109,7 +110,13 @@ impl From<&Evaluation> for Computed {
     fn from(evaluation: &Evaluation) -> Self {
         let statement = evaluation.statement.clone();
         let basis = evaluation.basis.clone();
-        Self { statement, basis, has_all_neighbors: evaluation.has_all_neighbors, stored_at: None }
+        Self {
+            statement,
+            basis,
+            has_all_neighbors: evaluation.has_all_neighbors,
+            awaited: evaluation.awaited,
+            stored_at: None,
+        }
     }
 }
 
@@ -778,8 +785,8 @@ impl Case<'_> {
                 && !computed.statement.isComplete
                 && own.is_zero()
             {
-                let device = device_of(source);
-                self.plan.delivery = Delivery::of(&agreements.terms(offer)?, &item.parameters).map(|it| (device, it));
+                // After an arrival, any reading can complete the bill, for example one that fills a gap.
+                self.plan.delivery = computed.awaited.map(|delivery| (device_of(source), delivery));
             }
 
             // A node can speak for both parties, but the amount is held only once.

@@ -18,13 +18,13 @@ use pervade_contracts::agreements::{
 };
 use pervade_history::{HistoryStores, private::latest_state};
 use pervade_storage::Storage;
-use pervade_terms::{Carry, Period, PeriodBills, Terms};
+use pervade_terms::{Carry, Delivery, Period, PeriodBills, Terms};
 use std::{
     collections::BTreeSet,
     fmt,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Instant,
 };
@@ -72,6 +72,8 @@ pub struct Evaluation {
     pub basis: Bytes,
     /// Whether each source has all of its neighbors after the period, so that only late readings can change the bills.
     pub has_all_neighbors: bool,
+    /// The delivery that the only item's first source has yet to show. Until then, no other reading completes the bill.
+    pub awaited: Option<Delivery>,
     records: BillRecords,
 }
 
@@ -317,7 +319,7 @@ impl Agreements {
         let history = History { agreement, evaluator };
         let carries = history.carries(period)?;
         let found = history.reproduce(period, |evaluator, times| {
-            let (records, _) = bill_items(evaluator, times, &carries)?;
+            let (records, ..) = bill_items(evaluator, times, &carries)?;
             Ok((records.bills.root() == root).then_some(records))
         })?;
         self.put_bills(agreement, root, &found.ok_or(AgreementError::NoBills { period, root })?)
@@ -356,30 +358,45 @@ impl Agreements {
 
 fn evaluation(history: &History<'_>, period: u16, times: Period, basis: &Basis) -> Result<Evaluation> {
     let evaluator = history.evaluator.on(basis);
-    let (records, has_all_neighbors) = bill_items(&evaluator, times, &history.carries(period)?)?;
+    let (records, has_all_neighbors, awaited) = bill_items(&evaluator, times, &history.carries(period)?)?;
     Ok(Evaluation {
         period,
         block: basis.block,
         statement: records.bills.statement(evaluator.offer).map_err(invalid)?,
         basis: basis.to_bytes(),
         has_all_neighbors,
+        awaited,
         records,
     })
 }
 
-/// Bills all items of a period. The second value is [`Evaluation::has_all_neighbors`].
-fn bill_items(evaluator: &Evaluator<'_>, times: Period, carries: &[Carry]) -> Result<(BillRecords, bool)> {
+/// Bills all items of a period. The other values are [`Evaluation::has_all_neighbors`] and [`Evaluation::awaited`].
+fn bill_items(
+    evaluator: &Evaluator<'_>,
+    times: Period,
+    carries: &[Carry],
+) -> Result<(BillRecords, bool, Option<Delivery>)> {
+    let delivery = match &evaluator.annex.items[..] {
+        [item] => Delivery::of(evaluator.terms, &item.parameters),
+        _ => None,
+    };
+    let has_arrived = AtomicBool::new(false);
     let used = AtomicUsize::new(0);
     let keep = |index: usize, billed: Billed| {
         // An erasure would not reach a copy of private readings.
         let is_kept = evaluator.offer.is_public() && used.load(Ordering::Relaxed) < INPUTS_BYTES_MAX;
         let input = is_kept.then(|| serde_json::to_vec(&billed.evidence).ok()).flatten();
         let input = input.filter(|it| used.fetch_add(it.len(), Ordering::Relaxed) + it.len() <= INPUTS_BYTES_MAX);
+        let mut readings = billed.evidence.input.series.first().into_iter().flatten();
+        if delivery.is_some_and(|delivery| readings.any(|reading| delivery.may_be(reading.value))) {
+            has_arrived.store(true, Ordering::Relaxed);
+        }
         let bill = billed.evidence.item_bill(evaluator.annex.items[index].payee.into());
         (bill, (input.unwrap_or_default(), billed.has_all_neighbors()))
     };
     let (items, (inputs, neighbors)): (Vec<_>, (Vec<Vec<u8>>, Vec<bool>)) =
         evaluator.items(times, carries, keep)?.into_iter().unzip();
     let bills = PeriodBills { end: times.end, items };
-    Ok((BillRecords { bills, inputs: inputs.join(&b'\n') }, !neighbors.contains(&false)))
+    let awaited = delivery.filter(|_| !has_arrived.load(Ordering::Relaxed));
+    Ok((BillRecords { bills, inputs: inputs.join(&b'\n') }, !neighbors.contains(&false), awaited))
 }
