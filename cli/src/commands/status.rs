@@ -133,10 +133,10 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
         Some(cluster) => lines.extend(cluster_lines(cluster)),
         None => lines.push(("network", "none".to_owned())),
     }
-    if let Some(member) = cluster.and_then(|cluster| expelled_owner(cluster, members)) {
+    if let Some(expulsion) = cluster.and_then(|cluster| describe_expulsion(cluster, proposals, members)) {
         // Its peers have disconnected the node, which it cannot tell from a stall of the network.
         lines.retain(|(label, _)| !["stalled", "next"].contains(label));
-        lines.push(("expelled", format!("the validators have expelled {}, so peers refuse this node", member.name)));
+        lines.push(("expelled", expulsion));
         lines.push(("next", "ask the other members to vote for its reinstatement".to_owned()));
     }
     let mut out = align(&lines);
@@ -182,10 +182,18 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
     out
 }
 
-/// Returns the member that runs this node, if it is expelled.
-fn expelled_owner<'a>(cluster: &ClusterStatus, members: &'a [Member]) -> Option<&'a Member> {
+/// Describes the expulsion of the member that runs this node, if there is one.
+fn describe_expulsion(cluster: &ClusterStatus, proposals: &[OpenProposal], members: &[Member]) -> Option<String> {
     let node = cluster.peer_id.parse::<NodeId>().ok()?;
-    members.iter().find(|member| member.expelled && member.nodes.contains(&node.0))
+    members.iter().filter(|member| member.nodes.contains(&node.0)).find_map(|Member { name, expelled, .. }| {
+        if *expelled {
+            return Some(format!("the validators have expelled {name}, so peers refuse this node"));
+        }
+        // Peers can disconnect the node before it has the block with the last vote.
+        let is_proposed = proposals.iter().any(|it| it.summary.starts_with(&format!("expel member {name}:")));
+        (is_proposed && cluster.peers.is_empty())
+            .then(|| format!("probably: this node has lost its peers during a vote to expel {name}"))
+    })
 }
 
 /// Returns the names of the matching members in parentheses, or an empty string.
@@ -373,7 +381,12 @@ mod tests {
                 accounts: Vec::new(),
                 nodes: vec![peer.parse::<NodeId>().unwrap().0],
             };
-            let text = describe(&status, &[], &[member], 0);
+            let members = [member];
+            let vote = OpenProposal { number: U256::ONE, summary: "expel member carrier: power 2 of 3".to_owned() };
+            let text = describe(&status, &[vote], &members, 0);
+            assert!(text.contains("\nexpelled ") && !text.contains("stalled"), "{text}");
+
+            let text = describe(&status, &[], &members, 0);
             assert_eq!(text.contains("expelled   the validators have expelled carrier"), expelled, "{text}");
             assert_eq!(text.contains("stalled"), !expelled, "{text}");
         }
