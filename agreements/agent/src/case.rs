@@ -103,6 +103,7 @@ struct Computed {
     /// The last block whose readings count.
     block: u64,
     has_all_neighbors: bool,
+    awaited: Option<Delivery>,
     /// The time since which the readings are verified and the bills are stored, so that it can be stated.
     stored_at: Option<Instant>,
 }
@@ -116,6 +117,7 @@ impl From<&Evaluation> for Computed {
             basis,
             block: evaluation.block,
             has_all_neighbors: evaluation.has_all_neighbors,
+            awaited: evaluation.awaited,
             stored_at: None,
         }
     }
@@ -798,8 +800,8 @@ impl Case<'_> {
                 && !computed.statement.isComplete
                 && own.is_zero()
             {
-                let device = device_of(source);
-                self.plan.delivery = Delivery::of(&agreements.terms(offer)?, &item.parameters).map(|it| (device, it));
+                // After an arrival, any reading can complete the bill, for example one that fills a gap.
+                self.plan.delivery = computed.awaited.map(|delivery| (device_of(source), delivery));
             }
 
             // A node can speak for both parties, but the amount is held only once.
