@@ -19,25 +19,31 @@ pub enum Admission {
 pub struct MemberPeers {
     /// The nodes of the members.
     pub current: BTreeSet<PeerId>,
-    /// The nodes in the genesis file that no member lists anymore. They are rejected even if they are configured,
-    /// because the founders of a network usually have each other as trusted peers.
+    /// The nodes of expelled members and those in the genesis file, unless they are `current`. They are rejected even if
+    /// they are configured, because the members of a network usually have each other as trusted peers.
     ///
-    /// Nodes that were added later are never in this set. Otherwise a member could ban any peer by listing and removing
-    /// it.
+    /// A node that a member has added and then removed is not in this set. Otherwise a member could ban any peer at no
+    /// cost.
     pub removed: BTreeSet<PeerId>,
 }
 
 impl MemberPeers {
-    /// Returns the peers of a chain whose members currently have these nodes.
-    pub fn new(spec: &ChainSpec, nodes: impl IntoIterator<Item = NodeId>) -> Self {
+    /// Returns the peers of a chain whose members currently have these `nodes`, and whose expelled members list the
+    /// nodes `expelled`.
+    pub fn new(
+        spec: &ChainSpec,
+        nodes: impl IntoIterator<Item = NodeId>,
+        expelled: impl IntoIterator<Item = NodeId>,
+    ) -> Self {
         let current: BTreeSet<_> = nodes.into_iter().filter_map(peer_id).collect();
-        let removed = genesis_nodes(spec).filter_map(peer_id).filter(|peer| !current.contains(peer)).collect();
+        let former = genesis_nodes(spec).chain(expelled);
+        let removed = former.filter_map(peer_id).filter(|peer| !current.contains(peer)).collect();
         Self { current, removed }
     }
 
     /// Returns the peers of a node that has no state yet.
     pub fn at_genesis(spec: &ChainSpec) -> Self {
-        Self::new(spec, genesis_nodes(spec))
+        Self::new(spec, genesis_nodes(spec), [])
     }
 }
 

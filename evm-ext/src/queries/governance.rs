@@ -11,7 +11,10 @@ use pervade_chainspec::{
 };
 use pervade_precompiles::{
     Frame, PrecompileError,
-    governance::{fork_time, gateways_at, invitation_of, member_nodes, member_of, permissions_at, set_at, settings_at},
+    governance::{
+        expelled_member_nodes, fork_time, gateways_at, invitation_of, member_nodes, member_of, permissions_at, set_at,
+        settings_at,
+    },
 };
 use pervade_storage::{StateReader, StorageError, Transaction};
 use std::collections::BTreeSet;
@@ -68,6 +71,15 @@ pub fn nodes(spec: &ChainSpec, state: impl StateReader) -> Result<BTreeSet<NodeI
     Ok(nodes_by_member(spec, state)?.into_iter().flat_map(|(_, nodes)| nodes).collect())
 }
 
+/// Returns the nodes that expelled members list. Another member can list the same node.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn expelled_nodes(spec: &ChainSpec, state: impl StateReader) -> Result<BTreeSet<NodeId>, StorageError> {
+    let members = query(spec, &mut BlockState::new(state), 0, |frame, _| expelled_member_nodes(frame))?;
+    Ok(members.into_iter().flatten().flat_map(|(_, nodes)| nodes).collect())
+}
+
 /// Returns the ID and the nodes of each member that is not expelled. Several members can list the same node.
 ///
 /// # Errors
@@ -118,6 +130,21 @@ pub fn permissions_and_member(
         Ok((permissions_at(frame, account, number)?, member_of(frame, account)?))
     })?;
     Ok(found.unwrap_or((PERMISSIONS_ALL, None)))
+}
+
+/// Returns whether an account belongs to a member, but may not send transactions in block `number`. That is so if the
+/// account is revoked, or if its member is expelled or lacks the permission. For `state`, see [`validator_set`].
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn is_barred(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    account: Address,
+    number: u64,
+) -> Result<bool, StorageError> {
+    let (permissions, member) = permissions_and_member(spec, state, account, number)?;
+    Ok(member.is_some() && permissions & PERMISSION_SEND == 0)
 }
 
 /// Returns the action that a transaction needs permission for, if `permissions` does not allow it.

@@ -7,7 +7,8 @@ use pervade_storage::{Storage, StorageError};
 
 /// Returns the peers that the last committed state admits to a closed network.
 pub(crate) fn member_peers(spec: &ChainSpec, storage: &Storage) -> Result<MemberPeers, StorageError> {
-    Ok(MemberPeers::new(spec, governance::nodes(spec, storage.latest_view())?))
+    let view = storage.latest_view();
+    Ok(MemberPeers::new(spec, governance::nodes(spec, &view)?, governance::expelled_nodes(spec, &view)?))
 }
 
 /// The difference between two validator sets, by account.

@@ -268,7 +268,7 @@ fn limits_number_of_bans() {
 }
 
 #[test]
-fn chain_state_admits_member_nodes_and_overrides_the_settings_for_removed_founders() {
+fn chain_state_admits_member_nodes_and_overrides_the_settings_for_removed_nodes() {
     let mut gate = gate(10, 10);
     let [member, trusted, allowed] = [(); 3].map(|()| PeerId::random());
     gate.trust(trusted, &tcp(1));

@@ -179,10 +179,19 @@ pub(super) fn member(frame: &mut Frame<'_>, id: u32) -> Result<IGovernance::Memb
 /// Returns the nodes of each member that is not expelled, by its ID. Several members can list the same node. A vote
 /// counts as soon as it is enacted, because connections are not part of consensus.
 pub fn member_nodes(frame: &mut Frame<'_>) -> Result<Vec<(u32, Vec<NodeId>)>> {
+    nodes_if(frame, |standing| !standing.is_expelled)
+}
+
+/// Like [`member_nodes`], but for the members that are expelled.
+pub fn expelled_member_nodes(frame: &mut Frame<'_>) -> Result<Vec<(u32, Vec<NodeId>)>> {
+    nodes_if(frame, |standing| standing.is_expelled)
+}
+
+fn nodes_if(frame: &mut Frame<'_>, is_selected: fn(Standing) -> bool) -> Result<Vec<(u32, Vec<NodeId>)>> {
     let mut members = Vec::new();
     let chain = frame.call().chain;
     for id in 1..=count(frame)? {
-        if standing_at(frame, id, LATEST)?.is_none_or(|standing| standing.is_expelled) {
+        if !standing_at(frame, id, LATEST)?.is_some_and(is_selected) {
             continue;
         }
         // This runs after every block, so it does not load the accounts.

@@ -52,7 +52,7 @@ pub use accounts::{acting_member, is_attributed, member_of, permissions_at, reco
 pub(crate) use accounts::{quota_key, unexpelled_member};
 pub use actions::{fork_time, gateways_at};
 pub(crate) use members::check_member;
-pub use members::member_nodes;
+pub use members::{expelled_member_nodes, member_nodes};
 pub use parameters::settings_at;
 pub(crate) use parameters::{Parameter, value_at};
 pub use proposals::{enact_waiting, invitation_of, waiting_that_fits};
