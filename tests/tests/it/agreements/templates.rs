@@ -6,6 +6,7 @@ use super::{
 use futures_util::future::try_join_all;
 use pervade_contracts::agreements::Decider;
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 
 /// One hour at 9 °C is 30 minutes beyond the allowance, at 100.00 per hour.
 pub const FREIGHT: i128 = 200_000 - 5_000;
@@ -71,12 +72,16 @@ pub async fn settle_all(market: &Market, visibility: Visibility) -> eyre::Result
         (device.service("5000.00"), vec![SERVICE]),
         (device.offer("index-insurance", &["rain"], cover), vec![PAYOUT]),
     ];
+    // All offers are for one device and time, so the chain refuses a signature whose review has missed another.
+    let signing = Mutex::new(());
     let settle = async |(file, amounts): (Value, Vec<i128>)| {
+        let turn = signing.lock().await;
         let agreed = Deal::agree(market.honest(), file.clone()).await?;
         // After the response time, an arbiter rules without batches, which a lagging owner does not serve yet.
         let silence = if visibility == Visibility::Private { "15s" } else { "2s" };
         let response = if amounts.len() > 1 { "1h" } else { silence };
         let disputed = Deal::agree([north, south], with(closing(file), json!({ "responseTime": response }))).await?;
+        drop(turn);
         if amounts.len() > 1 {
             // The arbiter has had no part in the first period, but needs its carry.
             disputed.answer(south, 0, None).await?;
