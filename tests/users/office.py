@@ -83,8 +83,8 @@ def fill(network, count):
             statement = (bytes(31) + b"\1", end, False, True, 0, 0, [(cents_of(number), 0, 0, 0)])
             offers.append(call("propose", offer, periods, *rest, wei=deposit))
             if number % 10 < ACCEPTED:
-                # All these offers are for one truck and time, so the customer claims to have seen every block.
-                acceptances.append(call("accept", offer, periods, 2**64 - 1, wei=deposit))
+                # All these offers are for one truck and time, so the customer claims nothing.
+                acceptances.append(call("accept", offer, periods, (0, []), wei=deposit))
             if number % 10 < SETTLED:
                 for member, calls in statements.items():
                     calls.append(call("state", offer, 0, ACCOUNTS[member].address, 0, statement, b""))
