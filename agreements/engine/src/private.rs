@@ -141,7 +141,8 @@ impl<'a> StreamScan<'a> {
         let tombstones = self.evaluator.engine.stores.tombstones.get(&mut state, self.stream, record.tombstones)?;
         let tombstones = tombstones.get(..record.tombstones as usize).unwrap_or_default();
         // The exceptions are read only once a batch lacks something, which is rare.
-        let mut with_exceptions = Vec::new();
+        let mut holds = None;
+        let mut with_exceptions = BTreeMap::new();
         let scope = Scope::Devices(tags.clone());
         let access = Access::during(times.start, times.end);
         let unchecked = |first| self.store.first_unchecked(self.stream, first..=self.batches.end - 1, tags);
@@ -152,12 +153,17 @@ impl<'a> StreamScan<'a> {
             if header.overlaps(times.start, times.end)
                 && let Some(Scope::Devices(lacking)) = self.store.missing(self.stream, batch, &scope, &access)?
             {
-                if with_exceptions.is_empty() {
-                    let holds =
-                        state.hold_history_of(self.stream, &Vec::from_iter(tags.iter().copied()), tombstones)?;
-                    with_exceptions = Vec::from_iter(tombstones.iter().map(|it| Tombstone::new(it, &holds)));
+                let known = match holds.take() {
+                    Some(known) => known,
+                    None => state.hold_history_of(self.stream, &Vec::from_iter(tags.iter().copied()), tombstones)?,
+                };
+                let mut applying = Vec::new();
+                for it in tombstones.iter().filter(|it| it.applies_to(&header)) {
+                    applying
+                        .push(with_exceptions.entry(it.index).or_insert_with(|| Tombstone::new(it, &known)).clone());
                 }
-                let erasure = Erasure::of(&Commitment::from(&header), with_exceptions.iter().cloned());
+                holds = Some(known);
+                let erasure = Erasure::of(&Commitment::from(&header), applying);
                 missing.extend(lacking.iter().any(|tag| !erasure.covers_batch(Some(*tag))).then_some(batch));
             }
             if missing.len() == MISSING_BATCHES_MAX {

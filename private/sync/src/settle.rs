@@ -4,7 +4,7 @@
 //! payment depends on therefore settles its stream itself. Several threads can do so at once.
 use crate::{Result, chain::Head};
 use alloy_primitives::B256;
-use pervade_contracts::private::PrivateStream;
+use pervade_contracts::private::{self as on_chain, HoldHistory, PrivateStream};
 use pervade_private_store::{Commitment, Header, Store, Tombstone};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -70,7 +70,9 @@ pub(crate) struct Eraser {
     /// The number of tombstones that are known to be applied.
     pub(crate) applied: u64,
     /// The following ones, if the last call has left any.
-    rest: VecDeque<Tombstone>,
+    rest: VecDeque<on_chain::Tombstone>,
+    /// The holds that `rest` spares. They take far less memory than the exceptions of many tombstones would.
+    holds: HoldHistory,
 }
 
 impl Eraser {
@@ -83,8 +85,8 @@ impl Eraser {
         if self.rest.is_empty() {
             self.applied = store.tombstone_count(id);
             let new = head.state.tombstones(id, self.applied)?;
-            let holds = head.state.hold_history(id, &new)?;
-            self.rest = new.iter().map(|tombstone| Tombstone::new(tombstone, &holds)).collect();
+            self.holds = head.state.hold_history(id, &new)?;
+            self.rest = new.into();
         }
         Ok(())
     }
@@ -93,16 +95,20 @@ impl Eraser {
     pub(crate) fn apply(&mut self, store: &Store, id: B256) -> Result<()> {
         // After an error, the list is read again.
         let mut rest = std::mem::take(&mut self.rest);
+        let holds = std::mem::take(&mut self.holds);
         let started = Instant::now();
         while let Some(tombstone) = rest.pop_front() {
-            store.apply_tombstone(id, self.applied, &tombstone)?;
+            store.apply_tombstone(id, self.applied, &Tombstone::new(&tombstone, &holds))?;
             tracing::info!(stream = %id, index = self.applied, "applied a tombstone to the private store");
             self.applied += 1;
             if started.elapsed() >= ERASURE_TIME_TARGET {
                 break;
             }
         }
-        self.rest = rest;
+        if !rest.is_empty() {
+            self.rest = rest;
+            self.holds = holds;
+        }
         Ok(())
     }
 }

@@ -47,8 +47,11 @@ impl Evidence {
         tombstones: &[(&Tombstone, StoredTombstone)],
     ) -> Result<(), HistoryError> {
         let erasure = Erasure::of(&header.into(), tombstones.iter().map(|(_, stored)| stored.clone()));
-        let erasing = tombstones.iter().filter(|(tombstone, stored)| tombstone.erases(header, tag, &stored.spared));
-        self.tombstones.extend(erasing.map(|(tombstone, _)| tombstone.index));
+        for (tombstone, stored) in tombstones.iter().filter(|(tombstone, _)| tombstone.applies_to(header)) {
+            if tombstone.erases(header, tag, &Vec::from_iter(stored.spared.iter().cloned())) {
+                self.tombstones.insert(tombstone.index);
+            }
+        }
         let (proof, device, leaves, mut shown) =
             match view.store().prove(stream, header.number, tag)?.map(|it| (it.nodes, it.presence)) {
                 Some((nodes, Presence::Absent)) => (nodes, None, Vec::new(), Default::default()),
