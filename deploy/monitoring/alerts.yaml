@@ -67,6 +67,14 @@ groups:
           summary: "The validator {{ $labels.instance }} is synced but is not signing"
           description: "Check its log. Another process may be using its key, its sign state may be missing, or its votes may arrive too late."
           runbook: docs/operate/troubleshoot.md#missed-blocks
+      - alert: PervadeConsensusKeyReplaced
+        expr: pervade_consensus_key_replaced == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not sign, because its validator has another consensus key"
+          description: "The key of the node or of its remote signer is outdated, or a rotation is unfinished. `pervade status` names the remedy."
+          runbook: docs/reference/agent.md#alerts
       - alert: PervadeClockSkew
         # The gauge keeps its last value, so the skew is only current if the value is changing.
         expr: abs(pervade_clock_skew_seconds) > 0.5 and changes(pervade_clock_skew_seconds[10m]) > 0
@@ -236,6 +244,14 @@ groups:
           summary: "The gateway of {{ $labels.instance }} cannot pay for its transactions"
           description: "Device messages are not reaching the chain. Send funds to the account that `pervade_gatewayStatus` reports."
           runbook: docs/reference/gateway.md
+      - alert: PervadeGatewayBarred
+        expr: pervade_gateway_barred == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} may not send transactions"
+          description: "Its key is revoked, or its member is expelled or lacks the permission. `pervade status` on its node names the remedy."
+          runbook: docs/reference/delivery.md#replace-a-gateway-or-its-key
       - alert: PervadePrivateBatchesMissing
         expr: pervade_private_missing_seconds > 600
         for: 5m
@@ -252,6 +268,14 @@ groups:
           summary: "{{ $labels.instance }} cannot copy new private batches to its member's other nodes"
           description: "Publishing continues, but losing this node would lose readings."
           runbook: docs/operate/second-node.md
+      - alert: PervadePrivateRetentionExceeded
+        expr: pervade_private_overdue_fleets > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps the readings of a whole private fleet beyond their retention period"
+          description: "An agreement covers all of the fleet's devices. `pervade private status` names the fleet. End the agreement, or set a retention period that includes it."
+          runbook: docs/reference/private-streams.md
       - alert: PervadePrivateFailing
         expr: pervade_private_failing == 1
         for: 5m
@@ -273,8 +297,8 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} cannot settle agreements, or has an outdated key"
-          description: "Its agent cannot read an offer, send a transaction or rule, or the key of its gateway or validator is no longer valid. `pervade status` names the remedy."
+          summary: "{{ $labels.instance }} cannot settle agreements"
+          description: "Its agent cannot read an offer, send a transaction or rule. `pervade status` names the remedy."
           runbook: docs/reference/agent.md
       - alert: PervadeArchiveBehind
         expr: pervade_sink_lag_seconds{sink="archive"} > 3 * 3600

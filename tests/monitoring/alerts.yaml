@@ -25,6 +25,9 @@ tests:
       - { series: 'pervade_disk_free_bytes{job="pervade", instance="a"}', values: '50x60' }
       - { series: 'pervade_disk_size_bytes{job="pervade", instance="a"}', values: '100x60' }
       - { series: 'pervade_gateway_unfunded{job="pervade", instance="a"}', values: '0x60' }
+      - { series: 'pervade_gateway_barred{job="pervade", instance="a"}', values: '0x60' }
+      # A rotation replaces the key shortly before the node restarts.
+      - { series: 'pervade_consensus_key_replaced{job="pervade", instance="a"}', values: '0x27 1x3 0x28' }
     promql_expr_test:
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 30m, exp_samples: [{ labels: '{}', value: 0 }] }
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 59m, exp_samples: [{ labels: '{}', value: 0 }] }
@@ -196,6 +199,20 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeGatewayUnfunded", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a revoked gateway
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_barred{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeGatewayBarred", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a replaced consensus key
+    interval: 1m
+    input_series:
+      - { series: 'pervade_consensus_key_replaced{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeConsensusKeyReplaced", job="pervade", instance="a"}', value: 1 }] }
+
   - name: a sink that has stopped
     interval: 1m
     input_series:
@@ -235,6 +252,14 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadePrivateReplicasMissing", job="pervade", instance="a"}', value: 1 }] }
+
+  - name: a private fleet that is kept beyond its retention
+    interval: 1m
+    input_series:
+      - { series: 'pervade_private_overdue_fleets{job="pervade", instance="a"}', values: '0x3 1x17' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadePrivateRetentionExceeded", job="pervade", instance="a"}', value: 1 }] }
 
   - name: a failing private store or agent
     interval: 1m

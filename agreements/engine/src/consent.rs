@@ -63,7 +63,7 @@ pub(crate) fn review(
     })
 }
 
-/// Says who can read which of an account's private devices for which time, if an offer shares any.
+/// Says who can read which of an account's private devices for which time, and how long they are kept, if an offer shares any.
 pub(crate) fn sharing(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Option<String>> {
     let owned =
         Vec::from_iter(owned(registry, offer, account)?.into_iter().map(|(name, time)| format!("{name} {time}")));
@@ -75,8 +75,10 @@ pub(crate) fn sharing(registry: &Registry<'_>, offer: &Offer, account: Address) 
     let customer = name_of(engine, offer.customer)?;
     let arbiter = name_of(engine, offer.arbiter)?;
     Ok(Some(format!(
-        "The parties {supplier} and {customer}, and in a dispute the arbiter {arbiter}, can read {}",
-        owned.join(", and ")
+        "The parties {supplier} and {customer}, and in a dispute the arbiter {arbiter}, can read {}. Neither erasure nor \
+         retention removes those readings until the last period is settled, which can be after {}",
+        owned.join(", and "),
+        utc(offer.end())
     )))
 }
 

@@ -193,6 +193,11 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::can_expire(frame, stream))
     }
 
+    /// Returns the first day that a fleet's retention period has expired, but that an agreement holds for all devices.
+    pub fn first_overdue_day(&mut self, stream: B256) -> Result<Option<u32>, StorageError> {
+        self.read(|frame| private::first_overdue_day(frame, stream))
+    }
+
     /// Returns the tombstones of a stream, oldest first, without the first `skip`. They never change.
     pub fn tombstones(&mut self, stream: B256, skip: u64) -> Result<Vec<Tombstone>, StorageError> {
         self.read(|frame| private::tombstones(frame, stream, skip))

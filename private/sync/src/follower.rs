@@ -330,6 +330,11 @@ impl Follower {
         gauge!("pervade_private_missing_batches").set(missing as f64);
         gauge!("pervade_private_missing_seconds").set(missing_seconds as f64);
         gauge!("pervade_private_store_bytes").set(bytes as f64);
+        let mut overdue_fleets = 0_u32;
+        for stream in self.streams.values() {
+            overdue_fleets += u32::from(stream.exceeds_retention(head)?);
+        }
+        gauge!("pervade_private_overdue_fleets").set(overdue_fleets);
         self.service.publish(progress, Report { streams, has_caught_up: self.has_caught_up, problem });
         Ok(())
     }

@@ -83,6 +83,10 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_private_missing_batches", "Batches that the member may read and the node lacks");
     describe_gauge!("pervade_private_missing_seconds", "Age of the oldest missing batch that is not disputed");
     describe_gauge!("pervade_private_store_bytes", "Size of the private store");
+    describe_gauge!(
+        "pervade_private_overdue_fleets",
+        "Own fleets that an agreement keeps whole beyond their retention"
+    );
     describe_gauge!("pervade_private_missing_replicas", "Copies on the member's other nodes that the last batch lacks");
     describe_gauge!("pervade_private_failing", "Whether the node cannot update the private store or send transactions");
     describe_counter!("pervade_private_fetches_total", "Batches requested from a peer, by outcome");

@@ -262,6 +262,7 @@ impl PrivateService {
             readers: readers.collect(),
             open_triggers: head.state.open_triggers(id)?.iter().map(|trigger| trigger.id).collect(),
             pending_erasures: erasures.collect(),
+            first_overdue_day: head.state.first_overdue_day(id)?,
         })
     }
 }

@@ -166,6 +166,11 @@ impl FollowedStream {
         store.tombstone_count(self.id) >= self.info.tombstones
     }
 
+    /// Returns whether the member owns the stream, and an agreement keeps all of its devices beyond their retention.
+    pub(crate) fn exceeds_retention(&self, head: &mut Head<'_>) -> Result<bool> {
+        Ok(self.is_owner() && self.info.retentionDays != 0 && head.state.first_overdue_day(self.id)?.is_some())
+    }
+
     /// Returns the other members that should be connected to this node.
     pub(crate) fn partners(&self) -> Vec<u32> {
         match self.is_owner() {

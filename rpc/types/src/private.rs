@@ -123,6 +123,9 @@ pub struct PrivateStreamStatus {
     pub open_triggers: Vec<U256>,
     /// The erasures that have not taken effect yet.
     pub pending_erasures: Vec<PendingPrivateErasure>,
+    /// The first UTC day, counted from 1970, that the retention period has expired, but for which an agreement keeps the
+    /// messages of the whole fleet.
+    pub first_overdue_day: Option<u32>,
     /// On the owner's node, the number of devices with messages that are neither enrolled by ID nor have a key.
     pub admitted: u64,
     /// The IDs of up to 1,024 devices that this node has turned away since its start, because they are not enrolled.

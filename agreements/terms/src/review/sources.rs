@@ -9,7 +9,7 @@ use crate::{
     money::format_decimal,
     offer::{
         Chain, Device, MappingDocument, OfferError, Report,
-        calendar::{DAY, format_duration},
+        calendar::{DAY, format_duration, format_time},
         gaps::bearing_party,
         properties_of,
     },
@@ -18,6 +18,7 @@ use crate::{
     view::visible,
 };
 use alloy_primitives::{Address, B256, I256};
+use jiff::tz::TimeZone;
 use pervade_contracts::{
     IThings::TrustLevel,
     agreements::{Item, Offer, Source},
@@ -150,9 +151,15 @@ fn check_sharing(review: &mut Review<'_>) -> Result<(), OfferError> {
         }
         let device = sources().find(|it| it.thing == shared.stream).map(|it| review.chain.device(it)).transpose()?;
         let owner = device.flatten().map_or(review.findings.account, |it| it.owner);
-        let message =
-            format!("The offer lets both parties read more of the private stream {} than it bills.", shared.stream);
-        review.findings.add("wide-access", Risk::Account(owner), message);
+        let stream = shared.stream;
+        let what = if shared.device.is_zero() { "all devices" } else { "a device" };
+        let end = format_time(offer.end(), &TimeZone::UTC);
+        let message = format!(
+            "The offer lets both parties read {what} of the private stream {stream}, which is more than it bills. \
+             Neither erasure nor retention removes the shared readings until the last period is settled, which can be \
+             after {end}."
+        );
+        review.findings.add_about("wide-access", Risk::Account(owner), &format!("{stream} {what}"), &message);
     }
     Ok(())
 }

@@ -62,7 +62,7 @@ fn parse_day(text: &str) -> Result<u32, String> {
     parse_time(text).map(|time_ms| day_of(time_ms / 1_000))
 }
 
-fn format_day(day: u32) -> String {
+pub(super) fn format_day(day: u32) -> String {
     format_time(u64::from(day) * DAY_SECONDS).split(' ').next().unwrap_or_default().to_owned()
 }
 
@@ -127,6 +127,10 @@ pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), CliError> 
     if args.days != 0 && (current == 0 || args.days < current) {
         let first_kept = format_day(day_of(now()).saturating_sub(args.days));
         print_field("erases", &format!("the readings before {first_kept} UTC, and one more day every day"));
+        print_field(
+            "keeps",
+            "the readings that open agreements cover; one with more than 16 devices covers the whole fleet",
+        );
         print_field("keeps", KEPT_BY_AGREEMENTS);
         confirm("Erase them? This cannot be undone.", args.yes)?;
     }

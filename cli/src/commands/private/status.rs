@@ -1,7 +1,7 @@
 //! `pervade private status`.
 use super::{
     access::{Members, StreamAccess, describe_device, node_status, stream_on_chain},
-    erasure::describe_days,
+    erasure::{describe_days, format_day},
     format_time, print_field, readers, triggers,
 };
 use crate::{
@@ -99,12 +99,23 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     if stream.retentionDays != 0 {
         print_field("retention", &format!("{} days", stream.retentionDays));
     }
+    if let Some(day) = status.first_overdue_day {
+        let problem = format!(
+            "an agreement covers the whole fleet, so the readings of all devices from {} UTC on are kept beyond the \
+             retention period; end the agreement, or set a retention period that includes it",
+            format_day(day)
+        );
+        print_field("problem", &problem);
+    }
     if stream.tombstones != 0 {
         print_field("erasures", &format!("{} of {} applied on this node", status.erased, stream.tombstones));
         let call = tombstoneOfCall { stream: status.stream, index: stream.tombstones - 1, device: B256::ZERO };
         let latest = node.view(None, THINGS_ADDRESS, &call).await?;
         if let Some(days) = days_spared_for_all(&latest.tombstone, &latest.spared).filter(|_| stream.isFleet) {
-            print_field("kept", &format!("the last erasure has left all devices {days}, because of agreements"));
+            print_field(
+                "kept",
+                &format!("the last erasure has removed nothing {days}, because an agreement covers the whole fleet"),
+            );
         }
     }
     for erasure in &status.pending_erasures {
@@ -115,13 +126,13 @@ async fn print_stream(node: &Remote, status: &PrivateStreamStatus, members: &Mem
     Ok(())
 }
 
-/// Describes the days on which a tombstone for all devices has spared them all, and not only the billed ones.
+/// Describes the days on which a tombstone has spared all devices, and not only the billed ones.
 pub(super) fn days_spared_for_all(tombstone: &Tombstone, exceptions: &[SparedDays]) -> Option<String> {
     let days = tombstone.firstDay..=tombstone.lastDay;
     let spared = exceptions.iter().filter(|it| it.device.is_zero() && it.touches(&days));
     let first = spared.clone().map(|it| it.firstDay).min()?.max(tombstone.firstDay);
     let last = spared.map(|it| it.lastDay).max()?.min(tombstone.lastDay);
-    tombstone.device.is_zero().then(|| describe_days(first, last))
+    Some(describe_days(first, last))
 }
 
 fn describe_batches(status: &PrivateStreamStatus) -> String {
@@ -138,7 +149,8 @@ mod tests {
     fn only_an_exception_for_all_devices_is_pointed_out() {
         let described = |device, first| {
             let spared = [SparedDays { device, firstDay: first, lastDay: u32::MAX }];
-            days_spared_for_all(&Tombstone { firstDay: 1, lastDay: 5, ..Tombstone::default() }, &spared)
+            let tombstone = Tombstone { device: B256::repeat_byte(2), firstDay: 1, lastDay: 5, ..Tombstone::default() };
+            days_spared_for_all(&tombstone, &spared)
         };
         assert_eq!(described(B256::ZERO, 3).unwrap(), "from 1970-01-04 through 1970-01-06 UTC");
         assert_eq!([described(B256::ZERO, 6), described(B256::repeat_byte(1), 3)], [None, None]);

@@ -9,11 +9,17 @@ use alloy_sol_types::SolCall;
 use pervade_contracts::{
     IPrivateStreams::setRetentionCall,
     agreements::{AGREEMENTS_ADDRESS, Bearer, IAgreements, Money, Offer, SharedStream, Timing},
+    private::day_of,
 };
 use pervade_storage::StateReader;
 
 /// Puts an agreement in force in which the reader pays the owner for the device `a`.
 fn agree(network: &Network) {
+    agree_on(network, network.tag("a"));
+}
+
+/// Like [`agree`], but shares any device, or the whole fleet if that is zero.
+fn agree_on(network: &Network, device: B256) {
     let supplier = key(OWNER).address();
     let terms = network.deploy_forwarder(OWNER);
     let offer = Offer {
@@ -30,7 +36,7 @@ fn agree(network: &Network) {
         itemCount: 1,
         maxReadings: 100,
         things: Vec::new(),
-        streams: vec![SharedStream { stream: network.stream, device: network.tag("a"), from: 0, until: 0 }],
+        streams: vec![SharedStream { stream: network.stream, device, from: 0, until: 0 }],
         isConfidential: false,
         timing: Timing {
             expiry: START + 600,
@@ -138,5 +144,24 @@ fn a_reader_applies_the_retention_without_the_owner_and_keeps_what_its_agreement
     network.sync(&second, &[&owner]);
     for node in [&reader.node, &owner, &second] {
         assert_eq!((node.values(held), node.values(other), node.status().missing), (vec![1], vec![], 0));
+    }
+}
+
+#[test]
+fn the_status_reports_a_whole_fleet_that_an_agreement_keeps_beyond_its_retention() {
+    for is_whole in [false, true] {
+        let network = Network::new();
+        let owner = network.owner();
+        agree_on(&network, if is_whole { B256::ZERO } else { network.tag("a") });
+        network.commit(&owner, &[("a", 1), ("b", 2)]);
+        network.wait(3 * 86_400);
+        // The hold starts a margin before the first period.
+        let first_day = day_of(START - 60);
+        let age_days = day_of(network.time.get()) - first_day;
+        for (days, is_expired) in [(0, false), (age_days, false), (age_days - 1, true)] {
+            network.send(OWNER, &setRetentionCall { stream: network.stream, retentionDays: days });
+            network.sync(&owner, &[]);
+            assert_eq!(owner.status().first_overdue_day, (is_whole && is_expired).then_some(first_day));
+        }
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     amendment::{AmendmentDraft, InForce},
     offer::{
         Draft,
-        calendar::{DAY, HOUR},
+        calendar::{DAY, HOUR, format_time},
     },
     review::{Replaced, changes::CHANGES_MAX},
 };
@@ -325,6 +325,24 @@ fn private_household() -> World {
     let mut world = household().with(json!({"arbiter": "auditor"}));
     world.device.is_private = true;
     world
+}
+
+#[test]
+fn the_review_says_until_when_a_whole_fleet_is_spared_from_erasure() {
+    let deal = Deal::new(private_household());
+    let tag = B256::repeat_byte(7);
+    let [single, whole] = [tag, B256::ZERO].map(|shared| {
+        let mut draft = deal.current.clone();
+        draft.annex.items[0].sources[0].device = tag;
+        draft.offer.streams[0].device = shared;
+        messages(&deal.world.review(&draft, &[]), "wide-access")
+    });
+    let end = format_time(deal.current.offer.end(), &jiff::tz::TimeZone::UTC);
+    assert_eq!(single, "");
+    assert!(
+        ["all devices", "Neither erasure nor retention", end.as_str()].iter().all(|it| whole.contains(it)),
+        "{whole}"
+    );
 }
 
 #[test]

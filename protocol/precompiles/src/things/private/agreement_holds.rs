@@ -168,6 +168,12 @@ impl AgreementHolds {
         Ok(self.start_days.first(frame)?.map(narrow))
     }
 
+    /// Returns the first day of a hold on the whole stream. No transaction calls this, because the work grows with the
+    /// holds.
+    pub(super) fn first_day_held_whole(&self, frame: &mut Frame<'_>) -> Result<Option<u32>> {
+        Ok(self.on_device(frame, B256::ZERO)?.rows(frame)?.iter().map(AgreementHold::first_day).min())
+    }
+
     /// Returns the next day on which a hold starts.
     fn next_start(&self, frame: &mut Frame<'_>, day: u32) -> Result<Option<u32>> {
         Ok(self.start_days.first_after(frame, day.into())?.map(narrow))

@@ -263,6 +263,20 @@ pub fn pending_erasures(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Pendi
     erasures.iter().map(pending).collect()
 }
 
+/// Returns the first day that a fleet's retention period has expired, but that an agreement holds for all of its devices.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn first_overdue_day(frame: &mut Frame<'_>, stream: B256) -> Result<Option<u32>> {
+    let stream = StreamRecord::load(frame, stream)?;
+    let settings = stream.settings(frame)?;
+    if !settings.is_fleet || settings.retention_days == 0 {
+        return Ok(None);
+    }
+    let kept_from = today(frame).saturating_sub(settings.retention_days);
+    Ok(AgreementHolds::of(&stream).first_day_held_whole(frame)?.filter(|day| *day < kept_from))
+}
+
 /// Returns whether `expire` would erase any days, or else remove any batch headers.
 ///
 /// # Errors

@@ -30,7 +30,9 @@ pub(super) use agreement_holds::set_hold;
 pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
-pub use erasure::{PendingErasure, can_expire, hold_history, hold_history_of, pending_erasures, tombstones};
+pub use erasure::{
+    PendingErasure, can_expire, first_overdue_day, hold_history, hold_history_of, pending_erasures, tombstones,
+};
 pub use readers::{Reader, Scope, readers, readers_of, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};

@@ -255,6 +255,7 @@ async fn a_third_owner_reviews_what_it_shares_without_the_items() {
     let shared = "from 2100-01-01 01:00:00+00:00 to 2100-01-01 03:00:00+00:00";
     let summary = market.countersign(&owner, id).await.summary;
     assert!(summary.iter().any(|it| it.contains("can read all of") && it.contains(shared)), "{summary:?}");
+    assert!(summary.iter().any(|it| it.contains("Neither erasure nor retention removes")), "{summary:?}");
 
     let amendment = Amendment { agreement: id, replaces: offer.offer_hash(), ..Default::default() };
     let mut wider = Offer { amendment, ..offer.clone() };
