@@ -30,6 +30,8 @@ pub struct Control {
     pub(crate) called_back: Address,
     /// Who is behind the contracts that the running transaction creates.
     pub(crate) creations: Creations,
+    /// Whether precompiles also charge the gas that they could need in another second. Only a gas estimate sets it.
+    pub(crate) charges_headroom: bool,
     failure: Option<StateError>,
     /// The most recent revert of a precompile. It is only read to build error messages after the execution.
     last_revert: Option<PrecompileRevert>,

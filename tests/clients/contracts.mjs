@@ -8,7 +8,7 @@ import { compile } from './solidity.mjs';
 import { THINGS, World, encode, forged, library } from './world.mjs';
 
 const { http } = endpoints();
-// Requests are stored in time buckets, and the first request in a bucket costs more, so estimates need a margin.
+// A gateway's report or a callback can change the state between an estimate and its transaction.
 class WithMargin extends JsonRpcProvider {
   async estimateGas(transaction) {
     return (await super.estimateGas(transaction)) + 300_000n;

@@ -6,7 +6,7 @@ import { HDNodeWallet, JsonRpcProvider, Mnemonic } from 'ethers';
 /// The maximum time to wait for the node to become ready, in milliseconds.
 const START_MS_MAX = 20_000;
 
-// Requests are indexed by deadline, and the first one in a time bucket costs more gas, so estimates need a margin.
+// A gateway's report or a callback can change the state between an estimate and its transaction.
 class ProviderWithGasMargin extends JsonRpcProvider {
   async estimateGas(transaction) {
     return (await super.estimateGas(transaction)) + 300_000n;

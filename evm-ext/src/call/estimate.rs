@@ -32,8 +32,7 @@ pub(super) fn estimate(environment: &CallEnvironment<'_>, request: &CallRequest)
     // A call without a gas price is not charged, but it must still see the real base fee. For example, a request to a
     // thing reserves funds based on the base fee and would do less work if it were zero.
     runner.set_base_fee(base_fee);
-    // The transaction will be included in a later block. Data that is indexed by time, such as requests to things,
-    // costs more gas for the first entry of each second.
+    // The transaction will be included in a later block, in which storing the time changes a slot.
     if environment.block_overrides.time.is_none() {
         runner.advance_time();
     }
@@ -69,6 +68,10 @@ pub(super) fn estimate(environment: &CallEnvironment<'_>, request: &CallRequest)
         }
         _ => return Err(ExecutionError::GasAllowance { allowance: highest }),
     };
+
+    // Data that is indexed by time, such as a request to a thing, needs more new slots in some seconds than in others.
+    // The search allows for the worst second. If no limit does, the result is `highest`, which suffices at present.
+    runner.evm_mut().ctx.chain.charges_headroom = true;
     let mut lowest = used.saturating_sub(1);
     // Calls withhold 1/64 of the gas (EIP-150), so the result is probably slightly above the gas spent.
     let likely = spent.saturating_add(CALL_STIPEND).saturating_mul(64) / 63;

@@ -61,7 +61,8 @@ pub fn call(environment: &CallEnvironment<'_>, request: &CallRequest) -> Result<
     Ok(CallResult::new(result, &runner.evm().ctx.chain))
 }
 
-/// Returns the lowest gas limit at which the call succeeds, to within 1.5% (`eth_estimateGas`).
+/// Returns the lowest gas limit at which the call succeeds, to within 1.5% (`eth_estimateGas`). Timers, deadlines and
+/// data with the block's time are priced at their worst case, so that the limit also suffices in a later second.
 ///
 /// # Errors
 /// Returns the errors of [`call`]. If the call fails at every gas limit, returns [`ExecutionError::Reverted`],

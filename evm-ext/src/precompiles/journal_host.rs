@@ -20,6 +20,8 @@ pub(super) struct JournalHost<'a, R: StateReader> {
     detached_from: Option<Gas>,
     /// Whether this is the bookkeeping of a system transaction.
     is_protocol: bool,
+    /// The additional gas that the caller could need in another second.
+    headroom: u64,
 }
 
 impl<'a, R: StateReader> JournalHost<'a, R> {
@@ -31,12 +33,25 @@ impl<'a, R: StateReader> JournalHost<'a, R> {
             is_top_level,
             detached_from: None,
             is_protocol: false,
+            headroom: 0,
         }
     }
 
     /// Creates a host for the bookkeeping of a system transaction.
     pub(super) fn for_protocol(context: &'a mut PervadeContext<R>, gas_limit: u64) -> Self {
         Self { is_protocol: true, ..Self::new(context, gas_limit, false) }
+    }
+
+    /// Charges the caller for the headroom if this is a gas estimate. It comes after the call, because precompiles
+    /// measure their own gas to bill it to others.
+    pub(super) fn charge_headroom(&mut self) -> Result<(), PrecompileError> {
+        if !self.context.chain.charges_headroom || self.headroom == 0 {
+            return Ok(());
+        }
+        // A call that uses up the headroom must still pass the check before its last write.
+        let gas = self.headroom.saturating_add(self.prices.slot_write_sentry);
+        let meter = self.detached_from.as_mut().unwrap_or(&mut self.gas);
+        if meter.record_regular_cost(gas) { Ok(()) } else { Err(PrecompileError::OutOfGas) }
     }
 
     /// Returns the meter that the caller pays for.
@@ -91,6 +106,12 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         let Some(gas) = self.detached_from.take() else { return Ok(()) };
         let detached = std::mem::replace(&mut self.gas, gas);
         self.charge(detached.total_gas_spent())
+    }
+
+    fn add_headroom(&mut self, gas: u64) {
+        if self.detached_from.is_none() {
+            self.headroom = self.headroom.saturating_add(gas);
+        }
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {

@@ -215,6 +215,7 @@ fn run_pervade_precompile<R: StateReader>(
     let is_top_level = context.tx.kind.to() == Some(&inputs.bytecode_address) && context.tx.caller == inputs.caller;
     let mut host = JournalHost::new(context, inputs.gas_limit, is_top_level);
     let outcome = precompile.call(&mut Frame::new(call, &mut host));
+    let outcome = outcome.and_then(|output| host.charge_headroom().map(|()| output));
     let mut gas = host.into_gas();
 
     let (result, output) = match outcome {

@@ -185,6 +185,39 @@ impl<'a> Frame<'a> {
         self.host.attach_gas()
     }
 
+    /// Returns whether a time in Unix milliseconds is the block's, and so presumably depends on the block.
+    pub(crate) const fn is_block_time(&self, time_ms: u64) -> bool {
+        time_ms == self.call.block_timestamp.saturating_mul(1_000)
+    }
+
+    /// Makes a gas estimate allow for `slots` more new slots, which the call may write in another second.
+    pub(crate) fn add_headroom(&mut self, slots: u64) {
+        let gas = self.new_slots_gas(slots);
+        self.host.add_headroom(gas);
+    }
+
+    /// Runs `write`, whose gas depends on the second, and makes a gas estimate allow for its worst case: `slots_max`
+    /// new slots.
+    pub(crate) fn with_headroom(
+        &mut self,
+        slots_max: u64,
+        write: impl FnOnce(&mut Self) -> Result<(), PrecompileError>,
+    ) -> Result<(), PrecompileError> {
+        let gas_before = self.gas_left();
+        write(self)?;
+        let used = gas_before.saturating_sub(self.gas_left());
+        let unused = self.new_slots_gas(slots_max).saturating_sub(used);
+        self.host.add_headroom(unused);
+        Ok(())
+    }
+
+    /// Returns the gas for reading and setting cold slots, each of which is located by two hashes of two words.
+    fn new_slots_gas(&self, slots: u64) -> u64 {
+        let gas = &self.rules().gas;
+        let hashes = gas.keccak.saturating_add(gas.keccak_word.saturating_mul(2)).saturating_mul(2);
+        gas.cold_slot.saturating_add(gas.slot_set).saturating_add(hashes).saturating_mul(slots)
+    }
+
     /// Reads a storage slot of a precompile's account.
     pub fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
         self.host.load(account, slot)

@@ -20,6 +20,9 @@ pub trait PrecompileHost {
     fn detach_gas(&mut self) -> bool;
     /// Undoes [`Self::detach_gas`], and charges the caller for the gas that was used since.
     fn attach_gas(&mut self) -> Result<(), PrecompileError>;
+    /// Notes that the call could need `gas` more in another second. Only a gas estimate includes it, and the call itself
+    /// cannot observe it.
+    fn add_headroom(&mut self, _gas: u64) {}
     /// Reads a storage slot of a precompile's account.
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError>;
     /// Writes a storage slot of a precompile's account.

@@ -133,8 +133,6 @@ parameters! {
         vertex: u64,
         /// The gas that a trigger's owner pays for each check of a `Silence` or `Geofence` timer.
         timer_check: u64,
-        /// The flat gas for storing a deadline. It covers five new slots in the set of deadlines, and the clock.
-        deadline: u64,
         /// The gas per word of the arguments of `defineModel`, for encoding and hashing them again.
         model_word: u64,
         /// The gas per word of the name that `memberNamed` looks up.

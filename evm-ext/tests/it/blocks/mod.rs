@@ -2,6 +2,7 @@
 //! as in geth.
 mod admission;
 mod calls;
+mod estimates;
 mod executor;
 mod hostile;
 mod network;

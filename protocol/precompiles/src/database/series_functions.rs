@@ -9,9 +9,16 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use pervade_contracts::IPrecompile::Limit;
 
+/// The new slots whose gas covers what a later time can add to an entry: a chunk that starts in a new unit, that
+/// unit's place in the set of units, and the moved bytes.
+const LATER_TIME_SLOTS: u64 = 8;
+
 pub(super) fn append(frame: &mut Frame<'_>, call: abi::appendCall) -> Result<abi::appendReturn> {
     let abi::appendCall { database, series, timeMs: time_ms, value } = call;
     let writable = Database::writable(frame, database, series)?;
+    if frame.is_block_time(time_ms) {
+        frame.add_headroom(LATER_TIME_SLOTS);
+    }
     Series::load(frame, database, series)?.append(frame, std::iter::once((time_ms, value.clone())))?;
     emit_write(frame, &writable, series, key(time_ms), || abi::Appended { database, series, timeMs: time_ms, value })?;
     Ok(abi::appendReturn {})
@@ -22,6 +29,9 @@ pub(super) fn append_many(frame: &mut Frame<'_>, call: abi::appendManyCall) -> R
     let writable = Database::writable(frame, database, series)?;
     check_same_length(times_ms.len(), values.len())?;
     check_limit(Limit::BatchItems, values.len(), frame.rules().limits.database_writes_max)?;
+    if times_ms.iter().any(|time_ms| frame.is_block_time(*time_ms)) {
+        frame.add_headroom(LATER_TIME_SLOTS);
+    }
     let entries = times_ms.into_iter().zip(values);
     Series::load(frame, database, series)?.append(frame, entries.clone())?;
     for (time_ms, value) in entries {

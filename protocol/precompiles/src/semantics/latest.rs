@@ -126,13 +126,21 @@ impl<'a> LatestValues<'a> {
             *entry = Some(PageEntry { stamp, number });
         }
 
+        // The distance between the block's time and an older value takes more bytes later, which can add a word.
+        let words = page.encode(self.properties_of(number));
+        let is_moving = newest.iter().flatten().any(|it| frame.is_block_time(it.time_ms));
+        let has_other_time = page.entries.iter().flatten().any(|it| !frame.is_block_time(it.stamp.time_ms));
+        let slots_max = if is_moving && has_other_time { words.len().saturating_add(1) } else { 0 };
+
         // Surplus words are not cleared, so a page that grows and shrinks pays for each new slot only once.
-        for (position, word) in page.encode(self.properties_of(number)).into_iter().enumerate() {
-            if before.get(position) != Some(&word) {
-                frame.store(SEMANTICS_ADDRESS, self.word_slot(number, position), word.into())?;
+        frame.with_headroom(slots_max as u64, |frame| {
+            for (position, word) in words.into_iter().enumerate() {
+                if before.get(position) != Some(&word) {
+                    frame.store(SEMANTICS_ADDRESS, self.word_slot(number, position), word.into())?;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn store_data(&self, frame: &mut Frame<'_>, index: usize, was: usize, data: &[u8]) -> Result<(), PrecompileError> {

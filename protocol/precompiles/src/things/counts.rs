@@ -47,6 +47,11 @@ fn load(frame: &mut Frame<'_>, name: B256, thing: &Thing) -> Result<Option<Count
 pub(super) fn add(frame: &mut Frame<'_>, name: B256, thing: &Thing, observations: &[Observation]) -> Result<()> {
     let block = frame.call().block_number;
     let Some(mut counting) = load(frame, name, thing)?.filter(|it| it.after_block < block) else { return Ok(()) };
+    if observations.iter().any(|it| frame.is_block_time(it.time_ms)) {
+        // After midnight, the reading needs the next day's slot. The range of buckets can change too.
+        frame.add_headroom(2);
+    }
+
     let first = Counting::slot(name);
     let mut buckets = Vec::from_iter(observations.iter().map(|it| it.time_ms / BUCKET_MS));
     buckets.sort_unstable();

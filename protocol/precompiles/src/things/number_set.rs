@@ -27,6 +27,8 @@ fn bit(level: u32, number: u64) -> U256 {
 
 impl NumberSet {
     pub(super) const MAX: u64 = (1 << (LEVELS * 8)) - 1;
+    /// The most slots that [`Self::insert`] writes.
+    pub(super) const INSERT_SLOTS_MAX: u64 = LEVELS as u64;
 
     pub(super) const fn at(slot: U256) -> Self {
         Self { slot }

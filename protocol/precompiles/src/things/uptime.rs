@@ -78,14 +78,13 @@ impl Clock {
     /// Returns the deadline that is `seconds` of uptime from now, and keeps blocks coming until it has passed.
     pub(super) fn set_deadline(mut self, frame: &mut Frame<'_>, seconds: u32) -> Result<u64> {
         let deadline = self.uptime.saturating_add(seconds.max(1).into()).min(NumberSet::MAX);
-        let gas_before = frame.gas_left();
-        deadlines().insert(frame, deadline)?;
         self.next_deadline = if self.is_waiting() { self.next_deadline.min(deadline) } else { deadline };
-        self.save(frame)?;
-
-        // The writes depend on the second and on other deadlines, which no estimate of the gas can foresee.
-        let used = gas_before.saturating_sub(frame.gas_left());
-        frame.charge(frame.rules().gas.deadline.saturating_sub(used)).map(|()| deadline)
+        // The clock takes one slot.
+        frame.with_headroom(NumberSet::INSERT_SLOTS_MAX.saturating_add(1), |frame| {
+            deadlines().insert(frame, deadline)?;
+            self.save(frame)
+        })?;
+        Ok(deadline)
     }
 
     pub(super) const fn has_passed(self, deadline: u64) -> bool {

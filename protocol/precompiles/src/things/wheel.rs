@@ -16,6 +16,8 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 const DUE: NumberSet = NumberSet::at(WHEEL);
 /// The latest time that can be scheduled, in Unix seconds.
 pub(super) const TIME_MAX: u64 = NumberSet::MAX;
+/// The most slots that [`put`] writes: two in each of its lists, and those of the set.
+const PUT_SLOTS_MAX: u64 = 4 + NumberSet::INSERT_SLOTS_MAX;
 const HEAD: Field = Field::new(0, 64);
 const TAIL: Field = Field::new(64, 64);
 
@@ -64,13 +66,16 @@ fn remove(frame: &mut Frame<'_>, slot: U256) -> Result<bool> {
 /// Schedules a payer's call or timer for `time`, which is capped at [`TIME_MAX`].
 pub(super) fn put(frame: &mut Frame<'_>, time: u64, payer: Address, item: impl Into<QueueEntry>) -> Result<()> {
     let time = time.min(TIME_MAX);
-    let items = items_slot(frame, time, payer)?;
-    if !append(frame, items, item.into().word())? {
-        return Ok(());
-    }
-    let bucket = bucket_slot(frame, time)?;
-    append(frame, bucket, address_word(payer))?;
-    DUE.insert(frame, time)
+    let entry: QueueEntry = item.into();
+    frame.with_headroom(PUT_SLOTS_MAX, |frame| {
+        let items = items_slot(frame, time, payer)?;
+        if !append(frame, items, entry.word())? {
+            return Ok(());
+        }
+        let bucket = bucket_slot(frame, time)?;
+        append(frame, bucket, address_word(payer))?;
+        DUE.insert(frame, time)
+    })
 }
 
 /// Returns the earliest second whose bucket is not empty.

@@ -191,7 +191,6 @@ pub(crate) const RULES: Rules = Rules {
         distance: 2_000,
         vertex: 60,
         timer_check: 20_000,
-        deadline: 115_000,
         model_word: 40,
         member_name_word: 24,
         enroll_word: 24,

@@ -137,19 +137,6 @@ fn only_the_agreements_contract_sets_holds_and_deadlines() {
 }
 
 #[test]
-fn a_deadline_costs_the_same_whatever_its_second_and_the_other_deadlines() {
-    let mut harness = Fleet::new().harness;
-    harness.as_protocol(THINGS_ADDRESS, pervade_precompiles::things::advance_uptime).unwrap();
-    // The set is empty, has the second, has only its word, and lacks the word after second 511. Each duration has two
-    // bytes that are not zero, so the calldata costs the same.
-    let gas = [510, 510, 511, 513].map(|duration| {
-        harness.send(OTHER, AGREEMENTS_ADDRESS, U256::ZERO, &startDeadlineCall { duration }).unwrap();
-        harness.gas_used
-    });
-    assert_eq!(gas, [gas[0]; 4]);
-}
-
-#[test]
 fn a_hold_grants_only_its_device_and_time_until_it_is_replaced() {
     let mut fleet = Fleet::new();
     fleet.hold(1, 7, 10..12, &[OWNER, OTHER, RELAYER, Address::ZERO]).unwrap();
