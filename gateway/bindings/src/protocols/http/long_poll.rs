@@ -26,7 +26,7 @@ async fn poll(call: Call<'_>, sink: &SubscriptionSink) -> Result<BindingResponse
     let request = request(&context.policy, admitted, exchange)?;
     let connecting = timeout(context.policy.config().attempt_timeout, transport::connect(context, admitted));
     let transport = connecting.await.map_err(|_| Failure::unreachable("timed out while connecting"))??;
-    let mut response = pin!(round_trip(transport, request));
+    let mut response = pin!(round_trip(transport, request, limits::RESPONSE_BYTES_MAX));
     if let Ok(response) = timeout(IDLE_PERIOD_MIN, &mut response).await {
         return response;
     }

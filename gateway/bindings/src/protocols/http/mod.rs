@@ -84,10 +84,6 @@ impl Binding for HttpBinding {
     }
 }
 
-/// The most bytes that the response to a request may have, if that is not the default.
-#[derive(Clone, Copy)]
-struct BodyLimit(usize);
-
 /// Executes one read, write or invocation over HTTP, whose response may have up to `bytes_max` bytes.
 ///
 /// # Errors
@@ -98,28 +94,34 @@ pub(crate) async fn perform(
     exchange: &Exchange,
     bytes_max: usize,
 ) -> Result<BindingResponse, Failure> {
-    let mut request = request(&context.policy, admitted, exchange)?;
-    request.extensions_mut().insert(BodyLimit(bytes_max));
+    let request = request(&context.policy, admitted, exchange)?;
     let transport = transport::connect(context, admitted).await?;
     exchange.begin_command().await?;
-    round_trip(transport, request).await
+    round_trip(transport, request, bytes_max).await
 }
 
-/// Sends one request on a new connection.
-async fn round_trip(transport: Box<dyn Transport>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
+/// Sends one request on a new connection. The body of the response may have up to `bytes_max` bytes.
+async fn round_trip(
+    transport: Box<dyn Transport>,
+    request: Request<Full<Bytes>>,
+    bytes_max: usize,
+) -> Result<BindingResponse, Failure> {
     let (reader, writer) = tokio::io::split(transport);
     let counted = tokio::io::join(reader.take(limits::HTTP_BYTES_MAX), writer);
     let (sender, connection) = handshake(TokioIo::new(counted)).await.map_err(|error| failure(&error))?;
-    match select(pin!(send(sender, request)), pin!(connection)).await {
+    match select(pin!(send(sender, request, bytes_max)), pin!(connection)).await {
         Either::Left((response, _)) => response,
         // The connection closed, but the complete response may already be buffered.
         Either::Right((_, response)) => response.await,
     }
 }
 
-async fn send(mut sender: SendRequest<Full<Bytes>>, request: Request<Full<Bytes>>) -> Result<BindingResponse, Failure> {
+async fn send(
+    mut sender: SendRequest<Full<Bytes>>,
+    request: Request<Full<Bytes>>,
+    bytes_max: usize,
+) -> Result<BindingResponse, Failure> {
     let handover = request.extensions().get::<Handover>().cloned().unwrap_or_default();
-    let bytes_max = request.extensions().get::<BodyLimit>().map_or(limits::RESPONSE_BYTES_MAX, |limit| limit.0);
     let response = sender.send_request(request).await.map_err(|error| failure(&error))?;
     handover.reach(match response.status().as_u16() {
         202 => Stage::Accepted,
