@@ -12,16 +12,16 @@ use crate::{
     subscription::SubscriptionSink,
     target::Target,
     thing::{Assignment, Form},
-    tls::Tls,
 };
 use parking_lot::Mutex;
+use pervade_host::tls::Trust;
 use std::{any::Any, sync::Arc};
 
 /// The policy and TLS settings that every binding needs to connect to a device.
 #[derive(Clone)]
 pub(crate) struct BindingContext {
     pub(crate) policy: Policy,
-    pub(crate) tls: Arc<Tls>,
+    pub(crate) trust: Arc<Trust>,
     pub(crate) states: SharedStates,
     /// The on-chain identities of the thing and of this gateway, if they are known.
     pub(crate) assignment: Option<Assignment>,

@@ -17,10 +17,11 @@ use crate::{
     subscription::Subscription,
     telegram::Decryptor,
     tenant::{Principal, Scope, Tenants},
-    tls::Tls,
+    tls::load_trust,
 };
 use alloy_primitives::{hex, keccak256};
 use futures_util::future::{BoxFuture, join_all};
+use pervade_host::tls::Trust;
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 use tokio::time::{Instant, timeout_at};
 
@@ -40,7 +41,7 @@ pub struct ProbeReport {
 pub struct Bindings {
     config: Arc<BindingsConfig>,
     resolver: Arc<dyn Resolve>,
-    tls: Arc<Tls>,
+    trust: Arc<Trust>,
     tenants: Arc<Tenants>,
     states: SharedStates,
 }
@@ -51,12 +52,12 @@ impl Bindings {
     /// # Errors
     /// Returns [`ConfigError::Field`] if a configured certificate is invalid.
     pub fn new(config: BindingsConfig, resolver: impl Resolve + 'static) -> Result<Self, ConfigError> {
-        let tls = Arc::new(Tls::new(&config)?);
+        let trust = load_trust(&config)?;
         let tenants = Arc::new(Tenants::new(&config));
         Ok(Self {
             config: Arc::new(config),
             resolver: Arc::new(resolver),
-            tls,
+            trust,
             tenants,
             states: SharedStates::default(),
         })
@@ -70,7 +71,7 @@ impl Bindings {
     /// Returns the context for one operation. It exposes only the rules and credentials that serve `origin`.
     fn context(&self, origin: Option<DescriptionOrigin>, operation: Operation) -> BindingContext {
         let policy = Policy::new(self.config.clone(), self.resolver.clone(), Scope::new(origin, operation));
-        BindingContext { policy, tls: self.tls.clone(), states: self.states.clone(), assignment: None }
+        BindingContext { policy, trust: self.trust.clone(), states: self.states.clone(), assignment: None }
     }
 
     fn context_of(&self, thing: &Thing, operation: Operation) -> BindingContext {

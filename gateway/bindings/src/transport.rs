@@ -1,5 +1,5 @@
 //! Opens TCP and TLS connections to admitted targets.
-use crate::{context::BindingContext, error::Failure, policy::Admitted};
+use crate::{context::BindingContext, error::Failure, policy::Admitted, tls::connector};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -29,7 +29,8 @@ pub(crate) async fn connect_with_alpn(
     let unreachable = |error: std::io::Error| {
         Failure::unreachable(pervade_host::tls::with_advice(format!("{}: {error}", admitted.address())))
     };
-    let tls = if target.scheme.has_tls() { Some(context.tls.connector(&context.policy, target, alpn)?) } else { None };
+    let tls =
+        if target.scheme.has_tls() { Some(connector(&context.trust, &context.policy, target, alpn)?) } else { None };
     let stream = TcpStream::connect(admitted.address()).await.map_err(unreachable)?;
     // Requests are small and latency-sensitive.
     stream.set_nodelay(true).map_err(unreachable)?;
