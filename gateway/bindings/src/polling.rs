@@ -39,7 +39,7 @@ pub(crate) async fn run_subscription<F: Future<Output = Result<BindingResponse, 
             heartbeat = Instant::now() + until_next(schedule.heartbeat);
             let identity = Identity { connection: sink.connection, ..Identity::default() };
             let message = InboundMessage { identity, ..window.put(response.body, response.content_type) };
-            sink.sender().reserve().await?.send(Ok(message));
+            sink.reserve().await?.send(Ok(message));
         }
         sleep(until_next(schedule.interval)).await;
     }

@@ -294,24 +294,19 @@ impl SubscriptionSink {
         self.established.store(is_established, Ordering::Relaxed);
     }
 
-    /// Returns a sender for messages.
-    pub(crate) fn sender(&self) -> MessageSender {
-        MessageSender(self.messages.clone())
+    /// Waits until the subscriber has room for one message. This method is cancel safe.
+    ///
+    /// Neither the future nor the permit borrows the sink, so the other branches of a `select!` can change it.
+    pub(crate) fn reserve(
+        &self,
+    ) -> impl Future<Output = Result<mpsc::OwnedPermit<Result<InboundMessage, Failure>>, Failure>> + use<> {
+        let messages = self.messages.clone();
+        async move { messages.reserve_owned().await.map_err(|_| Failure::unreachable("subscription was dropped")) }
     }
 
     /// Reports a non-fatal failure, such as an undeliverable message. The report is dropped if the channel is full.
     pub(crate) fn report_error(&self, failure: Failure) {
         let _ = self.messages.try_send(Err(Failure { transient: true, ..failure }));
-    }
-}
-
-/// A sender of messages to the subscriber, with backpressure.
-pub(crate) struct MessageSender(mpsc::Sender<Result<InboundMessage, Failure>>);
-
-impl MessageSender {
-    /// Waits for capacity to send one message. This method is cancel safe.
-    pub(crate) async fn reserve(&self) -> Result<mpsc::Permit<'_, Result<InboundMessage, Failure>>, Failure> {
-        self.0.reserve().await.map_err(|_| Failure::unreachable("subscription was dropped"))
     }
 }
 

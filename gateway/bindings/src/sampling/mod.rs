@@ -180,7 +180,7 @@ impl<'a> Reporter<'a> {
             }
             Err(failure) => Err(failure.of_message(self.place.clone(), Variables::new())),
         };
-        self.sink.sender().reserve().await?.send(item);
+        self.sink.reserve().await?.send(item);
         Ok(())
     }
 }

@@ -99,7 +99,6 @@ pub(super) async fn run_subscription(
     sink.set_established(true);
 
     // A delivery waits until the subscriber has room, while settlements and acknowledgments continue.
-    let sender = sink.sender();
     let mut window = AckWindow::new();
     let mut delivered = BTreeMap::new();
     let mut next_number = 0_u64;
@@ -114,7 +113,7 @@ pub(super) async fn run_subscription(
                 meter.shrink(received_bytes.saturating_sub(delivery.data.len()));
                 waiting = Some((delivery, id, fault));
             }
-            permit = sender.reserve(), if waiting.is_some() => {
+            permit = sink.reserve(), if waiting.is_some() => {
                 let permit = permit?;
                 if let Some((delivery, id, fault)) = waiting.take() {
                     let content_type = content_type(&delivery);

@@ -43,7 +43,6 @@ const SEEN_IDS_MAX: usize = 64;
 /// Returns the [`Failure`] that ended the observation. Its code is `RejectedByThing` if the resource is not observable.
 pub(super) async fn run_subscription(call: Call<'_>, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
     let mut observer = ResourceObserver::new(call).await?;
-    let sender = sink.sender();
     let mut window = AckWindow::new();
     // The delivered messages by number, each with the packet to acknowledge if it was confirmable.
     let mut unsettled: BTreeMap<u64, Option<Packet>> = BTreeMap::new();
@@ -68,7 +67,7 @@ pub(super) async fn run_subscription(call: Call<'_>, sink: &mut SubscriptionSink
                     waiting = Some((response, confirmable, delivery));
                 }
             }
-            permit = sender.reserve(), if waiting.is_some() => {
+            permit = sink.reserve(), if waiting.is_some() => {
                 let permit = permit?;
                 if let Some((response, confirmable, delivery)) = waiting.take() {
                     unsettled.insert(next_number, confirmable);

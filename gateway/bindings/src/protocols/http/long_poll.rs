@@ -37,7 +37,6 @@ async fn poll(call: Call<'_>, sink: &SubscriptionSink) -> Result<BindingResponse
 
 /// Polls repeatedly until a request fails.
 pub(super) async fn run_subscription(call: Call<'_>, sink: &mut SubscriptionSink) -> Result<Infallible, Failure> {
-    let sender = sink.sender();
     let mut window = AckWindow::new();
     let mut last = None;
     loop {
@@ -66,7 +65,7 @@ pub(super) async fn run_subscription(call: Call<'_>, sink: &mut SubscriptionSink
         let identity = Identity { connection: sink.connection, ..Identity::default() };
         last = Some(response.body.clone());
         let message = InboundMessage { delivery, identity, ..window.put(response.body, response.content_type) };
-        sender.reserve().await?.send(Ok(message));
+        sink.reserve().await?.send(Ok(message));
         sleep_until(started + PERIOD_MIN).await;
     }
 }

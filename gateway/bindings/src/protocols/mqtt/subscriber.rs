@@ -26,7 +26,6 @@ pub(super) async fn run(
     route: Route<'_>,
     sink: &mut SubscriptionSink,
 ) -> Result<Infallible, Failure> {
-    let sender = sink.sender();
     let mut window = AckWindow::new();
     let mut unsettled = AckQueue::default();
     // Each message has the packet ID to acknowledge once it and all earlier messages are settled.
@@ -73,7 +72,7 @@ pub(super) async fn run(
                     _ => {}
                 }
             }
-            permit = sender.reserve(), if !waiting.is_empty() && !window.is_full() => {
+            permit = sink.reserve(), if !waiting.is_empty() && !window.is_full() => {
                 let permit = permit?;
                 if let Some((RoutedMessage { body, content_type, delivery, topic, variables, presence, fault }, id)) = waiting.pop_front() {
                     unsettled.0.push_back((id, false));

@@ -169,12 +169,11 @@ fn secrets(call: Call<'_>) -> Result<(Assignment, Vec<SecretHash>), Failure> {
 
 /// Hands the messages of one route to the subscriber, and tells each request whether its message was accepted.
 async fn forward(mut received: mpsc::Receiver<Post>, sink: &SubscriptionSink) -> Result<Infallible, Failure> {
-    let sender = sink.sender();
     let mut window = AckWindow::reaching_sender();
     let mut waiting = BTreeMap::new();
     let mut next_number = 0_u64;
     loop {
-        let next = async { Ok::<_, Failure>((sender.reserve().await?, received.recv().await)) };
+        let next = async { Ok::<_, Failure>((sink.reserve().await?, received.recv().await)) };
         tokio::select! {
             next = next, if !window.is_full() => {
                 let (permit, post) = next?;
