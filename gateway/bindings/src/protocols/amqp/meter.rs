@@ -30,11 +30,8 @@ use std::{
 pub(super) const PER_MESSAGE_BYTES: usize = 4 * 1024;
 
 /// A shared counter of the bytes that were read but not yet released.
-#[derive(Debug, Clone)]
-pub(super) struct MemoryMeter(Arc<MeterState>);
-
 #[derive(Debug)]
-struct MeterState {
+pub(super) struct MemoryMeter {
     held: AtomicUsize,
     /// The length at which a body is cut off.
     cut_bytes: usize,
@@ -45,11 +42,11 @@ struct MeterState {
 impl MemoryMeter {
     /// Creates a meter that cuts off messages above `message_bytes_max` and pauses reading while at least
     /// `held_bytes_max` bytes are held. The second limit is raised if necessary, so that a single message always fits.
-    pub(super) fn new(message_bytes_max: usize, held_bytes_max: usize) -> Self {
+    pub(super) fn new(message_bytes_max: usize, held_bytes_max: usize) -> Arc<Self> {
         let cut_bytes = message_bytes_max.saturating_add(1);
         let held_bytes_max = held_bytes_max.max(cut_bytes.saturating_add(PER_MESSAGE_BYTES).saturating_add(1));
         let reader = AtomicWaker::new();
-        Self(Arc::new(MeterState { held: AtomicUsize::new(0), cut_bytes, held_bytes_max, reader }))
+        Arc::new(Self { held: AtomicUsize::new(0), cut_bytes, held_bytes_max, reader })
     }
 
     /// Releases the memory of a processed message with the given body length.
@@ -61,8 +58,8 @@ impl MemoryMeter {
     pub(super) fn shrink(&self, bytes: usize) {
         let subtract = |held: usize| Some(held.saturating_sub(bytes));
         // This cannot fail because the closure always returns `Some`.
-        let _ = self.0.held.fetch_update(Ordering::AcqRel, Ordering::Acquire, subtract);
-        self.0.reader.wake();
+        let _ = self.held.fetch_update(Ordering::AcqRel, Ordering::Acquire, subtract);
+        self.reader.wake();
     }
 
     /// Returns `Poll::Ready` once there is capacity to read more.
@@ -70,17 +67,17 @@ impl MemoryMeter {
         if self.has_capacity() {
             return Poll::Ready(());
         }
-        self.0.reader.register(context.waker());
+        self.reader.register(context.waker());
         // Check again in case memory was released before the waker was registered.
         if self.has_capacity() { Poll::Ready(()) } else { Poll::Pending }
     }
 
     fn has_capacity(&self) -> bool {
-        self.0.held.load(Ordering::Acquire) < self.0.held_bytes_max
+        self.held.load(Ordering::Acquire) < self.held_bytes_max
     }
 
     fn hold(&self, bytes: usize) {
-        self.0.held.fetch_add(bytes, Ordering::AcqRel);
+        self.held.fetch_add(bytes, Ordering::AcqRel);
     }
 }
 
@@ -156,7 +153,7 @@ impl FrameScanner {
             return None;
         }
         if let Some(body_size) = content.last_chunk_mut::<8>().filter(|_| needed == CONTENT_HEAD_BYTES) {
-            self.body_room = meter.0.cut_bytes;
+            self.body_room = meter.cut_bytes;
             *body_size = u64::from_be_bytes(*body_size).min(self.body_room as u64).to_be_bytes();
             meter.hold(PER_MESSAGE_BYTES);
         }
@@ -201,7 +198,7 @@ mod tests {
     }
 
     fn held(meter: &MemoryMeter) -> usize {
-        meter.0.held.load(Ordering::Acquire)
+        meter.held.load(Ordering::Acquire)
     }
 
     fn has_capacity(meter: &MemoryMeter) -> bool {

@@ -43,8 +43,9 @@ use lapin::{
     uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo, SASLMechanism},
 };
 use meter::MemoryMeter;
-use std::sync::Mutex;
-use stream::{MeteredStream, SocketlessRuntime, StreamGuard};
+use std::sync::{Arc, Mutex};
+use stream::{MeteredStream, SocketlessRuntime};
+use tokio::sync::oneshot;
 
 /// The maximum frame size. `lapin` allocates a multiple of this as buffers for each connection.
 const FRAME_BYTES_MAX: u32 = 16 * 1024;
@@ -79,7 +80,7 @@ struct Requester {
     /// The name and the consumer of the reply queue, once a request has needed one.
     replies: Option<(ShortString, Consumer)>,
     channel: Channel,
-    meter: MemoryMeter,
+    meter: Arc<MemoryMeter>,
     _client: AmqpConnection,
 }
 
@@ -213,7 +214,8 @@ impl AmqpDestination {
 struct AmqpConnection {
     connection: Connection,
     /// Declared after `connection`, so that the connection can still send its close frame when dropped.
-    _guard: StreamGuard,
+    /// Dropping this aborts the [`MeteredStream`] below the connection.
+    _guard: oneshot::Sender<()>,
 }
 
 impl AmqpConnection {
@@ -222,7 +224,7 @@ impl AmqpConnection {
         admitted: &Admitted,
         exchange: &Exchange,
         destination: &AmqpDestination,
-        meter: MemoryMeter,
+        meter: Arc<MemoryMeter>,
     ) -> Result<Self, Failure> {
         let target = admitted.target();
         let security = &exchange.form.security;

@@ -16,6 +16,7 @@ use std::{
     io,
     net::SocketAddr,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
@@ -24,15 +25,10 @@ use tokio::{
     sync::oneshot,
 };
 
-/// A guard that aborts its [`MeteredStream`] when dropped.
-pub(super) struct StreamGuard(
-    #[expect(dead_code, reason = "only held so that the receiver observes the drop")] oneshot::Sender<()>,
-);
-
 /// A stream that charges incoming AMQP content to a [`MemoryMeter`] and stops reading when the meter is full.
 pub(super) struct MeteredStream {
     transport: Box<dyn Transport>,
-    meter: MemoryMeter,
+    meter: Arc<MemoryMeter>,
     frames: FrameScanner,
     /// The scanned bytes of the last read that `lapin` has not taken yet.
     output: BytesMut,
@@ -41,11 +37,12 @@ pub(super) struct MeteredStream {
 }
 
 impl MeteredStream {
-    pub(super) fn new(transport: Box<dyn Transport>, meter: MemoryMeter) -> (Self, StreamGuard) {
+    /// Creates a stream, and a guard that aborts it when dropped.
+    pub(super) fn new(transport: Box<dyn Transport>, meter: Arc<MemoryMeter>) -> (Self, oneshot::Sender<()>) {
         let (sender, guard) = oneshot::channel();
         let frames = FrameScanner::default();
         let output = BytesMut::new();
-        (Self { transport, meter, frames, output, guard: Some(guard) }, StreamGuard(sender))
+        (Self { transport, meter, frames, output, guard: Some(guard) }, sender)
     }
 
     /// Returns an error once the guard has been dropped.
