@@ -83,7 +83,7 @@ pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM};
 pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosition, Variables, fingerprint};
 pub use ipfs::IpfsContent;
 pub use policy::{Resolve, SystemResolver};
-pub use profile::{CommandDelivery, Corroboration, MessageDelivery, Profile};
+pub use profile::{CommandDelivery, MessageDelivery, Profile};
 pub use protocols::*;
 pub use sampling::{DEADBAND_TERM, HEARTBEAT_TERM, INTERVAL_TERM, READ_BACK_TERM};
 pub use scheme::Scheme;

@@ -26,8 +26,6 @@ pub struct Profile {
     pub messages: MessageDelivery,
     /// The guarantee for writes and invocations.
     pub commands: CommandDelivery,
-    /// The extent to which several gateways can confirm the messages of a subscription.
-    pub corroboration: Corroboration,
     /// The code that speaks the protocol.
     pub(super) binding: &'static dyn Binding,
     pub(crate) schemes: &'static [SchemeSpec],
@@ -104,25 +102,6 @@ impl CommandDelivery {
             Self::Keyed => "sent with an idempotency key",
             Self::Unkeyed => "off by default",
             Self::None => "none",
-        }
-    }
-}
-
-/// The extent to which several gateways can confirm the messages of a subscription.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Corroboration {
-    /// Every gateway receives the same bytes, so a quorum can confirm them. A device can also sign its messages.
-    SameMessages,
-    /// Every gateway samples the device by itself, so a quorum is reliable only for reads on request.
-    OwnSamples,
-}
-
-impl Corroboration {
-    /// Returns the trust levels that subscribed messages can reach.
-    pub const fn describe(self) -> &'static str {
-        match self {
-            Self::SameMessages => "one gateway, a quorum of gateways, or the device's signature",
-            Self::OwnSamples => "one gateway; a quorum for reads on request",
         }
     }
 }

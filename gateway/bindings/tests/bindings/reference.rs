@@ -2,7 +2,7 @@
 use pervade_bindings::{Profile, Scheme};
 use std::{env, fs, path::Path};
 
-const HEADER: &str = "| Protocol | Schemes and default ports | Messages | Commands | Trust levels of messages |\n|---|---|---|---|---|\n";
+const HEADER: &str = "| Protocol | Schemes and default ports | Messages | Commands |\n|---|---|---|---|\n";
 
 #[test]
 fn table_lists_every_binding() {
@@ -11,7 +11,7 @@ fn table_lists_every_binding() {
         let schemes = profile.scheme_names().map(scheme).collect::<Vec<_>>().join(", ");
         let messages = profile.messages.describe();
         let commands = profile.commands.describe();
-        format!("| {} | {schemes} | {messages} | {commands} | {} |\n", profile.name, profile.corroboration.describe())
+        format!("| {} | {schemes} | {messages} | {commands} |\n", profile.name)
     };
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/bindings.md");
     let page = fs::read_to_string(&file).unwrap();

@@ -12,7 +12,7 @@ use crate::{
     exchange::BindingResponse,
     limits,
     policy::Policy,
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     subscription::SubscriptionSink,
     target::{Target, check_encoding},
     thing::{Form, Operation, Security},
@@ -38,7 +38,6 @@ pub(crate) static PROFILE: Profile = Profile {
     name: "AMQP 0-9-1",
     messages: MessageDelivery::Queued,
     commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
     schemes: &[
         SchemeSpec { name: "amqp", default_port: 5672, has_tls: false },
         SchemeSpec { name: "amqps", default_port: 5671, has_tls: true },

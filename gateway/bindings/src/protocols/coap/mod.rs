@@ -15,7 +15,7 @@ use crate::{
     limits,
     policy::Policy,
     polling,
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     sampling::{INTERVAL_TERM, Schedule},
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
@@ -38,7 +38,6 @@ pub(super) static PROFILE: Profile = Profile {
     name: "CoAP",
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
     schemes: &[
         SchemeSpec { name: "coap", default_port: 5683, has_tls: false },
         SchemeSpec { name: "coaps", default_port: 5684, has_tls: true },

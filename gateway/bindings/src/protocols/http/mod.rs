@@ -14,7 +14,7 @@ use crate::{
     exchange::{BindingResponse, Exchange},
     limits,
     policy::{Admitted, Policy},
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     sampling::{INTERVAL_TERM, Schedule},
     subscription::SubscriptionSink,
     target::{Target, check_traversal},
@@ -42,7 +42,6 @@ pub(crate) static PROFILE: Profile = Profile {
     name: "HTTP",
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
     schemes: &[
         SchemeSpec { name: "http", default_port: 80, has_tls: false },
         SchemeSpec { name: "https", default_port: 443, has_tls: true },

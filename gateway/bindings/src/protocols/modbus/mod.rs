@@ -25,7 +25,7 @@ use crate::{
     config::Settings,
     error::{ConfigError, Failure},
     exchange::BindingResponse,
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     sampling::{
         Member, Poller, Pool, ReadBack, Sample, Schedule, after_command, combined, empty_response, members,
         read_response, unless_all_failed,
@@ -50,7 +50,6 @@ pub(super) static PROFILE: Profile = Profile {
     name: "Modbus",
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Unkeyed,
-    corroboration: Corroboration::OwnSamples,
     schemes: &[
         SchemeSpec { name: "modbus+tcp", default_port: 502, has_tls: false },
         SchemeSpec { name: "modbus+rtu+tcp", default_port: 502, has_tls: false },

@@ -15,7 +15,7 @@ use crate::{
     filter::{NameRules, TopicFilter},
     limits,
     policy::Policy,
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     subscription::SubscriptionSink,
     target::{Target, check_encoding},
     thing::{Form, Operation, Security},
@@ -31,7 +31,6 @@ pub(crate) static PROFILE: Profile = Profile {
     name: "MQTT",
     messages: MessageDelivery::Queued,
     commands: CommandDelivery::Keyed,
-    corroboration: Corroboration::SameMessages,
     schemes: &[
         SchemeSpec { name: "mqtt", default_port: 1883, has_tls: false },
         SchemeSpec { name: "mqtts", default_port: 8883, has_tls: true },

@@ -17,7 +17,7 @@ use crate::{
     error::{ConfigError, Failure},
     exchange::BindingResponse,
     policy::Policy,
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     sampling::{
         INTERVAL_TERM, Poller, ReadBack, Reporter, Sample, Schedule, after_command, combined, empty_response, members,
         read_response, until_next,
@@ -47,7 +47,6 @@ pub(super) static PROFILE: Profile = Profile {
     name: "OPC UA",
     messages: MessageDelivery::Latest,
     commands: CommandDelivery::Unkeyed,
-    corroboration: Corroboration::OwnSamples,
     schemes: &[SchemeSpec { name: "opc.tcp", default_port: 4840, has_tls: false }],
     prefix: "uav",
     vocabularies: &["http://opcfoundation.org/UA/WoT-Binding/"],

@@ -28,7 +28,7 @@ use crate::{
     identity::{Identity, MessageId, Variables},
     limits,
     policy::Policy,
-    profile::{CommandDelivery, Corroboration, MessageDelivery, Profile, SchemeSpec},
+    profile::{CommandDelivery, MessageDelivery, Profile, SchemeSpec},
     subscription::{AckWindow, InboundMessage, SubscriptionSink},
     target::{Target, TargetHost},
     thing::{Assignment, Form, Operation, Security},
@@ -51,7 +51,6 @@ pub(super) static PROFILE: Profile = Profile {
     name: "Webhook",
     messages: MessageDelivery::Pushed,
     commands: CommandDelivery::None,
-    corroboration: Corroboration::SameMessages,
     // The port only serves to match allow rules. The operator chooses the one to listen on.
     schemes: &[SchemeSpec { name: "webhook", default_port: 443, has_tls: false }],
     prefix: "pervade",
