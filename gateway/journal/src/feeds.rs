@@ -92,6 +92,20 @@ pub struct LatestValue {
     pub repetition: Repetition,
 }
 
+impl LatestValue {
+    /// Compares the message with the digest of the `previous` one of its topic. `may_be_forgotten` says that a topic
+    /// without such a digest may have had messages nevertheless.
+    pub fn compare(self, previous: Option<u64>, may_be_forgotten: bool) -> DeliveryStatus {
+        match (self.repetition, previous) {
+            (Repetition::New, _) => DeliveryStatus::New,
+            (_, Some(previous)) if previous == self.digest => DeliveryStatus::Duplicate,
+            (_, None) if may_be_forgotten => DeliveryStatus::Uncertain,
+            (Repetition::Retained, Some(_)) => DeliveryStatus::Uncertain,
+            (Repetition::Retained | Repetition::Last, _) => DeliveryStatus::New,
+        }
+    }
+}
+
 /// The changes that one message makes to the state of its subscription.
 #[derive(Debug, Clone, Copy)]
 pub struct FeedUpdate {
@@ -107,10 +121,13 @@ pub struct FeedUpdate {
     pub counter: Option<TelegramCounter>,
 }
 
-/// The result of comparing a message with the last one of its topic.
+/// The relation of a delivery to the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Novelty {
+pub enum DeliveryStatus {
+    /// The journal has not had the message.
     New,
+    /// The message may be new or a duplicate.
     Uncertain,
-    Known,
+    /// The journal has had the message.
+    Duplicate,
 }

@@ -44,7 +44,7 @@ mod writer;
 
 pub use entry::{EntryKind, FleetDevice, JournaledMessage};
 pub use error::JournalError;
-pub use feeds::{FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
+pub use feeds::{DeliveryStatus, FeedId, FeedState, FeedUpdate, LatestValue, Receipt, Repetition};
 pub use private::PrivateBacklog;
 pub use transaction::{Backlog, Page, Row, Table, Transaction};
 

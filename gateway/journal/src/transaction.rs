@@ -3,7 +3,7 @@ use super::{
     EntryKind, JournalError, JournaledMessage, PrivateBacklog,
     checkpoint::Tables,
     entry::{INDEX_BYTES, Origin, charged_bytes, decode_tenant, encode_tenant},
-    feeds::{FeedId, FeedState, FeedUpdate, LATEST_VALUES_MAX, LatestValue, Novelty, Receipt, Repetition},
+    feeds::{DeliveryStatus, FeedId, FeedState, FeedUpdate, LATEST_VALUES_MAX, LatestValue, Receipt},
     keyring::Keyring,
     log::Change,
     private::{MESSAGES_PREFIX, RECEIPT_BYTES, RECEIPTS_PREFIX, SECRETS_PREFIX, messages_of, receipts_of},
@@ -412,22 +412,14 @@ impl<'a> Transaction<'a> {
     }
 
     /// Remembers a message as the last one of its topic, and compares it with the previous one.
-    pub(super) fn replace_latest(&mut self, id: FeedId, latest: LatestValue) -> Result<Novelty, JournalError> {
+    pub(super) fn replace_latest(&mut self, id: FeedId, latest: LatestValue) -> Result<DeliveryStatus, JournalError> {
         let key = id.key(latest.topic);
-        let digest = latest.digest.to_be_bytes();
-        let previous = self.get(LATEST, &key)?;
-        let is_same = previous.as_deref() == Some(&digest);
+        let previous = self.get(LATEST, &key)?.and_then(|bytes| bytes.first_chunk().copied()).map(u64::from_be_bytes);
         let is_untracked = previous.is_none() && self.count(LATEST)? >= LATEST_VALUES_MAX;
-        if !is_same && !is_untracked {
-            self.put(LATEST, &key, &digest)?;
+        if previous != Some(latest.digest) && !is_untracked {
+            self.put(LATEST, &key, &latest.digest.to_be_bytes())?;
         }
-        Ok(match latest.repetition {
-            Repetition::New => Novelty::New,
-            _ if is_same => Novelty::Known,
-            _ if is_untracked => Novelty::Uncertain,
-            Repetition::Retained if previous.is_some() => Novelty::Uncertain,
-            Repetition::Retained | Repetition::Last => Novelty::New,
-        })
+        Ok(latest.compare(previous, is_untracked))
     }
 
     /// Deletes the state of the subscriptions whose last message arrived before `unix_ms`.

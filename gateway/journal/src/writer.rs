@@ -3,7 +3,7 @@ use super::{
     Append, EntryKind, JournalError, JournaledMessage, Page, Shared, Table, Transaction,
     checkpoint::Tables,
     entry::Origin,
-    feeds::Novelty,
+    feeds::DeliveryStatus,
     keyring::Keyring,
     log::Log,
     medium::Medium,
@@ -397,12 +397,12 @@ pub(super) fn store(
     let mut number = counter(transaction, LAST_NUMBER)?;
     let mut private = Vec::new();
     for Append { entry, parts, feed, .. } in appends.iter().map(|queued| &queued.append) {
-        let novelty = match feed.and_then(|feed| Some((feed.id, feed.latest?))) {
+        let status = match feed.and_then(|feed| Some((feed.id, feed.latest?))) {
             Some((id, latest)) => transaction.replace_latest(id, latest)?,
-            None => Novelty::New,
+            None => DeliveryStatus::New,
         };
-        if let Some(entry) = entry.as_ref().filter(|_| novelty != Novelty::Known) {
-            let is_possible_duplicate = entry.is_possible_duplicate || novelty == Novelty::Uncertain;
+        if let Some(entry) = entry.as_ref().filter(|_| status != DeliveryStatus::Duplicate) {
+            let is_possible_duplicate = entry.is_possible_duplicate || status == DeliveryStatus::Uncertain;
             for payload in parts.iter().chain(parts.is_empty().then_some(&entry.payload)).cloned() {
                 let entry = JournaledMessage { is_possible_duplicate, payload, ..entry.clone() };
                 if entry.kind == EntryKind::Private {

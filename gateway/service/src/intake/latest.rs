@@ -1,9 +1,8 @@
 //! Remembers the last message of each topic of a private subscription, for protocols whose messages have no identity.
 //!
 //! The journal does this for public subscriptions. Here the hashes stay in memory, because they would outlive an erasure.
-use super::redelivery::DeliveryStatus;
 use crate::limits::PRIVATE_TOPICS_MAX;
-use pervade_journal::{LatestValue, Repetition};
+use pervade_journal::{DeliveryStatus, LatestValue};
 use schnellru::{ByLength, LruMap};
 
 /// The digest of the last message, by the hash of the topic.
@@ -19,17 +18,11 @@ impl LatestValues {
     }
 
     /// Remembers a message as the last one of its topic, and compares it with the previous one.
-    pub(super) fn replace(&mut self, LatestValue { topic, digest, repetition }: LatestValue) -> DeliveryStatus {
-        let previous = self.digests.peek(&topic).copied();
-        let verdict = match (repetition, previous) {
-            (Repetition::New, _) => DeliveryStatus::New,
-            (_, Some(previous)) if previous == digest => DeliveryStatus::Duplicate,
-            (_, None) if self.is_incomplete => DeliveryStatus::Uncertain,
-            (Repetition::Retained, Some(_)) => DeliveryStatus::Uncertain,
-            (Repetition::Retained | Repetition::Last, _) => DeliveryStatus::New,
-        };
+    pub(super) fn replace(&mut self, latest: LatestValue) -> DeliveryStatus {
+        let previous = self.digests.peek(&latest.topic).copied();
+        let verdict = latest.compare(previous, self.is_incomplete);
         self.is_incomplete |= previous.is_none() && self.digests.len() >= PRIVATE_TOPICS_MAX as usize;
-        self.digests.insert(topic, digest);
+        self.digests.insert(latest.topic, latest.digest);
         verdict
     }
 }

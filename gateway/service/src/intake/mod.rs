@@ -39,10 +39,11 @@ use pervade_bindings::{
 };
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_journal::{
-    Append, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue, Transaction,
+    Append, DeliveryStatus, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue,
+    Transaction,
 };
 use pervade_private_store::Message;
-use redelivery::{Decision, Delivered, DeliveryStatus, Redeliveries};
+use redelivery::{Decision, Delivered, Redeliveries};
 use repeats::{Repeats, own_time_ms};
 use std::{
     collections::BTreeMap,

@@ -3,7 +3,7 @@
 //! A message is only dropped if its identity proves that. A broker also marks a message as redelivered if the first
 //! attempt never arrived, and devices repeat their payloads, so neither the mark nor equal bytes suffice.
 use pervade_bindings::{ConnectionId, Identity, MessageId, QueuePosition, limits::UNSETTLED_MAX};
-use pervade_journal::{FeedState, Receipt, Repetition};
+use pervade_journal::{DeliveryStatus, FeedState, Receipt, Repetition};
 use std::collections::HashSet;
 
 /// The time for which a receipt is kept on a connection without a backlog, in milliseconds. Such a connection fails its
@@ -14,15 +14,6 @@ pub(super) const RECEIPT_MS_MIN: u64 = 120_000;
 pub(super) const PACKET_RECEIPTS_MAX: u64 = 32_000;
 /// The largest step from one packet ID to the next that counts as forward.
 const ID_STEP_MAX: u16 = u16::MAX / 2;
-
-/// The relation of a delivery to the journal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DeliveryStatus {
-    New,
-    /// The message may be new or a duplicate.
-    Uncertain,
-    Duplicate,
-}
 
 /// A delivered message.
 #[derive(Debug, Clone, Copy)]

@@ -1,7 +1,7 @@
 //! Tests of the recognition of redeliveries against models of brokers.
-use super::super::redelivery::{Delivered, DeliveryStatus, PACKET_RECEIPTS_MAX, RECEIPT_MS_MIN, Redeliveries};
+use super::super::redelivery::{Delivered, PACKET_RECEIPTS_MAX, RECEIPT_MS_MIN, Redeliveries};
 use pervade_bindings::{ConnectionId, Identity, MessageId, QueuePosition, limits::UNSETTLED_MAX};
-use pervade_journal::{FeedState, Receipt};
+use pervade_journal::{DeliveryStatus, FeedState, Receipt};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::VecDeque;
 
