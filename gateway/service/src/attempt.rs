@@ -1,6 +1,6 @@
 //! Executes one attempt at a request and converts the device's response into a result for the chain.
 use super::{
-    chain::{Aggregation, BUSY, Chain, ContentRange, PayloadComparison, ThingRequest},
+    chain::{Aggregation, BUSY, Chain, ContentRange, ThingRequest},
     limits::{MAPPING_RETRY_DELAYS, REASON_CHARS_MAX},
     message_cache::CachedMessage,
     ownership::ServedRequest,
@@ -117,9 +117,7 @@ pub(crate) async fn attempt(
         let body = Bytes::copy_from_slice(&response.body);
         let cached = cached.get_or_insert(CachedMessage { body, at_ms: u64::MAX, is_retained: true, feed: None });
         // The chain may have seen this retained value before this process started.
-        if let PayloadComparison::Same { since_ms } =
-            chain.compare(request.mapping_id, request.thing, &response.body).await?
-        {
+        if let Some(since_ms) = chain.known_since_ms(request.mapping_id, request.thing, &response.body).await? {
             cached.at_ms = cached.at_ms.min(since_ms);
         }
     }

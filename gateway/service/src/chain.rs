@@ -68,18 +68,6 @@ fn upgrade_required(method: &'static str) -> GatewayError {
     GatewayError::Node { method, reason: reason.to_owned() }
 }
 
-/// The result of comparing a payload with a thing's latest values on chain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PayloadComparison {
-    /// The payload has no mapping, or the mapping yields no observations.
-    Unreadable,
-    New,
-    /// The chain has had all of the payload's values since `since_ms`, in Unix milliseconds.
-    Same {
-        since_ms: u64,
-    },
-}
-
 /// A client for the chain, which calls the node only for what it has not pushed. It is cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Chain {
@@ -226,19 +214,20 @@ impl Chain {
         Ok(rule.unwrap_or(IThings::enrollmentQuotaOfReturn { quota: 0, prefix: String::new() }))
     }
 
-    /// Compares the observations in a payload with the thing's latest values.
-    pub(crate) async fn compare(
+    /// Returns the Unix time in milliseconds since which a payload's observations have been the thing's latest values.
+    /// Returns `None` if any of them is new, or if there are none.
+    pub(crate) async fn known_since_ms(
         &self,
         mapping: B256,
         thing: B256,
         payload: &[u8],
-    ) -> Result<PayloadComparison, GatewayError> {
+    ) -> Result<Option<u64>, GatewayError> {
         if mapping.is_zero() {
-            return Ok(PayloadComparison::Unreadable);
+            return Ok(None);
         }
         let observations = unless_reverted(self.normalize(mapping, thing, payload).await)?.unwrap_or_default();
         if observations.is_empty() {
-            return Ok(PayloadComparison::Unreadable);
+            return Ok(None);
         }
         let call = ISemantics::mappingOfCall { mappingId: mapping };
         let model = self.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await?.model;
@@ -259,10 +248,10 @@ impl Chain {
                 {
                     since_ms = since_ms.min(latest.timeMs);
                 }
-                _ => return Ok(PayloadComparison::New),
+                _ => return Ok(None),
             }
         }
-        Ok(PayloadComparison::Same { since_ms })
+        Ok(Some(since_ms))
     }
 
     /// Decodes a payload with an on-chain mapping, using [`READ_AT_SECONDS`] as the block time.
