@@ -3,7 +3,7 @@
 use super::{
     chain::ThingRequest,
     job::{Job, JobTime},
-    limits::{ATTEMPTS_RUNNING_MAX, EVICTED_JOBS_MAX, JOBS_MAX, RETRIES_RUNNING_MAX},
+    limits::{EVICTED_JOBS_MAX, JOBS_MAX},
 };
 use alloy_primitives::{Address, U256};
 use pervade_bindings::Tenant;
@@ -96,32 +96,6 @@ fn job_beyond_share(jobs: &Jobs, tenant: Tenant, now: JobTime) -> Option<&Job> {
     candidates.max_by_key(|job| (job.is_evictable(now), job.attempted().is_none()))
 }
 
-/// The number of running attempts.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct AttemptSlots {
-    running_count: usize,
-    /// The running attempts that are retries.
-    retries: usize,
-}
-
-impl AttemptSlots {
-    /// Counts the slots in use, given the number of running attempts and their jobs.
-    pub(super) fn new(running: usize, jobs: &Jobs) -> Self {
-        Self { running_count: running, retries: jobs.values().filter(|job| job.is_retrying()).count() }
-    }
-
-    /// Returns whether there is a free slot for an attempt with this number.
-    pub(super) fn has_capacity(self, attempt: u32) -> bool {
-        self.running_count < ATTEMPTS_RUNNING_MAX && (attempt <= 1 || self.retries < RETRIES_RUNNING_MAX)
-    }
-
-    /// Takes a slot for an attempt with this number.
-    pub(super) fn acquire(&mut self, attempt: u32) {
-        self.running_count = self.running_count.saturating_add(1);
-        self.retries = self.retries.saturating_add(usize::from(attempt > 1));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -201,18 +175,5 @@ mod tests {
             evicted.admit(&mut jobs, of_victim(id), OWN, at(1));
             assert_eq!((held(&jobs), jobs.len()), (half, JOBS_MAX));
         }
-    }
-
-    #[test]
-    fn retries_use_at_most_half_of_slots() {
-        let mut slots = AttemptSlots::new(0, &Jobs::new());
-        while slots.has_capacity(2) {
-            slots.acquire(2);
-        }
-        assert_eq!(slots.running_count, ATTEMPTS_RUNNING_MAX / 2);
-        while slots.has_capacity(1) {
-            slots.acquire(1);
-        }
-        assert_eq!(slots.running_count, ATTEMPTS_RUNNING_MAX);
     }
 }

@@ -30,8 +30,6 @@ pub const PRIVATE_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 pub const PRIVATE_TICK: Duration = Duration::from_millis(100);
 /// The maximum number of requests in progress. Further requests wait on chain.
 pub const JOBS_MAX: usize = 8_192;
-/// The maximum number of concurrent retries, so that unresponsive devices cannot starve new requests.
-pub const RETRIES_RUNNING_MAX: usize = ATTEMPTS_RUNNING_MAX / 2;
 /// The maximum number of evicted requests whose last attempt is remembered, at 40 bytes each.
 pub const EVICTED_JOBS_MAX: usize = 65_536;
 /// The interval between fetching pages of open requests while the job table is full.

@@ -45,7 +45,7 @@ struct TenantUsage {
     /// Whether the tenant must pay for its messages but has no funded allowance.
     is_unpaid: bool,
     attempts: Arc<Semaphore>,
-    /// The slots for retries, which are half of those for attempts.
+    /// The slots for retries. They are half of those for attempts, so that unresponsive devices cannot starve new requests.
     retries: Arc<Semaphore>,
 }
 

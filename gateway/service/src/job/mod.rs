@@ -100,11 +100,6 @@ impl Job {
         self.running
     }
 
-    /// Returns whether a retry is running.
-    pub(crate) fn is_retrying(&self) -> bool {
-        self.running && self.attempted.is_some_and(|window| window > 0)
-    }
-
     /// Returns whether the job needs the responses of other gateways.
     pub(crate) fn needs_responses(&self) -> bool {
         self.request.gateways.len() > 1

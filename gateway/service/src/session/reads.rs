@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     GatewayError,
-    admission::{AttemptSlots, EvictedJobs, Jobs},
+    admission::{EvictedJobs, Jobs},
     aggregation::Report,
     attempt::{AttemptOutcome, attempt},
     chain::{RequestStatus, ThingRequest, is_command},
@@ -192,14 +192,11 @@ impl Reads {
             note_if_held_back(&context.status, usage, id, job.tenant);
         }
         let mut all = Vec::new();
-        let mut slots = AttemptSlots::new(self.running.len(), &self.jobs);
         for (id, job) in &mut self.jobs {
             let tenant = job.tenant;
-            for action in job.actions(now, |attempt| slots.has_capacity(attempt) && usage.may_attempt(tenant, attempt))
-            {
+            for action in job.actions(now, |attempt| usage.may_attempt(tenant, attempt)) {
                 let mut permit = None;
                 if let JobAction::Attempt(attempt) = &action {
-                    slots.acquire(*attempt);
                     permit = usage.start_attempt(tenant, *attempt);
                 }
                 all.push((*id, action, permit));
