@@ -25,6 +25,9 @@ pub(crate) struct Reporter {
 /// A response and the gateway that signed it.
 type SignerResponse<'w> = (&'w Address, &'w GatewayResponse);
 
+/// The responses that agree with each other, by their code and the hash of their result.
+type Groups<'w> = BTreeMap<(u16, B256), Vec<SignerResponse<'w>>>;
+
 /// A report that the chain will accept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Report {
@@ -132,44 +135,15 @@ pub(crate) fn proof<'w>(
 }
 
 fn aggregate_identical(gateways: usize, responses: &Responses, reporter: Reporter) -> AggregationState {
-    let mut groups: BTreeMap<(u16, B256), Vec<SignerResponse<'_>>> = BTreeMap::new();
+    let mut groups = Groups::new();
     for (gateway, response) in responses {
         groups.entry((response.code, response.result_hash())).or_default().push((gateway, response));
     }
-    match largest(&groups, gateways, responses.len()) {
-        LargestGroup::Quorum(group) => unanimous(&select_for_proof(group, quorum_size(gateways), reporter), reporter),
-        LargestGroup::QuorumPossible => AggregationState::Open,
-        LargestGroup::QuorumImpossible => {
-            let all: Vec<&GatewayResponse> = responses.values().collect();
-            AggregationState::Impossible(build_report(&all, NO_QUORUM, Bytes::new(), reporter))
-        }
-    }
-}
-
-enum LargestGroup<'w> {
-    Quorum(Vec<SignerResponse<'w>>),
-    QuorumPossible,
-    QuorumImpossible,
-}
-
-fn largest<'w>(
-    groups: &BTreeMap<(u16, B256), Vec<SignerResponse<'w>>>,
-    gateways: usize,
-    responded: usize,
-) -> LargestGroup<'w> {
-    let group = groups.values().max_by_key(|group| group.len()).cloned().unwrap_or_default();
-    let missing = gateways.saturating_sub(responded);
-    if is_quorum(group.len(), gateways) {
-        LargestGroup::Quorum(group)
-    } else if is_quorum(group.len().saturating_add(missing), gateways) {
-        LargestGroup::QuorumPossible
-    } else {
-        LargestGroup::QuorumImpossible
-    }
+    aggregate_groups(&groups, gateways, reporter, |quorum| unanimous(quorum, reporter))
 }
 
 fn aggregate_median(gateways: usize, responses: &Responses, mapped: bool, reporter: Reporter) -> AggregationState {
-    let mut groups: BTreeMap<(u16, B256), Vec<SignerResponse<'_>>> = BTreeMap::new();
+    let mut groups = Groups::new();
     for (gateway, response) in responses {
         // All numeric results form one group. Skip non-numeric results, which would invalidate the proof.
         let hash = if response.code == 0 { B256::ZERO } else { response.result_hash() };
@@ -177,27 +151,34 @@ fn aggregate_median(gateways: usize, responses: &Responses, mapped: bool, report
             groups.entry((response.code, hash)).or_default().push((gateway, response));
         }
     }
-    let responded = groups.values().map(Vec::len).sum();
-    match largest(&groups, gateways, responded) {
-        LargestGroup::Quorum(group) => {
-            let group = select_for_proof(group, quorum_size(gateways), reporter);
-            if group.iter().any(|response| response.code != 0) {
-                return unanimous(&group, reporter);
-            }
-            match median(&group, mapped) {
-                Some(result) => {
-                    let proof = proof(group.into_iter(), true, reporter.account);
-                    AggregationState::Settled(Report { code: 0, result, proof })
-                }
-                None => AggregationState::Open,
-            }
+    aggregate_groups(&groups, gateways, reporter, |quorum| {
+        if quorum.iter().any(|response| response.code != 0) {
+            return unanimous(quorum, reporter);
         }
-        LargestGroup::QuorumPossible => AggregationState::Open,
-        LargestGroup::QuorumImpossible => {
-            let all: Vec<&GatewayResponse> = groups.values().flatten().map(|(_, response)| *response).collect();
-            AggregationState::Impossible(build_report(&all, NO_QUORUM, Bytes::new(), reporter))
-        }
+        let Some(result) = median(quorum, mapped) else { return AggregationState::Open };
+        let proof = proof(quorum.iter().copied(), true, reporter.account);
+        AggregationState::Settled(Report { code: 0, result, proof })
+    })
+}
+
+/// Passes a quorum of the largest group to `settle`, or else decides whether the missing responses can complete one.
+fn aggregate_groups(
+    groups: &Groups<'_>,
+    gateways: usize,
+    reporter: Reporter,
+    settle: impl FnOnce(&[&GatewayResponse]) -> AggregationState,
+) -> AggregationState {
+    let largest = groups.values().max_by_key(|group| group.len()).cloned().unwrap_or_default();
+    if is_quorum(largest.len(), gateways) {
+        return settle(&select_for_proof(largest, quorum_size(gateways), reporter));
     }
+
+    let all: Vec<&GatewayResponse> = groups.values().flatten().map(|(_, response)| *response).collect();
+    let missing = gateways.saturating_sub(all.len());
+    if is_quorum(largest.len().saturating_add(missing), gateways) {
+        return AggregationState::Open;
+    }
+    AggregationState::Impossible(build_report(&all, NO_QUORUM, Bytes::new(), reporter))
 }
 
 /// Returns the lower median by value. Different encodings of the same value are ordered by their bytes.
