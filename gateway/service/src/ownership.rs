@@ -7,7 +7,6 @@ use crate::{GatewayError, chain::operation_of};
 use alloy_primitives::{Address, B256};
 use pervade_bindings::{Failure, Operation, Principal, Tenant, Tenants};
 use pervade_contracts::IThings;
-use std::sync::Arc;
 
 const SUPERSEDED: &str = "the thing was transferred or registered again after the request was made; make a new request";
 
@@ -19,90 +18,82 @@ pub(crate) struct OwnedThing {
     pub(crate) principal: Result<Principal, Failure>,
 }
 
-/// A resolver from things to tenants.
-#[derive(Debug, Clone)]
-pub(crate) struct Ownership {
-    tenants: Arc<Tenants>,
+/// Returns a thing with its principal, or `None` if it is not registered.
+///
+/// # Errors
+/// Returns an error if a call to the node fails.
+pub(crate) async fn owned_thing(
+    chain: &Chain,
+    tenants: &Tenants,
+    id: B256,
+) -> Result<Option<OwnedThing>, GatewayError> {
+    let registered = chain.thing(id).await?;
+    Ok(registered.map(|registered| OwnedThing { principal: tenants.principal(registered.owner), registered }))
 }
 
-impl Ownership {
-    pub(crate) fn new(tenants: Arc<Tenants>) -> Self {
-        Self { tenants }
-    }
-
-    /// Returns a thing with its principal, or `None` if it is not registered.
-    ///
-    /// # Errors
-    /// Returns an error if a call to the node fails.
-    pub(crate) async fn thing(&self, chain: &Chain, id: B256) -> Result<Option<OwnedThing>, GatewayError> {
-        let registered = chain.thing(id).await?;
-        Ok(registered.map(|registered| OwnedThing { principal: self.tenants.principal(registered.owner), registered }))
-    }
-
-    /// Returns the principal of a request: that of its thing or, for content without a thing, of the requester.
-    ///
-    /// # Errors
-    /// Returns an error if a call to the node fails. The inner error is the reason why the request is not served.
-    pub(crate) async fn request(
-        &self,
-        chain: &Chain,
-        request: &ThingRequest,
-    ) -> Result<Result<ServedRequest, Failure>, GatewayError> {
-        if request.thing.is_zero() {
-            let principal = self.tenants.principal(request.requester);
-            return Ok(principal.map(|principal| ServedRequest {
-                principal,
-                description: String::new(),
-                gateways: Vec::new(),
-            }));
-        }
-        let Some(OwnedThing { registered, principal }) = self.thing(chain, request.thing).await? else {
-            return Ok(Err(Failure::malformed("thing is no longer registered")));
-        };
-        // The current owner has not granted an older request, so it must not even pay for the report of a failure.
-        if registered.generation != request.generation {
-            return Ok(Err(Failure::not_allowed(SUPERSEDED)));
-        }
-        Ok(principal.map(|principal| ServedRequest {
+/// Returns the principal of a request: that of its thing or, for content without a thing, of the requester.
+///
+/// # Errors
+/// Returns an error if a call to the node fails. The inner error is the reason why the request is not served.
+pub(crate) async fn served_request(
+    chain: &Chain,
+    tenants: &Tenants,
+    request: &ThingRequest,
+) -> Result<Result<ServedRequest, Failure>, GatewayError> {
+    if request.thing.is_zero() {
+        let principal = tenants.principal(request.requester);
+        return Ok(principal.map(|principal| ServedRequest {
             principal,
-            description: registered.description,
-            gateways: registered.gateways,
-        }))
+            description: String::new(),
+            gateways: Vec::new(),
+        }));
     }
+    let Some(OwnedThing { registered, principal }) = owned_thing(chain, tenants, request.thing).await? else {
+        return Ok(Err(Failure::malformed("thing is no longer registered")));
+    };
+    // The current owner has not granted an older request, so it must not even pay for the report of a failure.
+    if registered.generation != request.generation {
+        return Ok(Err(Failure::not_allowed(SUPERSEDED)));
+    }
+    Ok(principal.map(|principal| ServedRequest {
+        principal,
+        description: registered.description,
+        gateways: registered.gateways,
+    }))
+}
 
-    /// Checks, just before an attempt, that a request that was admitted for `tenant` may still use its access.
-    ///
-    /// The thing may have been transferred, or the grant withdrawn, since the request was created.
-    ///
-    /// # Errors
-    /// Returns an error if a call to the node fails. The inner error is the failure to report.
-    pub(crate) async fn authorize(
-        &self,
-        chain: &Chain,
-        request: &ThingRequest,
-        tenant: Tenant,
-    ) -> Result<Result<ServedRequest, Failure>, GatewayError> {
-        let served = match self.request(chain, request).await? {
-            Ok(served) => served,
-            Err(failure) => return Ok(Err(failure)),
-        };
-        let owner = served.principal.owner;
-        let requester = request.requester;
-        if served.principal.tenant != tenant {
-            return Ok(Err(Failure::not_allowed(SUPERSEDED)));
-        }
-        // A gateway that the request does not name may already have sent a newer command.
-        if is_command(request) && served.gateways.iter().any(|gateway| !request.gateways.contains(gateway)) {
-            return Ok(Err(Failure::not_allowed(
-                "the thing has a new gateway since the command was issued; issue it again",
-            )));
-        }
-        if tenant != Tenant::Anyone && requester != owner && !has_grant(chain, request).await? {
-            let reason = format!("requester {requester} no longer has a grant; owner {owner} must grant it again");
-            return Ok(Err(Failure::not_allowed(reason)));
-        }
-        Ok(Ok(served))
+/// Checks, just before an attempt, that a request that was admitted for `tenant` may still use its access.
+///
+/// The thing may have been transferred, or the grant withdrawn, since the request was created.
+///
+/// # Errors
+/// Returns an error if a call to the node fails. The inner error is the failure to report.
+pub(crate) async fn authorize(
+    chain: &Chain,
+    tenants: &Tenants,
+    request: &ThingRequest,
+    tenant: Tenant,
+) -> Result<Result<ServedRequest, Failure>, GatewayError> {
+    let served = match served_request(chain, tenants, request).await? {
+        Ok(served) => served,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let owner = served.principal.owner;
+    let requester = request.requester;
+    if served.principal.tenant != tenant {
+        return Ok(Err(Failure::not_allowed(SUPERSEDED)));
     }
+    // A gateway that the request does not name may already have sent a newer command.
+    if is_command(request) && served.gateways.iter().any(|gateway| !request.gateways.contains(gateway)) {
+        return Ok(Err(Failure::not_allowed(
+            "the thing has a new gateway since the command was issued; issue it again",
+        )));
+    }
+    if tenant != Tenant::Anyone && requester != owner && !has_grant(chain, request).await? {
+        let reason = format!("requester {requester} no longer has a grant; owner {owner} must grant it again");
+        return Ok(Err(Failure::not_allowed(reason)));
+    }
+    Ok(Ok(served))
 }
 
 /// A request that the gateway serves.
@@ -138,6 +129,7 @@ mod tests {
         Value, json,
         value::{RawValue, to_raw_value},
     };
+    use std::sync::Arc;
 
     const TENANT: Address = Address::repeat_byte(1);
     const GATEWAY: Address = Address::repeat_byte(2);
@@ -172,7 +164,7 @@ mod tests {
     async fn command_is_not_sent_once_the_thing_has_a_gateway_that_it_does_not_name() {
         let mut config = BindingsConfig::default();
         config.allow_url("mqtt://localhost", &[Tenant::Anyone]).unwrap();
-        let ownership = Ownership::new(Arc::new(Tenants::new(&config)));
+        let tenants = Tenants::new(&config);
         let chain = Chain::open(Arc::new(MockNode(0))).await.unwrap();
         for gateway in [GATEWAY, Address::ZERO] {
             let request = ThingRequest {
@@ -182,7 +174,7 @@ mod tests {
                 gateways: vec![gateway],
                 ..ThingRequest::default()
             };
-            let served = ownership.authorize(&chain, &request, Tenant::Anyone).await.unwrap();
+            let served = authorize(&chain, &tenants, &request, Tenant::Anyone).await.unwrap();
             assert_eq!(served.is_ok(), gateway == GATEWAY);
         }
     }
@@ -192,7 +184,7 @@ mod tests {
         let named = Tenant::Account(TENANT);
         let mut config = BindingsConfig::default();
         config.allow_url("mqtt://localhost", &[named]).unwrap();
-        let ownership = Ownership::new(Arc::new(Tenants::new(&config)));
+        let tenants = Tenants::new(&config);
         for (granted, created, generation, tenant, is_allowed) in [
             (1, EXPIRY, GENERATION, named, true),
             (0b1110, EXPIRY, GENERATION, named, false),
@@ -205,7 +197,7 @@ mod tests {
             let created = U64::from(created);
             let generation = U64::from(generation);
             let request = ThingRequest { thing, created, generation, ..ThingRequest::default() };
-            let served = ownership.authorize(&chain, &request, tenant).await.unwrap();
+            let served = authorize(&chain, &tenants, &request, tenant).await.unwrap();
             assert_eq!(served.is_ok(), is_allowed, "{granted} {created} {generation} {tenant}");
         }
     }

@@ -2,11 +2,11 @@
 use crate::{
     chain::{Chain, ThingRequest},
     error::GatewayError,
-    ownership::{Ownership, ServedRequest},
+    ownership::{ServedRequest, authorize, served_request},
     private::tag_of,
 };
 use alloy_primitives::{B256, keccak256};
-use pervade_bindings::{Failure, Tenant};
+use pervade_bindings::{Failure, Tenant, Tenants};
 use pervade_contracts::{IPrivateStreams, fleet};
 use pervade_private_store::Definition;
 use pervade_rpc_types::PrivateDefinition;
@@ -24,18 +24,18 @@ pub(super) struct DefinitionCache(Arc<Mutex<Option<(B256, Definition)>>>);
 /// Authorizes an attempt. For a `device` of a fleet command, it also narrows `request` to that device.
 pub(super) async fn resolve(
     chain: &Chain,
-    ownership: &Ownership,
+    tenants: &Tenants,
     definitions: &DefinitionCache,
     request: &mut ThingRequest,
     device: Option<B256>,
     tenant: Tenant,
 ) -> Found<ServedRequest> {
-    let Some(device) = device else { return ownership.authorize(chain, request, tenant).await };
+    let Some(device) = device else { return authorize(chain, tenants, request, tenant).await };
     // Devices can share a reply topic, so each needs its own idempotency key.
     request.challenge = keccak256([request.challenge.0, device.0].concat());
     request.max_result_bytes = u32::MAX;
     if request.private {
-        return Ok(match ownership.authorize(chain, request, tenant).await? {
+        return Ok(match authorize(chain, tenants, request, tenant).await? {
             Ok(served) => {
                 let description = definitions.describe(chain, request.thing, device).await?;
                 description.map(|description| ServedRequest { description, ..served })
@@ -45,12 +45,12 @@ pub(super) async fn resolve(
     }
     let generation = chain.thing(device).await?.map(|instance| instance.generation).unwrap_or_default();
     // The request has the generation of the fleet. If that is still current, the instance had the same owner above.
-    if let Err(failure) = ownership.request(chain, request).await? {
+    if let Err(failure) = served_request(chain, tenants, request).await? {
         return Ok(Err(failure));
     }
     request.thing = device;
     request.generation = generation;
-    ownership.authorize(chain, request, tenant).await
+    authorize(chain, tenants, request, tenant).await
 }
 
 impl DefinitionCache {

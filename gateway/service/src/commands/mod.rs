@@ -30,7 +30,6 @@ use super::{
     chain::{Chain, ThingRequest},
     clock::{ChainClock, host_seconds},
     limits::{COMMAND_CLOCK_ERROR_SECONDS, COMMANDS_MAX},
-    ownership::Ownership,
     status::{AttemptFailure, StatusBoard, count_attempt},
     usage::{AttemptPermit, Usage},
 };
@@ -71,7 +70,6 @@ pub(super) struct AttemptContext {
     pub(super) chain: Chain,
     pub(super) clock: ChainClock,
     pub(super) bindings: Arc<Bindings>,
-    pub(super) ownership: Ownership,
     pub(super) status: StatusBoard,
 }
 
@@ -267,7 +265,7 @@ impl Commands {
 
     fn start(&mut self, id: CommandId, number: u32, _permit: AttemptPermit, context: AttemptContext) {
         let Some((request, tenant)) = self.backlog.get(id) else { return };
-        let AttemptContext { chain, clock, bindings, ownership, status } = context;
+        let AttemptContext { chain, clock, bindings, status } = context;
         let device = request::device(id, request).map(|listed| listed.device);
         let definitions = self.definitions.clone();
         let mut request = request.clone();
@@ -287,7 +285,8 @@ impl Commands {
 
         self.running.spawn(async move {
             let work = Box::pin(async {
-                let served = match device::resolve(&chain, &ownership, &definitions, &mut request, device, tenant).await? {
+                let tenants = bindings.tenants();
+                let served = match device::resolve(&chain, tenants, &definitions, &mut request, device, tenant).await? {
                     Ok(served) => served,
                     Err(failure) => return Ok(failure.into()),
                 };

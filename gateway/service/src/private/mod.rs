@@ -13,7 +13,6 @@ pub(crate) use feed::{Duty, PrivateFeed, unwrap_envelope};
 use super::{
     chain::Chain,
     limits::PRIVATE_RECEIPT_EXPIRY,
-    ownership::Ownership,
     publisher::{Hold, PrivateSource},
     status::StatusBoard,
     subscriptions::Lookup,
@@ -21,7 +20,7 @@ use super::{
 use crate::{GatewayError, config::PrivateSettings};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use pervade_bindings::Tenant;
+use pervade_bindings::{Tenant, Tenants};
 use pervade_journal::Journal;
 use pervade_private_store::Definition;
 use pervade_rpc_types::StreamStatus;
@@ -43,7 +42,7 @@ pub(super) struct Context {
     pub(super) chain: Chain,
     pub(super) journal: Journal,
     pub(super) dead_letters: super::dead_letters::DeadLetters,
-    pub(super) ownership: Ownership,
+    pub(super) tenants: Arc<Tenants>,
     pub(super) status: StatusBoard,
     pub(super) settings: PrivateSettings,
     pub(super) looked_up: mpsc::Sender<(B256, Lookup)>,

@@ -4,7 +4,7 @@ use crate::{
     GatewayError,
     chain::{RegisteredThing, TrustLevel},
     limits::{PRIVATE_RETRY_DELAY, PRIVATE_TICK, REASSIGNED_KEPT_MS},
-    ownership::OwnedThing,
+    ownership::{OwnedThing, owned_thing},
     publisher::{Hold, REASSIGNED, cuts},
     status::count_messages,
     subscriptions::Lookup,
@@ -62,7 +62,7 @@ impl StreamTask {
         let context = self.context.clone();
         let stream = self.stream;
         let head_seconds = context.chain.head().await.map_err(Hold::node)?.timestamp.to();
-        let thing = context.ownership.thing(&context.chain, stream).await.map_err(Hold::node)?;
+        let thing = owned_thing(&context.chain, &context.tenants, stream).await.map_err(Hold::node)?;
         if thing.as_ref().is_some_and(|thing| context.journal.awaits_replacement(&thing.registered.gateways)) {
             self.withdraw().await;
             self.report(Some(Hold::node(UNREPLACED)));

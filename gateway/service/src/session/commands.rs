@@ -129,7 +129,6 @@ impl CommandRunner {
             chain: context.chain.clone(),
             clock: context.clock,
             bindings: context.bindings.clone(),
-            ownership: context.ownership.clone(),
             status: context.status.clone(),
         };
         let mut updates = Vec::new();

@@ -5,7 +5,6 @@ use crate::{
     config::ServiceSettings,
     diagnosis::Diagnoser,
     job::JobTime,
-    ownership::Ownership,
     status::StatusBoard,
 };
 use alloy_primitives::Address;
@@ -21,7 +20,6 @@ pub(super) struct SessionContext {
     pub(super) key: PrivateKeySigner,
     pub(super) bindings: Arc<Bindings>,
     pub(super) settings: Arc<ServiceSettings>,
-    pub(super) ownership: Ownership,
     pub(super) journal: Journal,
     pub(super) status: StatusBoard,
     pub(super) chain: Chain,

@@ -13,6 +13,7 @@ use crate::{
     job::JobAction,
     limits::{JOBS_MAX, LIST_INTERVAL, NODE_RETRY},
     message_cache::{CachedMessage, MessageCache},
+    ownership::authorize,
     response::{GatewayResponse, ResponseBody},
     status::{AttemptFailure, count_attempt},
     subscriptions::SubscriptionManager,
@@ -256,7 +257,6 @@ impl Reads {
         let chain = context.chain.clone();
         let bindings = context.bindings.clone();
         let request = job.request.clone();
-        let ownership = context.ownership.clone();
         let tenant = job.tenant;
         let is_plain_read =
             request.input.is_empty() && request.provider.is_none() && !request.aggregation.is_device_signed();
@@ -267,7 +267,7 @@ impl Reads {
         let cached = self.message_cache.lock().get(&property).filter(is_current).cloned();
         self.running.spawn(async move {
             let _permit = permit;
-            let outcome = match ownership.authorize(&chain, &request, tenant).await {
+            let outcome = match authorize(&chain, bindings.tenants(), &request, tenant).await {
                 Ok(Ok(served)) => {
                     Box::pin(attempt(&chain, &bindings, &request, &served, cached, Default::default())).await
                 }

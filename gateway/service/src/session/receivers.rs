@@ -69,7 +69,7 @@ impl Receivers {
             chain: context.chain.clone(),
             journal: context.journal.clone(),
             dead_letters: self.subscriptions.destinations.dead_letters.clone(),
-            ownership: context.ownership.clone(),
+            tenants: context.bindings.tenants().clone(),
             status: context.status.clone(),
             settings: context.settings.private,
             looked_up: self.subscriptions.lookup_sender(),

@@ -15,7 +15,6 @@ use crate::{
     diagnosis::Diagnoser,
     intake::Destinations,
     link::{Link, Mirror},
-    ownership::Ownership,
     subscriptions::SubscriptionManager,
     transactions::Transactions,
 };
@@ -43,12 +42,11 @@ impl ServiceState {
     pub(crate) fn new(gateway: &Gateway) -> Self {
         let Gateway { bindings, settings, journal, status, .. } = gateway;
         journal.set_tenants(settings.tenants.len());
-        let ownership = Ownership::new(bindings.tenants().clone());
         let destinations = Destinations::new(journal.clone(), status.clone());
         let reads = Reads::new(destinations.cache.clone());
         let spending = Spending::new(settings);
         let (subscriptions, looked_up) =
-            SubscriptionManager::new(gateway.account(), bindings.clone(), settings.clone(), ownership, destinations);
+            SubscriptionManager::new(gateway.account(), bindings.clone(), settings.clone(), destinations);
         status.set_tenants(tenant_statuses(&spending.usage, &subscriptions, journal));
         let receivers = Receivers::new(subscriptions, looked_up);
         Self { receivers, fleets: Fleets::default(), reads, commands: CommandRunner::default(), spending }
@@ -85,7 +83,6 @@ impl Connection {
             key: key.clone(),
             bindings: bindings.clone(),
             settings: settings.clone(),
-            ownership: Ownership::new(bindings.tenants().clone()),
             journal: journal.clone(),
             status: status.clone(),
             diagnoser: Diagnoser::start(chain.clone(), status.clone()),

@@ -11,7 +11,7 @@ use super::{
     chain::{Chain, RegisteredThing},
     intake::{Destinations, ReplayOrder},
     limits::{LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, RESUBSCRIBE_DELAY},
-    ownership::{OwnedThing, Ownership},
+    ownership::{OwnedThing, owned_thing},
     private::PrivateFeed,
     status::{StatusBoard, SubscriptionError},
 };
@@ -20,7 +20,7 @@ use alloy_primitives::{Address, B256, keccak256};
 use assignments::{Assignments, StoredThing};
 use mapping::FeedMapping;
 use pervade_bindings::{
-    Assignment, Bindings, DescriptionOrigin, Failure, Operation, Principal, Tenant, Thing, fingerprint,
+    Assignment, Bindings, DescriptionOrigin, Failure, Operation, Principal, Tenant, Tenants, Thing, fingerprint,
 };
 use pervade_contracts::fleet;
 use pervade_journal::{FeedId, JournalError, JournaledMessage};
@@ -126,7 +126,6 @@ pub(crate) struct SubscriptionManager {
     chain: watch::Sender<Option<Chain>>,
     /// The last description version that was assigned.
     last_version: u64,
-    ownership: Ownership,
     /// A token that each scan and refresh holds, and each subscription until its first connection has an outcome.
     in_progress: Arc<()>,
 }
@@ -139,7 +138,6 @@ impl SubscriptionManager {
         own: Address,
         bindings: Arc<Bindings>,
         settings: Arc<ServiceSettings>,
-        ownership: Ownership,
         destinations: Destinations,
     ) -> (Self, LookedUp) {
         let (looked_up, found) = mpsc::channel(LOOKED_UP_MAX);
@@ -156,7 +154,6 @@ impl SubscriptionManager {
             scan: None,
             chain: watch::Sender::default(),
             last_version: 0,
-            ownership,
             in_progress: Arc::default(),
         };
         (subscriptions, found)
@@ -206,7 +203,7 @@ impl SubscriptionManager {
         self.chain.send_replace(Some(chain.clone()));
         let own = self.own;
         let found = self.looked_up.clone();
-        let ownership = self.ownership.clone();
+        let tenants = self.bindings.tenants().clone();
         let mut first: BTreeSet<_> = self.things.keys().chain(&self.assignments.stored).copied().chain(known).collect();
         let mut cursor = None;
         let mut has_more = true;
@@ -221,7 +218,7 @@ impl SubscriptionManager {
             loop {
                 for thing in things {
                     if current.insert(thing) {
-                        look_up(&chain, &ownership, own, thing, &found).await;
+                        look_up(&chain, &tenants, own, thing, &found).await;
                     }
                 }
                 if !has_more {
@@ -248,13 +245,13 @@ impl SubscriptionManager {
             return;
         }
         let found = self.looked_up.clone();
-        let ownership = self.ownership.clone();
+        let tenants = self.bindings.tenants().clone();
         let token = self.in_progress.clone();
         let own = self.own;
         tokio::spawn(async move {
             let _token = token;
             for thing in things {
-                look_up(&chain, &ownership, own, thing, &found).await;
+                look_up(&chain, &tenants, own, thing, &found).await;
             }
         });
     }
@@ -656,20 +653,14 @@ impl SubscriptionManager {
 }
 
 /// Looks up a thing with retries and sends the result to the service.
-async fn look_up(
-    chain: &Chain,
-    ownership: &Ownership,
-    own: Address,
-    thing: B256,
-    found: &mpsc::Sender<(B256, Lookup)>,
-) {
+async fn look_up(chain: &Chain, tenants: &Tenants, own: Address, thing: B256, found: &mpsc::Sender<(B256, Lookup)>) {
     let classify = |thing: Option<OwnedThing>| match thing {
         Some(owned) if owned.registered.private && owned.registered.gateways.contains(&own) => {
             Lookup::Private(owned.principal)
         }
         other => Lookup::Public(other),
     };
-    match with_retries(&LOOKUP_RETRY_DELAYS, || ownership.thing(chain, thing)).await.map(classify) {
+    match with_retries(&LOOKUP_RETRY_DELAYS, || owned_thing(chain, tenants, thing)).await.map(classify) {
         // Sending fails only if the service has stopped.
         Ok(lookup) => drop(found.send((thing, lookup)).await),
         Err(error) => tracing::warn!(%error, %thing, "failed to look up thing"),

@@ -52,14 +52,7 @@ fn subscriptions_of(tenants: &[Tenant]) -> (SubscriptionManager, LookedUp) {
     let mut config = GatewayConfig::default();
     config.bindings.allow_url("mqtt://elsewhere.test", tenants).unwrap();
     let GatewaySetup { bindings, settings } = config.into_setup();
-    let ownership = Ownership::new(bindings.tenants().clone());
-    SubscriptionManager::new(
-        Address::repeat_byte(1),
-        bindings,
-        settings,
-        ownership,
-        destinations(StatusBoard::default()),
-    )
+    SubscriptionManager::new(Address::repeat_byte(1), bindings, settings, destinations(StatusBoard::default()))
 }
 
 #[tokio::test]

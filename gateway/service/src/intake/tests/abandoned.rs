@@ -4,7 +4,7 @@ use crate::{
     GatewayConfig, GatewaySetup,
     chain::{RegisteredThing, TrustLevel},
     intake::{Intake, RETURNED, UNRECORDED},
-    ownership::{OwnedThing, Ownership},
+    ownership::OwnedThing,
     status::StatusBoard,
     subscriptions::{Feed, SubscriptionManager},
 };
@@ -46,8 +46,7 @@ async fn marks(interim: Option<(&str, &str)>, is_saved: bool) -> [bool; 3] {
         OwnedThing { registered, principal: bindings.tenants().principal(Address::ZERO) }
     };
     let to = Destinations::new(journal.clone(), StatusBoard::default());
-    let ownership = Ownership::new(bindings.tenants().clone());
-    let (mut manager, _lookups) = SubscriptionManager::new(Address::ZERO, bindings.clone(), settings, ownership, to);
+    let (mut manager, _lookups) = SubscriptionManager::new(Address::ZERO, bindings.clone(), settings, to);
     publish(&broker, "a");
     manager.set(B256::ZERO, Some(thing("first", "e", "door")));
     manager.save_assignments().await.unwrap();

@@ -3,7 +3,7 @@ use super::{Destinations, payloads, publish, start_broker};
 use crate::{
     GatewayConfig, GatewaySetup,
     chain::{RegisteredThing, TrustLevel},
-    ownership::{OwnedThing, Ownership},
+    ownership::OwnedThing,
     status::StatusBoard,
     subscriptions::SubscriptionManager,
 };
@@ -30,8 +30,7 @@ async fn start_gateway(broker: &Mosquitto, journal: &Journal, payload: &str) -> 
     let registered = RegisteredThing { description, gateways, trust_level, ..Default::default() };
     let thing = OwnedThing { registered, principal: bindings.tenants().principal(Address::ZERO) };
     let to = Destinations::new(journal.clone(), StatusBoard::default());
-    let ownership = Ownership::new(bindings.tenants().clone());
-    let (mut manager, _lookups) = SubscriptionManager::new(Address::ZERO, bindings, settings, ownership, to);
+    let (mut manager, _lookups) = SubscriptionManager::new(Address::ZERO, bindings, settings, to);
     manager.set(B256::ZERO, Some(thing));
     manager.save_assignments().await.unwrap();
     let journaled = async {
