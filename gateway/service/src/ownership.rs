@@ -22,7 +22,7 @@ pub(crate) struct OwnedThing {
 ///
 /// # Errors
 /// Returns an error if a call to the node fails.
-pub(crate) async fn owned_thing(
+pub(crate) async fn look_up_thing(
     chain: &Chain,
     tenants: &Tenants,
     id: B256,
@@ -35,7 +35,7 @@ pub(crate) async fn owned_thing(
 ///
 /// # Errors
 /// Returns an error if a call to the node fails. The inner error is the reason why the request is not served.
-pub(crate) async fn served_request(
+pub(crate) async fn look_up_request(
     chain: &Chain,
     tenants: &Tenants,
     request: &ThingRequest,
@@ -48,7 +48,7 @@ pub(crate) async fn served_request(
             gateways: Vec::new(),
         }));
     }
-    let Some(OwnedThing { registered, principal }) = owned_thing(chain, tenants, request.thing).await? else {
+    let Some(OwnedThing { registered, principal }) = look_up_thing(chain, tenants, request.thing).await? else {
         return Ok(Err(Failure::malformed("thing is no longer registered")));
     };
     // The current owner has not granted an older request, so it must not even pay for the report of a failure.
@@ -74,7 +74,7 @@ pub(crate) async fn authorize(
     request: &ThingRequest,
     tenant: Tenant,
 ) -> Result<Result<ServedRequest, Failure>, GatewayError> {
-    let served = match served_request(chain, tenants, request).await? {
+    let served = match look_up_request(chain, tenants, request).await? {
         Ok(served) => served,
         Err(failure) => return Ok(Err(failure)),
     };

@@ -2,7 +2,7 @@
 use crate::{
     chain::{Chain, ThingRequest},
     error::GatewayError,
-    ownership::{ServedRequest, authorize, served_request},
+    ownership::{ServedRequest, authorize, look_up_request},
     private::tag_of,
 };
 use alloy_primitives::{B256, keccak256};
@@ -45,7 +45,7 @@ pub(super) async fn resolve(
     }
     let generation = chain.thing(device).await?.map(|instance| instance.generation).unwrap_or_default();
     // The request has the generation of the fleet. If that is still current, the instance had the same owner above.
-    if let Err(failure) = served_request(chain, tenants, request).await? {
+    if let Err(failure) = look_up_request(chain, tenants, request).await? {
         return Ok(Err(failure));
     }
     request.thing = device;

@@ -4,7 +4,7 @@ use crate::{
     GatewayError,
     chain::{RegisteredThing, TrustLevel},
     limits::{PRIVATE_RETRY_DELAY, PRIVATE_TICK, REASSIGNED_KEPT_MS},
-    ownership::{OwnedThing, owned_thing},
+    ownership::{OwnedThing, look_up_thing},
     publisher::{Hold, REASSIGNED, cuts},
     status::count_messages,
     subscriptions::Lookup,
@@ -62,7 +62,7 @@ impl StreamTask {
         let context = self.context.clone();
         let stream = self.stream;
         let head_seconds = context.chain.head().await.map_err(Hold::node)?.timestamp.to();
-        let thing = owned_thing(&context.chain, &context.tenants, stream).await.map_err(Hold::node)?;
+        let thing = look_up_thing(&context.chain, &context.tenants, stream).await.map_err(Hold::node)?;
         if thing.as_ref().is_some_and(|thing| context.journal.awaits_replacement(&thing.registered.gateways)) {
             self.withdraw().await;
             self.report(Some(Hold::node(UNREPLACED)));

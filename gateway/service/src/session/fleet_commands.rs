@@ -7,7 +7,7 @@ use crate::{
     chain::ThingsLog,
     commands::{CommandId, Commands, Submission},
     error::GatewayError,
-    ownership::served_request,
+    ownership::look_up_request,
     transactions::Call,
 };
 use alloy_sol_types::{SolCall, SolEvent};
@@ -34,7 +34,7 @@ pub(super) async fn update_devices(
         return Ok(());
     }
     // After a transfer, the transaction would revert at the tenant's expense.
-    if served_request(&context.chain, context.bindings.tenants(), request).await?.is_err() {
+    if look_up_request(&context.chain, context.bindings.tenants(), request).await?.is_err() {
         return Ok(());
     }
     let update = |(id, submission): &(CommandId, Submission)| {

@@ -4,7 +4,7 @@ use crate::{
     GatewayError,
     admission::{Jobs, ServedRequest},
     chain::ThingRequest,
-    ownership::served_request,
+    ownership::look_up_request,
     status::{AttemptFailure, StatusBoard, TenantStatus},
     subscriptions::SubscriptionManager,
     usage::Usage,
@@ -34,7 +34,7 @@ pub(super) async fn served_requests(
             (Some(job), _) => Ok(job.tenant),
             (None, Some(tenant)) => Result::clone(tenant),
             (None, None) => {
-                let found = served_request(&context.chain, context.bindings.tenants(), &request).await?;
+                let found = look_up_request(&context.chain, context.bindings.tenants(), &request).await?;
                 known.entry(key).or_insert(found.map(|served| served.principal.tenant)).clone()
             }
         };

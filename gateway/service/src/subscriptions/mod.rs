@@ -11,7 +11,7 @@ use super::{
     chain::{Chain, RegisteredThing},
     intake::{Destinations, ReplayOrder},
     limits::{LOOKED_UP_MAX, LOOKUP_RETRY_DELAYS, RESUBSCRIBE_DELAY},
-    ownership::{OwnedThing, owned_thing},
+    ownership::{OwnedThing, look_up_thing},
     private::PrivateFeed,
     status::{StatusBoard, SubscriptionError},
 };
@@ -660,7 +660,7 @@ async fn look_up(chain: &Chain, tenants: &Tenants, own: Address, thing: B256, fo
         }
         other => Lookup::Public(other),
     };
-    match with_retries(&LOOKUP_RETRY_DELAYS, || owned_thing(chain, tenants, thing)).await.map(classify) {
+    match with_retries(&LOOKUP_RETRY_DELAYS, || look_up_thing(chain, tenants, thing)).await.map(classify) {
         // Sending fails only if the service has stopped.
         Ok(lookup) => drop(found.send((thing, lookup)).await),
         Err(error) => tracing::warn!(%error, %thing, "failed to look up thing"),

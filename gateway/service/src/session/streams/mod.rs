@@ -12,7 +12,7 @@ use crate::{
     chain::{ThingsLog, TrustLevel},
     limits::{IDLE, STREAM_LOOKUPS_MAX, STREAM_POLL},
     link::check_not_behind,
-    ownership::{OwnedThing, owned_thing},
+    ownership::{OwnedThing, look_up_thing},
     publisher::{BatchId, Input, Publisher, Route, RouteUpdate, SignedOutcome, Start, Submission, Unrouted},
     subscriptions::SubscriptionManager,
 };
@@ -296,7 +296,7 @@ impl Streams {
         let covers = context.journal.last_number();
         let mut updates = Vec::new();
         for source in sources {
-            let route = route(owned_thing(&context.chain, context.bindings.tenants(), source).await?, context.own);
+            let route = route(look_up_thing(&context.chain, context.bindings.tenants(), source).await?, context.own);
             updates.push(RouteUpdate { source, route, covers });
         }
         let block = context.chain.head_number().await?.to();
