@@ -217,7 +217,6 @@ fn at_exponent(number: I256, exponent: i8, smallest: i8) -> BigInt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::response::ResponseBody;
     use alloy_primitives::U256;
     use alloy_signer_local::PrivateKeySigner;
     use pervade_contracts::SignedResponse;
@@ -230,19 +229,16 @@ mod tests {
         let response = |(number, (code, result)): (u8, &(u16, &[u8]))| {
             let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(number)).unwrap();
             let result = Bytes::copy_from_slice(result);
-            let response = GatewayResponse::sign(
-                &key,
-                Default::default(),
-                ResponseBody {
-                    request: U256::from(9),
-                    request_hash: B256::ZERO,
-                    attempt: 1,
-                    code: *code,
-                    result,
-                    observed_at_ms: u64::from(number),
-                },
-            )
-            .unwrap();
+            let response = GatewayResponse {
+                request: U256::from(9),
+                request_hash: B256::ZERO,
+                attempt: 1,
+                code: *code,
+                result,
+                observed_at_ms: u64::from(number),
+                signature: Bytes::new(),
+            };
+            let response = response.sign(&key, Default::default()).unwrap();
             (key.address(), response)
         };
         (1u8..).zip(entries).map(response).collect()

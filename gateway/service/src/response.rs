@@ -28,17 +28,6 @@ const CODE_MAX: u16 = FailureCode::UnsupportedForm as u16;
 /// The length of all fields before the result.
 const HEAD_BYTES: usize = 1 + 32 + 32 + 4 + 2 + 8 + SIGNATURE_BYTES;
 
-/// The fields of a [`GatewayResponse`] before it is signed.
-#[derive(Debug)]
-pub(crate) struct ResponseBody {
-    pub(crate) request: U256,
-    pub(crate) request_hash: B256,
-    pub(crate) attempt: u32,
-    pub(crate) code: u16,
-    pub(crate) result: Bytes,
-    pub(crate) observed_at_ms: u64,
-}
-
 /// A gateway's signed response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GatewayResponse {
@@ -59,14 +48,10 @@ pub struct GatewayResponse {
 }
 
 impl GatewayResponse {
-    /// Signs a response. Returns `None` if signing fails, which does not happen with an in-memory key.
-    pub(crate) fn sign(key: &PrivateKeySigner, domain: SigningDomain, body: ResponseBody) -> Option<Self> {
-        let ResponseBody { request, request_hash, attempt, code, result, observed_at_ms } = body;
-        let mut response =
-            Self { request, request_hash, attempt, code, result, observed_at_ms, signature: Bytes::new() };
-        let signature = key.sign_hash_sync(&response.digest(domain)).ok()?;
-        response.signature = signature.as_bytes().to_vec().into();
-        Some(response)
+    /// Sets the signature of `key`. Returns `None` if signing fails, which does not happen with an in-memory key.
+    pub(crate) fn sign(self, key: &PrivateKeySigner, domain: SigningDomain) -> Option<Self> {
+        let signature = key.sign_hash_sync(&self.digest(domain)).ok()?;
+        Some(Self { signature: signature.as_bytes().to_vec().into(), ..self })
     }
 
     /// Decodes a response, or returns `None` if the bytes are malformed.
@@ -172,19 +157,16 @@ mod tests {
     }
 
     fn response(result: &[u8]) -> GatewayResponse {
-        GatewayResponse::sign(
-            &key(),
-            DOMAIN,
-            ResponseBody {
-                request: U256::from(5),
-                request_hash: B256::repeat_byte(0xab),
-                attempt: 2,
-                code: 0,
-                result: Bytes::copy_from_slice(result),
-                observed_at_ms: 1_700_000_000_123,
-            },
-        )
-        .unwrap()
+        let response = GatewayResponse {
+            request: U256::from(5),
+            request_hash: B256::repeat_byte(0xab),
+            attempt: 2,
+            code: 0,
+            result: Bytes::copy_from_slice(result),
+            observed_at_ms: 1_700_000_000_123,
+            signature: Bytes::new(),
+        };
+        response.sign(&key(), DOMAIN).unwrap()
     }
 
     #[test]

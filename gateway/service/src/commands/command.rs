@@ -3,7 +3,7 @@ use crate::{
     aggregation::{Report, proof},
     chain::ThingRequest,
     limits::{COMMAND_LEASE, COMMAND_RETRY_DELAY, COMMAND_RETRY_DELAY_MAX, COMMAND_TRANSIT_MAX},
-    response::{GatewayResponse, ResponseBody},
+    response::GatewayResponse,
 };
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
@@ -106,15 +106,16 @@ impl CommandVerdict {
         let needs_others = request.aggregation.is_device_signed() && request.gateways.len() > 1;
         let request_hash = request.request_hash;
         let request = request.request_id;
-        let response = if !signature.is_empty() {
-            GatewayResponse { request, request_hash, attempt: 0, code, result, observed_at_ms, signature }
-        } else if needs_others {
-            return None;
-        } else {
+        let mut response =
+            GatewayResponse { request, request_hash, attempt: 0, code, result, observed_at_ms, signature };
+        // The gateway signs an outcome that the device has not signed.
+        if response.signature.is_empty() {
+            if needs_others {
+                return None;
+            }
             let observed_at_ms = if observed_at_ms == 0 { now_ms } else { observed_at_ms.min(now_ms) };
-            let body = ResponseBody { request, request_hash, attempt: 1, code, result, observed_at_ms };
-            GatewayResponse::sign(key, domain, body)?
-        };
+            response = GatewayResponse { attempt: 1, observed_at_ms, ..response }.sign(key, domain)?;
+        }
         Some(Report { code, proof: proof([&response].into_iter(), false, key.address()), result: response.result })
     }
 }

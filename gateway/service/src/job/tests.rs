@@ -1,5 +1,5 @@
 use super::*;
-use crate::{chain::Aggregation, response::ResponseBody};
+use crate::chain::Aggregation;
 use alloy_primitives::{B256, U64, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_rpc_types::RequestOperation;
@@ -61,18 +61,16 @@ impl GatewayGroup {
         let key = self.keys[gateway].clone();
         let id = self.jobs[gateway].request.request_id;
         self.jobs[gateway].attempt_done(attempt, outcome, |code, result| {
-            GatewayResponse::sign(
-                &key,
-                Default::default(),
-                ResponseBody {
-                    request: id,
-                    request_hash: B256::ZERO,
-                    attempt,
-                    code,
-                    result,
-                    observed_at_ms: u64::from(attempt),
-                },
-            )
+            let response = GatewayResponse {
+                request: id,
+                request_hash: B256::ZERO,
+                attempt,
+                code,
+                result,
+                observed_at_ms: u64::from(attempt),
+                signature: Bytes::new(),
+            };
+            response.sign(&key, Default::default())
         });
     }
 
@@ -218,8 +216,16 @@ fn repeats_read_after_rejected_reports() {
     let mut group = GatewayGroup::new(Aggregation::Gateway, 16, 2);
     let request = U256::from(11);
     let result = Bytes::from_static(b"made up");
-    let response = ResponseBody { request, request_hash: B256::ZERO, attempt: 1, code: 0, result, observed_at_ms: 7 };
-    let response = GatewayResponse::sign(&group.keys[0], Default::default(), response).unwrap();
+    let response = GatewayResponse {
+        request,
+        request_hash: B256::ZERO,
+        attempt: 1,
+        code: 0,
+        result,
+        observed_at_ms: 7,
+        signature: Bytes::new(),
+    };
+    let response = response.sign(&group.keys[0], Default::default()).unwrap();
     group.broadcast(0, &response);
     let mut all = (0..40_000).step_by(5).flat_map(|seconds| group.attempts(seconds));
     assert!(all.any(|(gateway, _)| gateway == 1));
@@ -373,19 +379,16 @@ fn ignores_unassigned_gateways_invalid_attempts_and_stale_responses() {
     let mut group = GatewayGroup::new(Aggregation::Gateway, 2, 2);
     let outsider = PrivateKeySigner::from_bytes(&B256::repeat_byte(9)).unwrap();
     let response = |key: &PrivateKeySigner, attempt, bytes: &'static [u8]| {
-        GatewayResponse::sign(
-            key,
-            Default::default(),
-            ResponseBody {
-                request: U256::from(11),
-                request_hash: B256::ZERO,
-                attempt,
-                code: 0,
-                result: Bytes::from_static(bytes),
-                observed_at_ms: 7,
-            },
-        )
-        .unwrap()
+        let response = GatewayResponse {
+            request: U256::from(11),
+            request_hash: B256::ZERO,
+            attempt,
+            code: 0,
+            result: Bytes::from_static(bytes),
+            observed_at_ms: 7,
+            signature: Bytes::new(),
+        };
+        response.sign(key, Default::default()).unwrap()
     };
     let own = group.keys[0].clone();
     let other = group.keys[1].clone();

@@ -14,7 +14,7 @@ use crate::{
     limits::{JOBS_MAX, LIST_INTERVAL, NODE_RETRY},
     message_cache::{CachedMessage, MessageCache},
     ownership::authorize,
-    response::{GatewayResponse, ResponseBody},
+    response::GatewayResponse,
     status::{AttemptFailure, count_attempt},
     subscriptions::SubscriptionManager,
     usage::AttemptPermit,
@@ -336,11 +336,16 @@ impl Reads {
 
         let request_hash = job.request.request_hash;
         job.attempt_done(attempt, &outcome, |code, result| {
-            GatewayResponse::sign(
-                &context.key,
-                context.chain.domain,
-                ResponseBody { request, request_hash, attempt, code, result, observed_at_ms },
-            )
+            let response = GatewayResponse {
+                request,
+                request_hash,
+                attempt,
+                code,
+                result,
+                observed_at_ms,
+                signature: Bytes::new(),
+            };
+            response.sign(&context.key, context.chain.domain)
         });
     }
 }
