@@ -9,7 +9,7 @@ use clap::Args;
 use pervade_chainspec::NodeId;
 use pervade_contracts::IGovernance::Member;
 use pervade_node::config::Period;
-use pervade_rpc_types::{ClusterStatus, JoinStatus, NodeStatus, ProtocolStatus, ValidatorStatus};
+use pervade_rpc_types::{ClusterStatus, GatewayContact, JoinStatus, NodeStatus, ProtocolStatus, ValidatorStatus};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{
@@ -47,7 +47,7 @@ struct OpenProposal {
 /// Returns an error if the node does not respond or is not ready in time.
 pub fn run(args: &StatusArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
-    let (mut response, proposals, members) = super::block_on(async {
+    let (mut response, proposals, members, gateways) = super::block_on(async {
         if let Some(time) = args.wait {
             wait(&node, time.0).await?;
         }
@@ -55,7 +55,10 @@ pub fn run(args: &StatusArgs) -> Result<(), CliError> {
         // Ignore errors, because the chain may have no governance and the node may not serve `eth`.
         let pending = governance::pending(&node).await.unwrap_or_default();
         let proposals: Vec<_> = pending.into_iter().map(|(number, summary)| OpenProposal { number, summary }).collect();
-        Ok::<_, CliError>((response, proposals, governance::all_members(&node).await.unwrap_or_default()))
+        let members = governance::all_members(&node).await.unwrap_or_default();
+        // Ignore errors, because the caller may lack the role and the node may be downloading a snapshot.
+        let gateways: Vec<GatewayContact> = node.call("pervade_getGateways", json!([])).await.unwrap_or_default();
+        Ok::<_, CliError>((response, proposals, members, gateways))
     })??;
     let status = NodeStatus::deserialize(&response).map_err(|error| node.error(format!("invalid status: {error}")))?;
     if args.json {
@@ -65,6 +68,7 @@ pub fn run(args: &StatusArgs) -> Result<(), CliError> {
     } else {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs());
         print!("{}", describe(&status, &proposals, &members, now));
+        print!("{}", describe_gateways(&gateways));
     }
     Ok(())
 }
@@ -180,6 +184,19 @@ fn describe(status: &NodeStatus, proposals: &[OpenProposal], members: &[Member],
         let _ = writeln!(out, "  {}  block {}{ping}{ready}{name}", peer.peer_id, peer.head);
     }
     out
+}
+
+/// Formats the problems that block the connected gateways.
+fn describe_gateways(gateways: &[GatewayContact]) -> String {
+    let mut lines = Vec::new();
+    for GatewayContact { connected, status, .. } in gateways {
+        if *connected && !status.problem.is_empty() {
+            // Any gateway can report any text, so it must not control the terminal.
+            let problem = status.problem.replace(char::is_control, " ");
+            lines.push(("gateway", format!("{}: {problem}", status.account)));
+        }
+    }
+    align(&lines)
 }
 
 /// Describes the expulsion of the member that runs this node, if there is one.

@@ -49,6 +49,9 @@ pub struct Head {
     pub balance: U256,
     /// The [payers](crate::Hello::payers) that have no funded allowance.
     pub unpaid: Vec<Address>,
+    /// Whether the account has a member but may not send transactions, typically because it is revoked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_barred: bool,
 }
 
 /// A log of the Things or Semantics precompile.

@@ -4,7 +4,7 @@ use super::{
     rejections::{Origin, count_rejection},
     sources::Sources,
 };
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use pervade_bindings::Tenant;
@@ -12,24 +12,54 @@ use pervade_journal::Journal;
 pub use pervade_rpc_types::{
     AttemptFailure, GatewayStatus, JournalStatus, MessageRejection, SubscriptionError, TenantStatus, WaitingDevice,
 };
-use std::{sync::Arc, time::UNIX_EPOCH};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::UNIX_EPOCH,
+};
 
 /// A shared handle to the gateway's status. It is cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct StatusBoard(Arc<Mutex<GatewayStatus>>, Sources);
+pub struct StatusBoard {
+    status: Arc<Mutex<GatewayStatus>>,
+    sources: Sources,
+    /// Whether the chain refuses the account's transactions.
+    is_barred: Arc<AtomicBool>,
+}
 
 impl StatusBoard {
     /// Returns a snapshot of the status.
     pub fn get(&self) -> GatewayStatus {
-        GatewayStatus { sources: self.1.list(), ..self.0.lock().clone() }
+        let mut status = GatewayStatus { sources: self.sources.list(), ..self.status.lock().clone() };
+        // This hides any other problem. A rotation empties the old account, but new funds would not help it.
+        if self.is_barred.load(Ordering::Relaxed) {
+            status.problem = describe_barred(status.account);
+        }
+        status
+    }
+
+    /// Records whether the chain refuses the account's transactions, and logs a change.
+    pub(crate) fn set_barred(&self, is_barred: bool) {
+        gauge!("pervade_gateway_barred").set(u8::from(is_barred));
+        if self.is_barred.swap(is_barred, Ordering::Relaxed) == is_barred {
+            return;
+        }
+        let account = self.status.lock().account;
+        if is_barred {
+            tracing::error!(reason = describe_barred(account), "gateway cannot publish");
+        } else {
+            tracing::info!(%account, "gateway account may send transactions again");
+        }
     }
 
     pub(super) fn sources(&self) -> &Sources {
-        &self.1
+        &self.sources
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut GatewayStatus)) {
-        let mut status = self.0.lock();
+        let mut status = self.status.lock();
         change(&mut status);
         gauge!("pervade_gateway_open_requests").set(status.open_requests as f64);
         gauge!("pervade_gateway_attempts_running").set(status.attempts as f64);
@@ -41,7 +71,7 @@ impl StatusBoard {
 
     /// Replaces the status of the tenants. The gauges of a tenant that no longer exists are set to zero.
     pub(crate) fn set_tenants(&self, tenants: Vec<TenantStatus>) {
-        let mut status = self.0.lock();
+        let mut status = self.status.lock();
         if status.tenants != tenants {
             let is_gone = |known: &&TenantStatus| tenants.iter().all(|tenant| tenant.account != known.account);
             for gone in status.tenants.iter().filter(is_gone) {
@@ -55,7 +85,7 @@ impl StatusBoard {
     /// Records a subscription error, replacing any earlier one for the same affordance.
     pub(crate) fn set_subscription_error(&self, error: SubscriptionError) {
         self.clear_subscription_errors(error.thing, Some(&error.affordance));
-        let mut status = self.0.lock();
+        let mut status = self.status.lock();
         status.subscription_errors.push_front(error);
         status.subscription_errors.truncate(REJECTIONS_SHOWN_MAX);
     }
@@ -64,12 +94,12 @@ impl StatusBoard {
     pub(crate) fn clear_subscription_errors(&self, thing: B256, affordance: Option<&str>) {
         let is_match =
             |known: &SubscriptionError| known.thing == thing && affordance.is_none_or(|name| name == known.affordance);
-        self.0.lock().subscription_errors.retain(|known| !is_match(known));
+        self.status.lock().subscription_errors.retain(|known| !is_match(known));
     }
 
     /// Changes the counts of a thing or fleet.
     pub(crate) fn count(&self, source: B256, change: impl FnOnce(&mut pervade_rpc_types::IntakeStatus)) {
-        change(self.0.lock().intake.entry(source).or_default());
+        change(self.status.lock().intake.entry(source).or_default());
     }
 
     /// Counts a message. `problem` is empty unless it has failed.
@@ -83,12 +113,12 @@ impl StatusBoard {
 
     /// Forgets the counts of a thing or fleet that has no subscriptions, unless it has dead letters.
     pub(crate) fn forget_counts(&self, source: B256) {
-        self.0.lock().intake.retain(|thing, counts| *thing != source || counts.dead_letters > 0);
+        self.status.lock().intake.retain(|thing, counts| *thing != source || counts.dead_letters > 0);
     }
 
     /// Lists a device as waiting for enrollment.
     pub(crate) fn add_waiting(&self, thing: B256, mut device: WaitingDevice) {
-        let waiting = &mut self.0.lock().waiting;
+        let waiting = &mut self.status.lock().waiting;
         if waiting.is_empty() {
             tracing::warn!(id = device.id, "device is not enrolled; run `pervade thing show` to list waiting devices");
         }
@@ -102,11 +132,11 @@ impl StatusBoard {
     }
 
     pub(crate) fn enrolled(&self, thing: B256) {
-        self.0.lock().waiting.remove(&thing);
+        self.status.lock().waiting.remove(&thing);
     }
 
     pub(crate) fn failed(&self, failure: AttemptFailure) {
-        let mut status = self.0.lock();
+        let mut status = self.status.lock();
         status.failures.push_front(failure);
         status.failures.truncate(FAILURES_SHOWN_MAX);
     }
@@ -155,6 +185,13 @@ impl StatusBoard {
     }
 }
 
+fn describe_barred(account: Address) -> String {
+    format!(
+        "the account {account} is revoked, or its member is expelled or may not send transactions; if the key is \
+         revoked, restore gateway.json from a backup made after its last rotation, or run `pervade member rotate gateway`"
+    )
+}
+
 fn record_tenant(status: &TenantStatus) {
     let labels = [("tenant", status.account.map_or(Tenant::Anyone, Tenant::Account).to_string())];
     gauge!("pervade_gateway_tenant_gas_used", &labels).set(status.gas_used as f64);
@@ -177,6 +214,7 @@ pub fn describe_metrics() {
     describe_counter!("pervade_gateway_node_calls_total", "Calls to the node whose reply was awaited, by method");
     describe_gauge!("pervade_gateway_messages_waiting", "Device messages that are not on chain yet");
     describe_gauge!("pervade_gateway_unfunded", "1 if the account could not pay for the last transaction, else 0");
+    describe_gauge!("pervade_gateway_barred", "1 if the account is revoked or may not send transactions, else 0");
     describe_gauge!("pervade_gateway_tenant_gas_used", "Gas charged to the tenant in the current period");
     describe_gauge!("pervade_gateway_tenant_gas_budget", "The tenant's gas budget for one period");
     describe_gauge!("pervade_gateway_tenant_exhausted", "1 if the tenant has used its gas budget, else 0");

@@ -123,7 +123,9 @@ impl Feed {
             scan.update = Update { has_gap: true, invalidates: true, ..Update::default() };
         }
         scan.share(&mut self.shared)?;
-        let has_same_account = previous.is_some_and(|old| old.balance == head.balance && old.unpaid == head.unpaid);
+        let has_same_account = previous.is_some_and(|old| {
+            old.balance == head.balance && old.unpaid == head.unpaid && old.is_barred == head.is_barred
+        });
         let update = Update { head, ..scan.update };
         let is_empty = update.logs.is_empty() && update.batches.is_empty() && update.receipts.is_empty();
         let is_news = update.invalidates || !is_empty || !has_same_account;
@@ -155,7 +157,9 @@ impl Scan<'_> {
         }
         let (nonce, balance) = self.view.account(&gateway)?.map(|own| (own.nonce, own.balance)).unwrap_or_default();
         let Header { number, timestamp, base_fee_per_gas, nonce: header_nonce, .. } = *self.header;
-        Ok(Head { number, timestamp, base_fee: base_fee_per_gas.unwrap_or(0), header_nonce, nonce, balance, unpaid })
+        let base_fee = base_fee_per_gas.unwrap_or(0);
+        let is_barred = governance::is_barred(self.api.spec(), self.view, gateway, number + 1)?;
+        Ok(Head { number, timestamp, base_fee, header_nonce, nonce, balance, unpaid, is_barred })
     }
 
     /// Adds the blocks after `previous`. Returns `false` if they do not fit or are no longer stored.

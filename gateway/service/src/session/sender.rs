@@ -90,9 +90,10 @@ pub(super) struct TransactionSender {
 }
 
 impl TransactionSender {
-    /// Takes the account's balance and the tenants' allowances from a new block.
+    /// Takes the account's balance and permission, and the tenants' allowances, from a new block.
     pub(super) fn see_account(&mut self, context: &SessionContext, head: &Head) {
         context.status.update(|status| status.balance = head.balance);
+        context.status.set_barred(head.is_barred);
         self.transactions.set_balance(head.balance);
         self.spending.usage.set_unpaid(&head.unpaid);
     }

@@ -1,7 +1,11 @@
 //! The stages that happen in gateways.
 use super::{PathBuilder, problem, thing::Device};
+use crate::{HistoryError, HistoryStores};
 use alloy_primitives::Address;
-use pervade_rpc_types::{GatewayStatus, IntakeStatus, MessageRejection, SourceState, StageProblem, TrustLevel};
+use pervade_evm_ext::governance;
+use pervade_rpc_types::{
+    GatewayContact, GatewayStatus, IntakeStatus, MessageRejection, SourceState, StageProblem, TrustLevel,
+};
 
 /// The maximum number of a gateway's rejections that become notes.
 const REJECTIONS_MAX: usize = 4;
@@ -14,17 +18,33 @@ pub(super) fn connect(
     owner: Address,
     has_worked: bool,
     check: impl Fn(&GatewayStatus) -> Option<StageProblem>,
-) -> Vec<GatewayStatus> {
+) -> Result<Vec<GatewayStatus>, HistoryError> {
     let contacts = (path.contacts)();
     let mut statuses = Vec::new();
     let mut problems = Vec::new();
     let mut unknown = Vec::new();
     for gateway in gateways {
+        if is_barred(path.stores, *gateway)? {
+            problems.extend(problem(
+                format!("gateway {gateway} is revoked, or its member is expelled or may not send transactions"),
+                "replace a revoked key with `pervade member rotate gateway`, or move to another gateway with `pervade \
+                 gateway replace`",
+            ));
+            continue;
+        }
         match contacts.iter().find(|contact| contact.status.account == *gateway) {
-            None => unknown.extend(problem(
-                format!("gateway {gateway} has not contacted this node"),
-                "start it, assign another with `pervade thing add --gateway`, or ask the node that it uses",
-            )),
+            None => match outdated_key(path.stores, &contacts, *gateway)? {
+                Some(old) => problems.extend(problem(
+                    format!(
+                        "gateway {gateway} has not contacted this node, but its member's revoked gateway {old} has"
+                    ),
+                    "restore gateway.json from a backup made after its last rotation, or stop the revoked gateway",
+                )),
+                None => unknown.extend(problem(
+                    format!("gateway {gateway} has not contacted this node"),
+                    "start it, assign another with `pervade thing add --gateway`, or ask the node that it uses",
+                )),
+            },
             Some(contact) if !contact.connected => problems.extend(problem(
                 format!("gateway {gateway} has lost its connection to this node"),
                 "check that it is running and can reach the node",
@@ -56,7 +76,35 @@ pub(super) fn connect(
         format!("of {} gateways", gateways.len()),
         failure,
     );
-    statuses
+    Ok(statuses)
+}
+
+fn is_barred(stores: &HistoryStores, account: Address) -> Result<bool, HistoryError> {
+    let view = stores.storage().latest_view();
+    Ok(governance::is_barred(stores.spec(), &view, account, view.number() + 1)?)
+}
+
+fn member_of(stores: &HistoryStores, account: Address) -> Result<Option<u32>, HistoryError> {
+    let view = stores.storage().latest_view();
+    let (_, member) = governance::permissions_and_member(stores.spec(), &view, account, view.number() + 1)?;
+    Ok(member)
+}
+
+/// Returns a revoked account of a gateway's member that is connected to this node. The gateway then probably runs with
+/// that key, as after the restore of a backup from before a rotation.
+fn outdated_key(
+    stores: &HistoryStores,
+    contacts: &[GatewayContact],
+    gateway: Address,
+) -> Result<Option<Address>, HistoryError> {
+    let member = member_of(stores, gateway)?;
+    for contact in contacts.iter().filter(|contact| contact.connected) {
+        let account = contact.status.account;
+        if is_barred(stores, account)? && member_of(stores, account)? == member {
+            return Ok(Some(account));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the reason why a gateway sends no transactions for an owner.
@@ -83,10 +131,11 @@ pub(super) struct Reports(Vec<GatewayStatus>);
 
 impl Reports {
     /// Adds the stages `connected` and `received`.
-    pub(super) fn gather(path: &mut PathBuilder<'_>, device: &Device) -> Self {
+    pub(super) fn gather(path: &mut PathBuilder<'_>, device: &Device) -> Result<Self, HistoryError> {
         let thing = &device.thing;
-        let reports =
-            Self(connect(path, &thing.gateways, thing.owner, device.has_data(), |status| unsubscribed(status, device)));
+        let reports = Self(connect(path, &thing.gateways, thing.owner, device.has_data(), |status| {
+            unsubscribed(status, device)
+        })?);
         let received = reports.counts(device).map(|counts| counts.received);
         let failure = if thing.offline {
             problem("the broker has reported the device as offline", "check its power and its network")
@@ -123,7 +172,7 @@ impl Reports {
                 }
             }
         }
-        reports
+        Ok(reports)
     }
 
     /// Returns the counts of the gateway that has received the most.

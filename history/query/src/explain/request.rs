@@ -21,7 +21,7 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
     let is_open = matches!(status, RequestStatus::Pending | RequestStatus::Queued);
     let is_reported = !is_open && !matches!(status, RequestStatus::Expired | RequestStatus::Canceled);
 
-    let reports = gateways::connect(path, &request.gateways, owner, is_reported, |_| None);
+    let reports = gateways::connect(path, &request.gateways, owner, is_reported, |_| None)?;
     // The present state of the gateways has no bearing on a request that they have settled.
     if let Some(connected) = path.found.stages.last_mut().filter(|_| is_reported) {
         connected.problem = None;

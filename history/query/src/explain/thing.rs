@@ -97,7 +97,7 @@ impl Device {
             path.note("the device signs its messages, and no gateway of this node subscribes to them");
             Reports::default()
         } else {
-            Reports::gather(path, self)
+            Reports::gather(path, self)?
         };
         let is_raw = !signs && self.mappings.as_ref().is_some_and(BTreeSet::is_empty);
         let mut failure = problem(

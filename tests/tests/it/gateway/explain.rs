@@ -1,8 +1,14 @@
 //! Makes mistakes all along the path, and checks that `pervade explain` names the stage and the cause of each.
-use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
-use pervade_contracts::IThings::{self, Trigger, TriggerKind};
+use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256, utils::parse_ether};
+use eyre::ensure;
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::{
+    IGovernance::{addAccountCall, revokeAccountCall},
+    IThings::{self, Trigger, TriggerKind},
+};
 use pervade_tests::gateway::{
-    BrokerProtocol, CliTestbed, GatewayProcess, SimulatedDevice, allow, gateway_key, now_ms, printed_id, wait_until,
+    AccountClient, BrokerProtocol, CliTestbed, GatewayProcess, SimulatedDevice, allow, gateway_key, now_ms, printed_id,
+    wait_until,
 };
 use serde_json::json;
 use std::{fs, path::Path};
@@ -144,6 +150,42 @@ async fn long_names_each_mistake_at_a_remote_gateway() -> eyre::Result<()> {
     expect("committed", "base fee").await?;
     gateway.kill()?;
     expect("connected", "has lost its connection").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_revoked_key_of_a_remote_gateway_is_reported_everywhere() -> eyre::Result<()> {
+    const REMEDY: &str = "pervade member rotate gateway";
+    let dir = tempfile::tempdir()?;
+    let testbed = &start(dir.path()).await?;
+    let mapping = mapping(dir.path(), "v")?;
+    let account = gateway_key(2).address();
+    // After a rotation, a thing names the new key, which a gateway from an older backup does not have.
+    let successor = gateway_key(3).address();
+    testbed.run(&format!("thing add urn:x:a --mqtt BROKER/a {mapping} --gateway {account}"))?;
+    testbed.run(&format!("thing add urn:x:moved --mqtt BROKER/moved {mapping} --gateway {successor}"))?;
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port());
+    let gateway = GatewayProcess::start(&dir.path().join("remote"), 2, testbed.node.rpc.url(), &config).await?;
+    let page = async |name: &str| -> eyre::Result<String> {
+        Ok(reqwest::get(format!("http://127.0.0.1:{}/{name}", gateway.metrics_port())).await?.text().await?)
+    };
+    let mut admin = AccountClient::new(testbed.node.rpc.url(), pervade_node::dev::validator()?).await?;
+
+    admin.call(GOVERNANCE_ADDRESS, &revokeAccountCall { account }, U256::ZERO).await?;
+    fails(testbed, "urn:x:a", "connected", "is revoked").await?;
+    fails(testbed, "urn:x:moved", "connected", "its member's revoked gateway").await?;
+    wait_until("the node's status to name the remedy", async || Ok(testbed.run("status")?.contains(REMEDY))).await?;
+    ensure!(page("ready").await?.contains(REMEDY));
+    ensure!(page("metrics").await?.contains("pervade_gateway_barred 1"));
+    wait_until("the log to name the remedy", async || Ok(gateway.log().contains(REMEDY))).await?;
+
+    // As a control, all reports end when the account is restored.
+    admin.call(GOVERNANCE_ADDRESS, &addAccountCall { account, consent: Bytes::new() }, U256::ZERO).await?;
+    fails(testbed, "urn:x:a", "received", "no message has arrived").await?;
+    ensure!(!testbed.run("explain urn:x:moved")?.contains("revoked"));
+    wait_until("the node's status to recover", async || Ok(!testbed.run("status")?.contains(REMEDY))).await?;
+    ensure!(!page("ready").await?.contains(REMEDY));
+    ensure!(page("metrics").await?.contains("pervade_gateway_barred 0"));
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

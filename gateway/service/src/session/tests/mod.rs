@@ -262,6 +262,18 @@ async fn message_leaves_the_journal_once_it_is_on_chain() {
 }
 
 #[tokio::test]
+async fn status_names_a_barred_account_instead_of_its_lack_of_funds() {
+    let mut fixture = SessionFixture::new().await;
+    let Session { context, sender, .. } = &mut fixture.session;
+    sender.spending.funds.record_shortage("insufficient funds", &context.status, Instant::now());
+    for (is_barred, remedy) in [(false, "send funds"), (true, "pervade member rotate gateway"), (false, "send funds")] {
+        sender.see_account(context, &pervade_link::Head { is_barred, ..Default::default() });
+        let problem = context.status.get().problem;
+        assert!(problem.contains(remedy), "{problem}");
+    }
+}
+
+#[tokio::test]
 async fn rejects_a_new_message_with_a_used_number_but_not_a_copy() {
     let copy = (1, FIRST, "warm");
     let forgery = (2, ATTACKER, "cold");
