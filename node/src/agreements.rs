@@ -1,5 +1,5 @@
 //! Sets up the agent of agreements (`pervade-agreement-agent`) from the node's settings and data directory.
-use crate::{NodeError, config::NodeConfig, datadir::DataDir, service::Role};
+use crate::{NodeError, config::NodeConfig, datadir::DataDir};
 use alloy_primitives::Address;
 use pervade_agreement_agent::{AgentSettings, AgentSetup, BOOKMARK_FILE, RecordStore};
 use pervade_storage::Storage;
@@ -22,9 +22,7 @@ pub(crate) fn set_up_agent(
     config: &NodeConfig,
     datadir: &DataDir,
     storage: &Storage,
-    role: &Role,
     agent: Option<Address>,
-    gateway: Option<Address>,
 ) -> Result<AgentSetup, NodeError> {
     let parse = |client: &String| {
         client.parse::<Address>().map_err(|_| NodeError::Setting {
@@ -36,12 +34,6 @@ pub(crate) fn set_up_agent(
         clients: config.private.clients.0.iter().map(parse).collect::<Result<_, _>>()?,
         retry_interval: config.private.retry_interval.0,
         held_blocks_max: config.history.agreements,
-        can_validate: matches!(role, Role::Member { key: Some(_) }) || config.signer().is_some(),
-        consensus_key: match role {
-            Role::Member { key: Some(key) } if config.signer().is_none() => Some(key.address()),
-            _ => None,
-        },
-        gateway,
     };
     let retained = config.history.blocks_kept().map(|blocks| blocks.saturating_add(config.history.agreements));
     let records = RecordStore::open(datadir.agreements(), agent, retained)

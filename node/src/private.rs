@@ -55,7 +55,6 @@ impl PrivateSetup {
         datadir: &DataDir,
         storage: &Storage,
         role: &Role,
-        gateway: Option<Address>,
     ) -> Result<Option<Self>, NodeError> {
         if spec.pervade().is_none() {
             return Ok(None);
@@ -76,7 +75,7 @@ impl PrivateSetup {
             gas_budget: private.gas_budget,
         };
 
-        let agreements = set_up_agent(config, datadir, storage, role, account.as_ref().map(Account::address), gateway)?;
+        let agreements = set_up_agent(config, datadir, storage, account.as_ref().map(Account::address))?;
         let mut agent_accounts = Vec::from_iter(account.clone());
         if let Role::Member { key: Some(key) } = role {
             agent_accounts.push(Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())?);
@@ -117,6 +116,7 @@ impl PrivateSetup {
             settings: self.settings,
             account: self.account,
             agent_accounts: self.agent_accounts,
+            consensus_key: cluster.and_then(|cluster| cluster.consensus_key),
             network: cluster.map(|cluster| cluster.network.clone()),
             sync: SyncState { ledger: ledger.clone(), view: cluster.map(|cluster| cluster.view.clone()) },
             heads: heads.subscribe(),
@@ -133,6 +133,7 @@ pub(crate) struct AttachedPrivate {
     settings: SyncSettings,
     account: Option<Account<Secp256k1Key>>,
     agent_accounts: Vec<Account<Secp256k1Key>>,
+    consensus_key: Option<Address>,
     network: Option<NetworkHandle>,
     sync: SyncState,
     heads: broadcast::Receiver<ExecutedBlock>,
@@ -167,7 +168,7 @@ impl AttachedPrivate {
         };
 
         let senders = self.agent_accounts.into_iter().map(sender).collect();
-        let agent = self.agreements.connect(rpc.agreements.clone(), shared.clone(), senders);
+        let agent = self.agreements.connect(rpc.agreements.clone(), shared.clone(), senders, self.consensus_key);
         let records = agent.record_server();
         threads.push(shared.spawn("agreements", move |_| agent.run()).map_err(failed)?);
         let agreements = rpc.agreements.clone();

@@ -136,8 +136,7 @@ impl Node {
         let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), &config.history)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
-        let gateway_account = gateway.as_ref().map(|gateway| gateway.key.address());
-        let private = PrivateSetup::open(config, &spec, &datadir, &storage, &role, gateway_account)?;
+        let private = PrivateSetup::open(config, &spec, &datadir, &storage, &role)?;
         let is_networked = matches!(role, Role::Member { .. });
         let network = || -> Result<NetworkConfig, NodeError> {
             Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })

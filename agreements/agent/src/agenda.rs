@@ -92,7 +92,7 @@ impl Standing {
     fn read(context: &Context, member: Option<u32>, validators: Vec<ValidatorConfig>) -> Result<Self> {
         let is_validator = !context.speakers(validators.iter().map(|it| it.account))?.is_empty();
         let mut unrepresented = None;
-        for validator in validators.iter().filter(|_| context.can_validate && !is_validator) {
+        for validator in validators.iter().filter(|_| context.consensus_key.is_some() && !is_validator) {
             let signer = signer_of(validator);
             if signer.is_some_and(|signer| context.keys.contains(&signer)) || context.serves(validator.account)? {
                 unrepresented = Some(validator.account);
@@ -120,8 +120,6 @@ pub(crate) struct Agenda {
     standing: Option<Standing>,
     /// The node's agent, if it cannot send transactions.
     revoked_agent: Option<Address>,
-    /// The node's gateway, if it cannot send transactions.
-    revoked_gateway: Option<Address>,
     /// The IDs that have not been checked since the standing changed.
     unscanned: Range<u64>,
     /// The IDs without an entry that a log has named.
@@ -152,7 +150,6 @@ impl Agenda {
             block,
             standing,
             revoked_agent: None,
-            revoked_gateway: None,
             unscanned,
             mentioned,
             unreadable,
@@ -232,21 +229,6 @@ impl Agenda {
                  `pervade member rotate agent`, or copy agent.json from your other node"
             )
         });
-        let gateway = self.revoked_gateway.map(|gateway| {
-            format!(
-                "the gateway's account {gateway} is revoked, or its member is expelled, so no readings reach the chain; \
-                 restore gateway.json from a backup made after its last rotation, or run `pervade member rotate gateway`"
-            )
-        });
-        // A node that is catching up may not have reached the block that admits its key.
-        let key = self.context.consensus_key.filter(|key| standing.has_replaced(*key));
-        let replaced = key.filter(|_| self.context.private.has_caught_up()).map(|key| {
-            format!(
-                "this node does not sign, because its validator has another consensus key than {key}; restore \
-                 a backup made after its last rotation, or run `pervade member rotate validator` \
-                 to finish or repeat the rotation"
-            )
-        });
         // A node that is catching up may not have reached the block that lists its key.
         let unlisted = self.block_of_lost_member().filter(|_| self.context.private.has_caught_up()).map(|_| {
             "this node has agreements, but its member is expelled or no longer lists it; run `pervade member add-node` \
@@ -260,7 +242,21 @@ impl Agenda {
             )
         });
         let unreadable = self.unreadable.first_key_value().map(|(id, reason)| format!("agreement {id}: {reason}"));
-        [revoked, gateway, replaced, unlisted, unrepresented, unreadable].into_iter().flatten().collect()
+        [revoked, unlisted, unrepresented, unreadable].into_iter().flatten().collect()
+    }
+
+    /// Returns the reason and the remedy if the node's validator has another consensus key than the node or its signer.
+    pub(crate) fn consensus_key_problem(&self) -> Option<String> {
+        let standing = self.standing.as_ref()?;
+        let key = self.context.consensus_key.filter(|key| standing.has_replaced(*key))?;
+        // A node that is catching up may not have reached the block that admits its key.
+        self.context.private.has_caught_up().then(|| {
+            format!(
+                "this node does not sign, because its validator has another consensus key than {key}; restore \
+                 a backup made after its last rotation, or run `pervade member rotate validator` to finish or repeat \
+                 the rotation. With a remote signer, give the signer the current key and restart the node"
+            )
+        })
     }
 
     /// Returns the agreements in which the node cannot do its part, with the reasons.
@@ -466,7 +462,6 @@ impl Agenda {
         }
         // An expulsion and a reinstatement take effect in a later block, which has no log of them.
         self.revoked_agent = self.context.revoked_agent()?;
-        self.revoked_gateway = self.context.revoked_gateway()?;
         self.mentioned.extend(self.unreadable.keys().rev().take(STEP_ITEMS_MAX));
         self.search_batches();
         self.entries.iter_mut().for_each(|(id, entry)| entry.queue(*id, &mut self.turns, now));

@@ -34,12 +34,8 @@ pub(crate) struct Context {
     pub(crate) private: PrivateThreads,
     /// The accounts whose keys the node has: that of `--private.key`, and that of its validator.
     pub(crate) keys: Vec<Address>,
-    /// Whether the node has a consensus key or a remote signer.
-    pub(crate) can_validate: bool,
-    /// The address of the consensus key, unless a remote signer has it.
+    /// The address of the consensus key of the node or its remote signer.
     pub(crate) consensus_key: Option<Address>,
-    /// The account of the embedded gateway.
-    pub(crate) gateway: Option<Address>,
     pub(crate) clients: Vec<Address>,
     pub(crate) retry_interval: Duration,
     /// The bytes of the fetched items of offers that are not in force, by the proposer's member and the ID.
@@ -87,17 +83,8 @@ impl Context {
 
     /// Returns the node's agent, if it cannot send transactions.
     pub(crate) fn revoked_agent(&self) -> Result<Option<Address>> {
-        self.if_revoked(self.records.agent())
-    }
-
-    /// Returns the account of the embedded gateway, if it cannot send transactions.
-    pub(crate) fn revoked_gateway(&self) -> Result<Option<Address>> {
-        self.if_revoked(self.gateway)
-    }
-
-    fn if_revoked(&self, account: Option<Address>) -> Result<Option<Address>> {
-        let Some(account) = account else { return Ok(None) };
-        Ok(self.is_revoked(account)?.then_some(account))
+        let Some(agent) = self.records.agent() else { return Ok(None) };
+        Ok(self.is_revoked(agent)?.then_some(agent))
     }
 
     /// Returns the nodes of the members of some accounts.

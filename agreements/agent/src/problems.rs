@@ -19,6 +19,8 @@ pub(crate) fn with_remedy(error: &AgreementError) -> String {
 /// The agent's current problems. Each text names its remedy.
 #[derive(Debug, Default)]
 pub(crate) struct Problems {
+    /// It does not hinder the agent, but only the agent knows which validator is the node's.
+    pub(crate) consensus_key: Option<String>,
     pub(crate) general: Vec<String>,
     pub(crate) by_agreement: BTreeMap<u64, String>,
 }
@@ -32,7 +34,7 @@ impl Problems {
         let listed = self.by_agreement.iter().take(LISTED_MAX).map(|(id, text)| format!("agreement {id}: {text}"));
         let unlisted = self.by_agreement.len().saturating_sub(LISTED_MAX);
         let rest = (unlisted > 0).then(|| format!("and {unlisted} more; see the log"));
-        self.general.iter().cloned().chain(listed).chain(rest).collect()
+        self.consensus_key.iter().chain(&self.general).cloned().chain(listed).chain(rest).collect()
     }
 }
 
@@ -44,7 +46,7 @@ mod tests {
     fn the_status_names_sixteen_agreements_and_counts_the_others() {
         for (count, last) in [(16, "agreement 16: no agent"), (17, "and 1 more; see the log")] {
             let by_agreement = (1..=count).map(|id| (id, "no agent".to_owned())).collect();
-            let problems = Problems { general: Vec::new(), by_agreement };
+            let problems = Problems { by_agreement, ..Problems::default() };
             assert_eq!(problems.list(None).last().unwrap(), last);
             assert_eq!(problems.list(Some(count)), ["no agent"]);
         }

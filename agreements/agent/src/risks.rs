@@ -102,5 +102,6 @@ pub fn describe_metrics() {
     describe_gauge!("pervade_agreements_at_risk", "Agreements that need a person, by reason");
     describe_gauge!("pervade_agreements_held_amount", "Held amounts in the smallest unit, except confidential ones");
     describe_gauge!("pervade_agreements_failing", "Whether the agent cannot read the chain, send transactions or rule");
+    describe_gauge!("pervade_consensus_key_replaced", "Whether the node's validator has another consensus key");
     describe_counter!("pervade_agreements_evaluations_total", "Attempts of the agent to bill a period");
 }

@@ -45,12 +45,6 @@ pub struct AgentSettings {
     pub retry_interval: Duration,
     /// The number of blocks by which agreements may delay pruning.
     pub held_blocks_max: u64,
-    /// Whether the node has a consensus key or a remote signer.
-    pub can_validate: bool,
-    /// The address of the consensus key, unless a remote signer has it.
-    pub consensus_key: Option<Address>,
-    /// The account of the embedded gateway. The agent reports if it is revoked, as it does for the node's other keys.
-    pub gateway: Option<Address>,
 }
 
 /// The agent before the node runs.
@@ -73,16 +67,21 @@ impl AgentSetup {
         self.records.clone()
     }
 
-    /// Connects the agent to the running node. It has a sender for each of the node's keys.
-    pub fn connect(self, agreements: Agreements, private: PrivateThreads, senders: Vec<Sender>) -> AgreementAgent {
+    /// Connects the agent to the running node. It has a sender for each of the node's keys. `consensus_key` is the
+    /// address with which the node or its remote signer signs blocks.
+    pub fn connect(
+        self,
+        agreements: Agreements,
+        private: PrivateThreads,
+        senders: Vec<Sender>,
+        consensus_key: Option<Address>,
+    ) -> AgreementAgent {
         let context = Arc::new(Context {
             agreements,
             records: self.records,
             private,
             keys: senders.iter().map(Sender::address).collect(),
-            can_validate: self.settings.can_validate,
-            consensus_key: self.settings.consensus_key,
-            gateway: self.settings.gateway,
+            consensus_key,
             clients: self.settings.clients.clone(),
             retry_interval: self.settings.retry_interval,
             offered_bytes: Default::default(),
@@ -164,6 +163,7 @@ impl AgreementAgent {
     /// Tells the log, the metrics and clients about the agent's problems.
     fn report(&self, general: Vec<String>) {
         let by_agreement = self.agenda.agreement_problems();
+        let consensus_key = self.agenda.consensus_key_problem();
         let mut known = self.context.records.problems.lock();
         // The text of a lasting problem can change with every attempt.
         let has_grown = general.len() > known.general.len();
@@ -171,7 +171,12 @@ impl AgreementAgent {
             tracing::warn!(%error, "the agent cannot settle agreements; retrying");
         }
         gauge!("pervade_agreements_failing").set(u8::from(!general.is_empty()));
-        *known = Problems { general, by_agreement };
+
+        if let Some(error) = consensus_key.as_ref().filter(|_| known.consensus_key.is_none()) {
+            tracing::warn!(%error, "the consensus key has been replaced");
+        }
+        gauge!("pervade_consensus_key_replaced").set(u8::from(consensus_key.is_some()));
+        *known = Problems { consensus_key, general, by_agreement };
     }
 
     /// Sends the planned calls, and returns a problem that the operator must solve.

@@ -18,6 +18,7 @@ use crate::{
     signer::{SignerClient, SignerSettings},
     snapshot::{Backfill, PIECE_BYTES, SnapshotStore},
 };
+use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
 use parking_lot::Mutex;
 use pervade_consensus::{
@@ -72,6 +73,8 @@ pub struct Cluster {
     pub network: NetworkHandle,
     /// The peers' requests for private data, which bypass the consensus thread.
     pub private_requests: EventQueue,
+    /// The address of the consensus key of the node or its remote signer.
+    pub consensus_key: Option<Address>,
 }
 
 impl Cluster {
@@ -107,6 +110,8 @@ impl Cluster {
         let signer = settings.key.as_ref().map(|key| Secp256k1Signer::new(&key.to_bytes())).transpose()?;
         // Only a local key has a local sign state.
         let public_key = signer.as_ref().map(Signer::public_key);
+        let remote_key = remote_signer.as_ref().map(SignerClient::public_key);
+        let consensus_key = remote_key.or(public_key).as_ref().and_then(consensus_address);
         let restored_head = signing::restored_head(&settings.datadir)?;
         let is_rotated = signing::begin_rotation(&settings.datadir, &settings.directory, public_key.as_ref())?;
         let (missing, early) = match &public_key {
@@ -167,7 +172,7 @@ impl Cluster {
             .map(|directory| SnapshotStore::new(spec.clone(), storage.clone(), directory, PIECE_BYTES));
         let launcher = ConsensusLauncher { chain, signer, remote_signer, files, recovered, events, early, snapshots };
         let ended = launcher.start(ledger, pool, heads, network.clone(), view.clone(), shutdown, runtime)?;
-        Ok(Self { view, ended, network, private_requests })
+        Ok(Self { view, ended, network, private_requests, consensus_key })
     }
 
     /// Stops all components after a failed node startup. Any that outlived the Tokio runtime would panic.

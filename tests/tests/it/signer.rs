@@ -2,6 +2,7 @@
 use alloy_primitives::{Bytes, U256, hex};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use eyre::eyre;
+use pervade_cli::testnet::{AGENT_KEYSTORE_FILE, AGENT_PASSWORD_FILE};
 use pervade_tests::{
     cluster::{Load, LocalCluster, twins},
     gateway::AccountClient,
@@ -144,6 +145,40 @@ async fn long_removed_validator_rejoins_with_remote_signer() {
     cluster.kill(2).unwrap();
     wait_for_blocks(cluster.node(0), 5).await;
     drop(load.finish(Duration::ZERO).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_node_says_so_if_its_remote_signer_lacks_the_validators_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::create(directory.path(), 1, 200).unwrap();
+    // The second node has the validator's agent, but another consensus key, like one from before a rotation.
+    let outdated = cluster.prepare_validator().unwrap();
+    let signer = format!("signer = {SIGNER_SOCKET:?}");
+    let agent = format!(
+        "[private]\nkey = \"{}\"\npassword = \"{}\"\nclients = \"{}\"",
+        cluster.node_dir(0).join(AGENT_KEYSTORE_FILE).display(),
+        cluster.node_dir(0).join(AGENT_PASSWORD_FILE).display(),
+        cluster.voter(0).unwrap().address(),
+    );
+    take_key(&cluster.node_dir(0), &signer).unwrap();
+    take_key(&cluster.node_dir(outdated), &format!("{signer}\n{agent}")).unwrap();
+    let arguments = [&SIGNER_WITH_KEYSTORE[..], &SIGNER_NEW_KEY].concat();
+    let _signers = [0, outdated].map(|index| Signer::start(&cluster.node_dir(index), &arguments, &[]).unwrap());
+    cluster.start_all().await.unwrap();
+
+    let says_so = |status: &Value| status["agentProblems"].to_string().contains("give the signer the current key");
+    let metrics = async |index: usize| {
+        let url = format!("http://127.0.0.1:{}/metrics", cluster.node(index).metrics_port().unwrap());
+        reqwest::get(url).await.unwrap().text().await.unwrap()
+    };
+    until(cluster.node(outdated), "the remedy", says_so).await;
+    assert!(metrics(outdated).await.contains("pervade_consensus_key_replaced 1"));
+    assert!(metrics(outdated).await.contains("pervade_agreements_failing 0"));
+
+    // As a control, the node whose signer has the current key reports nothing.
+    wait_for_blocks(cluster.node(0), 1).await;
+    assert!(!says_so(&cluster.node(0).rpc.call("pervade_nodeStatus", json!([])).await.unwrap()));
+    assert!(!metrics(0).await.contains("pervade_consensus_key_replaced 1"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
