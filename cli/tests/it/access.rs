@@ -273,6 +273,30 @@ fn long_closed_network_follows_admission_and_expulsion_across_a_full_stop() {
 }
 
 #[test]
+fn long_trusted_node_of_a_later_member_is_refused_only_while_the_member_is_expelled() {
+    let network = Consortium::new(100);
+    let validator = network.start_validator();
+    let settings = fs::read_to_string(network.dir.path().join("node0/node.toml")).unwrap();
+    // The follower dials the validator, so its own port does not matter.
+    let trusted = format!("trusted-peers = [\"/ip4/127.0.0.1/tcp/1/p2p/{}\"", network.follower);
+    validator.reload(&settings.replace("trusted-peers = [", &trusted));
+    // As a control, a trusted peer needs no member.
+    let follower = network.start_follower("");
+    follower.wait_for_block(validator.height().unwrap() + 1);
+
+    network.admit_follower();
+    follower.wait_for_block(validator.height().unwrap() + 3);
+    network.as_founder("governance propose member --expel acme");
+    follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
+    validator.wait_until("it rejects the follower", || {
+        http(network.metrics, "GET /metrics", "").contains(r#"reason="closed""#)
+    });
+
+    network.admit_follower();
+    follower.wait_for_block(validator.height().unwrap() + 1);
+}
+
+#[test]
 fn long_idle_node_is_ready_only_while_it_has_a_peer_or_decides_alone() {
     // Without empty blocks, no block is ever overdue.
     let network = Consortium::new(0);

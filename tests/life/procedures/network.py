@@ -28,13 +28,13 @@ def expel(consortium, member):
     consortium.await_effect(others[-1].node)
     if member is not consortium.bystander:
         invariants.check_says_so(consortium, member.node, "PervadeAgentFailing", "expelled")
+    # Two nodes of one member can stay connected to each other if they have missed the last vote.
+    if not member.second_node:
+        invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
     address = member.node.address()
     peers = [node for it in others for node in it.nodes()]
     for peer in peers:
         peer.distrust(address)
-    # Two nodes of one member can stay connected to each other.
-    if not member.second_node:
-        invariants.check_says_so(consortium, member.node, "PervadeNoPeers", "expelled")
     miss_a_reading(consortium)
 
     consortium.decide(others, f"member {member.name} {member.admin.address}")
