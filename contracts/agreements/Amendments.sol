@@ -124,13 +124,14 @@ abstract contract Amendments is Offers {
         if (proposal.publishedBytes != offer.annexBytes) return offer.proposer;
 
         self.versions[++self.version] = Version(proposal.offerHash, proposal.proposedBlock);
-        emit Amended(self.id, proposal.offerHash, self.version);
         self.lumpSums += _absoluteLumpSums(offer);
         self.maxPeriods = _maxPeriods(self, offer, difference);
         uint256[2] memory kept = [_takeOver(self, offer, proposal, SUPPLIER), _takeOver(self, offer, proposal, CUSTOMER)];
         _drop(self, offer, SUPPLIER);
         _drop(self, offer, CUSTOMER);
         _payLumpSums(self, offer, kept);
+        // A Shortfall belongs to the next event that announces a bill, also if a transaction has several steps.
+        emit Amended(self.id, self.versions[self.version].offerHash, self.version);
 
         _restate(self, offer, difference.firstChanged, difference.hasNewArbiter);
         if (self.phase == Phase.Ended) {

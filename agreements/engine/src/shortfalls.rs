@@ -5,9 +5,9 @@ use crate::{
     error::Result,
     logs::decode,
 };
-use alloy_primitives::Address;
+use alloy_primitives::{Address, Log};
 use pervade_contracts::agreements::{
-    IAgreements::{Amended, Decided, Settled, Shortfall, StageStarted},
+    IAgreements::{Amended, Settled, Shortfall, StageStarted},
     Stage,
 };
 use std::collections::BTreeMap;
@@ -23,28 +23,13 @@ impl Shortfalls {
             return Ok(found);
         }
 
-        // A Shortfall names no bill. The contract pays a period just before it announces the period as held or as
-        // settled, and a lump sum just after it announces the amendment.
+        // A Shortfall names no bill. The contract pays a bill just before it announces it.
         let mut unpaid = BTreeMap::<Charged, Vec<Shortfall>>::new();
-        for logs in agreement.logs(engine)?.chunk_by(|log, next| log.transaction == next.transaction) {
-            let mut paying = None;
-            let mut unassigned = Vec::new();
-            for log in logs.iter().map(|it| &it.log) {
-                if let Some(shortfall) = decode::<Shortfall>(log) {
-                    match paying {
-                        Some(charged) => unpaid.entry(charged).or_default().push(shortfall),
-                        None => unassigned.push(shortfall),
-                    }
-                } else if let Some(Settled { period, .. }) = decode(log) {
-                    unpaid.entry(Charged::Period(period)).or_default().append(&mut unassigned);
-                    paying = None;
-                } else if let Some(Decided { period, .. }) = decode(log) {
-                    paying = Some(Charged::Period(period));
-                } else if let Some(Amended { version, .. }) = decode(log) {
-                    paying = Some(Charged::LumpSum(version));
-                } else if decode::<StageStarted>(log).is_some_and(|it| it.stage == Stage::Held) {
-                    paying = None;
-                }
+        let mut unassigned = Vec::new();
+        for dated in agreement.logs(engine)? {
+            unassigned.extend(decode::<Shortfall>(&dated.log));
+            if let Some(charged) = announced_by(&dated.log) {
+                unpaid.entry(charged).or_default().append(&mut unassigned);
             }
         }
 
@@ -85,4 +70,15 @@ impl Shortfalls {
     pub(crate) fn of(&self, bill: BillId) -> i128 {
         self.0.get(&bill).copied().unwrap_or(0)
     }
+}
+
+/// Returns the bill that a log announces: a period that is settled or held, or the lump sum of an amendment.
+fn announced_by(log: &Log) -> Option<Charged> {
+    if let Some(Settled { period, .. }) = decode(log) {
+        return Some(Charged::Period(period));
+    }
+    if let Some(StageStarted { period, stage: Stage::Held, .. }) = decode(log) {
+        return Some(Charged::Period(period));
+    }
+    decode::<Amended>(log).map(|it| Charged::LumpSum(it.version))
 }

@@ -112,6 +112,9 @@ fn the_referees_correction_is_reported_as_unpaid_and_spares_later_periods() {
     let offer = deal.suggest(SUPPLIER, |offer| correction(offer, 0, &[15]));
     deal.approve(REFEREE, &offer).unwrap();
     assert_eq!(deal.events::<abi::Shortfall>(), [abi::Shortfall { id: 1, creditor: SUPPLIER, amount: U256::from(15) }]);
+    // Nodes assign a shortfall to the bill that is announced next, because a multicall can pay several bills.
+    let signatures = Vec::from_iter(deal.harness.logs.iter().map(|log| log.topics()[0]));
+    assert!(signatures.ends_with(&[abi::Shortfall::SIGNATURE_HASH, abi::Amended::SIGNATURE_HASH]));
     assert_eq!((deal.outcome(0), deal.agreement().customerBalance), (Some(95), 100));
     deal.send(SUPPLIER, &abi::recordPaymentCall { offer, period: 0, version: 1, payee: 0, note: String::new() })
         .unwrap();
