@@ -126,6 +126,11 @@ class Agreements:
             assert amount == self.expected[id], f"agreement {id} has settled for {amount}, not {self.expected[id]}"
         return int(logs[-1]["blockTimestamp"], 16)
 
+    def gas_of_steps(self, first_block):
+        """Returns the gas of each transaction to the contract from a block on."""
+        blocks = (self.network.rpc("eth_getBlockReceipts", hex(it)) for it in range(first_block, self.network.head() + 1))
+        return [int(it["gasUsed"], 16) for block in blocks for it in block if it["to"] == AGREEMENTS]
+
     def withdraw(self):
         for member in 0, 1:
             call = calldata("withdraw", ["address"] * 3, ACCOUNTS[member].address, bytes(20), ACCOUNTS[member].address)

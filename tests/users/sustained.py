@@ -201,6 +201,9 @@ def shipments(start, devices=2_400, interval=60, setup=None):
     yield from trips.settle()
     time.sleep(AFTERMATH_SECONDS)
     yield "the same: CPU ms of four nodes per shipment", 1_000 * sum(spent()) / devices
+    gas = trips.agreements.gas_of_steps(trips.first_block + 1)
+    yield "the same: transactions of the agents per shipment", len(gas) / devices
+    yield "the same: their gas per shipment", sum(gas) / devices
     yield from check_customers(trips.trucks)
 
 
