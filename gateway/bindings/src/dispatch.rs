@@ -11,7 +11,7 @@ use crate::{
     error::{ConfigError, Failure, FailureCode},
     exchange::BindingResponse,
     identity::StreamPosition,
-    ipfs::{self, IpfsContent},
+    ipfs,
     policy::{Policy, Resolve, SystemResolver},
     profile::{MessageDelivery, Profile},
     subscription::Subscription,
@@ -20,6 +20,7 @@ use crate::{
     tls::load_trust,
 };
 use alloy_primitives::{hex, keccak256};
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use pervade_host::tls::Trust;
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
@@ -237,7 +238,8 @@ impl Bindings {
         if exchange.handover.stage() == Stage::Sent { exchange.conclude_with_reply(response) } else { Ok(response) }
     }
 
-    /// Fetches a byte range of a file from the configured IPFS gateways, together with the blocks that prove it.
+    /// Fetches the blocks that prove a byte range of a file from the configured IPFS gateways. They are in the
+    /// depth-first order that the Contract Database's `verifyContent` expects.
     ///
     /// `id` is a content identifier (CID) in binary or text form. A `length` of 0 reads to the end of the file. Every
     /// block is verified against its hash, so the result does not depend on trust in any gateway.
@@ -251,7 +253,7 @@ impl Bindings {
         id: &'a [u8],
         offset: u64,
         length: u64,
-    ) -> BoxFuture<'a, Result<IpfsContent, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Bytes>, Failure>> {
         Box::pin(async move {
             let range = ipfs::ContentRequest::parse(id, offset, length)?;
             let context = self.context(Some(DescriptionOrigin::Owner(principal)), Operation::ReadProperty);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  CID ──► /ipfs/CID?format=car   one archive with the needed blocks ──┐
-//!   │                                                                  ├─► verify hashes ──► read file ──► content
+//!   │                                                                  ├─► verify hashes ──► read file ──► proof
 //!   └────► /ipfs/CID?format=raw   one block per request ───────────────┘
 //! ```
 //!
@@ -20,16 +20,6 @@ use crate::{
 use bytes::Bytes;
 use pervade_attestation::{AttestationError, CarReader, ContentId, CountingMeter, read_file};
 use std::collections::BTreeMap;
-
-/// A byte range of a file, with the blocks that prove it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IpfsContent {
-    /// The requested bytes.
-    pub data: Vec<u8>,
-    /// The blocks that were traversed, in the depth-first order that the Contract Database's `verifyContent` expects.
-    /// Their total size is at most [`limits::CONTENT_BYTES_MAX`].
-    pub blocks: Vec<Bytes>,
-}
 
 /// A byte range of a file on IPFS.
 pub(crate) struct ContentRequest {
@@ -59,15 +49,15 @@ impl ContentRequest {
     }
 }
 
-/// Fetches content from the first configured IPFS gateway that can serve it.
+/// Fetches the blocks that prove a range from the first configured IPFS gateway that can serve them.
 ///
 /// # Errors
 /// Returns the [`Failure`] of the last gateway, or a `NotAllowed` failure if none is configured.
-pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> Result<IpfsContent, Failure> {
+pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> Result<Vec<Bytes>, Failure> {
     let mut last = Failure::not_allowed("no IPFS gateway is configured; add an [[ipfs]] section");
     for gateway in &context.policy.config().ipfs {
         match fetch_from(context, gateway, range).await {
-            Ok(content) => return Ok(content),
+            Ok(proof) => return Ok(proof),
             Err(failure) if failure.code == FailureCode::TooLarge => {
                 let hint = "a proof has whole chunks; request a range within one chunk, as FileClient.sol does";
                 last = Failure { reason: format!("{}; {hint}", failure.reason), ..failure };
@@ -78,11 +68,7 @@ pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> R
     Err(last)
 }
 
-async fn fetch_from(
-    context: &BindingContext,
-    gateway: &Target,
-    range: &ContentRequest,
-) -> Result<IpfsContent, Failure> {
+async fn fetch_from(context: &BindingContext, gateway: &Target, range: &ContentRequest) -> Result<Vec<Bytes>, Failure> {
     let mut blocks = VerifiedBlocks::default();
     match get(context, gateway, &range.id, &range.archive_query()).await {
         Ok(archive) => blocks.add_archive(&archive)?,
@@ -92,7 +78,7 @@ async fn fetch_from(
     }
     loop {
         match blocks.read(range)? {
-            ReadProgress::Done(content) => return Ok(content),
+            ReadProgress::Done(proof) => return Ok(proof),
             ReadProgress::Missing(id) => {
                 let block = get(context, gateway, &id, "format=raw").await?;
                 blocks.add(id, block)?;
@@ -128,7 +114,8 @@ struct VerifiedBlocks {
 
 /// The result of trying to read a file from the available blocks.
 enum ReadProgress {
-    Done(IpfsContent),
+    /// The blocks that prove the range, in the order of their traversal.
+    Done(Vec<Bytes>),
     Missing(ContentId),
 }
 
@@ -165,7 +152,7 @@ impl VerifiedBlocks {
         Ok(())
     }
 
-    /// Reads the range, or returns the CID of the first missing block.
+    /// Returns the proof of the range, or the CID of the first missing block.
     fn read(&self, range: &ContentRequest) -> Result<ReadProgress, Failure> {
         let mut traversed = Vec::new();
         let mut missing = None;
@@ -184,12 +171,12 @@ impl VerifiedBlocks {
             (Err(AttestationError::BlockMissing), Some(id)) => Ok(ReadProgress::Missing(id)),
             (Err(AttestationError::Limit { .. }), _) => Err(Failure::too_large_for(limits::CONTENT_BYTES_MAX)),
             (Err(error), _) => Err(Failure::malformed(format!("{}: {error}", range.id))),
-            (Ok(data), _) => {
+            (Ok(_), _) => {
                 let bytes: usize = traversed.iter().map(Bytes::len).sum();
                 if bytes > limits::CONTENT_BYTES_MAX {
                     return Err(Failure::too_large_for(limits::CONTENT_BYTES_MAX));
                 }
-                Ok(ReadProgress::Done(IpfsContent { data, blocks: traversed }))
+                Ok(ReadProgress::Done(traversed))
             }
         }
     }

@@ -81,7 +81,6 @@ pub use error::{ConfigError, Failure, FailureCode, MessageOrigin};
 pub use exchange::BindingResponse;
 pub use filter::{IGNORED_LEVELS_TERM, NAME_LEVELS_TERM};
 pub use identity::{ConnectionId, Identity, MessageId, QueuePosition, StreamPosition, Variables, fingerprint};
-pub use ipfs::IpfsContent;
 pub use policy::{Resolve, SystemResolver};
 pub use profile::{CommandDelivery, MessageDelivery, Profile};
 pub use protocols::*;

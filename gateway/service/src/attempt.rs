@@ -179,7 +179,7 @@ fn result_bytes_max(request: &ThingRequest) -> usize {
 /// Fetches content from the configured IPFS gateways. The result is `abi.encode(bytes[] blocks)`.
 async fn content(bindings: &Bindings, principal: Principal, range: &ContentRange) -> Result<AttemptOutcome, Failure> {
     let found = bindings.content(principal, &range.cid, range.offset.to(), range.length.to()).await?;
-    let blocks: Vec<Bytes> = found.blocks.into_iter().map(Bytes::from).collect();
+    let blocks: Vec<Bytes> = found.into_iter().map(Bytes::from).collect();
     let result = (blocks,).abi_encode_params();
     let bytes_max = Rules::LATEST.limits.content_proof_bytes_max;
     // The encoding adds up to 95 bytes to each block.

@@ -83,6 +83,12 @@ fn raw_only(blocks: Blocks) -> impl Fn(&str, &str) -> Option<Vec<u8>> + Send + S
     move |id, format| if format == "raw" { blocks.get(id).cloned() } else { None }
 }
 
+/// Returns the bytes of a range that the chain would read from a proof.
+fn proven(file: &ContentId, offset: u64, length: u64, proof: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let blocks: Vec<&[u8]> = proof.iter().map(|block| block.as_ref()).collect();
+    verify_file(file, offset, length, &blocks, &mut CountingMeter::default()).unwrap()
+}
+
 #[tokio::test]
 async fn fetches_file_and_proof_by_archive_or_single_blocks() {
     let (blocks, file) = archive();
@@ -93,14 +99,13 @@ async fn fetches_file_and_proof_by_archive_or_single_blocks() {
     {
         let gateway = gateway(&[url], &[port]);
         let whole = gateway.content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap();
-        assert_eq!((whole.data.len(), whole.blocks.len()), (1_026, 6));
-        assert!(whole.data.starts_with(b"Lorem ipsum"), "{:?}", String::from_utf8_lossy(&whole.data));
+        let data = proven(&file, 0, 0, &whole);
+        assert_eq!((data.len(), whole.len()), (1_026, 6));
+        assert!(data.starts_with(b"Lorem ipsum"), "{:?}", String::from_utf8_lossy(&data));
         // Use the CID in text form and a range that spans two blocks.
         let part = gateway.content(principal(OWNER), file.to_string().as_bytes(), 250, 20).await.unwrap();
-        assert_eq!(part.data, whole.data[250..270]);
-        assert_eq!(part.blocks.len(), 3, "the root and two of the five leaves");
-        let proof: Vec<&[u8]> = part.blocks.iter().map(|block| &block[..]).collect();
-        assert_eq!(verify_file(&file, 250, 20, &proof, &mut CountingMeter::default()).unwrap(), part.data);
+        assert_eq!(proven(&file, 250, 20, &part), data[250..270]);
+        assert_eq!(part.len(), 3, "the root and two of the five leaves");
         let past = gateway.content(principal(OWNER), &file.to_bytes(), 1_000, 27).await.unwrap_err();
         assert_eq!(past.code, FailureCode::Malformed, "{past}");
     }
@@ -117,7 +122,7 @@ async fn detects_bit_flips_and_falls_back_to_next_gateway() {
         gateway(&[at(port)], &[port]).content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap()
     };
     let (good, _) = server(raw_only(honest)).await;
-    for block in &whole.blocks {
+    for block in &whole {
         for index in [0, block.len() / 2, block.len() - 1] {
             let mut forged = blocks.clone();
             let (name, _) = blocks.iter().find(|(_, bytes)| bytes[..] == block[..]).unwrap();
@@ -160,7 +165,7 @@ async fn completes_truncated_archive_with_single_blocks() {
         })
         .await;
         let content = gateway(&[at(port)], &[port]).content(principal(OWNER), &file.to_bytes(), 0, 0).await.unwrap();
-        assert_eq!(content.data.len(), 1_026, "{kept}");
+        assert_eq!(proven(&file, 0, 0, &content).len(), 1_026, "{kept}");
     }
 }
 
@@ -178,7 +183,7 @@ async fn enforces_proof_size_limit() {
         let (port, _) = server(move |_, format| (format == "raw").then(|| block.clone())).await;
         let result = gateway(&[at(port)], &[port]).content(principal(OWNER), &id.to_bytes(), 0, 0).await;
         match result {
-            Ok(content) => assert_eq!((content.data.len(), bytes), (bytes, limits::CONTENT_BYTES_MAX)),
+            Ok(content) => assert_eq!((proven(&id, 0, 0, &content).len(), bytes), (bytes, limits::CONTENT_BYTES_MAX)),
             Err(failure) => {
                 assert_eq!((failure.code, bytes), (FailureCode::TooLarge, limits::CONTENT_BYTES_MAX + 1));
                 assert!(failure.reason.contains("within one chunk"), "{failure:?}");
