@@ -203,6 +203,10 @@ fn fence(
         return Ok(Effects::default());
     }
 
+    // A real round trip between two fixes looks like a stray fix, so the contract must hear of both.
+    if let Some(stray) = fence.take_stray(frame, fix, side)? {
+        batch.add_backlog(thing, stray.time_ms);
+    }
     let crossings = fence.step(frame, fix, side)?;
     fence.newest_ms = reading.present_ms(frame).unwrap_or(fence.newest_ms);
     fence.store(frame, slot)?;

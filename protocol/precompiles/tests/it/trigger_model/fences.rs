@@ -11,6 +11,8 @@ pub struct Fence {
     entered_ms: Option<u64>,
     /// The crossing that may be a stray fix, and the block time at which it has arrived.
     pub jump: Option<(Firing, u64)>,
+    /// The time of the jump that the last fix has shown to be a stray fix or a round trip.
+    pub stray_ms: Option<u64>,
 }
 
 impl Fence {
@@ -32,10 +34,12 @@ impl Fence {
             return Vec::new();
         }
         let mut firings = Vec::new();
-        if let Some((jump, _)) = self.jump.take()
-            && (is_inside == Some(self.entered_ms.is_none()) || !is_near(&fix, self.accepted.last().unwrap()))
-        {
-            firings.push(self.cross(jump));
+        if let Some((jump, _)) = self.jump.take() {
+            if is_inside == Some(self.entered_ms.is_none()) || !is_near(&fix, self.accepted.last().unwrap()) {
+                firings.push(self.cross(jump));
+            } else {
+                self.stray_ms = Some(jump.timeMs);
+            }
         }
         if is_inside != Some(self.entered_ms.is_none()) {
             self.accepted.push(fix);

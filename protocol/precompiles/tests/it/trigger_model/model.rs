@@ -317,7 +317,12 @@ impl Model {
         let mut is_near = |first: &Firing, second: &Firing| {
             !exceeds(chord(Point::unpack(first.value), Point::unpack(second.value)), NOISE_METERS, is_undecidable)
         };
-        subject.fence.receive(reading, is_inside, s.now, &mut is_near)
+        let thing = reading.thing;
+        let firings = subject.fence.receive(reading, is_inside, s.now, &mut is_near);
+        if let Some(time) = subject.fence.stray_ms.take() {
+            s.backlogs.entry(thing).or_default().insert(time);
+        }
+        firings
     }
 
     fn intervene(&mut self, index: usize, intervention: Intervention) {

@@ -1,7 +1,7 @@
 //! The state of `Geofence` triggers.
 //!
 //! ```text
-//! parked  parked  jump across the fence ─┬─ back at the same spot   a stray fix: nothing fires
+//! parked  parked  jump across the fence ─┬─ back at the same spot   a stray fix or a round trip: only a notice
 //!                                        ├─ anywhere else           the jump fires
 //!                                        └─ no fix in time          the jump fires
 //! ```
@@ -93,12 +93,17 @@ impl Fence {
         fix.time_ms == self.newest_ms && newest == Some(fix.position)
     }
 
-    /// Evaluates a fix that has arrived in order and lies on `side` of the fence.
+    /// Removes and returns the jump if the next fix, on `side` of the fence, is back at the parked position.
+    pub(crate) fn take_stray(&mut self, frame: &mut Frame<'_>, fix: Fix, side: Side) -> Result<Option<Fix>> {
+        let is_back = self.jump.is_some() && !self.is_crossed_by(side) && is_near(frame, fix.position, self.recent[0])?;
+        Ok(self.jump.take_if(|_| is_back).map(|(jump, _)| jump))
+    }
+
+    /// Evaluates a fix that has arrived in order and lies on `side` of the fence, after [`Self::take_stray`].
     pub(crate) fn step(&mut self, frame: &mut Frame<'_>, fix: Fix, side: Side) -> Result<Vec<Crossing>> {
         let mut crossings = Vec::new();
         if let Some((jump, _)) = self.jump.take() {
-            let was_stray = !self.is_crossed_by(side) && is_near(frame, fix.position, self.recent[0])?;
-            crossings.extend((!was_stray).then(|| self.cross(jump)));
+            crossings.push(self.cross(jump));
         }
         if !self.is_crossed_by(side) {
             self.recent = [Some(fix.position), self.recent[0]];

@@ -95,15 +95,15 @@ fn inaccurate_fix_that_is_clearly_outside_gives_no_notice() {
 }
 
 #[test]
-fn stray_fix_of_a_parked_tracker_fires_nothing() {
+fn stray_fix_of_a_parked_tracker_gives_only_a_notice() {
     for (route, expected) in [
-        (&[0.0, 9.0, 2_000.0, 5.0, 2_000.0, 0.0][..], &[(Triggered, 0)][..]),
-        (&[900.0, 905.0, 0.0, 900.0], &[]),
+        (&[0.0, 9.0, 2_000.0, 5.0, 2_000.0, 0.0][..], &[(Triggered, 0), (Backlog, 2), (Backlog, 4)][..]),
+        (&[900.0, 905.0, 0.0, 900.0], &[(Backlog, 2)]),
         // The tracker stays where it has jumped to, or moves on.
         (&[900.0, 905.0, 0.0, 0.0], &[(Triggered, 2)]),
         (&[900.0, 905.0, 0.0, -900.0], &[(Triggered, 2), (Cleared, 3)]),
         // It is parked only if two fixes are within 50 m, and jumps only by more than that.
-        (&[900.0, 949.9, 0.0, 949.9], &[]),
+        (&[900.0, 949.9, 0.0, 949.9], &[(Backlog, 2)]),
         (&[900.0, 950.1, 0.0, 950.1], &[(Triggered, 2), (Cleared, 3)]),
         (&[240.0, 240.0, 190.1], &[(Triggered, 2)]),
     ] {
