@@ -255,6 +255,11 @@ fn long_closed_network_follows_admission_and_expulsion_across_a_full_stop() {
     let status = network.ask("status");
     assert!(status.contains("members    founder, acme") && status.contains("(founder)"), "{status}");
     assert!(network.ask("member list").contains(&network.follower));
+    // The first account is the admin of acme, and the second belongs to no member.
+    let gateways = ["ac", "bd"].map(|byte| format!("0x{}", byte.repeat(20)));
+    for gateway in &gateways {
+        network.as_founder(&format!("governance propose gateway {gateway}"));
+    }
 
     drop(follower);
     validator.wait_for_block(validator.height().unwrap() + 3);
@@ -265,8 +270,10 @@ fn long_closed_network_follows_admission_and_expulsion_across_a_full_stop() {
     follower.wait_for_block(validator.height().unwrap() + 2);
     assert!(follower.log().contains("downloading the headers that lead to the checkpoint"));
 
-    network.as_founder("governance propose member --expel acme");
+    let proposal = network.as_founder("governance propose member --expel acme").to_lowercase();
     let expelled_by = validator.height().unwrap();
+    assert!(proposal.contains(&format!("propose gateway {} --remove", gateways[0])), "{proposal}");
+    assert!(!proposal.contains(&gateways[1]), "{proposal}");
     follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
     validator.wait_for_block(expelled_by + 20);
     assert!(follower.height().unwrap() <= expelled_by + 1, "it still receives blocks");

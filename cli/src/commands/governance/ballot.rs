@@ -57,6 +57,8 @@ pub(super) struct Ballot {
     pub(super) proposed_key: Option<ProposedKey>,
     /// The validator whose seat an open proposal moves to another account, if the votes were loaded.
     pub(super) replaced: Option<Address>,
+    /// The chain's gateways that belong to the member of an expulsion, if the votes were loaded.
+    pub(super) member_gateways: Vec<Address>,
 }
 
 /// Returns the current validators.
@@ -106,6 +108,7 @@ pub(super) async fn load_summary(
         head: 0,
         proposed_key: None,
         replaced: None,
+        member_gateways: Vec::new(),
     })
 }
 
@@ -123,12 +126,33 @@ pub(super) async fn load_details(node: &Remote, id: U256, now_s: u64) -> Result<
         let holder = validators.iter().find(|validator| validator.publicKey == *public_key).map(|it| it.account);
         ballot.replaced = holder.filter(|holder| holder != account && ballot.is_open());
     }
+    if let GovernanceChange::Expulsion { name } = &ballot.change {
+        ballot.member_gateways = gateways_of(node, name).await?;
+    }
     if ballot.waits_for_key()
         && let Some(account) = ballot.change.key().and_then(key_account)
     {
         ballot.proposed_key = Some(proposed_key(node, account).await?);
     }
     Ok(ballot)
+}
+
+/// Returns the chain's gateways that belong to the member with this name.
+async fn gateways_of(node: &Remote, name: &str) -> Result<Vec<Address>, CliError> {
+    let member_id =
+        node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: name.to_owned() }).await?;
+    // Zero stands both for an unknown name and for the member of an account that has none.
+    if member_id == 0 {
+        return Ok(Vec::new());
+    }
+
+    let mut gateways = Vec::new();
+    for account in node.view(None, GOVERNANCE_ADDRESS, &IGovernance::gatewaysCall {}).await? {
+        if node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?.memberId == member_id {
+            gateways.push(account);
+        }
+    }
+    Ok(gateways)
 }
 
 /// Returns the account address that corresponds to a consensus key.
@@ -270,8 +294,29 @@ impl Ballot {
             lines.extend(voters(None).map(|voters| ("not voted", voters)));
         }
         lines.push(("state", self.state(now_s)));
+        lines.extend(self.warnings().into_iter().map(|warning| ("warning", warning)));
         lines.extend(self.next().into_iter().map(|next| ("next", next)));
         lines
+    }
+
+    /// Returns what an expulsion leaves in place: the signatures of the member's gateways still count.
+    fn warnings(&self) -> Vec<String> {
+        let GovernanceChange::Expulsion { name } = &self.change else { return Vec::new() };
+        if !self.is_open() && self.status != ProposalStatus::Enacted {
+            return Vec::new();
+        }
+
+        let of_chain = self.member_gateways.iter().map(|account| {
+            format!(
+                "{account} of {name} stays a gateway of the chain; run `pervade governance propose gateway {account} \
+                 --remove`"
+            )
+        });
+        let of_things = format!(
+            "a gateway of {name} still counts for each thing that names it; the owner must repeat `pervade thing add` \
+             with another --gateway"
+        );
+        of_chain.chain([of_things]).collect()
     }
 
     /// Returns the next steps, and who has to take them.
@@ -347,6 +392,7 @@ mod tests {
             head: 0,
             proposed_key: None,
             replaced: None,
+            member_gateways: Vec::new(),
         }
     }
 
@@ -373,6 +419,21 @@ mod tests {
         let at = |head| text(&Ballot { effective_from: Some(12), head, ..ballot(ProposalStatus::Enacted, 3) });
         assert!(at(11).ends_with("takes effect in block 12; the latest block is 11\n"), "{}", at(11));
         assert!(at(12).ends_with("in effect since block 12\n"), "{}", at(12));
+    }
+
+    #[test]
+    fn expulsion_warns_of_the_gateways_that_still_count_unless_it_has_failed() {
+        let gateway = Address::repeat_byte(9);
+        let expulsion = |status| {
+            let change = GovernanceChange::Expulsion { name: "acme".into() };
+            text(&Ballot { change, member_gateways: vec![gateway], ..ballot(status, 1) })
+        };
+        for shown in [ProposalStatus::Open, ProposalStatus::Enacted].map(expulsion) {
+            assert!(shown.contains(&format!("`pervade governance propose gateway {gateway} --remove`")), "{shown}");
+            assert!(shown.contains("warning a gateway of acme still counts for each thing"), "{shown}");
+        }
+        assert!(!expulsion(ProposalStatus::Rejected).contains("warning"));
+        assert!(!text(&ballot(ProposalStatus::Open, 1)).contains("warning"));
     }
 
     #[test]
