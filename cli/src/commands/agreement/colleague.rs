@@ -92,7 +92,7 @@ async fn list(args: &AccountArgs) -> Result<(), CliError> {
         let signs = match (mandate.can_sign, mandate.limit.zip(mandate.currency)) {
             (false, _) => "no".to_owned(),
             (true, None) => "any amount".to_owned(),
-            (true, Some((limit, currency))) => format!("up to {limit} {currency}"),
+            (true, Some((limit, currency))) => format!("up to {limit} {currency} per agreement"),
         };
         [mandate.colleague.to_string(), signs, if mandate.can_invoice { "yes" } else { "no" }.to_owned()]
     });
