@@ -89,14 +89,32 @@ async fn list(args: &AccountArgs) -> Result<(), CliError> {
         return Ok(());
     }
     let rows = granted.into_iter().map(|mandate| {
-        let signs = match (mandate.can_sign, mandate.limit.zip(mandate.currency)) {
-            (false, _) => "no".to_owned(),
-            (true, None) => "any amount".to_owned(),
-            (true, Some((limit, currency))) => format!("up to {limit} {currency} per agreement"),
-        };
+        let signs = describe_signing(&mandate);
         [mandate.colleague.to_string(), signs, if mandate.can_invoice { "yes" } else { "no" }.to_owned()]
     });
     let header = ["colleague", "signs", "invoices"].map(String::from);
     report.table([Align::Left; 3], [header].into_iter().chain(rows)).print();
     Ok(())
+}
+
+/// Describes what a colleague may sign.
+fn describe_signing(mandate: &ColleagueMandate) -> String {
+    match (mandate.can_sign, mandate.limit.as_ref().zip(mandate.currency.as_ref())) {
+        (false, _) => "no".to_owned(),
+        (true, None) => "any amount".to_owned(),
+        (true, Some((limit, currency))) => format!("up to {limit} {currency} per agreement"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_of_a_colleague_does_not_read_as_a_total() {
+        let unlimited = ColleagueMandate { can_sign: true, ..Default::default() };
+        assert_eq!(describe_signing(&unlimited), "any amount");
+        let limited = ColleagueMandate { limit: Some("500".into()), currency: Some("EUR".into()), ..unlimited };
+        assert_eq!(describe_signing(&limited), "up to 500 EUR per agreement");
+    }
 }
