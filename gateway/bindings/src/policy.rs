@@ -8,7 +8,7 @@
 //!
 //! Bindings can only open sockets to an [`Admitted`] target. They never resolve host names or follow redirects.
 use crate::{
-    config::{BindingsConfig, Credential, CredentialEntry, HostPattern},
+    config::{BindingsConfig, Credential, CredentialEntry},
     error::Failure,
     limits,
     profile::MessageDelivery,
@@ -124,14 +124,10 @@ impl Policy {
     /// Returns a `NotAllowed` failure if no rule matches.
     pub(crate) fn check_allow_list(&self, target: &Target) -> Result<(), Failure> {
         let is_listed = self.config.allow.iter().filter(|rule| rule.audience.serves(self.scope)).any(|rule| {
-            let host = match (&rule.host, &target.host) {
-                (HostPattern::Exactly(host), other) => host == other,
-                (HostPattern::Below(parent), TargetHost::Name(name)) => name
-                    .strip_suffix(parent.as_str())
-                    .is_some_and(|subdomain| subdomain.len() > 1 && subdomain.ends_with('.')),
-                (HostPattern::Below(_), TargetHost::Address(_)) => false,
-            };
-            host && rule.scheme == target.scheme && rule.port == target.port && path_matches(&rule.path, &target.path)
+            rule.host.matches(&target.host)
+                && rule.scheme == target.scheme
+                && rule.port == target.port
+                && path_matches(&rule.path, &target.path)
         });
         if is_listed || self.config.is_unrestricted {
             Ok(())

@@ -255,7 +255,7 @@ pub(crate) fn path_matches(pattern: &str, path: &str) -> bool {
     }
 }
 
-fn segment_matches(pattern: &str, segment: &str) -> bool {
+pub(crate) fn segment_matches(pattern: &str, segment: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == segment };
     let Some(mut left) = segment.strip_prefix(first) else { return false };
     let mut parts = rest.split('*').peekable();

@@ -4,6 +4,7 @@
 //! Each binding may also have a section of its own, such as `[[broker]]` for MQTT. File paths are relative to the
 //! directory of the configuration file.
 mod credential;
+mod overlap;
 
 pub(crate) use credential::CredentialEntry;
 pub(crate) use pervade_host::tls::{Credential, KeyPlacement, Secret, is_reserved_header};
@@ -68,6 +69,18 @@ pub(crate) struct AllowRule {
 pub(crate) enum HostPattern {
     Exactly(TargetHost),
     Below(String),
+}
+
+impl HostPattern {
+    pub(crate) fn matches(&self, host: &TargetHost) -> bool {
+        match (self, host) {
+            (Self::Exactly(known), _) => known == host,
+            (Self::Below(parent), TargetHost::Name(name)) => name
+                .strip_suffix(parent.as_str())
+                .is_some_and(|subdomain| subdomain.len() > 1 && subdomain.ends_with('.')),
+            (Self::Below(_), TargetHost::Address(_)) => false,
+        }
+    }
 }
 
 #[derive(Deserialize)]

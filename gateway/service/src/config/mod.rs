@@ -179,6 +179,13 @@ impl GatewaySetup {
     /// Returns [`GatewayError::Config`] if a configured certificate or a `[[tenant]]` section is invalid.
     pub fn new(config: GatewayConfig, resolver: impl Resolve + 'static) -> Result<Self, GatewayError> {
         let GatewayConfig { bindings, service, has_default_budget } = config;
+        if let Some(destination) = bindings.shared_destination() {
+            tracing::warn!(
+                destination,
+                "several tenants can reach this destination, and so use each other's devices; unless they trust each \
+                 other, give each an [[allow]] section with a path of its own"
+            );
+        }
         let bindings = Bindings::new(bindings, resolver)?;
         let settings = ServiceSettings {
             tenants: divide_capacity(bindings.tenants().named(), &service.tenant, has_default_budget)?,
