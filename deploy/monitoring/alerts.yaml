@@ -211,6 +211,15 @@ groups:
           summary: "The gateway of {{ $labels.instance }} may have missed device messages"
           description: "For example, a broker has lost a session or filled its queue. See `rejections` in the gateway's status."
           runbook: docs/reference/delivery.md
+      - alert: PervadeDeadLettersEvicted
+        expr: >-
+          increase(pervade_gateway_messages_total{outcome="evicted"}[15m]) > 0
+          or (pervade_gateway_messages_total{outcome="evicted"} unless pervade_gateway_messages_total{outcome="evicted"} offset 15m)
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} has lost rejected device messages"
+          description: "Its store of dead letters is full or fails. `evicted` under `intake` in the gateway's status shows the things. Find the cause with `pervade explain`, and replay the remaining letters."
+          runbook: docs/reference/delivery.md#dead-letters
       - alert: PervadeSourceFailing
         expr: pervade_gateway_source_failing == 1
         for: 5m

@@ -192,6 +192,15 @@ tests:
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [] }
       - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{ labels: '{alertname="PervadeMessagesLost", job="pervade", instance="a"}', value: 1 }] }
 
+  - name: a store of dead letters that overflows twice
+    interval: 1m
+    input_series:
+      - { series: 'pervade_gateway_messages_total{job="pervade", instance="a", outcome="evicted"}', values: '_x3 1x30 2x10' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [{ labels: '{alertname="PervadeDeadLettersEvicted", job="pervade", instance="a"}', value: 1 }] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [] }
+      - { expr: 'count by (alertname, job, instance) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{ labels: '{alertname="PervadeDeadLettersEvicted", job="pervade", instance="a"}', value: 1 }] }
+
   - name: an unfunded gateway
     interval: 1m
     input_series:
