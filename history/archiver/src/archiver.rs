@@ -105,9 +105,15 @@ impl Archiver {
         }
         let last_time = self.archive.manifests().last().and_then(|last| last.caught_up_at);
         let mut is_due = last_time.is_none_or(|time| started.abs_diff(time) >= interval.as_secs());
+
+        // The segments share a feed, which knows that a grant causes no gap in the readings that it has read itself.
+        let kinds = vec![EventKind::Reading, EventKind::Agreement, EventKind::Erasure];
+        let filter =
+            EventFilter { kinds, private: self.is_private, to_block: Some(U64::from(head)), ..Default::default() };
+        let mut feed = Feed::new(self.node.clone(), filter);
         loop {
             self.report(Some(next.next_block.min(next.cursor()?.first_block()))).await?;
-            if !is_due || !self.add_segment(next, head).await? {
+            if !is_due || !self.add_segment(&mut feed, next, head).await? {
                 return Ok(());
             }
             self.problem = None;
@@ -179,7 +185,7 @@ impl Archiver {
     }
 
     /// Adds a segment that ends at `head` or earlier, and returns whether there was anything to add.
-    async fn add_segment(&mut self, mut next: Manifest, head: u64) -> Result<bool> {
+    async fn add_segment(&mut self, feed: &mut Feed, mut next: Manifest, head: u64) -> Result<bool> {
         let node = &*self.node;
         let archive = &self.archive;
         let start = (next.next_block, next.cursor.clone());
@@ -187,7 +193,7 @@ impl Archiver {
             tracing::warn!(first_block = start.0, "without --private, the archive will lack private data from here on");
         }
         next.private = self.is_private;
-        let events = self.read_events(&mut next, head).await?;
+        let events = Self::read_events(feed, &mut next).await?;
         let end = next.cursor()?.next.block.min(head + 1);
         blocks::copy(node, archive, &mut next, end).await?;
         if start == (next.next_block, next.cursor.clone()) {
@@ -216,11 +222,7 @@ impl Archiver {
     }
 
     /// Reads the events of a segment, and moves its cursor past them.
-    async fn read_events(&self, next: &mut Manifest, head: u64) -> Result<Vec<Event>> {
-        let kinds = vec![EventKind::Reading, EventKind::Agreement, EventKind::Erasure];
-        let filter =
-            EventFilter { kinds, private: self.is_private, to_block: Some(U64::from(head)), ..Default::default() };
-        let mut feed = Feed::new(self.node.clone(), filter);
+    async fn read_events(feed: &mut Feed, next: &mut Manifest) -> Result<Vec<Event>> {
         let mut cursor = next.cursor()?;
         let mut events = Vec::new();
         let mut days = BTreeSet::new();

@@ -197,7 +197,11 @@ pub async fn export(
     let gaps: usize = archive.manifests().iter().map(|manifest| manifest.private_gaps).sum();
     let delayed_streams = archive.last()?.cursor()?.delayed.len();
     if query.private && gaps + delayed_streams > 0 {
-        tracing::warn!(gaps, delayed_streams, "the archive lacks disputed, rejected or delayed private messages");
+        tracing::warn!(
+            gaps,
+            delayed_streams,
+            "the archive lacks private messages that are disputed, rejected, delayed or granted too late"
+        );
     }
     if archive.manifests().iter().any(|manifest| manifest.has_skipped_events) {
         tracing::warn!("the archive lacks the readings of contract events that used too little gas");

@@ -28,6 +28,8 @@ const THING_IDS_MAX: usize = 1_024;
 const SOURCES_CACHED_MAX: usize = 1 << 18;
 /// The maximum number of backlogs that are read between two pages of the other events.
 const BACKLOG_READS_MAX: usize = 8;
+/// The maximum number of heads that a feed remembers. Beyond it, a grant can cause a gap although nothing is missing.
+const HEADS_MAX: usize = 4_096;
 /// The time between two checks of an observation index that is behind.
 const INDEX_POLL_PERIOD: Duration = Duration::from_millis(200);
 /// The time without progress after which an observation index counts as stopped.
@@ -83,6 +85,8 @@ pub struct Batch {
     pub stalled: BTreeMap<B256, u64>,
     /// The periods of the private messages that were rejected.
     pub rejected: Vec<HistoryGap>,
+    /// The first block with private readings that were granted after the feed had passed them. `events` has their gaps.
+    pub first_passed_block: Option<u64>,
 }
 
 impl Batch {
@@ -98,6 +102,7 @@ impl Batch {
             slow_owner: None,
             stalled: BTreeMap::new(),
             rejected: Vec::new(),
+            first_passed_block: None,
         }
     }
 
@@ -115,6 +120,8 @@ pub struct Feed {
     sources: B256Map<Arc<Source>>,
     /// The backlog that was read last. Backlogs take turns.
     last_turn: Option<Backlog>,
+    /// The node's recent heads, each with the position from which all pages have known the grants up to that head.
+    heads: BTreeMap<u64, EventId>,
 }
 
 impl Feed {
@@ -126,6 +133,7 @@ impl Feed {
             contracts: Arc::default(),
             sources: B256Map::default(),
             last_turn: None,
+            heads: BTreeMap::new(),
         }
     }
 
@@ -157,7 +165,11 @@ impl Feed {
     /// # Errors
     /// Returns an error if the node does not respond or has pruned the block.
     pub fn read(&mut self, from: EventId) -> BoxFuture<'_, Result<Batch, SinkError>> {
-        Box::pin(self.read_with(self.filter.clone(), from))
+        Box::pin(async move {
+            let batch = self.read_with(self.filter.clone(), from).await?;
+            self.note_head(batch.head, &Cursor::from(from));
+            Ok(batch)
+        })
     }
 
     /// Returns the next batches from a cursor on, and moves the cursor past them. Unlike [`Self::read`], it passes the
@@ -172,6 +184,7 @@ impl Feed {
         let except_owners = cursor.delayed.keys().filter(|it| it.stream.is_none()).map(|it| it.owner).collect();
         let filter = EventFilter { except_owners, except_streams: streams.clone(), ..self.filter.clone() };
         let main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
+        self.note_head(main.head, cursor);
         let slow = main.slow_owner.map(|owner| Backlog { owner, stream: None });
         let mut end = main.end();
         let left_behind = main.waiting_for.or(slow);
@@ -221,6 +234,19 @@ impl Feed {
         Ok(batches)
     }
 
+    /// Records the head of the page that starts at a cursor, and forgets the heads that no later grant can concern.
+    fn note_head(&mut self, head: u64, cursor: &Cursor) {
+        self.heads = self.heads.split_off(&cursor.first_block());
+        if self.heads.len() < HEADS_MAX {
+            self.heads.entry(head).or_insert(cursor.next);
+        }
+    }
+
+    /// Returns whether this feed has read `block` when the node already knew the grants of `grant_block`.
+    fn knew_grants(&self, grant_block: u64, block: u64) -> bool {
+        self.heads.range(grant_block..).next().is_some_and(|(_, from)| *from <= EventId::start_of(block))
+    }
+
     async fn read_with(&mut self, filter: EventFilter, from: EventId) -> Result<Batch, SinkError> {
         let filter = EventFilter { from_event: Some(from), ..filter };
         let page: EventPage = call(&*self.node, "pervade_getEvents", json!([filter])).await?;
@@ -255,6 +281,7 @@ impl Feed {
         };
 
         let mut events = Vec::with_capacity(page.blocks.iter().map(|block| block.readings.len()).sum());
+        let mut passed_blocks = Vec::new();
         for block in page.blocks {
             let number = block.number.to();
             let block_time_ms = block.timestamp.to::<u64>().saturating_mul(1_000);
@@ -267,7 +294,16 @@ impl Feed {
                     events.push(expand(number, reading, Some((message, batch))).ok_or_else(invalid)?);
                 }
             }
-            events.extend(block.logs.into_iter().map(|log| self.expand(number, block_time_ms, log)));
+            for log in block.logs {
+                if let EventDetail::Gap { batch_block: Some(batch_block), .. } = log.detail {
+                    let batch_block = batch_block.to::<u64>();
+                    if self.knew_grants(number, batch_block) {
+                        continue;
+                    }
+                    passed_blocks.push(batch_block);
+                }
+                events.push(self.expand(number, block_time_ms, log));
+            }
         }
         events.sort_by_key(|event| event.id);
 
@@ -278,6 +314,7 @@ impl Feed {
             head: page.head.to(),
             delayed: BTreeMap::new(),
             rejected: page.rejected,
+            first_passed_block: passed_blocks.into_iter().min(),
             waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
             slow_owner: page.slow_owner,
             stalled: page.stalled.iter().map(|(stream, block)| (*stream, block.to::<u64>())).collect(),
@@ -344,7 +381,7 @@ impl Feed {
                 });
                 (RecordKind::Erasure, members)
             }
-            EventDetail::Gap { stream, batch, first_time_ms, last_time_ms } => {
+            EventDetail::Gap { stream, batch, first_time_ms, last_time_ms, .. } => {
                 let members = json!({
                     "stream": stream, "batch": batch.map(|batch| batch.to::<u64>()), "firstTime": format_time(first_time_ms.to()),
                     "lastTime": format_time(last_time_ms.to()),

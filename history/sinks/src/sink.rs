@@ -182,6 +182,13 @@ impl Sink {
                 if let Some(gap) = batch.rejected.first() {
                     tracing::warn!(sink = self.name, block = batch.next.block, reason = ?gap.reason, "skipping rejected private messages");
                 }
+                if let Some(block) = batch.first_passed_block {
+                    tracing::warn!(
+                        sink = self.name,
+                        block,
+                        "a grant covers private readings that the sink has passed; to get them, run `pervade readings export`, or a new sink with this block as --from-block"
+                    );
+                }
 
                 let cursor = target.cursor().unwrap_or_default();
                 let end = batch.end();

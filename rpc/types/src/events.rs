@@ -388,8 +388,9 @@ pub enum EventDetail {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         spared: Vec<SparedDays>,
     },
-    /// Readings that are left out: a disputed batch, batches that the node may no longer fetch, or the contract events
-    /// that its index has skipped in a block. The last kind follows the block's logs, and has no transaction.
+    /// Readings that are left out: a disputed batch, batches that the node may no longer fetch, batches before the page
+    /// that a grant makes readable, or the contract events that the index has skipped in a block. The last kind follows
+    /// the block's logs, and has no transaction.
     Gap {
         /// The private stream, or `None` for contract events.
         #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
@@ -403,6 +404,11 @@ pub enum EventDetail {
         /// Its end, which is included.
         #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
         last_time_ms: U64,
+        /// For a grant, the block of the first batch. A client lacks nothing if it has read that block from a page
+        /// whose `head` had already reached the grant.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Quantity>"))]
+        batch_block: Option<U64>,
     },
     /// A step of an agreement.
     Agreement(AgreementEvent),

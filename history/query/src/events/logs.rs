@@ -6,11 +6,12 @@ use alloy_primitives::{B256, Log, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
-    IPrivateStreams::{AccessEnded, Committed, Erased},
+    IPrivateStreams::{AccessEnded, Committed, Erased, ReaderSet},
+    ISettlement::HoldSet,
     IThings::{Operation, Requested, StatusChanged, Triggered, reportCall},
     addresses::AGREEMENTS_ADDRESS,
 };
-use pervade_evm_ext::things;
+use pervade_evm_ext::{private::Reader, things};
 use pervade_private_access::decode_log;
 use pervade_rpc_types::{
     EventDetail, EventFilter, EventId, EventKind, LoggedEvent, ReadingKind, RequestOperation, RequestStatus, SparedDays,
@@ -43,7 +44,30 @@ pub(super) struct PrivateLog {
 pub(super) enum PrivateChange {
     /// The commitment to the batch with this number.
     Batch(u64),
+    /// A span that the owner or an agreement lets a member read.
+    Granted(Reader),
     AccessEnded(AccessEnded),
+}
+
+impl PrivateChange {
+    /// The signatures of the logs that are changes.
+    const SIGNATURES: [B256; 4] =
+        [Committed::SIGNATURE_HASH, ReaderSet::SIGNATURE_HASH, HoldSet::SIGNATURE_HASH, AccessEnded::SIGNATURE_HASH];
+
+    /// Returns the stream and the change of a log, if it is one.
+    fn decode(log: &Log) -> Option<(B256, Self)> {
+        // A heartbeat has no batch.
+        if let Some(Committed { stream, batch: batch @ 1.., .. }) = decode_log(log) {
+            return Some((stream, Self::Batch(batch)));
+        }
+        if let Some(ReaderSet { stream, member, device, fromTime: from_time, toTime: to_time }) = decode_log(log) {
+            return Some((stream, Self::Granted(Reader { member, device, from_time, to_time })));
+        }
+        if let Some(HoldSet { stream, member, device, fromTime: from_time, toTime: to_time, .. }) = decode_log(log) {
+            return Some((stream, Self::Granted(Reader { member, device, from_time, to_time })));
+        }
+        decode_log::<AccessEnded>(log).map(|ended| (ended.stream, Self::AccessEnded(ended)))
+    }
 }
 
 /// The logs of a range of blocks, in chain order.
@@ -70,7 +94,7 @@ pub(super) fn candidates(
         (EventKind::Erasure, Erased::SIGNATURE_HASH),
     ];
     let wanted = signatures.into_iter().filter(|(kind, _)| filter.kinds.contains(kind));
-    let private = [Committed::SIGNATURE_HASH, AccessEnded::SIGNATURE_HASH].into_iter().filter(|_| is_private);
+    let private = PrivateChange::SIGNATURES.into_iter().filter(|_| is_private);
     let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).chain(private).collect();
     let searches = [
         (!signatures.is_empty()).then(|| LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![signatures] }),
@@ -127,18 +151,9 @@ pub(super) fn read(
                     LoggedEvent { transaction, log: index, transaction_hash, thing, detail },
                 ));
             }
-            let id = EventId::of_log(number, transaction, index);
-            // A heartbeat has no batch.
-            if let Some(Committed { stream, batch: batch @ 1.., .. }) = decode_log(log) {
-                found.private.push(PrivateLog { id, transaction_hash, stream, change: PrivateChange::Batch(batch) });
-            } else if let Some(ended) = decode_log::<AccessEnded>(log) {
-                let stream = ended.stream;
-                found.private.push(PrivateLog {
-                    id,
-                    transaction_hash,
-                    stream,
-                    change: PrivateChange::AccessEnded(ended),
-                });
+            if let Some((stream, change)) = PrivateChange::decode(log) {
+                let id = EventId::of_log(number, transaction, index);
+                found.private.push(PrivateLog { id, transaction_hash, stream, change });
             }
         }
 
@@ -174,7 +189,13 @@ pub(super) fn skipped(
         let logs = receipts.iter().map(|receipt| receipt.logs.len() as u32).sum::<u32>();
         let time_ms = U64::from(header.timestamp.saturating_mul(1_000));
         for (source, log) in sources.into_iter().zip(logs..).filter(|(source, _)| is_selected(source)) {
-            let detail = EventDetail::Gap { stream: None, batch: None, first_time_ms: time_ms, last_time_ms: time_ms };
+            let detail = EventDetail::Gap {
+                stream: None,
+                batch: None,
+                first_time_ms: time_ms,
+                last_time_ms: time_ms,
+                batch_block: None,
+            };
             let thing = Some(source);
             gaps.push((number, LoggedEvent { transaction, log, transaction_hash: B256::ZERO, thing, detail }));
         }

@@ -83,7 +83,7 @@ pub fn page(
         from_block: U64::from(first),
         next_block: U64::from(first),
         next_event: from,
-        head: U64::from(head),
+        head: U64::from(head.min(examined)),
         ..EventPage::default()
     };
     if let Some(view) = &view {

@@ -9,17 +9,21 @@ use crate::{
 };
 use alloy_primitives::{B256, U64};
 use pervade_contracts::{IPrivateStreams::AccessEnded, Rules, private::Period};
+use pervade_evm_ext::private::{PrivateState, Reader};
 use pervade_private_store::{Access, Position, Scope};
 use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
-use pervade_storage::ObservationRecord;
+use pervade_storage::{ObservationRecord, StorageError};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::{Range, RangeInclusive},
     sync::Arc,
     time::{Duration, Instant},
 };
 
 /// The number of a stream's batches after which a page without logs ends with the current block.
 const STATE_BATCHES_MAX: u64 = 1_024;
+/// The number of batches that are checked for an overlap with a granted span. The next one is assumed to overlap it.
+const GRANT_BATCHES_MAX: u64 = 1_024;
 
 /// A private reading and its position.
 pub(super) struct PrivateReading {
@@ -33,7 +37,7 @@ pub(super) struct PrivateReading {
 #[derive(Default)]
 pub(super) struct PrivateEvents {
     pub(super) readings: Vec<PrivateReading>,
-    /// The batches that the node will not get, each with the block in which it reports them.
+    /// The batches that the client will not get, each with the block in which it reports them.
     pub(super) gaps: Vec<(u64, LoggedEvent)>,
     /// The position at which the page must end, if it cannot cover all commitments.
     pub(super) end: Option<EventId>,
@@ -122,6 +126,104 @@ pub(super) fn commitments_in_state(
     Ok(logs)
 }
 
+/// Returns the batches up to a block whose block times allow messages in a period.
+fn candidate_batches(
+    view: &mut PrivateView<'_>,
+    stream: B256,
+    period: Period,
+    block: u64,
+) -> Result<RangeInclusive<u64>, HistoryError> {
+    let record = view.stream(stream)?;
+    let count = view.batches_through(stream, block)?;
+    let before = view.count_early(stream, count, |it| period.is_after_block(it.blockTime, record.maxLeadSeconds))?;
+    let last = view.count_early(stream, count, |it| !period.is_before_block(it.blockTime, record.maxDelaySeconds))?;
+    Ok(before + 1..=last)
+}
+
+/// Returns the part of a period in which some batches can have messages, given the stream's longest delay and lead.
+fn narrow(
+    view: &mut PrivateView<'_>,
+    stream: B256,
+    period: Period,
+    batches: RangeInclusive<u64>,
+) -> Result<Period, HistoryError> {
+    let record = view.stream(stream)?;
+    let earliest_time = view.header(stream, *batches.start())?.blockTime.saturating_sub(record.maxDelaySeconds);
+    let latest_time = view.header(stream, *batches.end())?.blockTime.saturating_add(record.maxLeadSeconds);
+    let latest_ms = latest_time.saturating_mul(1_000).saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
+    let from_ms = period.from_ms.max(earliest_time.saturating_mul(1_000));
+    let to_ms = period.to_ms.min(latest_ms.saturating_add(1));
+    Ok(Period { from_ms, to_ms })
+}
+
+/// Returns the parts of a grant's span that its member could not read before the grant's block, in ascending order.
+/// If that state is pruned, it returns the whole span, because a needless gap is better than a silent one.
+fn new_spans(stores: &HistoryStores, log: &PrivateLog, grant: &Reader) -> Result<Vec<Range<u64>>, StorageError> {
+    let storage = stores.storage();
+    let number = log.id.block - 1;
+    let mut earlier = Vec::new();
+    match storage.view_at(number) {
+        Ok(view) => {
+            // Readers do not depend on the time.
+            let mut state = PrivateState::new(stores.spec(), view, number, storage.head().header().timestamp);
+            if state.stream(log.stream)?.is_some() {
+                earlier = state.readers_of(log.stream, &BTreeSet::from([B256::ZERO, grant.device]))?;
+            }
+        }
+        Err(StorageError::Pruned { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    earlier.retain(|reader| reader.member == grant.member);
+    earlier.sort_by_key(|reader| reader.from_time);
+
+    let mut spans = Vec::new();
+    let mut start = grant.from_time;
+    for reader in earlier {
+        spans.push(start..reader.from_time.min(grant.to_time));
+        start = start.max(reader.to_time);
+    }
+    spans.push(start..grant.to_time);
+    spans.retain(|span| !span.is_empty());
+    Ok(spans)
+}
+
+/// Finds the batches of earlier blocks that a grant makes readable. Returns the first, and the period of their messages.
+fn granted_batches(
+    stores: &HistoryStores,
+    view: &mut PrivateView<'_>,
+    log: &PrivateLog,
+    grant: &Reader,
+    scan: &Scan,
+) -> Result<Option<(u64, Period)>, HistoryError> {
+    let stream = log.stream;
+    let selected = &scan.selection.devices;
+    let is_selected = grant.device.is_zero() || selected.is_empty() || selected.contains(&grant.device);
+    // The owner's member reads everything without a grant.
+    if !is_selected || grant.member == view.stream(stream)?.member {
+        return Ok(None);
+    }
+
+    let mut found: Option<(u64, Period)> = None;
+    for span in new_spans(stores, log, grant)? {
+        let from_time = span.start.max(scan.times_ms.start() / 1_000);
+        let to_time = span.end.min(scan.times_ms.end() / 1_000 + 1);
+        if from_time >= to_time {
+            continue;
+        }
+        let period = Period { from_ms: from_time.saturating_mul(1_000), to_ms: to_time.saturating_mul(1_000) };
+        let (first, last) = candidate_batches(view, stream, period, log.id.block - 1)?.into_inner();
+        for batch in first..=last {
+            if batch - first == GRANT_BATCHES_MAX || view.header(stream, batch)?.overlaps(from_time, to_time) {
+                let period = narrow(view, stream, period, batch..=last)?;
+                let (earliest, known) = found.unwrap_or((batch, period));
+                found = Some((earliest.min(batch), Period { to_ms: period.to_ms, ..known }));
+                break;
+            }
+        }
+    }
+    Ok(found)
+}
+
 /// The result of a search for what a member has missed.
 enum Missed {
     Nothing,
@@ -157,12 +259,8 @@ fn missed(
     let access = Access::during(from_time, to_time);
     let period = Period { from_ms: from_time.saturating_mul(1_000), to_ms: to_time.saturating_mul(1_000) };
 
-    let record = view.stream(stream)?;
-    let count = view.batches_through(stream, block)?;
-    let before = view.count_early(stream, count, |it| period.is_after_block(it.blockTime, record.maxLeadSeconds))?;
-    let last = view.count_early(stream, count, |it| !period.is_before_block(it.blockTime, record.maxDelaySeconds))?;
+    let (mut next, last) = candidate_batches(view, stream, period, block)?.into_inner();
     let store = view.store();
-    let mut next = before + 1;
     while let Some(batch) = store.first_unchecked(stream, next..=last, &tags) {
         next = batch + 1;
         let header = view.header(stream, batch)?;
@@ -170,14 +268,7 @@ fn missed(
             continue;
         }
         if store.missing(stream, batch, &scope, &access)?.is_some() {
-            // The stream's longest delay and lead bound the times of this batch and the later ones.
-            let earliest_ms = header.blockTime.saturating_sub(record.maxDelaySeconds).saturating_mul(1_000);
-            let latest_time = view.header(stream, last)?.blockTime.saturating_add(record.maxLeadSeconds);
-            let latest_ms =
-                latest_time.saturating_mul(1_000).saturating_add(Rules::LATEST.limits.observed_ahead_ms_max);
-            let from_ms = period.from_ms.max(earliest_ms);
-            let to_ms = period.to_ms.min(latest_ms.saturating_add(1));
-            return Ok(Missed::Batches { first: batch, period: Period { from_ms, to_ms } });
+            return Ok(Missed::Batches { first: batch, period: narrow(view, stream, period, batch..=last)? });
         }
         if Instant::now() >= deadline && store.first_unchecked(stream, batch..=batch, &tags).is_none() {
             return Ok(Missed::Unknown);
@@ -187,15 +278,17 @@ fn missed(
 }
 
 /// Returns the event that reports a gap at the position of a log, with its block.
-fn gap_at(log: &PrivateLog, batch: u64, first_time_ms: u64, last_time_ms: u64) -> (u64, LoggedEvent) {
-    let [batch, first_time_ms, last_time_ms] = [batch, first_time_ms, last_time_ms].map(U64::from);
+fn gap_at(log: &PrivateLog, batch: u64, period: Period, batch_block: Option<U64>) -> (u64, LoggedEvent) {
+    let batch = U64::from(batch);
+    let first_time_ms = U64::from(period.from_ms);
+    let last_time_ms = U64::from(period.to_ms.saturating_sub(1));
     let stream = Some(log.stream);
     let event = LoggedEvent {
         transaction: log.id.transaction,
         log: log.id.log.unwrap_or_default(),
         transaction_hash: log.transaction_hash,
         thing: stream,
-        detail: EventDetail::Gap { stream, batch: Some(batch), first_time_ms, last_time_ms },
+        detail: EventDetail::Gap { stream, batch: Some(batch), first_time_ms, last_time_ms, batch_block },
     };
     (log.id.block, event)
 }
@@ -222,6 +315,7 @@ pub(super) fn read(
         let PrivateLog { id, stream, .. } = *log;
         let is_relevant = match &log.change {
             PrivateChange::Batch(_) => view.is_reader(stream),
+            PrivateChange::Granted(grant) => view.progress.member == Some(grant.member) && view.is_reader(stream),
             // Any owner can name the member as a reader, but only an agreement has its consent.
             PrivateChange::AccessEnded(ended) => {
                 let is_named = view.progress.member.is_some_and(|member| ended.members.contains(&member));
@@ -234,6 +328,24 @@ pub(super) fn read(
         let Some(selection) = select(view, filter, stream)? else { continue };
         let batch = match &log.change {
             PrivateChange::Batch(batch) => *batch,
+            // The client may have passed commitments before the member could read their batches.
+            PrivateChange::Granted(grant) => {
+                let started = Instant::now();
+                if deadline.is_some_and(|deadline| started >= deadline) {
+                    events.end = Some(id.max(from));
+                    break;
+                }
+                deadline = deadline.or(Some(started + time_max));
+                let scan = Scan::new(selection, 1..=u64::MAX, from_time_ms, to_time_ms);
+                if let Some((first, period)) = granted_batches(stores, view, log, grant, &scan)? {
+                    let block = view.header(stream, first)?.blockNumber;
+                    if EventId::start_of(block) < from {
+                        events.gaps.push(gap_at(log, first, period, Some(U64::from(block))));
+                    }
+                }
+                *times.entry(view.stream(stream)?.member).or_default() += started.elapsed();
+                continue;
+            }
             // A node that was down has passed the commitments without knowing that it could have fetched their batches.
             PrivateChange::AccessEnded(ended) => {
                 let started = Instant::now();
@@ -243,7 +355,7 @@ pub(super) fn read(
                 match found {
                     Missed::Nothing => {}
                     Missed::Batches { first, period } => {
-                        events.gaps.push(gap_at(log, first, period.from_ms, period.to_ms.saturating_sub(1)));
+                        events.gaps.push(gap_at(log, first, period, None));
                     }
                     Missed::Unknown => {
                         events.end = Some(id.max(from));
@@ -270,7 +382,8 @@ pub(super) fn read(
         let started = Instant::now();
         scan.deadline = *deadline.get_or_insert(started + time_max);
         if view.is_missing(stream, batch) {
-            events.gaps.push(gap_at(log, batch, header.firstMs, header.lastMs));
+            let period = Period { from_ms: header.firstMs, to_ms: header.lastMs.saturating_add(1) };
+            events.gaps.push(gap_at(log, batch, period, None));
         }
 
         let id_of = |Position { device, index: message, .. }, value| EventId {

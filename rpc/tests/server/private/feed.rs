@@ -139,6 +139,54 @@ async fn feed_reports_the_batches_that_the_node_had_not_fetched_when_its_access_
     }
 }
 
+/// Reads as a sink does until the cursor stops. Returns the number of readings, and the first batch of each gap.
+async fn readings_and_gaps(feed: &mut Feed, cursor: &mut Cursor) -> (usize, Vec<u64>) {
+    let mut events = Vec::new();
+    loop {
+        let before = cursor.clone();
+        events.extend(feed.advance(cursor).await.unwrap().into_iter().flat_map(|batch| batch.events));
+        if *cursor == before {
+            break;
+        }
+    }
+    let gaps = events.iter().filter_map(|event| match &event.body {
+        Body::Record(RecordKind::Gap, members) => members["batch"].as_u64(),
+        _ => None,
+    });
+    (lines(&events).len(), gaps.collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_reports_the_batches_that_are_granted_after_it_has_passed_them() {
+    const HOUR_MS: u64 = 3_600_000;
+    let mut fixture = Fixture::start(READER).await;
+    for hour in 1..=3 {
+        fixture.commit(&[(1, hour * HOUR_MS, 7)]).await;
+    }
+    let filter =
+        EventFilter { kinds: vec![EventKind::Reading], private: true, limit: Some(U64::ONE), ..Default::default() };
+    let new_feed = || Feed::new(fixture.local(), filter.clone());
+    let mut feed = new_feed();
+    let mut cursor = Cursor::default();
+    assert_eq!(readings_and_gaps(&mut feed, &mut cursor).await, (0, vec![]));
+
+    // Batch N has the message of hour N. A grant for the future, and a repeated one, make no further batch readable.
+    for (device, from_hour, gap) in [(None, 4, None), (None, 2, Some(2)), (Some(1), 2, None), (None, 0, Some(1))] {
+        fixture.add_reader(device, from_hour * HOUR_MS).await;
+        let expected = (0, Vec::from_iter(gap));
+        assert_eq!(readings_and_gaps(&mut new_feed(), &mut cursor.clone()).await, expected, "after a restart");
+        assert_eq!(readings_and_gaps(&mut feed, &mut cursor).await, expected);
+    }
+
+    // A new sink gets both values of each message, although it reads them on other pages than the grants.
+    assert_eq!(readings_and_gaps(&mut new_feed(), &mut Cursor::default()).await, (6, vec![]));
+
+    // The sink's log names the block from which a new sink gets the readings of the last grant.
+    let last_grant = EventId::start_of(fixture.node.storage.head().number());
+    let first_batch = fixture.state().batch(fixture.stream, 1).unwrap().unwrap();
+    assert_eq!(new_feed().read(last_grant).await.unwrap().first_passed_block, Some(first_batch.blockNumber));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn feed_finds_the_same_private_readings_without_their_blocks() {
     let mut fixture = Fixture::start(OWNER).await;
