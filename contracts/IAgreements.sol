@@ -460,7 +460,8 @@ interface IAgreements {
     /// @notice Consents to an offer or amendment as its arbiter, its referee or the owner of its private streams. The last signature puts it in
     /// force. The referee's consent also replaces the other party's acceptance of an amendment that changes only the annex, the sources or
     /// the arbiter, or that corrects a bill in time and within the period's limits. An escrow then pays only what its debtor has sent.
-    function consent(Offer calldata offer) external;
+    /// @param reviewed Counts only if the referee signs in the customer's place.
+    function consent(Offer calldata offer, Reviewed calldata reviewed) external;
     /// @notice Lets a party decline or withdraw an offer or amendment, and anyone clear an expired one. The other party's refusal of an
     /// amendment that can come into force without it is only recorded.
     function decline(Offer calldata offer) external;

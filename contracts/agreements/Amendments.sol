@@ -64,11 +64,14 @@ abstract contract Amendments is Offers {
         _enact(offer);
     }
 
-    function consent(Offer calldata offer) external {
+    function consent(Offer calldata offer, Reviewed calldata reviewed) external {
         if (offer.amendment.agreement == 0) return _consentToOffer(offer);
         (Agreement storage self, Proposal storage proposal) = _signable(offer);
         proposal.consents |= _rolesOfCaller(offer);
-        if (msg.sender == offer.referee) proposal.hasRefereeSigned = true;
+        if (msg.sender == offer.referee) {
+            proposal.hasRefereeSigned = true;
+            if (_refereeCanSign(proposal) && !proposal.signatures[CUSTOMER].isGiven) _notePurchases(self.id, offer, reviewed);
+        }
         emit AmendmentSigned(self.id, proposal.offerHash, msg.sender);
         _enact(offer);
     }

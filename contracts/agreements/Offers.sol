@@ -125,8 +125,8 @@ abstract contract Offers is Mandates {
         return (self.versions[version].offerHash, self.versions[version].proposedBlock);
     }
 
-    /// @dev A review objects to paying twice for a device, but it cannot see a signature that is not in a block yet. Only the customer's own
-    /// signatures lengthen the search.
+    /// @dev A review objects to paying twice for a device, but it cannot see a signature that is not in a block yet. Only signatures for the
+    /// customer lengthen the search.
     function _notePurchases(uint64 id, Offer calldata offer, Reviewed calldata reviewed) internal {
         for (uint256 i = 0; i < reviewed.claims.length; i++) {
             mapping(uint256 => Purchase) storage known = purchases[offer.customer][reviewed.claims[i].topic];

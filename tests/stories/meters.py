@@ -246,6 +246,34 @@ def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(w
     yield START
 
 
+def a_referee_and_a_customer_cannot_sign_for_one_meter_at_once(world):
+    """The supplier asks the referee to move an agreement to a meter that the customer is about to buy from."""
+    parties = {"supplier": world.accounts[SUPPLIER], "customer": world.accounts[CUSTOMER], "arbiter": world.accounts[ARBITER]}
+    for order in [CUSTOMER, REFEREE], [REFEREE, CUSTOMER]:
+        new = world.add("meter", [])
+        deal = Deal(world, supply(world.add("meter", []), START, "10d"))
+        deal.propose({"from": text_of(day(5)), "replace": [{"to": {"device": new.id}}]})
+        offer = supply(new, START, "10d", currency="EUR", **parties)
+        risks = codes(deal.review(CUSTOMER, "pervade_draftAgreement", offer=offer))
+        reviews = {
+            CUSTOMER: deal.review(CUSTOMER, "pervade_draftAgreement", risks, offer=offer),
+            REFEREE: deal.review(REFEREE, "pervade_reviewAgreement", agreement=deal.id),
+        }
+        first, second = order
+        world.send(world.accounts[first], reviews[first]["transactions"])
+        try:
+            world.send(world.accounts[second], reviews[second]["transactions"])
+        except Refused as error:
+            assert "since this review" in str(error), error
+        else:
+            raise AssertionError("the chain took two signatures for one meter")
+        if second == REFEREE:
+            deal.accept(REFEREE, ["already-paid"])
+        assert deal.version() == 1
+        deal.amend({"cancel": True}, ["already-paid"])
+    yield START
+
+
 def a_notice_voids_a_proposed_end_which_then_delays_no_bill(world):
     """An agent leaves a period open while its party's proposal would change it. Five days cost 14.40."""
     deal = Deal(world, supply(world.add("meter", rows(-1, 6)), START, "5d", periods=3))
@@ -286,6 +314,7 @@ STORIES = [
     the_command_line_says_that_a_private_replacement_waits_for_the_owner,
     one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
     a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer,
+    a_referee_and_a_customer_cannot_sign_for_one_meter_at_once,
     a_notice_voids_a_proposed_end_which_then_delays_no_bill,
     a_correction_shows_the_new_amount_and_is_not_signed_twice_unnoticed,
 ]

@@ -12,7 +12,7 @@ use crate::{
     record::{Head, overlapping_ids, terms},
     registry::Registry,
     retention,
-    signing::{accepting, awaited_by_draft, consenting, needed_consents},
+    signing::{accepting, awaited_by_draft, consenting, needed_consents, reviewed},
     stake::Stake,
 };
 use alloy_primitives::{Address, B256};
@@ -20,7 +20,7 @@ use alloy_sol_types::SolValue;
 use pervade_contracts::{
     IGovernance,
     addresses::GOVERNANCE_ADDRESS,
-    agreements::{Annex, Offer, Phase},
+    agreements::{Annex, Offer, Phase, Reviewed},
 };
 use pervade_history::HistoryError;
 use pervade_rpc_types::{
@@ -109,7 +109,15 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
         }
         None => {
             check_stand_in(engine, &agreement, offer, account, registry.has_private_role)?;
-            consenting(engine, offer, account)?
+            let reviewed = if only_consents {
+                Reviewed::default()
+            } else {
+                // Without this override, a customer could keep the referee from signing by one new claim after another.
+                let block = if overrides.iter().any(|it| it == "already-paid") { u64::MAX } else { agreement.block };
+                let annex = agreement.annex_of(engine, hash, registry.has_private_role)?;
+                reviewed(offer, &annex, Some(&*agreement.offer), acceptor(offer), block)
+            };
+            consenting(engine, offer, account, reviewed)?
         }
     };
     Ok(review)

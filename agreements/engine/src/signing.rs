@@ -38,7 +38,7 @@ pub(crate) fn proposing(
     let engine = registry.engine;
     let stranger = || invalid(format!("account: {account} is no party, and has no mandate of exactly one"));
     let signer = Signer::in_offer(engine, offer, account)?.ok_or_else(stranger)?;
-    let reviewed = reviewed(offer, annex, current, &signer, reviewed_block);
+    let reviewed = reviewed(offer, annex, current, signer.party, reviewed_block);
     let published = encoded.get(..offer.annexBytes as usize).unwrap_or_default();
     let mut parts = published.chunks(ANNEX_PART_BYTES).map(Bytes::copy_from_slice);
     let annex = parts.next().unwrap_or_default();
@@ -80,20 +80,25 @@ pub(crate) fn accepting(
     signing(registry, offer, current, signer, verb, |periods| IAgreements::acceptCall {
         offer: offer.clone(),
         periods,
-        reviewed: reviewed(offer, annex, current, signer, reviewed_block),
+        reviewed: reviewed(offer, annex, current, signer.party, reviewed_block),
     })
 }
 
-/// Returns what binds a signature to a review. The contract reads only the customer's claims.
-fn reviewed(offer: &Offer, annex: &Annex, current: Option<&Offer>, signer: &Signer, block: u64) -> Reviewed {
-    let claims = if signer.party == offer.customer { claims(offer, annex, current) } else { Vec::new() };
+/// Returns what binds a signature for a party to a review. The contract reads only the customer's claims.
+pub(crate) fn reviewed(offer: &Offer, annex: &Annex, current: Option<&Offer>, party: Address, block: u64) -> Reviewed {
+    let claims = if party == offer.customer { claims(offer, annex, current) } else { Vec::new() };
     Reviewed { blockNumber: block, claims }
 }
 
 /// Returns the transactions with which an arbiter, a referee or the owner of a private stream consents.
-pub(crate) fn consenting(engine: &Agreements, offer: &Offer, account: Address) -> Result<Vec<PreparedTransaction>> {
+pub(crate) fn consenting(
+    engine: &Agreements,
+    offer: &Offer,
+    account: Address,
+    reviewed: Reviewed,
+) -> Result<Vec<PreparedTransaction>> {
     let label = if offer.is_amendment() { "Consent to the amendment" } else { "Consent to the offer" };
-    let consent = prepared(label, &IAgreements::consentCall { offer: offer.clone() }, U256::ZERO);
+    let consent = prepared(label, &IAgreements::consentCall { offer: offer.clone(), reviewed }, U256::ZERO);
     Ok(name_agent(engine, account)?.filter(|_| account == offer.arbiter).into_iter().chain([consent]).collect())
 }
 

@@ -92,7 +92,11 @@ fn consent(actor: &Actor<'_>, offer: &Offer, name: &str) -> Result<AgreementActi
         label = format!("{label}. {shared}");
     }
     let agent = if account == offer.arbiter { name_agent(actor.engine, account)? } else { None };
-    let mut consent = action(ActionKind::Consent, label, &IAgreements::consentCall { offer: offer.clone() });
+    let mut consent = action(
+        ActionKind::Consent,
+        label,
+        &IAgreements::consentCall { offer: offer.clone(), reviewed: Default::default() },
+    );
     consent.transactions.splice(..0, agent);
     Ok(consent)
 }

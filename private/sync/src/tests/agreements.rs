@@ -71,7 +71,7 @@ fn agree_on(network: &Network, device: B256) {
         deposit,
         IAgreements::acceptCall { offer: offer.clone(), periods: 1, reviewed: Default::default() }.abi_encode(),
     );
-    send(AUDITOR, U256::ZERO, IAgreements::consentCall { offer }.abi_encode());
+    send(AUDITOR, U256::ZERO, IAgreements::consentCall { offer, reviewed: Default::default() }.abi_encode());
 }
 
 /// Starts the reader's node as on a founded network, where it accepts no owner.

@@ -114,7 +114,7 @@ pub async fn new_arbiter(market: &Market) -> eyre::Result<()> {
     let absent = gateway_key(3);
     let file = with(closing(truck.shipment("2000.00")), json!({ "arbiter": absent.address() }));
     let deal = Deal::agree([north, south], file).await?;
-    let consent = consentCall { offer: deal.offer.clone() };
+    let consent = consentCall { offer: deal.offer.clone(), reviewed: Default::default() };
     AccountClient::new(south.rpc.url(), absent).await?.call(AGREEMENTS_ADDRESS, &consent, U256::ZERO).await?;
     deal.answer(south, 0, Some(0)).await?;
     deal.wait_for_stage(0, Stage::Disputed).await?;

@@ -257,7 +257,7 @@ impl Deal {
     }
 
     fn consent(&mut self, from: Address) -> Sent {
-        self.send(from, &abi::consentCall { offer: self.offer.clone() })
+        self.send(from, &abi::consentCall { offer: self.offer.clone(), reviewed: Default::default() })
     }
 
     fn decline(&mut self, from: Address) -> Sent {
@@ -327,7 +327,7 @@ impl Deal {
     }
 
     fn approve(&mut self, from: Address, offer: &Offer) -> Sent {
-        self.advance(from, U256::ZERO, offer, &abi::consentCall { offer: offer.clone() })
+        self.advance(from, U256::ZERO, offer, &abi::consentCall { offer: offer.clone(), reviewed: Default::default() })
     }
 
     fn enact(&mut self, offer: &Offer) -> Sent {

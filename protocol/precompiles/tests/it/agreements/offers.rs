@@ -114,6 +114,21 @@ fn a_customer_signs_no_amendment_and_offer_for_one_device_at_once() {
 }
 
 #[test]
+fn only_a_referee_that_signs_for_the_customer_claims_a_device_for_it() {
+    let mut deal = Deal::new(3).started();
+    let block = deal.harness.block().0;
+    deal.block(1);
+    let amendment = deal.suggest(SUPPLIER, |_| {});
+    let consent = |topic: u8| abi::consentCall { offer: amendment.clone(), reviewed: claiming(block, &[(topic, 0)]) };
+
+    deal.send(ARBITER, &consent(1)).unwrap();
+    purchase(&mut deal, CUSTOMER, PERIOD, claiming(block, &[(1, 0)])).unwrap();
+    fails(deal.send(REFEREE, &consent(1)), &abi::OutdatedReview { id: 2 });
+    deal.send(REFEREE, &consent(2)).unwrap();
+    fails(purchase(&mut deal, CUSTOMER, PERIOD, claiming(block, &[(2, 0)])), &abi::OutdatedReview { id: 1 });
+}
+
+#[test]
 fn the_member_of_a_contract_reads_even_after_revoking_it() {
     let mut deal = Deal::new(3).private(SUPPLIER);
     // This wallet forwards every call and its value to the Agreements contract.

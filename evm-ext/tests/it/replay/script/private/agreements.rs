@@ -62,7 +62,7 @@ fn dispute(chain: &mut Recorder, is_fleet: bool, meanwhile: fn(&mut Recorder)) {
         abi::proposeCall { offer: offer(), periods: 1, annex: Bytes::new(), reviewed: Default::default() },
     )
     .value(U256::from(DEPOSIT));
-    send(chain, ADMIN, abi::consentCall { offer: offer() });
+    send(chain, ADMIN, abi::consentCall { offer: offer(), reviewed: Default::default() });
     send(chain, OTHER, abi::acceptCall { offer: offer(), periods: 1, reviewed: Default::default() })
         .value(U256::from(DEPOSIT))
         .gives("HoldSet");

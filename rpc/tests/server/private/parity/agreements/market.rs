@@ -149,7 +149,8 @@ impl Market {
     pub(super) async fn agree(&self, path: usize, devices: &[u32], change: impl FnOnce(&mut Offer)) -> u64 {
         let id = self.offer(path, devices, change).await;
         self.accept(id).await;
-        self.send(&arbiter_key(), &IAgreements::consentCall { offer: self.offer_of(id) }).await;
+        self.send(&arbiter_key(), &IAgreements::consentCall { offer: self.offer_of(id), reviewed: Default::default() })
+            .await;
         id
     }
 
