@@ -252,7 +252,7 @@ def a_referee_and_a_customer_cannot_sign_for_one_meter_at_once(world):
     for order in [CUSTOMER, REFEREE], [REFEREE, CUSTOMER]:
         new = world.add("meter", [])
         deal = Deal(world, supply(world.add("meter", []), START, "10d"))
-        deal.propose({"from": text_of(day(5)), "replace": [{"to": {"device": new.id}}]})
+        deal.propose({"from": text_of(day(5)), "replace": [{"to": {"device": new.id}, "lastValue": "1000", "firstValue": "0"}]})
         offer = supply(new, START, "10d", currency="EUR", **parties)
         risks = codes(deal.review(CUSTOMER, "pervade_draftAgreement", offer=offer))
         reviews = {
