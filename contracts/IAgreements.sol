@@ -45,7 +45,7 @@ interface IAgreements {
     enum OfferFault {
         /// The supplier and the customer must be two different, nonzero accounts, and the proposer must be one of them.
         Parties,
-        /// There must be 1 to 256 payees, and none may be zero.
+        /// There must be 1 to 128 payees, and none may be zero.
         Payees,
         /// A party cannot be the arbiter or the referee.
         Neutrality,

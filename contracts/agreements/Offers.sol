@@ -13,7 +13,7 @@ abstract contract Offers is Mandates {
     ISettlement internal constant SETTLEMENT = ISettlement(address(0x7101));
     IPrivateStreams private constant STREAMS = IPrivateStreams(address(0x7101));
 
-    uint256 private constant PAYEES_MAX = 256;
+    uint256 private constant PAYEES_MAX = 128;
     uint256 private constant PERIODS_MAX = 120;
     uint256 private constant ITEMS_MAX = 16_384;
     uint256 private constant THINGS_MAX = 64;

@@ -22,8 +22,8 @@ pub use annex::{Annex, item_hash};
 pub use merkle::{merkle_proof, merkle_root, root_from_proof};
 pub use offer::Funding;
 
-/// The most payees of an offer.
-pub const PAYEES_MAX: usize = 256;
+/// The most payees of an offer. One transaction must pay them all, and release the holds of [`STREAMS_MAX`] streams.
+pub const PAYEES_MAX: usize = 128;
 /// The most periods of an offer.
 pub const PERIODS_MAX: usize = 120;
 /// The most amendments of an agreement.

@@ -331,7 +331,7 @@ fn a_draft_names_the_limit_that_it_exceeds() {
     let limits: [(&str, usize, &dyn Fn(usize) -> Value); 4] = [
         ("periods", PERIODS_MAX, &|it| json!({"periods": it})),
         ("title", TITLE_CHARS_MAX, &|it| json!({"title": "ä".repeat(it)})),
-        ("items[256].payee", PAYEES_MAX, &|it| json!({"items": items("payee", it)})),
+        ("items[128].payee", PAYEES_MAX, &|it| json!({"items": items("payee", it)})),
         ("sources", FIRST_STREAMS_MAX, &|it| json!({"sources": [{"subject": "Press"}], "items": items("device", it)})),
     ];
     for (field, limit, changes) in limits {
