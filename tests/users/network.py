@@ -241,7 +241,7 @@ class Network:
             self.until("the transactions", lambda: self.rpc("eth_getTransactionReceipt", hashes[-1]), 0.05)
             receipts += self.batch("eth_getTransactionReceipt", [[it] for it in hashes])
         for receipt in receipts:
-            assert receipt["status"] == "0x1", self.run(f"explain {receipt['transactionHash']}")
+            assert receipt["status"] == "0x1", f"a transaction of member {member} has reverted: {receipt}"
         return receipts
 
     def await_events(self, signature, count, first):
