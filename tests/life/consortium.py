@@ -1,6 +1,5 @@
 """Four members, founded as in docs/operate/deploy-a-consortium.md, and their business."""
 import contextlib
-import time
 
 from agreement import NEIGHBOR_SECONDS, PERIOD_SECONDS, PERIODS_MAX, Agreement
 from commands import field, pervade
@@ -56,8 +55,6 @@ class Consortium:
             self.agree_on_the_past(meter, customer=self.bystander)
         self.founded_block = self.supplier.node.head()
         self.await_block(self.customer.node, self.founded_block)
-        # A sink does not go back for the readings that it had passed before its member became a reader.
-        self.customer.sink.first_private_time = int(time.time()) + 1
         for member in self.others(self.bystander):
             member.back_up()
 

@@ -29,7 +29,6 @@ class Sink:
     def __init__(self, scope, node):
         self.events = []
         self.is_accepting = True
-        self.first_private_time = 0
         port = free_port()
         server = scope.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", port), Receiver))
         server.sink = self
@@ -48,8 +47,7 @@ class Sink:
 
     def gaps(self, meter):
         found = [it for it in self.data("gap") if it["stream"] == meter.thing]
-        reported = [range(seconds(it["firstTime"]), seconds(it["lastTime"]) + 1) for it in found]
-        return [*reported, range(self.first_private_time if meter.is_private else 0)]
+        return [range(seconds(it["firstTime"]), seconds(it["lastTime"]) + 1) for it in found]
 
     def alarms(self, meter):
         return {seconds(it["time"]) for it in self.data("firing") if it["thing"] == meter.thing and it["kind"] == "triggered"}
