@@ -299,7 +299,7 @@ impl Ballot {
         lines
     }
 
-    /// Returns what an expulsion leaves in place: the signatures of the member's gateways still count.
+    /// Returns what an expulsion leaves in place: the member's gateways, and trusted nodes that it no longer lists.
     fn warnings(&self) -> Vec<String> {
         let GovernanceChange::Expulsion { name } = &self.change else { return Vec::new() };
         if !self.is_open() && self.status != ProposalStatus::Enacted {
@@ -316,7 +316,11 @@ impl Ballot {
             "a gateway of {name} still counts for each thing that names it; the owner must repeat `pervade thing add` \
              with another --gateway"
         );
-        of_chain.chain([of_things]).collect()
+        let of_peers = format!(
+            "each operator must remove the nodes of {name} from `trusted-peers` and reload, because a trusted node \
+             stays connected if {name} no longer lists it"
+        );
+        of_chain.chain([of_things, of_peers]).collect()
     }
 
     /// Returns the next steps, and who has to take them.
@@ -422,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn expulsion_warns_of_the_gateways_that_still_count_unless_it_has_failed() {
+    fn expulsion_warns_of_gateways_and_trusted_peers_unless_it_has_failed() {
         let gateway = Address::repeat_byte(9);
         let expulsion = |status| {
             let change = GovernanceChange::Expulsion { name: "acme".into() };
@@ -431,6 +435,7 @@ mod tests {
         for shown in [ProposalStatus::Open, ProposalStatus::Enacted].map(expulsion) {
             assert!(shown.contains(&format!("`pervade governance propose gateway {gateway} --remove`")), "{shown}");
             assert!(shown.contains("warning a gateway of acme still counts for each thing"), "{shown}");
+            assert!(shown.contains("must remove the nodes of acme from `trusted-peers`"), "{shown}");
         }
         assert!(!expulsion(ProposalStatus::Rejected).contains("warning"));
         assert!(!text(&ballot(ProposalStatus::Open, 1)).contains("warning"));
