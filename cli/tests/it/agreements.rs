@@ -155,6 +155,11 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.refuses("referee", &format!("agreement review 1 {RISKS}"), "two amendments are pending");
     market.prints("referee", &approval, "810000");
     market.prints("customer", "agreement bill 1 --wait", "17 kWh  8.50 EUR");
+    market.prints("customer", "agreement bill 1", "urn:example:new replaced urn:example:old at");
+    market.prints("customer", "agreement show 1", "urn:example:new");
+    let start = write_rfc3339(market.start * 1_000);
+    let (day, _) = start.split_once('T').unwrap();
+    market.prints("referee", &format!("thing consumption urn:example:old --from {day}"), "a bill can differ");
     let unpaid = "agreement bills --role supplier --payment unpaid";
     market.prints("supplier", &format!("{unpaid} --csv"), ",EUR,8.50,0.00,");
     market.prints("supplier", "agreement bills --mine", "receivable 8.50 EUR billed, of which 8.50 unpaid");

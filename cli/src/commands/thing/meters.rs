@@ -97,6 +97,8 @@ pub(super) async fn consumption(args: &ConsumptionArgs) -> Result<(), CliError> 
     }
     if sum.series.is_empty() {
         eprintln!("no counter has readings; if the model lacks the kind Counter, name a property with --property");
+    } else {
+        eprintln!("note: a bill can differ, because it omits readings that came too late or under another mapping");
     }
     sum.gaps.iter().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
     Ok(())
