@@ -122,6 +122,30 @@ async fn long_each_command_adds_a_topic_or_a_polled_url() -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_a_mapping_without_a_time_is_refused_for_a_quorum_and_pointed_out_for_a_standby() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let undated = "--mapping models/climate/json-sensor.mapping.json";
+    let dated = super::explain::mapping(dir.path(), "level")?;
+    let gateways = format!("--gateway 0x{} --gateway 0x{}", "11".repeat(20), "22".repeat(20));
+
+    for (name, mapping, trust, is_refused, is_warned) in [
+        ("a", undated, "quorum", true, false),
+        ("b", undated, "quorum --drop-repeats", false, false),
+        ("c", dated.as_str(), "quorum", false, false),
+        ("d", undated, "gateway", false, true),
+        ("e", dated.as_str(), "gateway", false, false),
+    ] {
+        let add = format!("thing add urn:x:{name} --mqtt BROKER/{name} {mapping} {gateways} --min-trust {trust}");
+        let output = testbed.command(&format!("{add} --no-check"))?.output()?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        assert_eq!(text.contains("a quorum recognizes a message by its payload"), is_refused, "{add}: {text}");
+        assert_eq!(text.contains("two equal payloads can count as one"), is_warned, "{add}: {text}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_assumed_unit_range_and_precision_of_a_register_are_pointed_out() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
