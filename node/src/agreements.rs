@@ -1,6 +1,7 @@
 //! Sets up the agent of agreements (`pervade-agreement-agent`) from the node's settings and data directory.
 use crate::{NodeError, config::NodeConfig, datadir::DataDir};
 use alloy_primitives::Address;
+use alloy_signer_local::PrivateKeySigner;
 use pervade_agreement_agent::{AgentSettings, AgentSetup, BOOKMARK_FILE, RecordStore};
 use pervade_storage::Storage;
 
@@ -22,7 +23,7 @@ pub(crate) fn set_up_agent(
     config: &NodeConfig,
     datadir: &DataDir,
     storage: &Storage,
-    agent: Option<Address>,
+    agent: Option<&PrivateKeySigner>,
 ) -> Result<AgentSetup, NodeError> {
     let parse = |client: &String| {
         client.parse::<Address>().map_err(|_| NodeError::Setting {
@@ -36,7 +37,8 @@ pub(crate) fn set_up_agent(
         held_blocks_max: config.history.agreements,
     };
     let retained = config.history.blocks_kept().map(|blocks| blocks.saturating_add(config.history.agreements));
-    let records = RecordStore::open(datadir.agreements(), agent, retained)
-        .map_err(NodeError::file("read", datadir.agreements()))?;
+    let records = RecordStore::open(datadir.agreements(), agent.map(|key| key.address()), retained)
+        .map_err(NodeError::file("read", datadir.agreements()))?
+        .with_agent_key(agent.map(|key| key.to_bytes()));
     Ok(AgentSetup::new(storage, records, settings))
 }

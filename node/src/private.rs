@@ -64,7 +64,8 @@ impl PrivateSetup {
             Some(file) => Some(unlock_keystore(file, private.password.as_deref())?),
             None => config.dev.enabled.then(dev::validator).transpose()?,
         };
-        let account = key.map(|key| Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())).transpose()?;
+        let account =
+            key.as_ref().map(|key| Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())).transpose()?;
         let settings = SyncSettings {
             owners: AcceptedOwners::from_names(&private.owners.0),
             member: private.member.or(config.dev.enabled.then_some(dev::MEMBER_ID)),
@@ -75,7 +76,7 @@ impl PrivateSetup {
             gas_budget: private.gas_budget,
         };
 
-        let agreements = set_up_agent(config, datadir, storage, account.as_ref().map(Account::address))?;
+        let agreements = set_up_agent(config, datadir, storage, key.as_ref())?;
         let mut agent_accounts = Vec::from_iter(account.clone());
         if let Role::Member { key: Some(key) } = role {
             agent_accounts.push(Account::new(Secp256k1Key::new(&key.to_bytes())?, spec.chain_id())?);

@@ -14,6 +14,11 @@ KEYS = {
     SUPPLIER: "59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d",
     CUSTOMER: "5de4111afa1a4b94908f83103eb1f1706367c2e68ca870fc3fb9a804cdab365a",
 }
+# The public keys of the secrets 1 and 2.
+METER_KEYS = [
+    "secp256k1:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798",
+    "secp256k1:02c6047f9441ed7d6d3045406e95c07cd85c778e4b8cef3ca7abac09b95c709ee5",
+]
 
 
 def day(number):
@@ -241,8 +246,40 @@ def a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer(w
         assert warnings() == {"override"}
         deal.act(CUSTOMER, "decline")
         deal.propose({"periods": 2})
-        assert warnings() == ({"note"} if is_private else set()), "the customer has not signed the supplier's proposal"
+        assert warnings() == set(), "the customer has not signed the supplier's proposal"
         deal.amend({"cancel": True})
+    yield START
+
+
+def a_customer_signs_many_offers_at_once_but_not_for_one_private_meter_under_two_ids(world):
+    """The customer reviews four offers before it signs any. The first and the last have meters with the same key."""
+    parties = {"supplier": world.accounts[SUPPLIER], "customer": world.accounts[CUSTOMER], "arbiter": world.accounts[ARBITER]}
+    meters = [world.add("meter", [], is_private=key is not None, key=key) for key in [METER_KEYS[0], METER_KEYS[1], None, METER_KEYS[0]]]
+
+    def review(role, method, **request):
+        request["account"] = world.accounts[role]
+        risks = codes(world.rpc(method, request)) - {"already-paid"}
+        return world.rpc(method, {**request, "overrides": sorted(risks)})
+
+    ids = []
+    for meter in meters:
+        draft = review(SUPPLIER, "pervade_draftAgreement", offer=supply(meter, START, "10d", currency="EUR", **parties))
+        assert draft["isApproved"], draft["findings"]
+        world.send(world.accounts[SUPPLIER], draft["transactions"])
+        ids.append(world.rpc("pervade_getAgreements", {"limit": 1})["agreements"][0]["id"])
+    *others, twin = reviews = [review(CUSTOMER, "pervade_reviewAgreement", agreement=it) for it in ids]
+    assert all(it["isApproved"] for it in reviews), [it["findings"] for it in reviews]
+
+    for it in others:
+        world.send(world.accounts[CUSTOMER], it["transactions"])
+    try:
+        world.send(world.accounts[CUSTOMER], twin["transactions"])
+    except Refused as error:
+        assert f"agreement {ids[0]} since this review" in str(error), error
+    else:
+        raise AssertionError("the chain took two signatures for one key")
+    again = review(CUSTOMER, "pervade_reviewAgreement", agreement=ids[-1])
+    assert "already-paid" in codes(again) and not again["isApproved"], again["findings"]
     yield START
 
 
@@ -314,6 +351,7 @@ STORIES = [
     the_command_line_says_that_a_private_replacement_waits_for_the_owner,
     one_party_can_end_an_agreement_only_after_its_minimum_term_and_notice,
     a_customer_is_warned_of_its_own_open_extension_before_it_signs_a_new_offer,
+    a_customer_signs_many_offers_at_once_but_not_for_one_private_meter_under_two_ids,
     a_referee_and_a_customer_cannot_sign_for_one_meter_at_once,
     a_notice_voids_a_proposed_end_which_then_delays_no_bill,
     a_correction_shows_the_new_amount_and_is_not_signed_twice_unnoticed,

@@ -87,8 +87,8 @@ class World:
             receipt = until("the receipt", lambda: self.rpc("eth_getTransactionReceipt", sent))
             assert receipt["status"] == "0x1", f"{prepared['description']}: used {int(receipt['gasUsed'], 16)} of {gas} gas"
 
-    def add(self, kind, rows, is_private=False):
-        device = Device(self, kind, rows, is_private)
+    def add(self, kind, rows, is_private=False, key=None):
+        device = Device(self, kind, rows, is_private, key)
         self.devices.append(device)
         return device
 
@@ -116,11 +116,12 @@ class World:
 class Device:
     """A device that sends each of its rows once the row's time has come."""
 
-    def __init__(self, world, kind, rows, is_private):
+    def __init__(self, world, kind, rows, is_private, key):
         self.id = f"urn:example:{kind}-{next(world.numbers)}"
         self.rows = list(rows)
         self.is_private = is_private
-        output = world.run("thing", "add", self.id, "--webhook", "--no-check", "--mapping", f"{kind}.json", *["--private"] * is_private)
+        flags = ["--private"] * is_private + (["--device-key", key] if key else [])
+        output = world.run("thing", "add", self.id, "--webhook", "--no-check", "--mapping", f"{kind}.json", *flags)
         printed = {words[0]: words[1] for words in map(str.split, output.splitlines()) if len(words) > 1}
         self.thing = printed["thing"]
         self.url = printed["webhook"]

@@ -5,7 +5,7 @@ use crate::{
     leases::{self, Fate, Lease, Purpose, RULING_SECONDS},
     problems::Problems,
 };
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, keccak256};
 use parking_lot::Mutex;
 use pervade_agreements::{Agreement, AgreementHost, AgreementRecord, SharedRecord};
 use pervade_contracts::{agreements::Phase, private::day_of};
@@ -36,6 +36,7 @@ const EXPIRED_LEASES_MAX: usize = 256;
 pub struct RecordStore {
     directory: PathBuf,
     agent: Option<Address>,
+    claims_secret: Option<B256>,
     retained_blocks: Option<u64>,
     /// A file can have only one writer at a time.
     writer: Mutex<()>,
@@ -68,6 +69,7 @@ impl RecordStore {
         Ok(Self {
             directory,
             agent,
+            claims_secret: None,
             retained_blocks,
             writer: Mutex::default(),
             leases,
@@ -76,6 +78,13 @@ impl RecordStore {
             problems: Mutex::default(),
             context: OnceLock::new(),
         })
+    }
+
+    /// Derives [`AgreementHost::claims_secret`] from the agent's private key, which is not kept.
+    #[must_use]
+    pub fn with_agent_key(mut self, key: Option<B256>) -> Self {
+        self.claims_secret = key.map(|key| keccak256([b"pervade.claims".as_slice(), key.as_slice()].concat()));
+        self
     }
 
     fn path(&self, offer: B256, record: AgreementRecord) -> PathBuf {
@@ -245,6 +254,10 @@ impl RecordStore {
 impl AgreementHost for RecordStore {
     fn agent(&self) -> Option<Address> {
         self.agent
+    }
+
+    fn claims_secret(&self) -> Option<B256> {
+        self.claims_secret
     }
 
     fn retained_blocks(&self) -> Option<u64> {

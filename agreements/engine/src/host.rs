@@ -40,6 +40,9 @@ pub enum SharedRecord {
 pub trait AgreementHost: Send + Sync {
     /// Returns the account with which this node makes statements, if it has one.
     fn agent(&self) -> Option<Address>;
+    /// Returns the secret that hides the keys of devices in a customer's claims, if the node has an agent. Signatures
+    /// that are prepared with different secrets conflict, so all nodes with the same agent have the same secret.
+    fn claims_secret(&self) -> Option<B256>;
     /// Returns the most blocks that the node keeps for an open agreement, or `None` if it prunes none.
     fn retained_blocks(&self) -> Option<u64>;
     /// Returns what keeps the agent from its work, each with its remedy: in one agreement, or else in general.

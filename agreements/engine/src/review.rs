@@ -115,7 +115,7 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
                 // Without this override, a customer could keep the referee from signing by one new claim after another.
                 let block = if overrides.iter().any(|it| it == "already-paid") { u64::MAX } else { agreement.block };
                 let annex = agreement.annex_of(engine, hash, registry.has_private_role)?;
-                reviewed(offer, &annex, Some(&*agreement.offer), acceptor(offer), block)
+                reviewed(&registry, offer, &annex, Some(&*agreement.offer), acceptor(offer), block)
             };
             consenting(engine, offer, account, reviewed)?
         }
@@ -224,16 +224,6 @@ pub(crate) fn examine(
         .deadline
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
-    if let Some(id) = search.twin.filter(|_| protected == offer.customer) {
-        let message = format!(
-            "The supplier's offer {id} or an amendment of it is open for the same time, and the chain cannot compare \
-             private devices by their keys. To be sure not to pay twice for one device under two IDs, review the \
-             second offer only once your signature on the first is in a block."
-        );
-        let severity = FindingSeverity::Note;
-        let code = "already-paid".into();
-        review.findings.push(ReviewFinding { code, severity, message, ..ReviewFinding::default() });
-    }
     if let Some(agreement) = amended {
         corrections::check(engine, agreement, proposal, registry.has_private_role, &mut review, overrides)?;
     }
@@ -326,12 +316,6 @@ pub(crate) fn add_finding(review: &mut AgreementReview, code: &str, message: Str
     review.is_approved &= is_overridden;
 }
 
-/// Returns whether two offers could bill one device under two IDs, without a conflict of their claims.
-fn may_hide_twin(offer: &Offer, other: &Offer) -> bool {
-    (offer.supplier, offer.customer, offer.termsHash) == (other.supplier, other.customer, other.termsHash)
-        && !(offer.streams.is_empty() && other.streams.is_empty())
-}
-
 /// Returns whether a search has had the time and the blocks that it needs.
 fn has_finished(search: Result<()>) -> Result<bool> {
     match search {
@@ -354,22 +338,13 @@ struct Search<'a> {
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
-    /// An open offer or amendment that may hide one of the same devices, and that the customer has not signed yet.
-    twin: Option<u64>,
     /// The size of the items of all that are found.
     bytes: usize,
 }
 
 impl<'a> Search<'a> {
     fn new(registry: &'a Registry<'a>, offer: &'a Offer, own: Option<&Agreement>) -> Self {
-        Self {
-            registry,
-            offer,
-            seen: own.map(|it| it.id).into_iter().collect(),
-            found: Vec::new(),
-            twin: None,
-            bytes: 0,
-        }
+        Self { registry, offer, seen: own.map(|it| it.id).into_iter().collect(), found: Vec::new(), bytes: 0 }
     }
 
     /// Finds the agreements of the customer. Returns false if some may be missing.
@@ -426,10 +401,6 @@ impl<'a> Search<'a> {
             let periods = if is_open { other.state.maxPeriods } else { other.state.periods };
             let mut end = other.offer.boundary(periods);
             let start = offer.boundary(0).max(other.offer.boundary(0));
-            let is_unanswered = !is_signed && other.status() == AgreementStatus::Offered;
-            if is_unanswered && start < end.min(offer.end()) && may_hide_twin(offer, &other.offer) {
-                self.twin = Some(id);
-            }
             if other.offer.customer == offer.customer && other.state.phase == Phase::Active {
                 self.add_signed_amendments(&other, end)?;
             }
@@ -463,8 +434,6 @@ impl<'a> Search<'a> {
             if !awaited.contains(&offer.customer) {
                 let annex = other.annex_of(engine, pending.hash, self.registry.has_private_role).ok();
                 self.keep(Concurrent { id: other.id, offer, is_pending: true, annex, end: new_end })?;
-            } else if self.offer.boundary(0) < new_end && may_hide_twin(self.offer, &offer) {
-                self.twin = Some(other.id);
             }
         }
         Ok(())

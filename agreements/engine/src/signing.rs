@@ -38,7 +38,7 @@ pub(crate) fn proposing(
     let engine = registry.engine;
     let stranger = || invalid(format!("account: {account} is no party, and has no mandate of exactly one"));
     let signer = Signer::in_offer(engine, offer, account)?.ok_or_else(stranger)?;
-    let reviewed = reviewed(offer, annex, current, signer.party, reviewed_block);
+    let reviewed = reviewed(registry, offer, annex, current, signer.party, reviewed_block);
     let published = encoded.get(..offer.annexBytes as usize).unwrap_or_default();
     let mut parts = published.chunks(ANNEX_PART_BYTES).map(Bytes::copy_from_slice);
     let annex = parts.next().unwrap_or_default();
@@ -80,13 +80,23 @@ pub(crate) fn accepting(
     signing(registry, offer, current, signer, verb, |periods| IAgreements::acceptCall {
         offer: offer.clone(),
         periods,
-        reviewed: reviewed(offer, annex, current, signer.party, reviewed_block),
+        reviewed: reviewed(registry, offer, annex, current, signer.party, reviewed_block),
     })
 }
 
 /// Returns what binds a signature for a party to a review. The contract reads only the customer's claims.
-pub(crate) fn reviewed(offer: &Offer, annex: &Annex, current: Option<&Offer>, party: Address, block: u64) -> Reviewed {
-    let claims = if party == offer.customer { claims(offer, annex, current) } else { Vec::new() };
+pub(crate) fn reviewed(
+    registry: &Registry<'_>,
+    offer: &Offer,
+    annex: &Annex,
+    current: Option<&Offer>,
+    party: Address,
+    block: u64,
+) -> Reviewed {
+    // A caller without the role could otherwise draft an offer for a key, and look for its claim on chain.
+    let host = registry.engine.host.as_ref().filter(|_| registry.has_private_role);
+    let secret = host.and_then(|it| it.claims_secret());
+    let claims = if party == offer.customer { claims(offer, annex, current, secret) } else { Vec::new() };
     Reviewed { blockNumber: block, claims }
 }
 

@@ -1,7 +1,8 @@
 //! Tells the chain what a customer's signature pays for, so that it can refuse one that a review could not see.
 //!
-//! Two offers that pay for the same readings have conflicting claims. The only exception is one key under two names,
-//! of which one is private. Claims are public, and must not reveal more than the offer does.
+//! Two offers that pay for the same readings have conflicting claims. Claims are public, so whoever knows a private
+//! device's key must not be able to find it in them. A node therefore hashes keys with a secret. Claims with different
+//! secrets cannot be compared, and always conflict.
 use super::payments::{Billing, paid_for};
 use crate::parameters::Schema;
 use alloy_primitives::{B256, FixedBytes, keccak256};
@@ -11,14 +12,18 @@ use std::collections::BTreeMap;
 /// The most claims of a signature. Each one can cost a new storage slot.
 pub(super) const CLAIMS_MAX: usize = 64;
 
-/// The topic that stands for all devices. An offer that names its own devices shares it with others that do.
+/// The topic that stands for all devices. An offer that names its own devices shares it with those that name keys in
+/// the same way.
 const ALL_DEVICES: B256 = B256::ZERO;
-const NAMES_ITS_DEVICES: u32 = 1;
+/// The group of the offers whose keys are named without a secret.
+const PLAIN_KEYS: u32 = 1;
 /// The group that conflicts with every other claim on its topic.
 const EXCLUSIVE: u32 = 0;
 
 /// Returns the claims with which a customer signs a first offer, or an amendment of the `current` one.
-pub fn claims(offer: &Offer, annex: &Annex, current: Option<&Offer>) -> Vec<Claim> {
+///
+/// `secret` hides the keys. Without it, an offer with a private key claims all devices.
+pub fn claims(offer: &Offer, annex: &Annex, current: Option<&Offer>, secret: Option<B256>) -> Vec<Claim> {
     let pays_for_the_same = |current: &Offer| {
         current.annexRoot == offer.annexRoot
             && current.timing.boundaries == offer.timing.boundaries
@@ -27,16 +32,16 @@ pub fn claims(offer: &Offer, annex: &Annex, current: Option<&Offer>) -> Vec<Clai
     if current.is_some_and(pays_for_the_same) {
         return Vec::new();
     }
-    let groups = named_devices(offer, annex).unwrap_or_else(|| BTreeMap::from([(ALL_DEVICES, EXCLUSIVE)]));
+    let groups = named_devices(offer, annex, secret).unwrap_or_else(|| BTreeMap::from([(ALL_DEVICES, EXCLUSIVE)]));
     let claim = |(name, group): (B256, u32)| Claim { topic: FixedBytes::from_slice(&keccak256(name)[..16]), group };
     groups.into_iter().map(claim).collect()
 }
 
 /// Returns the group for each topic, or `None` if there are too many or the offer keeps its devices secret.
-fn named_devices(offer: &Offer, annex: &Annex) -> Option<BTreeMap<B256, u32>> {
+fn named_devices(offer: &Offer, annex: &Annex, secret: Option<B256>) -> Option<BTreeMap<B256, u32>> {
     let template = Schema::of_code(offer.termsHash, None).ok();
     let agreed = offer.boundary(0)..offer.end();
-    let mut groups = BTreeMap::from([(ALL_DEVICES, NAMES_ITS_DEVICES)]);
+    let mut groups = BTreeMap::from([(ALL_DEVICES, secret.map_or(PLAIN_KEYS, group_of_secret))]);
     for item in &annex.items {
         for billing in Billing::of(0, item, paid_for(template.as_ref(), item), &agreed) {
             let source = billing.source;
@@ -52,8 +57,13 @@ fn named_devices(offer: &Offer, annex: &Annex) -> Option<BTreeMap<B256, u32>> {
             if has_subject {
                 groups.insert(keccak256([source.thing.0, source.subject.0].concat()), EXCLUSIVE);
             }
-            // Whoever knows a private device's key could otherwise find its agreements.
-            for name in billing.identities().take(if is_private { 1 } else { 2 }) {
+            // A public key is hidden too, because a private device can have the same one.
+            let key = match (billing.key(), secret) {
+                (Some(key), Some(secret)) => Some(keccak256([secret.0, key.0].concat())),
+                (Some(_), None) if is_private => return None,
+                (key, _) => key,
+            };
+            for name in [billing.name()].into_iter().chain(key) {
                 let known = groups.entry(name).or_insert(group);
                 if *known != group {
                     *known = EXCLUSIVE;
@@ -65,6 +75,12 @@ fn named_devices(offer: &Offer, annex: &Annex) -> Option<BTreeMap<B256, u32>> {
         }
     }
     Some(groups)
+}
+
+/// Returns the group of the offers whose keys a secret hides. It is neither [`EXCLUSIVE`] nor [`PLAIN_KEYS`].
+fn group_of_secret(secret: B256) -> u32 {
+    let [a, b, c, d, ..] = keccak256(secret).0;
+    u32::from_be_bytes([a, b, c, d]).max(PLAIN_KEYS + 1)
 }
 
 /// Returns the group of the sources that differ only in their subjects.

@@ -38,13 +38,21 @@ impl<'a> Billing<'a> {
         all
     }
 
-    /// Returns the device's name, and then its key's. One key can be registered for several things, and in several
-    /// encodings.
-    pub(super) fn identities(&self) -> impl Iterator<Item = B256> + use<> {
-        let source = self.source;
+    /// Returns the device's tag, or else its thing.
+    pub(super) fn name(&self) -> B256 {
+        if self.source.device.is_zero() { self.source.thing } else { self.source.device }
+    }
+
+    /// Returns the name of the device's key. One key can be registered for several things, and in several encodings.
+    pub(super) fn key(&self) -> Option<B256> {
+        let key = &self.source.key;
         // An encoding of odd length has a prefix before the x coordinate.
-        let key = source.key.get(source.key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x));
-        [if source.device.is_zero() { source.thing } else { source.device }].into_iter().chain(key)
+        key.get(key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x))
+    }
+
+    /// Returns the device's name, and then its key's.
+    fn identities(&self) -> impl Iterator<Item = B256> + use<> {
+        [self.name()].into_iter().chain(self.key())
     }
 
     /// Returns whether another billing of the same device can count the same readings.
@@ -170,7 +178,10 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
     if has_same_customer {
         let shares_stream =
             other.offer.streams.iter().any(|it| offer.streams.iter().any(|own| own.stream == it.stream));
-        if shared.is_empty() && (is_certain || !(shares_stream || other.offer.supplier == offer.supplier)) {
+        // Only the items show the keys, and any supplier can have the same key under another ID.
+        let has_key = || billed.values().flatten().any(|it| it.key().is_some());
+        if shared.is_empty() && (is_certain || !(shares_stream || other.offer.supplier == offer.supplier || has_key()))
+        {
             return Ok(());
         }
         // An insurer covers many farmers on the same gauges, but none twice, whoever gets the money.
@@ -183,8 +194,13 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
                 "With an amendment of agreement {id} that the customer has signed, it {verb} for the same device and \
                  time. Withdraw that amendment first, with `pervade agreement decline {id}`."
             )
-        } else {
+        } else if is_certain {
             format!("In agreement {id}, the customer {verb} for the same device and time.")
+        } else {
+            format!(
+                "In agreement {id}, the customer {verb} for the same device and time. To compare the items, review on \
+                 the customer's node with the role `private`."
+            )
         };
         review.findings.add("already-paid", risk, message);
     } else if other.offer.supplier == offer.supplier {

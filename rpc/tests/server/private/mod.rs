@@ -122,6 +122,9 @@ impl AgreementHost for Records {
     fn agent(&self) -> Option<Address> {
         Some(signer().address())
     }
+    fn claims_secret(&self) -> Option<B256> {
+        Some(B256::repeat_byte(0x5e))
+    }
     fn retained_blocks(&self) -> Option<u64> {
         None
     }

@@ -126,12 +126,30 @@ fn machine(device: &str, subject: Option<&str>, key: u8) -> Draft {
     draft
 }
 
+const SECRET: Option<B256> = Some(B256::repeat_byte(0x5e));
+const OTHER_SECRET: Option<B256> = Some(B256::repeat_byte(0x5f));
+
+/// Returns an offer for one private machine, which it lists by its tag.
+fn private_machine(tag: u8, subject: &str, key: u8) -> Draft {
+    let mut draft = machine("press", Some(subject), key);
+    let source = &mut draft.annex.items[0].sources[0];
+    source.device = B256::repeat_byte(tag);
+    draft.offer.streams = vec![SharedStream { stream: source.thing, device: source.device, from: 0, until: 0 }];
+    draft
+}
+
+fn claimed(draft: &Draft, secret: Option<B256>) -> Vec<Claim> {
+    claims(&draft.offer, &draft.annex, None, secret)
+}
+
 /// Applies the contract's rule to the claims of two offers for the same time.
+fn collide(own: &[Claim], others: &[Claim]) -> bool {
+    own.iter().any(|own| others.iter().any(|it| it.topic == own.topic && (it.group == 0 || it.group != own.group)))
+}
+
+/// Returns whether two offers conflict if the same node has reviewed them.
 fn conflict(one: &Draft, other: &Draft) -> bool {
-    let others = claims(&other.offer, &other.annex, None);
-    let collides =
-        |own: &Claim| others.iter().any(|it| it.topic == own.topic && (it.group == 0 || it.group != own.group));
-    claims(&one.offer, &one.annex, None).iter().any(collides)
+    collide(&claimed(one, SECRET), &claimed(other, SECRET))
 }
 
 #[test]
@@ -145,15 +163,16 @@ fn the_claims_of_two_offers_conflict_only_if_they_pay_for_the_same_readings() {
         (machine("other", Some("left"), 2), false),
     ] {
         assert_eq!([conflict(&paid, &other), conflict(&other, &paid)], [expected; 2]);
+        assert_eq!(collide(&claimed(&paid, None), &claimed(&other, None)), expected);
     }
 
     // An amendment claims its devices again, unless it changes neither the items nor the time.
     let Draft { offer, annex } = &paid;
-    assert!(claims(offer, annex, Some(offer)).is_empty());
+    assert!(claims(offer, annex, Some(offer), SECRET).is_empty());
     let mut shorter = offer.clone();
     shorter.timing.earlyEnd = offer.end() - 1;
     for current in [shorter, Offer { annexRoot: B256::ZERO, ..offer.clone() }] {
-        assert!(claims(offer, annex, Some(&current)) == claims(offer, annex, None));
+        assert!(claims(offer, annex, Some(&current), SECRET) == claimed(&paid, SECRET));
     }
 }
 
@@ -172,16 +191,50 @@ fn an_offer_with_too_many_devices_claims_all() {
 }
 
 #[test]
-fn the_claims_of_a_private_device_reveal_only_what_the_offer_lists() {
-    let tag = B256::repeat_byte(7);
-    let private = |subject: &str, key: u8, listed: B256| {
-        let mut draft = machine("press", Some(subject), key);
-        let source = &mut draft.annex.items[0].sources[0];
-        source.device = tag;
-        draft.offer.streams = vec![SharedStream { stream: source.thing, device: listed, from: 0, until: 0 }];
-        claims(&draft.offer, &draft.annex, None)
-    };
-    assert_eq!(private("left", 1, tag).len(), 2);
-    assert!(private("left", 1, tag) == private("right", 2, tag));
-    assert!(matches!(private("left", 1, B256::ZERO)[..], [Claim { group: 0, .. }]));
+fn the_claims_of_one_key_under_two_ids_conflict_whichever_nodes_review_them() {
+    let paid = private_machine(7, "left", 1);
+    for twin in [private_machine(8, "left", 1), machine("twin", None, 1)] {
+        for secret in [SECRET, OTHER_SECRET, None] {
+            for twins_secret in [SECRET, None] {
+                assert!(collide(&claimed(&paid, secret), &claimed(&twin, twins_secret)), "{secret:?} {twins_secret:?}");
+            }
+        }
+    }
+
+    // One node can prepare any number of other devices at once, whether they are private or public.
+    for other in [private_machine(8, "left", 2), machine("other", None, 2)] {
+        assert!(!conflict(&paid, &other));
+    }
+}
+
+#[test]
+fn the_claims_of_a_private_device_reveal_neither_its_key_nor_its_subject() {
+    let draft = private_machine(7, "left", 1);
+    assert!(claimed(&draft, SECRET) == claimed(&private_machine(7, "right", 1), SECRET));
+
+    // Whoever knows the key but not the secret can derive only the topics for all devices and for the listed tag.
+    let published = claimed(&draft, SECRET);
+    let guessed = [claimed(&draft, OTHER_SECRET), claimed(&machine("press", None, 1), None)].concat();
+    let known = published.iter().filter(|own| guessed.iter().any(|it| it.topic == own.topic));
+    assert_eq!((known.count(), published.len()), (2, 3));
+    assert!(matches!(claimed(&draft, None)[..], [Claim { group: 0, .. }]));
+
+    let mut unlisted = draft;
+    unlisted.offer.streams[0].device = B256::ZERO;
+    assert!(matches!(claimed(&unlisted, SECRET)[..], [Claim { group: 0, .. }]));
+}
+
+#[test]
+fn unreadable_items_of_another_supplier_may_have_the_same_key() {
+    let mut draft = private_machine(7, "left", 2);
+    draft.offer.supplier = account("grid");
+    draft.offer.things.clear();
+    let readable = in_force(draft);
+    let unreadable = Concurrent { annex: None, ..readable.clone() };
+    for (other, expected) in [(readable, ""), (unreadable, "already-paid")] {
+        let mut world =
+            World::brief("availability").with(json!({"sources.0.device": "twin", "sources.0.subject": "left"}));
+        world.device.key = B256::repeat_byte(1).into();
+        assert_eq!(objections(&beside(other, world).offered_by("seller")), expected);
+    }
 }

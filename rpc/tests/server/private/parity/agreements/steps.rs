@@ -1,6 +1,7 @@
 //! The steps of colleagues, referees and parties that the node prepares, and those that it refuses.
 use super::*;
 use alloy_sol_types::{SolError, sol};
+use pervade_agreements::{Viewer, draft_amendment};
 use pervade_contracts::{
     IGovernance, JoinMember,
     addresses::GOVERNANCE_ADDRESS,
@@ -298,13 +299,27 @@ async fn a_source_changes_in_a_decided_period_only_after_what_its_own_item_is_bi
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_customer_is_told_of_a_second_open_offer_whose_devices_the_chain_cannot_compare() {
+async fn only_a_caller_with_the_private_role_gets_claims_that_hide_keys() {
     let market = Market::new(OWNER, FUTURE).await;
-    for (path, device, is_told) in [(PUBLIC, 1, false), (PUBLIC, SIGNING, false), (PRIVATE, SIGNING, true)] {
-        let id = market.offer(path, &[device], |_| ()).await;
-        let request = json!({"agreement": id, "account": reader_key().address()});
-        let review: AgreementReview = market.call("pervade_reviewAgreement", request).await;
-        assert_eq!(review.findings.iter().any(|it| it.message.contains("one device under two IDs")), is_told);
+    let id = market.agree(PUBLIC, &[SIGNING], |_| ()).await;
+    // A compressed key has a prefix before the x coordinate.
+    let plain_topic = keccak256(&device_public_key()[1..]);
+    for has_private_role in [false, true] {
+        let draft = |overrides: Vec<String>| {
+            let account = reader_key().address();
+            let request =
+                json!({"agreement": id, "account": account, "amendment": {"periods": 1}, "overrides": overrides});
+            let viewer = Viewer { has_private_role, customer: None };
+            draft_amendment(&market.fixture.node.rpc.agreements, &viewer, serde_json::from_value(request).unwrap())
+                .unwrap()
+        };
+        let review = draft(draft(Vec::new()).findings.into_iter().map(|it| it.code).collect());
+        assert!(review.is_approved, "{:#?}", review.findings);
+        let call = IAgreements::amendCall::abi_decode(&review.transactions.last().unwrap().data).unwrap();
+        let claims = call.reviewed.claims;
+        // The claims are for all devices, the thing and its key.
+        assert_eq!(claims.len(), 3);
+        assert_eq!(claims.iter().any(|it| plain_topic.as_slice().starts_with(it.topic.as_slice())), !has_private_role);
     }
 }
 
