@@ -19,8 +19,9 @@ const BUSY_TRANSACTIONS: u32 = 8;
 const GATHER_STEP: Duration = Duration::from_micros(400);
 /// The maximum time that a record waits for more entries, which is about the duration of a sync.
 const GATHER_MAX: Duration = Duration::from_millis(3);
-/// The time that a record waits if it only contains gossiped transactions.
-const GOSSIP_GATHER_MAX: Duration = Duration::from_millis(50);
+/// The time that a record waits if it only contains gossiped transactions. The node that acknowledged them has already
+/// synced them, so they usually share the sync of a later client's transaction.
+const GOSSIP_GATHER_MAX: Duration = Duration::from_millis(500);
 
 /// The sync urgency of a journal entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,6 +52,8 @@ pub(crate) struct JournalWriter {
     path: PathBuf,
     shared: Arc<WriterShared>,
     progress: watch::Receiver<SyncProgress>,
+    /// A channel that closes when the thread exits. Unlike `progress`, it does not wake its waiters at every sync.
+    running: watch::Receiver<()>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -92,11 +95,16 @@ impl JournalWriter {
         let shared = Arc::new(WriterShared { queue: Mutex::new(queue), wake: Condvar::new() });
         let (sender, progress) = watch::channel(SyncProgress::default());
         let worker = JournalWorker { file, shared: shared.clone(), live, progress: sender, last_transactions: 0 };
+        let (running_sender, running) = watch::channel(());
+        let work = move || {
+            worker.run();
+            drop(running_sender);
+        };
         let thread = thread::Builder::new()
             .name("pool-journal".into())
-            .spawn(move || worker.run())
+            .spawn(work)
             .map_err(|error| PoolError::journal(&path, "start the writer thread", error))?;
-        Ok(Self { path, shared, progress, thread: Some(thread) })
+        Ok(Self { path, shared, progress, running, thread: Some(thread) })
     }
 
     /// Queues a transaction for the next record. It is durable once [`Self::durable`] completes for the returned
@@ -135,11 +143,9 @@ impl JournalWriter {
 
     /// Waits until the writer fails, and returns the error.
     pub(crate) async fn failure(&self) -> PoolError {
-        let mut progress = self.progress.clone();
-        match progress.wait_for(|progress| progress.failure.is_some()).await {
-            Ok(progress) => self.error(progress.failure.as_ref()),
-            Err(_) => self.error(None),
-        }
+        // Nothing is ever sent, so this returns only when the channel closes.
+        let _ = self.running.clone().changed().await;
+        self.error(self.progress.borrow().failure.as_ref())
     }
 
     fn error(&self, failure: Option<&JournalFailure>) -> PoolError {
