@@ -91,7 +91,7 @@ pub use chain::ChainIdentity;
 pub use config::{
     BAN_DEFAULT, NetworkConfig, PEERS_MAX_DEFAULT, PEERS_PER_ADDRESS_MAX_DEFAULT, PORT_DEFAULT, TRUSTED_BAN_DEFAULT,
 };
-pub use driver::start;
+pub use driver::{start, start_on_thread};
 pub use error::{NetworkError, RequestError};
 pub use event::{Direction, EventQueue, GossipMessage, InboundRequest, MessageToken, NetworkEvent, NetworkEvents};
 pub use handle::{NetworkCounts, NetworkHandle, PeerInfo, Responder};

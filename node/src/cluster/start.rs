@@ -104,7 +104,7 @@ impl Cluster {
             None => None,
         };
         let own_head = head_of(&head, earliest.max(storage.first_block()));
-        let (network, mut events) = pervade_p2p::start(settings.network, identity, own_head)?;
+        let (network, mut events) = pervade_p2p::start_on_thread(settings.network, identity, own_head)?;
         let private_requests = events.take_private_requests();
 
         let signer = settings.key.as_ref().map(|key| Secp256k1Signer::new(&key.to_bytes())).transpose()?;

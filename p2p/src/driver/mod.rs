@@ -11,6 +11,7 @@ mod full_mesh;
 mod gossip;
 mod peer;
 mod requests;
+mod thread;
 
 use crate::{
     ChainIdentity, NetworkConfig, NetworkError, NetworkEvents, NetworkHandle, PeerHead, RequestError, Status,
@@ -57,8 +58,14 @@ use std::{
     sync::atomic::Ordering,
     time::{Duration, Instant, SystemTime},
 };
-use tokio::{sync::oneshot, task::JoinSet, time::MissedTickBehavior};
+use tokio::{
+    sync::oneshot,
+    task::{JoinHandle, JoinSet},
+    time::MissedTickBehavior,
+};
 use tracing::{debug, info, trace, warn};
+
+pub use thread::start_on_thread;
 
 /// The interval of periodic maintenance.
 const TICK: Duration = Duration::from_millis(500);
@@ -89,9 +96,18 @@ const DIAL_CONCURRENCY: NonZeroU8 = NonZeroU8::MIN;
 /// Returns an error if the configuration, the node key, the address book file or the port is unusable.
 pub fn start(
     config: NetworkConfig,
-    mut chain: ChainIdentity,
+    chain: ChainIdentity,
     head: PeerHead,
 ) -> Result<(NetworkHandle, NetworkEvents), NetworkError> {
+    spawn(config, chain, head).map(|(_, handle, events)| (handle, events))
+}
+
+/// Does the work of [`start`], and also returns the task.
+fn spawn(
+    config: NetworkConfig,
+    mut chain: ChainIdentity,
+    head: PeerHead,
+) -> Result<(JoinHandle<()>, NetworkHandle, NetworkEvents), NetworkError> {
     config.check()?;
     let now = Instant::now();
     let key = load_or_create_node_key(&config.nodekey)?;
@@ -173,8 +189,7 @@ pub fn start(
         last_discovery: None,
     };
     info!(peer = %peer_id, genesis_hash = %driver.chain.genesis_hash(), "network started");
-    tokio::spawn(driver.run());
-    Ok((handle, receiver))
+    Ok((tokio::spawn(driver.run()), handle, receiver))
 }
 
 /// The state of the network task.

@@ -405,7 +405,7 @@ async fn killed_and_restarted_peer_gossips_promptly() {
     let killed = spawn_blocking(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let killed = runtime.block_on(async {
-            let killed = TestNode::with(|config| config.trusted_peers = trusted).await;
+            let killed = TestNode::start_on_this_runtime(trusted).await;
             let publishing = async {
                 loop {
                     killed.publish(Topic::Transactions, &b"before"[..]).await;

@@ -54,10 +54,21 @@ impl TestNode {
     pub async fn start_in(directory: TempDir, change: impl FnOnce(&mut NetworkConfig)) -> Self {
         let mut config = config(directory.path());
         change(&mut config);
+        let (handle, events) = pervade_p2p::start_on_thread(config, chain(GENESIS), PeerHead::default()).unwrap();
+        Self { handle, events, directory }.listening().await
+    }
+
+    /// Starts a node that runs only while the caller's runtime does.
+    pub async fn start_on_this_runtime(trusted_peers: Vec<Multiaddr>) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let config = NetworkConfig { trusted_peers, ..config(directory.path()) };
         let (handle, events) = pervade_p2p::start(config, chain(GENESIS), PeerHead::default()).unwrap();
-        let node = Self { handle, events, directory };
-        eventually("listening on TCP and QUIC", || async { node.handle.listen_addresses().len() >= 2 }).await;
-        node
+        Self { handle, events, directory }.listening().await
+    }
+
+    async fn listening(self) -> Self {
+        eventually("listening on TCP and QUIC", || async { self.handle.listen_addresses().len() >= 2 }).await;
+        self
     }
 
     pub async fn stop(self) -> TempDir {
