@@ -104,6 +104,7 @@ impl NetworkHandle {
     }
 
     /// Sets this node's head. New peers receive it in the handshake, and connected peers within about a second.
+    /// While the head keeps changing, a peer that keeps up with it receives it only every five seconds.
     pub fn update_head(&self, head: PeerHead) {
         self.head.send_replace(head);
     }

@@ -39,14 +39,18 @@ impl FullMesh {
         self.head_changed_at = Some(now);
     }
 
+    /// Returns whether this node's head has changed recently.
+    pub(super) fn is_advancing(&self, now: Instant) -> bool {
+        self.head_changed_at.is_some_and(|at| now.saturating_duration_since(at) < limits::FULL_MESH_HEAD_AGE_MAX)
+    }
+
     /// Returns whether every peer gets every message from its author. `reported` has the digest of each connected peer,
     /// or `None` for a peer without a status.
     ///
     /// The digests count only while the chain advances. A stall may be due to a link that has failed unnoticed, or to a
     /// validator that sends its votes to only some peers, and forwarding repairs both.
     pub(super) fn is_complete(&self, mut reported: impl Iterator<Item = Option<B256>>, now: Instant) -> bool {
-        let is_recent = |at: Instant| now.saturating_duration_since(at) < limits::FULL_MESH_HEAD_AGE_MAX;
-        self.head_changed_at.is_some_and(is_recent) && reported.all(|digest| digest == Some(self.digest))
+        self.is_advancing(now) && reported.all(|digest| digest == Some(self.digest))
     }
 }
 

@@ -77,8 +77,6 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(15);
 const COMMAND_BATCH_MAX: usize = 64;
 /// The time allowed for connections to close at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
-/// The minimum interval between status announcements to one peer.
-const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The length to which a peer's agent string is truncated.
 const AGENT_BYTES_MAX: usize = 64;
 /// The maximum number of repeat counter values to try when rebroadcasting, because other nodes may have used some of
@@ -582,16 +580,12 @@ impl Driver {
         self.status.links_digest = self.mesh.digest();
     }
 
-    /// Announces the current status to the peers that have not received it, at most once per second.
+    /// Announces the current status to the peers for which it is due.
     fn announce_status(&mut self, now: Instant) {
-        let status = self.status;
-        let stale = |peer: &ConnectedPeer| {
-            peer.announced.is_none_or(|(announced, at)| {
-                announced != status && now.saturating_duration_since(at) >= ANNOUNCE_INTERVAL
-            })
-        };
-        let stale: Vec<_> = self.handshaken().filter(|(_, peer)| stale(peer)).map(|(peer, _)| *peer).collect();
-        for peer in stale {
+        let is_advancing = self.mesh.is_advancing(now);
+        let due = self.handshaken().filter(|(_, peer)| peer.is_status_due(&self.status, is_advancing, now));
+        let due: Vec<_> = due.map(|(peer, _)| *peer).collect();
+        for peer in due {
             self.send_status(peer, now);
         }
     }
@@ -610,7 +604,7 @@ impl Driver {
                 };
                 let result = self.chain.check_status(&status);
                 let reply = StatusResponse { result, status: self.status };
-                // The response is an announcement too, so one exchange per second serves both sides.
+                // The response is an announcement too, so one exchange serves both sides.
                 if let Some(known) = self.peers.get_mut(&peer).filter(|known| known.has_own_status) {
                     known.announced = Some((self.status, Instant::now()));
                 }

@@ -15,6 +15,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The minimum interval between status announcements to one peer.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The same, if only the head has changed and the peer keeps up with the chain.
+const ANNOUNCE_INTERVAL_IN_STEP: Duration = Duration::from_secs(5);
+/// The number of blocks by which the heads of two nodes in step may differ, because they decide at different times.
+const IN_STEP_BLOCKS_MAX: u64 = 1;
+
 /// One connection to a peer.
 pub(super) struct Connection {
     pub(super) direction: Direction,
@@ -91,6 +98,20 @@ impl ConnectedPeer {
         self.is_handshake_done() && self.connections.values().all(responds)
     }
 
+    /// Returns whether to send the peer this node's status now. `is_advancing` means that the head is recent.
+    ///
+    /// An exchange opens a stream, which costs as much as several votes, and tells nothing to two nodes that decide the
+    /// same blocks. If one of them gets stuck, it starts an exchange itself, and learns the other's head from the response.
+    pub(super) fn is_status_due(&self, status: &Status, is_advancing: bool, now: Instant) -> bool {
+        let Some((announced, at)) = self.announced else { return true };
+        let is_only_head = Status { head: announced.head, ..*status } == announced;
+        let was_in_step =
+            self.status.is_some_and(|theirs| theirs.head.number.abs_diff(announced.head.number) <= IN_STEP_BLOCKS_MAX);
+        let interval =
+            if is_advancing && is_only_head && was_in_step { ANNOUNCE_INTERVAL_IN_STEP } else { ANNOUNCE_INTERVAL };
+        announced != *status && now.saturating_duration_since(at) >= interval
+    }
+
     fn is_handshake_done(&self) -> bool {
         self.status.is_some() && !self.is_rejected && self.topics.len() == Topic::ALL.len()
     }
@@ -130,6 +151,26 @@ mod tests {
         peer.topics.extend(Topic::ALL);
         let limit = now + limits::FULL_MESH_SILENCE_MAX;
         assert!(peer.is_reachable(limit - Duration::from_millis(1)) && !peer.is_reachable(limit));
+    }
+
+    #[test]
+    fn only_a_peer_in_step_waits_longer_for_a_new_head() {
+        let start = Instant::now();
+        let at =
+            |number| ChainIdentity::with_forks(1, B256::ZERO, 0, []).status(PeerHead { number, ..PeerHead::default() });
+        // In the last exchange, this node was at block 10.
+        let seconds_until_due = |peer_number, status: Status, is_advancing| {
+            let mut peer = ConnectedPeer::new(start);
+            peer.status = Some(at(peer_number));
+            peer.announced = Some((at(10), start));
+            (0..60).find(|second| peer.is_status_due(&status, is_advancing, start + Duration::from_secs(*second)))
+        };
+
+        assert_eq!([8, 9, 10, 11, 12].map(|number| seconds_until_due(number, at(11), true)), [1, 5, 5, 5, 1].map(Some));
+        assert_eq!(seconds_until_due(10, at(11), false), Some(1), "a node that is stuck should ask");
+        let relinked = Status { links_digest: B256::repeat_byte(1), ..at(11) };
+        assert_eq!(seconds_until_due(10, relinked, true), Some(1), "a failed link should be reported");
+        assert_eq!(seconds_until_due(10, at(10), false), None);
     }
 
     #[test]
