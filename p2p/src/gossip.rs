@@ -18,10 +18,10 @@ const MESH_PEERS_MIN: usize = 6;
 const MESH_PEERS_MAX: usize = 16;
 const MESH_OUTBOUND_MIN: usize = 3;
 /// The interval of mesh maintenance.
-const HEARTBEAT: Duration = Duration::from_millis(500);
+const HEARTBEAT: Duration = Duration::from_secs(1);
 /// The number of heartbeats (5 s in total) for which messages are cached for retransmission or await their verdict.
-const HISTORY_HEARTBEATS: usize = 10;
-const GOSSIPED_HEARTBEATS: usize = 4;
+const HISTORY_HEARTBEATS: usize = 5;
+const GOSSIPED_HEARTBEATS: usize = 2;
 /// The least number of peers outside the mesh to which a heartbeat advertises the recent messages of a topic (IHAVE).
 /// Those peers nearly always have the messages from their authors already.
 const ADVERTISED_PEERS_MIN: usize = 2;
@@ -89,10 +89,7 @@ pub(crate) fn new_behavior(topics: &Topics) -> Result<Gossip, NetworkError> {
         .max_control_messages_sent(IHAVE_IDS_MAX)
         .max_control_message_size(CONTROL_BYTES_MAX)
         .flood_publish(true);
-    for (topic, _, hash) in topics.iter() {
-        builder
-            .max_transmit_size_for_topic(topic.bytes_max().saturating_add(limits::GOSSIP_OVERHEAD_BYTES), hash.clone());
-    }
+    // The driver enforces the size limit of each topic. libp2p would copy a table of them in every poll of a connection.
     let config = builder.build().map_err(|error| config_error(error.to_string()))?;
 
     // A peer can subscribe only to the topics of this chain, so its subscriptions take bounded memory.
