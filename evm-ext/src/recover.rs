@@ -7,6 +7,9 @@ use rayon::prelude::*;
 
 /// The minimum number of recoveries per parallel task. Each takes tens of microseconds.
 const TRANSACTIONS_PER_TASK: usize = 8;
+/// The minimum number of transactions for which the thread pool is woken. The senders of a new block are usually known,
+/// and looking up a few dozen takes less time than that.
+const PARALLEL_TRANSACTIONS_MIN: usize = 64;
 
 /// A lookup of senders that are already known, for example from the pool. If it returns `None`, the sender is recovered
 /// from the signature.
@@ -31,7 +34,7 @@ pub fn recover_senders(transactions: &[Transaction], known: KnownSenders<'_>) ->
             Ok,
         )
     };
-    if transactions.len() <= TRANSACTIONS_PER_TASK {
+    if transactions.len() < PARALLEL_TRANSACTIONS_MIN {
         return transactions.iter().enumerate().map(recover).collect();
     }
     transactions.par_iter().enumerate().with_min_len(TRANSACTIONS_PER_TASK).map(recover).collect()

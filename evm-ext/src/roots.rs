@@ -9,7 +9,7 @@ use rayon::prelude::*;
 /// The minimum number of items that one parallel task encodes.
 const ITEMS_PER_TASK: usize = 256;
 /// The minimum number of items for which roots are computed on another thread.
-const PARALLEL_ITEMS_MIN: usize = 16;
+const PARALLEL_ITEMS_MIN: usize = 64;
 
 /// Runs the `state` and `roots` computations, in parallel if the block has enough `items`. For a small block, waking
 /// another thread takes longer than computing the roots.
