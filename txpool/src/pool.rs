@@ -283,6 +283,11 @@ impl TxPool {
         self.inner.senders.get_or_find(*hash, || self.sender(hash).or_else(|| recover(transaction)))
     }
 
+    /// Returns whether a pooled transaction is one of the newest of its member that concern an urgent thing.
+    pub fn is_urgent(&self, hash: &B256) -> bool {
+        self.inner.state.lock().is_urgent(hash)
+    }
+
     /// Returns whether a transaction is executable.
     pub fn is_pending(&self, hash: &B256) -> bool {
         self.inner.state.lock().is_pending(hash)

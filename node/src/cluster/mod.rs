@@ -26,6 +26,7 @@ mod executor;
 mod joining;
 mod members;
 mod notices;
+mod outbox;
 mod pace;
 mod remote;
 mod signing;

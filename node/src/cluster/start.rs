@@ -148,7 +148,13 @@ impl Cluster {
         for topic in [Topic::Gateway, Topic::Streams] {
             settings.relay.join(network.clone(), topic, events.take_topic(topic));
         }
-        tokio::spawn(transactions::broadcast(broadcast_receiver, network.clone(), pool.clone(), shutdown.clone()));
+        tokio::spawn(transactions::broadcast(
+            broadcast_receiver,
+            network.clone(),
+            pool.clone(),
+            ledger.clone(),
+            shutdown.clone(),
+        ));
         tokio::spawn(list_peers(network.clone(), view.clone(), shutdown.clone()));
         tokio::spawn(startup_sync::watch(
             ledger.clone(),

@@ -1,12 +1,12 @@
 //! Gossips transactions between transaction pools.
 //!
 //! ```text
-//!   rpc ──► broadcast queue ──► batch, at most every few milliseconds ──► gossip
+//!   rpc ──► broadcast queue ──► outbox, which forms batches ──► gossip
 //!                           └─► track until included, rebroadcast with backoff ──► gossip
 //!   gossip ──► batch ──► pool, validated like a client's transaction ──► verdict
 //! ```
-use super::batch;
-use crate::{NodeError, metrics, shutdown::Shutdown};
+use super::{batch, outbox::Outbox};
+use crate::{NodeError, ledger::Ledger, metrics, pacing::Pacing, shutdown::Shutdown};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{B256, Bytes, keccak256};
 use pervade_p2p::{
@@ -19,12 +19,14 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use tokio::{runtime::Handle, sync::mpsc, time::interval};
+use tokio::{
+    runtime::Handle,
+    sync::mpsc,
+    time::{interval, sleep_until},
+};
 
 /// The capacity of the broadcast queue. It holds about one second of transactions at peak load.
 pub(super) const BROADCAST_QUEUE_MAX: usize = 16_384;
-/// The pause after a broadcast, in which further transactions are collected into one batch.
-const BATCH_WINDOW: Duration = Duration::from_millis(5);
 /// The overhead of a message's RLP list header, in bytes.
 const LIST_BYTES: usize = 8;
 /// The maximum number of transactions tracked for rebroadcast.
@@ -74,39 +76,57 @@ pub(super) async fn broadcast(
     mut queue: mpsc::Receiver<Bytes>,
     network: NetworkHandle,
     pool: TxPool,
+    ledger: Ledger,
     shutdown: Shutdown,
 ) {
     let mut tracked = restored_transactions(&pool);
     let mut ticker = interval(REBROADCAST_PERIOD);
+    let mut outbox = Outbox::default();
+    let mut block_period = Duration::ZERO;
+    let mut arrived = Vec::new();
     loop {
-        let first = tokio::select! {
-            () = shutdown.triggered() => {
-                // Flush the queue, because these transactions were acknowledged and the node may stay down for a long
-                // time.
-                let last: Vec<_> = std::iter::from_fn(|| queue.try_recv().ok()).collect();
-                return publish(&last, &network).await;
-            }
-            first = queue.recv() => first,
-            _ = ticker.tick() => {
-                rebroadcast_overdue(&mut tracked, &pool, &network).await;
-                continue;
-            }
-        };
-        let Some(first) = first else { return };
-        let mut waiting = vec![first];
-        while waiting.len() < BROADCAST_QUEUE_MAX
-            && let Ok(next) = queue.try_recv()
-        {
-            waiting.push(next);
-        }
-        publish(&waiting, &network).await;
         let now = Instant::now();
-        tracked.extend(waiting.into_iter().map(|encoded| TrackedTransaction::new(encoded, now)));
+        let due_at = outbox.due_at(block_period, now);
+        if due_at == Some(now) {
+            publish(&outbox.take(now), &network).await;
+            continue;
+        }
+
+        tokio::select! {
+            () = shutdown.triggered() => break,
+            () = sleep_until(due_at.unwrap_or(now).into()), if due_at.is_some() => {}
+            // A batch that is about to leave lets the queue fill, so that a flood does not wake this task for each transaction.
+            count = queue.recv_many(&mut arrived, BROADCAST_QUEUE_MAX), if !outbox.is_ready() => {
+                if count == 0 {
+                    break;
+                }
+            }
+            _ = ticker.tick() => {
+                // An unreadable state stops the node elsewhere.
+                block_period = Pacing::for_next_block(&ledger).ok().flatten().unwrap_or_default().block_period;
+                rebroadcast_overdue(&mut tracked, &pool, &network).await;
+            }
+        }
+
+        let now = Instant::now();
+        let queued = std::iter::from_fn(|| queue.try_recv().ok()).take(BROADCAST_QUEUE_MAX);
+        for encoded in arrived.drain(..).chain(queued) {
+            let transaction = TrackedTransaction::new(encoded.clone(), now);
+            outbox.push(encoded);
+            if !outbox.is_ready() && pool.is_urgent(&transaction.hash) {
+                outbox.mark_urgent();
+            }
+            tracked.push_back(transaction);
+        }
         while tracked.len() > TRACKED_MAX {
             tracked.pop_front();
         }
-        tokio::time::sleep(BATCH_WINDOW).await;
     }
+
+    // Send the rest, because these transactions were acknowledged and the node may stay down for a long time.
+    let mut last = outbox.take(Instant::now());
+    last.extend(std::iter::from_fn(|| queue.try_recv().ok()));
+    publish(&last, &network).await;
 }
 
 /// Returns the transactions that are in the pool at startup. They are broadcast after the initial delay, which gives

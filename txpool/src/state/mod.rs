@@ -585,6 +585,11 @@ impl PoolState {
         hashes.truncate(URGENT_TRANSACTIONS_MAX);
     }
 
+    pub(crate) fn is_urgent(&self, hash: &B256) -> bool {
+        let Some(transaction) = self.get(hash) else { return false };
+        self.urgent.get(&transaction.member).is_some_and(|hashes| hashes.contains(hash))
+    }
+
     /// Returns the members that have an urgent transaction which the next block can include.
     pub(crate) fn urgent_members(&self) -> impl Iterator<Item = Option<u32>> {
         let waiting = self.urgent.iter().filter(|(_, hashes)| hashes.iter().any(|hash| self.is_includable(hash)));

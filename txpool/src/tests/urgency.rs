@@ -39,6 +39,14 @@ fn an_urgent_transaction_wakes_the_proposer_once_it_is_executable_but_overtakes_
 }
 
 #[test]
+fn only_a_marked_transaction_is_urgent() {
+    let mut pool = state(config());
+    let [alarm, other] = [1, 2].map(|account| add(&mut pool, account, false));
+    pool.mark_urgent(None, alarm);
+    assert!(pool.is_urgent(&alarm) && !pool.is_urgent(&other));
+}
+
+#[test]
 fn a_flood_displaces_only_its_own_members_urgent_transactions() {
     let mut pool = state(config());
     let [honest, hostile] = [1, 2].map(|account| add(&mut pool, account, false));
