@@ -9,7 +9,7 @@ use crate::{
     ValidatorSet,
     action::{Action, BlockSource},
     core::{Core, CoreInput, CoreSet},
-    message::SignedProposal,
+    message::{SignedProposal, SignedVote},
     notice::{Notice, SigningDisabledReason},
     parts::Assemblies,
     sign_state::{SignedStep, SigningGuard},
@@ -80,6 +80,8 @@ pub(super) struct HeightState {
     pub(super) missed: Option<u32>,
     /// The verified messages of this height, for deduplication and per-validator limits.
     pub(super) seen: SeenMessages,
+    /// The unverified prevotes that arrived after a polka, by round and validator.
+    pub(super) surplus_prevotes: BTreeMap<(u32, Address), SignedVote>,
     pub(super) stall: StallWatch,
     /// The step, round and digest of each message that this node has signed.
     pub(super) own: BTreeSet<(SignedStep, u32, B256)>,
@@ -131,6 +133,7 @@ impl HeightState {
             proposed: BTreeSet::new(),
             missed: None,
             seen: SeenMessages::default(),
+            surplus_prevotes: BTreeMap::new(),
             stall: StallWatch::default(),
             own: BTreeSet::new(),
             own_proposal: None,
@@ -225,6 +228,13 @@ impl HeightState {
     /// Returns whether this node has seen a quorum of prevotes for the block in any round.
     pub(super) fn has_polka(&self, block_hash: B256) -> bool {
         self.polkas.contains(&block_hash) || self.core.has_polka(block_hash)
+    }
+
+    /// Returns whether a prevote is a validator's first in the locked round, and is for the locked block.
+    pub(super) fn is_surplus(&self, prevote: &SignedVote) -> bool {
+        self.core.locked() == Some((prevote.round, prevote.block_hash))
+            && self.set.get(&prevote.validator).is_some()
+            && !self.seen.has_voted(prevote)
     }
 
     /// Records a proposal that refers to a polka. Beyond the limit, the block is treated as a fresh proposal.

@@ -46,7 +46,7 @@ use bytes::Bytes;
 use early::{EarlyMessage, EarlyMessages};
 use height::{Evaluation, HeightPhase, HeightState};
 use pacing::Pacing;
-use pervade_chainspec::params;
+use pervade_chainspec::{params, validator_set_hash};
 use replay::{built_block, own_proposal};
 use seen::Novelty;
 use signer::SignerState;
@@ -86,8 +86,6 @@ pub struct MachineStatus {
     pub round: u32,
     /// The current step: `waiting`, `propose`, `prevote`, `precommit`, `decided` or `halted`.
     pub step: &'static str,
-    /// The consensus address of the current round's proposer.
-    pub proposer: Option<Address>,
     /// The consensus address of this node's key, if it has one.
     pub address: Option<Address>,
     /// Whether this node votes at the current height.
@@ -255,7 +253,6 @@ impl Machine {
                 None if self.halted_at.is_some() => "halted",
                 _ => "waiting",
             },
-            proposer: height.map(|height| height.core.proposer(height.core.round().unwrap_or(0))),
             address: self.signer.guard.as_ref().map(|_| self.address),
             is_voting: height.is_some_and(|height| height.may_sign),
             target: self.sync.target(),
@@ -349,13 +346,17 @@ impl Machine {
     /// Handles [`crate::Event::StartHeight`].
     fn on_start_height(&mut self, start: StartHeight) {
         let number = start.height;
-        let set = match ValidatorSet::new(&start.validators) {
-            Ok(set) => set,
-            Err(error) => {
-                let reason = error.to_string();
-                return self.notice(Notice::CoreError { height: number, reason });
-            }
-        };
+        // The set rarely changes, and creating it decompresses every key.
+        let hash = validator_set_hash(&start.validators);
+        let unchanged = self.height.as_ref().filter(|height| height.set.hash() == hash);
+        let set =
+            match unchanged.map_or_else(|| ValidatorSet::new(&start.validators), |height| Ok((*height.set).clone())) {
+                Ok(set) => set,
+                Err(error) => {
+                    let reason = error.to_string();
+                    return self.notice(Notice::CoreError { height: number, reason });
+                }
+            };
         self.init_height(number, start.parent_timestamp_s, set);
     }
 
@@ -512,7 +513,25 @@ impl Machine {
         }
     }
 
+    /// Processes a vote, or sets it aside unverified if it only adds to the polka on which this node has locked.
+    ///
+    /// Such a prevote changes nothing here, and this node has already forwarded a quorum of them. A second prevote of
+    /// the same validator and round is either a rebroadcast, so a node may need it, or evidence. Both are processed then.
     fn on_vote(&mut self, vote: SignedVote) -> Verdict {
+        let Some(height) = &mut self.height else { return Verdict::Ignore };
+        if vote.kind == VoteKind::Prevote && vote.validator != self.address {
+            let key = (vote.round, vote.validator);
+            if let Some(first) = height.surplus_prevotes.remove(&key) {
+                self.process_vote(first);
+            } else if height.is_surplus(&vote) {
+                height.surplus_prevotes.insert(key, vote);
+                return Verdict::Ignore;
+            }
+        }
+        self.process_vote(vote)
+    }
+
+    fn process_vote(&mut self, vote: SignedVote) -> Verdict {
         let Some(height) = &self.height else { return Verdict::Ignore };
         if height.is_too_far(vote.round) {
             return Verdict::Ignore;

@@ -79,6 +79,11 @@ impl SeenMessages {
         }
     }
 
+    /// Returns whether the validator already has a verified vote of this kind and round.
+    pub(super) fn has_voted(&self, vote: &SignedVote) -> bool {
+        self.votes.contains_key(&(vote.round, vote.kind, vote.validator))
+    }
+
     /// Records a verified vote. Returns `true` if it conflicts with an earlier vote.
     pub(super) fn record_vote(&mut self, vote: &SignedVote) -> bool {
         match self.votes.entry((vote.round, vote.kind, vote.validator)) {

@@ -43,6 +43,34 @@ fn proposals_and_parts_must_come_unaltered_from_the_proposer() {
 }
 
 #[test]
+fn prevote_after_the_polka_is_verified_only_once_another_follows() {
+    let late = vote(proposer_index(2), VoteKind::Prevote, HEIGHT, 0, block().0);
+    let conflicting = vote(proposer_index(2), VoteKind::Prevote, HEIGHT, 0, B256::ZERO);
+    let forged = SignedVote { signature: conflicting.signature, ..late };
+    for (votes, expected, evidence) in [
+        ([late, late], [Verdict::Ignore, Verdict::Accept], 0),
+        ([late, conflicting], [Verdict::Ignore, Verdict::Accept], 1),
+        ([conflicting, late], [Verdict::Accept, Verdict::Accept], 1),
+        ([forged, late], [Verdict::Ignore, Verdict::Accept], 0),
+        ([forged, conflicting], [Verdict::Ignore, Verdict::Accept], 0),
+        ([forged, forged], [Verdict::Ignore, Verdict::Reject], 0),
+    ] {
+        let mut harness = Harness::new();
+        harness.offer(0);
+        for slot in 0..2 {
+            let prevote = vote(proposer_index(slot), VoteKind::Prevote, HEIGHT, 0, block().0);
+            assert_eq!(verdict_on(&mut harness, &GossipMessage::Vote(prevote)), Some(Verdict::Accept));
+        }
+
+        let verdicts = votes.map(|prevote| verdict_on(&mut harness, &GossipMessage::Vote(prevote)).unwrap());
+        assert_eq!(verdicts, expected, "{votes:?}");
+        harness.receive_quorum(VoteKind::Precommit, 0, block().0);
+        assert_eq!(harness.machine.status().step, "decided");
+        assert_eq!(harness.count(|action| matches!(action, Action::StoreEquivocation(_))), evidence, "{votes:?}");
+    }
+}
+
+#[test]
 fn ignores_rounds_too_far_ahead() {
     for (message, expected) in [
         (prevote(HEIGHT, ROUNDS_AHEAD_MAX), Verdict::Accept),
