@@ -8,7 +8,7 @@ use super::{
     values::{Column, LatestValue, to_float},
 };
 use crate::browse::title;
-use alloy_primitives::{Address, B256, Log, U256};
+use alloy_primitives::{Address, B256, BloomInput, Log, U256};
 use alloy_sol_types::SolEvent;
 use parking_lot::{RwLock, RwLockReadGuard};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
@@ -227,8 +227,7 @@ impl Follower {
 
     /// Applies the blocks from `first` to `last`.
     fn step(&mut self, first: u64, last: u64) -> Result {
-        let filter = logs_of(vec![[&THING_EVENTS[..], &TRIGGER_EVENTS].concat()]);
-        for block in self.storage.blocks_with_logs(&filter, first, last, usize::MAX)? {
+        for block in self.blocks_with_events(first, last)? {
             let logs = self.logs(block)?;
             self.apply_registrations(&logs)?;
             self.apply_firings(block, &logs)?;
@@ -250,6 +249,19 @@ impl Follower {
         }
         // A reading arms a trigger again without a log.
         suspects.into_iter().try_for_each(|thing| self.check_alarms(thing))
+    }
+
+    /// Returns the blocks from `first` to `last` that have an event of a thing or trigger.
+    fn blocks_with_events(&self, first: u64, last: u64) -> Result<Vec<u64>> {
+        // The blooms of recent headers are in memory, whereas a search of the index opens an iterator for each event.
+        let address = BloomInput::Raw(THINGS_ADDRESS.as_slice());
+        for block in first..=last {
+            if self.storage.header(block)?.is_none_or(|header| header.logs_bloom.contains_input(address)) {
+                let filter = logs_of(vec![[&THING_EVENTS[..], &TRIGGER_EVENTS].concat()]);
+                return Ok(self.storage.blocks_with_logs(&filter, block, last, usize::MAX)?);
+            }
+        }
+        Ok(Vec::new())
     }
 
     /// Returns the logs of the Things precompile in a block.
