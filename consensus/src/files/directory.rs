@@ -3,7 +3,8 @@ use super::FileStore;
 use std::{
     collections::BTreeMap,
     fs::{self, File, OpenOptions},
-    io::{self, Read, Seek, SeekFrom, Write},
+    io::{self, Read, Seek, SeekFrom},
+    os::unix::fs::FileExt,
     path::PathBuf,
 };
 
@@ -69,8 +70,7 @@ impl FileStore for DirectoryStore {
         let Some(OpenFile { file, .. }) = self.open.get_mut(name) else {
             return Err(io::Error::from(io::ErrorKind::NotFound));
         };
-        file.seek(SeekFrom::Start(offset))?;
-        file.write_all(bytes)
+        file.write_all_at(bytes, offset)
     }
 
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()> {

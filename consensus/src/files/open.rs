@@ -9,6 +9,9 @@ use crate::{
 };
 use bytes::Bytes;
 
+/// The maximum size of the WAL payloads that wait in memory for the next sync, in bytes.
+const UNWRITTEN_BYTES_MAX: usize = 64 << 10;
+
 /// The policy for a validator whose sign state file does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingSignState {
@@ -35,6 +38,10 @@ pub struct RecoveredState {
 pub struct ConsensusFiles {
     store: Box<dyn FileStore>,
     wal: WalFile,
+    /// The records that are not in the WAL yet. No signature depends on them, so a crash may lose them.
+    unwritten: Vec<Bytes>,
+    /// The height of the records in `unwritten`.
+    unwritten_height: u64,
     sign_state: Option<SignStateFile>,
     /// Whether a write has failed, which leaves the state on disk unknown.
     is_poisoned: bool,
@@ -66,7 +73,8 @@ impl ConsensusFiles {
         if let Some(signing) = &signing {
             recovered.require(signing.height, signing.wal_records);
         }
-        Ok((Self { store, wal, sign_state, is_poisoned: false }, RecoveredState { wal: recovered, signing }))
+        let files = Self { store, wal, unwritten: Vec::new(), unwritten_height: 0, sign_state, is_poisoned: false };
+        Ok((files, RecoveredState { wal: recovered, signing }))
     }
 
     /// Executes [`crate::Action::Persist`].
@@ -83,16 +91,18 @@ impl ConsensusFiles {
     /// Returns the same errors as [`Self::persist`]. After a failure, all later writes fail too.
     pub fn save(&mut self, height: u64, records: &[Bytes]) -> Result<(), ConsensusError> {
         self.unless_poisoned(|files| {
-            files.wal.append(files.store.as_mut(), height, records)?;
+            files.queue(height, records);
+            files.append_unwritten()?;
             files.wal.sync(files.store.as_mut())
         })
     }
 
-    /// Reopens and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`].
+    /// Writes the waiting records, and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`].
     ///
     /// # Errors
     /// Returns [`ConsensusError::File`] if I/O fails.
     pub fn read_wal(&mut self) -> Result<RecoveredWal, ConsensusError> {
+        self.unless_poisoned(Self::append_unwritten)?;
         let (wal, recovered) = WalFile::open(self.store.as_mut())?;
         self.wal = wal;
         Ok(recovered)
@@ -111,9 +121,12 @@ impl ConsensusFiles {
     }
 
     fn write(&mut self, persist: &Persist) -> Result<(), ConsensusError> {
-        let store = self.store.as_mut();
-        self.wal.append(store, persist.height, &persist.records)?;
+        self.queue(persist.height, &persist.records);
+        if persist.signed.is_some() || self.unwritten.iter().map(Bytes::len).sum::<usize>() > UNWRITTEN_BYTES_MAX {
+            self.append_unwritten()?;
+        }
         if let Some(state) = &persist.signed {
+            let store = self.store.as_mut();
             // Sync the WAL first, because the sign state records how many WAL records must exist.
             self.wal.sync(store)?;
             if let Some(sign_state) = &mut self.sign_state {
@@ -121,6 +134,20 @@ impl ConsensusFiles {
             }
         }
         Ok(())
+    }
+
+    /// Adds records to those that wait for the next write, and drops those of another height.
+    fn queue(&mut self, height: u64, records: &[Bytes]) {
+        if height != self.unwritten_height {
+            self.unwritten.clear();
+            self.unwritten_height = height;
+        }
+        self.unwritten.extend_from_slice(records);
+    }
+
+    fn append_unwritten(&mut self) -> Result<(), ConsensusError> {
+        let records = std::mem::take(&mut self.unwritten);
+        self.wal.append(self.store.as_mut(), self.unwritten_height, &records)
     }
 
     /// Returns the underlying store, so that a test can inspect it or simulate a power loss.
