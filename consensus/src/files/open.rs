@@ -97,14 +97,18 @@ impl ConsensusFiles {
         })
     }
 
-    /// Writes the waiting records, and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`].
+    /// Reopens and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`]. The result includes
+    /// the records that wait in memory.
     ///
     /// # Errors
     /// Returns [`ConsensusError::File`] if I/O fails.
     pub fn read_wal(&mut self) -> Result<RecoveredWal, ConsensusError> {
-        self.unless_poisoned(Self::append_unwritten)?;
-        let (wal, recovered) = WalFile::open(self.store.as_mut())?;
+        let (wal, mut recovered) = WalFile::open(self.store.as_mut())?;
         self.wal = wal;
+        if !self.unwritten.is_empty() && recovered.height != self.unwritten_height {
+            recovered = RecoveredWal { height: self.unwritten_height, ..RecoveredWal::default() };
+        }
+        recovered.records.extend_from_slice(&self.unwritten);
         Ok(recovered)
     }
 
