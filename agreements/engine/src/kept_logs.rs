@@ -10,6 +10,7 @@ use crate::{
     Agreement, AgreementRecord, Agreements,
     error::{Deadline, Result, internal},
     logs::{PAGE_BLOCKS, PlacedLog, RECENT_BLOCKS_MAX, cached_logs_of, filter_for, header, receipts},
+    mentions::newest_blocks,
     record::DatedLog,
 };
 use alloy_primitives::{B256, keccak256};
@@ -24,7 +25,7 @@ use pervade_contracts::agreements::{
 };
 use pervade_history::proof_bundle::{certified_header, prove_block};
 use pervade_rpc_types::{BundleBlock, BundleReceipt};
-use pervade_storage::{LogFilter, Receipt, Storage, TransactionLocation};
+use pervade_storage::{LogFilter, Receipt, TransactionLocation};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -146,7 +147,7 @@ impl KeptBlock {
     }
 }
 
-/// Returns the proofs of all receipts with offers or decisions in the block with a number and a hash.
+/// Returns the proofs of all receipts with offers or decisions in the block with a number and a hash, in their order.
 ///
 /// One proof takes the whole trie, so without the cache, each of a block's agreements would hash the receipts of all.
 fn proved_receipts(engine: &Agreements, number: u64, hash: B256) -> Result<Arc<[BundleReceipt]>> {
@@ -172,11 +173,11 @@ fn proposals(agreement: &Agreement) -> BTreeMap<B256, u64> {
 }
 
 /// Returns all stored blocks from `first` to `last` that can match a filter. Pruning does not disturb a backward search.
-fn all_blocks(storage: &Storage, filter: &LogFilter, first: u64, last: u64) -> Result<Vec<u64>> {
+fn all_blocks(engine: &Agreements, id: u64, filter: &LogFilter, first: u64, last: u64) -> Result<Vec<u64>> {
     let mut numbers = Vec::new();
     let mut next = Some(last);
     while let Some(last) = next.filter(|last| *last >= first) {
-        let (found, rest) = storage.newest_blocks_with_logs(filter, first, last, PAGE_BLOCKS)?;
+        let (found, rest) = newest_blocks(engine, id, filter, first..=last, PAGE_BLOCKS)?;
         next = rest.or_else(|| found.get(PAGE_BLOCKS - 1)?.checked_sub(1));
         numbers.extend(found);
     }
@@ -184,14 +185,13 @@ fn all_blocks(storage: &Storage, filter: &LogFilter, first: u64, last: u64) -> R
 }
 
 /// Returns the blocks with all logs that are evidence, and with the latest others.
-fn blocks_of(storage: &Storage, agreement: &Agreement) -> Result<BTreeSet<u64>> {
+fn blocks_of(engine: &Agreements, agreement: &Agreement) -> Result<BTreeSet<u64>> {
     let id = agreement.id;
     let offered = agreement.state.offeredBlock;
     let last = agreement.block;
-    let mut numbers = BTreeSet::from_iter(all_blocks(storage, &filter_for(id, &LIMITED), offered, last)?);
+    let mut numbers = BTreeSet::from_iter(all_blocks(engine, id, &filter_for(id, &LIMITED), offered, last)?);
     for signatures in [&NOTES[..], &STEPS[..]] {
-        numbers
-            .extend(storage.newest_blocks_with_logs(&filter_for(id, signatures), offered, last, RECENT_BLOCKS_MAX)?.0);
+        numbers.extend(newest_blocks(engine, id, &filter_for(id, signatures), offered..=last, RECENT_BLOCKS_MAX)?.0);
     }
     for (hash, proposed) in proposals(agreement) {
         let of_offer = |signature: B256| {
@@ -200,9 +200,9 @@ fn blocks_of(storage: &Storage, agreement: &Agreement) -> Result<BTreeSet<u64>> 
             filter
         };
         numbers.insert(proposed);
-        numbers.extend(all_blocks(storage, &of_offer(AnnexPublished::SIGNATURE_HASH), proposed, last)?);
+        numbers.extend(all_blocks(engine, id, &of_offer(AnnexPublished::SIGNATURE_HASH), proposed, last)?);
         let signed = of_offer(AmendmentSigned::SIGNATURE_HASH);
-        numbers.extend(storage.newest_blocks_with_logs(&signed, proposed, last, SIGNATURE_BLOCKS_MAX)?.0);
+        numbers.extend(newest_blocks(engine, id, &signed, proposed..=last, SIGNATURE_BLOCKS_MAX)?.0);
     }
 
     // The state has confirmed these, so the record is usable even if the index is damaged.
@@ -256,8 +256,9 @@ impl KeptLogs {
                 block.proof = None;
             } else if block.proof.is_none() && *number >= storage.first_block() {
                 let all = proved_receipts(engine, *number, block.hash)?;
-                let own = all.iter().filter(|it| proved.contains(&it.transaction_index.to::<usize>()));
-                let receipts = own.cloned().collect();
+                let position =
+                    |index: &usize| all.binary_search_by_key(index, |it| it.transaction_index.to::<usize>()).ok();
+                let receipts = proved.iter().filter_map(position).map(|position| all[position].clone()).collect();
                 block.proof = Some(BundleBlock { block: certified_header(storage, *number)?, receipts });
             }
         }
@@ -292,7 +293,7 @@ impl KeptLogs {
         // A development node can replace its blocks.
         self.blocks
             .retain(|number, block| !matches!(storage.block_hash(*number), Ok(Some(hash)) if hash != block.hash));
-        for number in blocks_of(storage, agreement)?.split_off(&storage.first_block()) {
+        for number in blocks_of(engine, agreement)?.split_off(&storage.first_block()) {
             deadline.check()?;
             if let Entry::Vacant(entry) = self.blocks.entry(number) {
                 entry.insert(KeptBlock::read(engine, agreement.id, number, &offers)?);

@@ -46,6 +46,7 @@ mod kept_logs;
 mod logs;
 mod mandates;
 mod membership;
+mod mentions;
 mod names;
 mod next_step;
 mod notes;

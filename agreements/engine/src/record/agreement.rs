@@ -16,9 +16,10 @@ use alloy_sol_types::SolEvent;
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS, AgreementState, Amount, Annex,
     IAgreements::{
-        self, Amended, Decided, EstimateAccepted, PaymentRecorded, Ruled, Settled, SharesProposed, StageStarted, Stated,
+        self, Amended, AmendmentProposed, Decided, EstimateAccepted, PaymentRecorded, Ruled, Settled, SharesProposed,
+        StageStarted, Stated,
     },
-    Offer, PendingAmendment, Phase, Source, Stage,
+    Offer, PendingAmendment, PeriodState, Phase, Source, Stage,
 };
 use pervade_history::HistoryError;
 use pervade_rpc_types::{AgreementStatus, PeriodStage};
@@ -27,6 +28,16 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::SystemTime,
+};
+
+/// What `periodOf` returns for a period of which the contract stores nothing.
+const UNTOUCHED_PERIOD: PeriodState = PeriodState {
+    stage: Stage::Open,
+    hasDeadline: false,
+    hasPassed: false,
+    closedBlock: 0,
+    version: 0,
+    statement: B256::ZERO,
 };
 
 /// An agreement as of one block.
@@ -85,9 +96,13 @@ impl Agreement {
             });
         }
 
-        let proposed = head.call(AGREEMENTS_ADDRESS, &IAgreements::pendingOfCall { id })?;
+        let mut proposals = Vec::new();
+        if !journal.has_none_of(head, &[AmendmentProposed::SIGNATURE_HASH]) {
+            let found = head.call(AGREEMENTS_ADDRESS, &IAgreements::pendingOfCall { id })?;
+            proposals.extend([found.bySupplier, found.byCustomer]);
+        }
         let mut pending = Vec::new();
-        for found in [proposed.bySupplier, proposed.byCustomer].into_iter().filter(|it| !it.offerHash.is_zero()) {
+        for found in proposals.into_iter().filter(|it| !it.offerHash.is_zero()) {
             let PendingAmendment { offerHash: hash, proposedBlock: proposed_block, .. } = found;
             let proposed = match journal.offer(engine, hash, proposed_block) {
                 // A proposal can outlast its block, and must not make the agreement unreadable.
@@ -110,8 +125,13 @@ impl Agreement {
     }
 
     pub(crate) fn with_history(mut self, head: &Head<'_>, deadline: Deadline) -> Result<Self> {
+        // The contract stores nothing of a period until it starts a stage or is decided.
+        let is_untouched = self.state.decided == 0 && self.journal.has_none_of(head, &[StageStarted::SIGNATURE_HASH]);
         for period in 0..self.offer.period_count() {
-            let state = head.call(AGREEMENTS_ADDRESS, &IAgreements::periodOfCall { id: self.id, period })?;
+            let state = match is_untouched {
+                true => UNTOUCHED_PERIOD,
+                false => head.call(AGREEMENTS_ADDRESS, &IAgreements::periodOfCall { id: self.id, period })?,
+            };
             self.periods.push(PeriodRecord::new(state));
         }
 
@@ -484,6 +504,9 @@ impl Agreement {
 
     /// Returns the recent notes of payments, except for those that a debtor of `dues` has made on its own debt.
     fn creditors_notes(&self, engine: &Agreements, period: Option<u16>, dues: &[i128]) -> Result<Vec<PaymentRecorded>> {
+        if self.state.notes == 0 {
+            return Ok(Vec::new());
+        }
         let mut notes = self.recent::<PaymentRecorded>(engine, period)?;
         notes.retain(|note| note.isRefund == dues.get(usize::from(note.payee)).is_some_and(|due| *due < 0));
         Ok(notes)

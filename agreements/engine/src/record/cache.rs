@@ -1,5 +1,5 @@
 //! What the engine keeps in memory.
-use crate::{blooms::VerifiedBlooms, logs::BlockLogs, table::Table};
+use crate::{blooms::VerifiedBlooms, logs::BlockLogs, mentions::Mentions, table::Table};
 use alloy_primitives::{B256, Bytes};
 use parking_lot::Mutex;
 use pervade_contracts::agreements::{Annex, Offer};
@@ -33,6 +33,7 @@ pub(crate) struct AgreementCache {
     pub(super) views: Mutex<MappingCache<Bytes, VIEWS_BYTES_MAX>>,
     pub(super) terms: Cache<Terms>,
     pub(crate) blooms: VerifiedBlooms,
-    /// The exception: rows that follow the chain.
+    /// This and the table are the exceptions, which follow the chain.
+    pub(crate) mentions: Mutex<Mentions>,
     pub(crate) table: Table,
 }

@@ -8,6 +8,7 @@ use crate::{
         Logged, Lookup, PlacedLog, RECENT_BLOCKS_MAX, cached_logs_of, decode, filter_for, indexed_blocks, logs_of,
         topic,
     },
+    mentions::{known_blocks, newest_blocks},
 };
 use alloy_primitives::{B256, Log};
 use alloy_sol_types::SolValue;
@@ -117,14 +118,29 @@ impl Journal {
             }
         }
         let blocks = first.max(first_block)..=last;
-        match lookup {
-            Lookup::Indexed => indexed_blocks(engine.storage(), &filter, blocks, deadline, &mut |number| {
-                Ok(visit(number, &cached_logs_of(engine, self.id, number)?))
-            }),
-            Lookup::Verified => lookup.blocks(engine.storage(), filter, blocks, deadline, &mut |number, all| {
+        if lookup == Lookup::Verified {
+            return lookup.blocks(engine.storage(), filter, blocks, deadline, &mut |number, all| {
                 visit(number, &logs_of(self.id, all))
-            }),
+            });
         }
+
+        let mut read = |number: u64| -> Result<bool> { Ok(visit(number, &cached_logs_of(engine, self.id, number)?)) };
+        let Some(known) = known_blocks(engine, self.id, &filter, blocks.clone()) else {
+            return indexed_blocks(engine.storage(), &filter, blocks, deadline, &mut read);
+        };
+        for number in known {
+            deadline.check()?;
+            if !read(number)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether it is known without a search that none of some events has occurred up to the head.
+    pub(super) fn has_none_of(&self, head: &Head<'_>, signatures: &[B256]) -> bool {
+        let blocks = self.offered_block..=head.header.number;
+        known_blocks(head.engine, self.id, &filter_for(self.id, signatures), blocks).is_some_and(|it| it.is_empty())
     }
 
     /// Returns the latest logs of some events that a party can emit without limit, oldest first. The result can also
@@ -141,7 +157,8 @@ impl Journal {
 
         let mut filter = filter_for(self.id, signatures);
         filter.topics.extend(period.map(|period| vec![topic(period.into())]));
-        let (numbers, _) = storage.newest_blocks_with_logs(&filter, first, u64::MAX, RECENT_BLOCKS_MAX)?;
+        let blocks = first.max(self.offered_block)..=u64::MAX;
+        let (numbers, _) = newest_blocks(engine, self.id, &filter, blocks, RECENT_BLOCKS_MAX)?;
         for number in numbers.into_iter().rev() {
             deadline.check()?;
             found.extend(cached_logs_of(engine, self.id, number)?.into_iter().map(|it| it.log));

@@ -87,6 +87,9 @@ struct Rows<'a> {
 
 /// Reads some stale rows, and returns whether all rows are now up to date.
 pub fn update_table(engine: &Agreements) -> Result<bool> {
+    // Otherwise a long time without readers would make the node forget the mentions.
+    engine.cache.mentions.lock().follow(engine.storage());
+
     let mut state = engine.cache.table.state.lock();
     // A backfill can move on all the time, and must not restart a round.
     if state.stale.is_empty() {

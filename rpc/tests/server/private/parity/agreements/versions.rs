@@ -152,6 +152,50 @@ async fn kept_logs_have_all_versions_but_no_annex_of_a_dropped_proposal() {
     assert!(!BundleVerifier::new(None, Some(trusted)).verify_logs(&receipts).unwrap().is_empty());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agreement_reads_the_same_from_followed_blocks_the_log_index_and_the_headers() {
+    let (market, id) = amended_and_corrected(PUBLIC).await;
+    let node = &market.fixture.node;
+    let records = &market.fixture.records;
+    let followed = &node.rpc.agreements;
+    let untouched = market.agree(PUBLIC, &[2], |_| ()).await;
+    let history = |engine: &pervade_agreements::Agreements| {
+        [id, untouched].map(|id| engine.get(id).map(|it| format!("{:?} {:?}", it.periods, it.versions)).unwrap())
+    };
+    let record = |engine: &pervade_agreements::Agreements| {
+        let agreement = engine.get(id).unwrap();
+        records.put(agreement.hash, AgreementRecord::Logs, b"").unwrap();
+        engine.keep_logs(&agreement).unwrap();
+        records.get(agreement.hash, AgreementRecord::Logs).unwrap().unwrap()
+    };
+    let expected_history = history(followed);
+    let expected_record = record(followed);
+
+    // A restarted node reads only the latest 256 blocks, and searches the index for older agreements.
+    (0..256).for_each(|_| market.fixture.wait(1));
+    assert_eq!(record(followed), expected_record);
+    assert_eq!(history(&followed.with_empty_caches()), expected_history);
+    assert_eq!(record(&followed.with_empty_caches()), expected_record);
+
+    (1..=node.storage.head().number()).for_each(|number| node.storage.corrupt_log_index(number).unwrap());
+    assert_eq!(history(&followed.with_empty_caches()), expected_history);
+    assert_eq!(record(followed), expected_record, "a node that has followed the blocks needs no index");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proposal_is_found_in_a_block_that_replaces_a_reverted_one() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let node = &market.fixture.node;
+    let id = market.agree(PUBLIC, &[1], |_| ()).await;
+    let snapshot = node.storage.head().number();
+    (0..3).for_each(|_| drop(node.mine_after(5)));
+    assert!(market.get(id).pending.is_empty());
+
+    node.storage.unwind(snapshot).unwrap();
+    propose(&market, id, |_, annex| annex.details = "new".into()).await;
+    assert_eq!(market.get(id).pending[0].proposed_block, snapshot + 1);
+}
+
 /// Gives the blocks in an agreement's record the certificates that they would have on a network with one validator.
 fn certify_record(market: &Market, id: u64, chain: ChainIdentity, validator: &PrivateKeySigner) {
     let offer = market.get(id).hash;
