@@ -3,7 +3,7 @@
 //! ```text
 //! offset  bytes
 //!      0      1  version: 2
-//!      1     32  keccak256 of the rest, because the state does not confirm every log
+//!      1     32  blake3 of the rest, because the state does not confirm every log
 //!     33         JSON: the blocks by number, and how far the notes of payments are complete
 //! ```
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     mentions::newest_blocks,
     record::DatedLog,
 };
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
 use pervade_contracts::agreements::{
     AGREEMENTS_ADDRESS, AgreementState,
@@ -234,7 +234,7 @@ impl KeptLogs {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (checksum, json) = bytes.strip_prefix(&[VERSION])?.split_first_chunk::<32>()?;
-        if keccak256(json).0 != *checksum {
+        if blake3::hash(json).as_bytes() != checksum {
             return None;
         }
         serde_json::from_slice(json).ok()
@@ -242,7 +242,7 @@ impl KeptLogs {
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         let json = serde_json::to_vec(self).map_err(internal)?;
-        Ok([&[VERSION][..], keccak256(&json).as_slice(), &json].concat())
+        Ok([&[VERSION][..], &blake3::hash(&json).as_bytes()[..], &json].concat())
     }
 
     /// Adds what the stored blocks have of an agreement.
@@ -360,7 +360,10 @@ mod tests {
             B256::ZERO
         );
         let json = format!(r#"{{"blocks":{json},"notes":0,"notedBlock":0}}"#);
-        assert_eq!((bytes[0], &bytes[1..33], &bytes[33..]), (2, keccak256(&json).as_slice(), json.as_bytes()));
+        assert_eq!(
+            (bytes[0], &bytes[1..33], &bytes[33..]),
+            (2, &blake3::hash(json.as_bytes()).as_bytes()[..], json.as_bytes())
+        );
         assert_eq!(KeptLogs::decode(&bytes), Some(logs));
         for index in 0..bytes.len() {
             let mut damaged = bytes.clone();

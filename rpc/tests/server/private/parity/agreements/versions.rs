@@ -215,7 +215,9 @@ fn certify_record(market: &Market, id: u64, chain: ChainIdentity, validator: &Pr
         kept["proof"]["block"]["certificate"] = json!(hex::encode_prefixed(certificate.encoded()));
     }
     let json = serde_json::to_vec(&record).unwrap();
-    records.put(offer, AgreementRecord::Logs, &[&stored[..1], keccak256(&json).as_slice(), &json].concat()).unwrap();
+    records
+        .put(offer, AgreementRecord::Logs, &[&stored[..1], &blake3::hash(&json).as_bytes()[..], &json].concat())
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
