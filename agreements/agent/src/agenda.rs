@@ -117,6 +117,8 @@ pub(crate) struct Agenda {
     context: Arc<Context>,
     /// The last block whose logs have been read.
     block: u64,
+    /// The last of those blocks that may have readings or private batches.
+    readings_block: u64,
     standing: Option<Standing>,
     /// The node's agent, if it cannot send transactions.
     revoked_agent: Option<Address>,
@@ -148,6 +150,7 @@ impl Agenda {
         Self {
             context,
             block,
+            readings_block: block,
             standing,
             revoked_agent: None,
             unscanned,
@@ -293,7 +296,11 @@ impl Agenda {
         let missing = || AgreementError::NoHistory { first_block: storage.first_block() };
         let bloom = storage.header(number)?.ok_or_else(missing)?.logs_bloom;
         let has = |bytes: &[u8]| bloom.contains_input(BloomInput::Raw(bytes));
-        if !self.watchers.is_empty()
+        let has_readings = has(SEMANTICS_ADDRESS.as_slice()) || has(Committed::SIGNATURE_HASH.as_slice());
+        if has_readings {
+            self.readings_block = number;
+        }
+        if (has_readings && !self.watchers.is_empty())
             || has(AGREEMENTS_ADDRESS.as_slice())
             || has(MemberAccountSet::SIGNATURE_HASH.as_slice())
         {
@@ -518,7 +525,7 @@ impl Agenda {
         } else {
             self.calling.extend((!plan.calls.is_empty()).then_some(id));
             plan.exposure.announce(id, &entry.plan.exposure);
-            entry.has_new_readings |= plan.has_unread || may_have_missed(&entry.plan, &plan, self.block);
+            entry.has_new_readings |= plan.has_unread || may_have_missed(&entry.plan, &plan, self.readings_block);
             entry.review.want(plan.lacks_for_review);
             entry.plan = plan;
             entry.memory = Some(task.memory);
@@ -547,7 +554,7 @@ impl Agenda {
 }
 
 /// Returns whether readings that matter to a new plan may have passed unnoticed, because the old plan has watched the
-/// logs up to `read_block`.
+/// readings up to `read_block`.
 fn may_have_missed(old: &Plan, new: &Plan, read_block: u64) -> bool {
     let watches_more = !new.watched.is_subset(&old.watched) || new.delivery != old.delivery;
     watches_more && new.judged_block < read_block

@@ -22,9 +22,9 @@ use pervade_agreements::{
     sources_of,
 };
 use pervade_contracts::agreements::{
-    AGREEMENTS_ADDRESS,
+    AGREEMENTS_ADDRESS, Annex,
     IAgreements::{declineCall, proceedCall, ruleCall, settleByDefaultCall, stateCall, statementOfCall},
-    Offer, Phase, SharedStream, Stage, Statement,
+    Offer, Phase, SharedStream, Source, Stage, Statement,
 };
 use pervade_host::clock::unix_seconds;
 use pervade_private_sync::{
@@ -295,6 +295,12 @@ fn public_reason(error: &AgreementError) -> String {
 /// Returns the time from which the next block certainly counts an amendment as expired.
 fn clearing_time(proposal: &Proposal<'_>) -> u64 {
     proposal.pending.offer.timing.expiry.saturating_add(PROCEED_DELAY_SECONDS)
+}
+
+/// Returns the first source of the only item, unless an amendment has changed what can show that item's delivery.
+fn source_of_delivery(annex: &Annex) -> Option<&Source> {
+    let [item] = &annex.items[..] else { return None };
+    item.sources.first().filter(|_| item.sourceChanges.is_empty() && item.parameterChanges.is_empty())
 }
 
 /// An agreement during a turn.
@@ -724,6 +730,31 @@ impl Case<'_> {
         Ok(*self.task.memory.can_complete.insert(answer))
     }
 
+    /// Plans to wait for the delivery that the terms declare, and returns whether no reading shows it yet.
+    ///
+    /// A shipment then needs neither a bill nor a turn at its start. Whatever fails here, the bill reports it.
+    fn await_delivery(&mut self, start: u64) -> bool {
+        let agreements = &self.context.agreements;
+        let agreement = self.agreement;
+        let billing = &self.task.memory.billing;
+        // Readings that have woken the agreement are probably the delivery, and the bill would read them again.
+        let is_untouched = billing.conditions.is_none() && !billing.is_stale;
+        if !is_untouched || expected_timeouts(agreement.offer.maxReadings) > 0 {
+            return false;
+        }
+
+        let Ok(annex) = agreements.annex(agreement) else { return false };
+        let Some(source) = source_of_delivery(&annex) else { return false };
+        let deadline = Instant::now().checked_add(time_limit(0));
+        let Ok(Some(delivery)) = agreements.awaited_delivery(agreement, deadline) else { return false };
+
+        self.plan.watched = BTreeSet::from([source.thing]);
+        self.plan.watch_from = start.max(self.now + 1);
+        self.plan.delivery = Some((device_of(source), delivery));
+        self.plan.judged_block = agreement.block;
+        true
+    }
+
     /// Returns whether a party leaves the open period undecided for now, because that would void a pending amendment.
     fn is_postponed(&mut self, party: Address, ended_at: Option<u64>) -> bool {
         let waiting_seconds = self.agreement.offer.timing.waitingSeconds.into();
@@ -750,7 +781,7 @@ impl Case<'_> {
 
         if !has_ended {
             self.plan.wake_at(period.end.max(self.now + 1));
-            if !self.can_complete()? || !self.has_come(period.start) {
+            if !self.can_complete()? || self.await_delivery(period.start) || !self.has_come(period.start) {
                 return Ok(());
             }
         }
@@ -792,10 +823,7 @@ impl Case<'_> {
             self.plan.has_unread = self.task.memory.billing.is_stale;
             self.plan.judged_block = computed.block;
 
-            if let [item] = &annex.items[..]
-                && let [source, ..] = &item.sources[..]
-                && item.sourceChanges.is_empty()
-                && item.parameterChanges.is_empty()
+            if let Some(source) = source_of_delivery(&annex)
                 && !has_ended
                 && !computed.statement.isComplete
                 && own.is_zero()

@@ -292,6 +292,22 @@ impl Agreements {
         }
     }
 
+    /// Returns [`Evaluation::awaited`] without billing the period, which need not have started. It trusts the log index.
+    pub fn awaited_delivery(&self, agreement: &Agreement, deadline: Option<Instant>) -> Result<Option<Delivery>> {
+        let annex = self.annex(agreement)?;
+        let terms = terms(self, &agreement.offer)?;
+        let [item] = &annex.items[..] else { return Ok(None) };
+        let Some(delivery) = Delivery::of(&terms, &item.parameters) else { return Ok(None) };
+
+        let period = agreement.state.decided;
+        let evaluator = Evaluator::of(self, agreement, period, &annex, &terms)?;
+        let evaluator = Evaluator { deadline: Deadline(deadline), allows_missing: false, ..evaluator };
+        let carry = History { agreement, evaluator }.carries(period)?.pop().unwrap_or_default();
+        let times = Period { is_last: true, ..agreement.period(period) };
+        let may_have_arrived = evaluator.may_show(delivery, 0, times, &carry)?;
+        Ok((!may_have_arrived).then_some(delivery))
+    }
+
     /// Passes the tag and the value of each reading in a stored private batch to `visit`, including replays.
     ///
     /// After the deadline, it decodes no further message, and passes `None` for each of them.

@@ -11,7 +11,7 @@ use crate::{
 use pervade_contracts::agreements::{Annex, Item, Offer, Source, item_hash};
 use pervade_history::HistoryError;
 use pervade_terms::{
-    Carry, Evidence, Input, LIMITS, Limits, Period, Terms, in_parallel,
+    Carry, Delivery, Evidence, Input, LIMITS, Limits, Period, Terms, in_parallel,
     series::{self, Exchange, NEIGHBORS_MAX, Segment, Series},
 };
 use std::collections::BTreeMap;
@@ -190,6 +190,16 @@ impl<'a> Evaluator<'a> {
         }
         kept.sort_unstable_by_key(|(index, _)| *index);
         Ok(kept.into_iter().map(|(_, value)| value).collect())
+    }
+
+    /// Returns whether any message of an item's first source may show a delivery, without running the terms.
+    pub(crate) fn may_show(&self, delivery: Delivery, index: usize, period: Period, carry: &Carry) -> Result<bool> {
+        let Some(source) = self.item_at(index)?.sources.first() else { return Ok(true) };
+        let Some(pass) = self.collect(period, &[(index, carry)])? else { return Ok(true) };
+        let devices = pass.streams.values().filter_map(|devices| devices.get(&device_of(source)));
+        let messages = devices.filter_map(|device| device.channels.get(&Channel::of(source))).flatten();
+        let mut values = messages.flat_map(|message| &message.samples).filter_map(|sample| sample.value);
+        Ok(values.any(|value| delivery.may_be(value)))
     }
 
     fn item_at(&self, index: usize) -> Result<&'a Item> {

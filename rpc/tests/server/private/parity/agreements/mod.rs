@@ -54,6 +54,26 @@ async fn both_paths_bill_the_same_and_late_readings_change_no_decided_bill() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_delivery_is_awaited_even_before_the_period_until_a_reading_may_show_it() {
+    // These terms return two words of zero for any call, so `completingValue` names the value zero.
+    let code = hex::decode("6360405ff35f526004601cf3").unwrap();
+    let mut market = Market::with_terms(READER, FUTURE, code).await;
+    let mut ids = Vec::new();
+    for path in [PUBLIC, PRIVATE] {
+        ids.push(market.agree(path, &[1], |offer| offer.timing.boundaries[0] += 1_800).await);
+    }
+    let engine = market.fixture.node.rpc.agreements.clone();
+    let awaited = |id: &u64| engine.awaited_delivery(&engine.get(*id).unwrap(), None).unwrap();
+    let delivery = Some(pervade_terms::Delivery::Value(0));
+
+    market.wait_until(11);
+    market.deliver(1, [1]).await;
+    assert_eq!(Vec::from_iter(ids.iter().map(awaited)), [delivery; 2]);
+    market.deliver(1, [0]).await;
+    assert_eq!(Vec::from_iter(ids.iter().map(awaited)), [None; 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn closing_block_fixes_the_readings() {
     let mut market = Market::new(OWNER, FUTURE).await;
     let ids = [market.agree(PUBLIC, &[SIGNING], |_| ()).await, market.agree(PRIVATE, &[SIGNING], |_| ()).await];
