@@ -375,7 +375,10 @@ impl Agenda {
 
             let account = rest.last().copied().map(Address::from_word).unwrap_or_default();
             if kind == Stated::SIGNATURE_HASH {
-                entry.spoken.insert(Subject::Statement { agreement, account }, self.block);
+                entry.note_statement(Subject::Statement { agreement, account }, self.block);
+                if entry.plan.calls.is_empty() {
+                    self.calling.remove(&agreement);
+                }
             } else if kind == Ruled::SIGNATURE_HASH {
                 entry.spoken.insert(Subject::Ruling { agreement, account }, self.block);
             } else if kind == Decided::SIGNATURE_HASH {
@@ -385,7 +388,7 @@ impl Agenda {
             if [StageStarted::SIGNATURE_HASH, Settled::SIGNATURE_HASH].contains(&kind) {
                 entry.moved_block = self.block;
             }
-            entry.is_due |= kind != Stated::SIGNATURE_HASH || !entry.plan.is_neutral;
+            entry.is_due |= kind != Stated::SIGNATURE_HASH;
             entry.queue(agreement, &mut self.turns, 0);
         }
         Ok(())
@@ -601,6 +604,23 @@ impl Entry {
         }
     }
 
+    /// Notes a party's statement in a block, and makes a turn due unless the plan has foreseen it.
+    fn note_statement(&mut self, subject: Subject, block: u64) {
+        self.spoken.insert(subject, block);
+        // A running task is about to replace the plan.
+        let is_foreseen = take(&mut self.plan.states_first) && self.memory.is_some() && block > self.plan.block;
+        if !is_foreseen {
+            self.is_due |= !self.plan.is_neutral;
+            return;
+        }
+
+        self.plan.calls.retain(|call| call.action.subject != subject);
+        if self.plan.calls.is_empty() {
+            // No reading makes a party state again before the other has answered.
+            self.plan.watch_from = u64::MAX;
+        }
+    }
+
     /// Counts a finished turn, and returns whether it is one of the [`FREE_TURNS_MAX`].
     fn take_free_turn(&mut self, turn: Turn) -> bool {
         let is_free = turn.cause == Cause::Readings && turn.work == Work::Quick && self.free_turns < FREE_TURNS_MAX;
@@ -632,6 +652,7 @@ impl Entry {
 mod tests {
     use super::*;
     use alloy_primitives::bytes;
+    use pervade_private_sync::sender::{Action, Priority};
 
     #[test]
     fn a_consensus_key_is_replaced_only_if_the_nodes_validator_has_another() {
@@ -653,6 +674,37 @@ mod tests {
         assert!(!entry.take_free_turn(Turn { cause: Cause::Step, ..readings }));
         assert!(!entry.take_free_turn(Turn { work: Work::Slow(1), ..readings }));
         assert_eq!((0..9).filter(|_| entry.take_free_turn(readings)).count(), 8);
+    }
+
+    fn statement(party: u8) -> Subject {
+        Subject::Statement { agreement: 1, account: Address::repeat_byte(party) }
+    }
+
+    /// Returns an entry that has planned the first statement, for the party 1, at block 7.
+    fn stating() -> Entry {
+        let action = Action::new(statement(1), 2, Priority::Defense, &agreementCountCall {});
+        let calls = vec![Planned { key: Address::ZERO, action }];
+        let plan = Plan { block: 7, calls, states_first: true, ..Plan::default() };
+        Entry { plan, is_due: false, ..Entry::new(Pair { supplier: 1, customer: 2 }) }
+    }
+
+    #[test]
+    fn only_the_second_statement_of_a_period_causes_a_turn() {
+        for (first, second, calls, watch_from) in [(1, 2, 0, u64::MAX), (2, 1, 1, 0)] {
+            let mut entry = stating();
+            entry.note_statement(statement(first), 8);
+            assert_eq!((entry.is_due, entry.plan.calls.len(), entry.plan.watch_from), (false, calls, watch_from));
+            entry.note_statement(statement(second), 8);
+            assert!(entry.is_due);
+        }
+    }
+
+    #[test]
+    fn a_statement_before_the_plan_or_during_a_task_causes_a_turn() {
+        for (mut entry, block) in [(stating(), 7), (Entry { memory: None, ..stating() }, 8)] {
+            entry.note_statement(statement(1), block);
+            assert_eq!((entry.is_due, entry.plan.calls.len()), (true, 1));
+        }
     }
 
     #[test]

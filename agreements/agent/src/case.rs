@@ -175,6 +175,9 @@ pub(crate) struct Plan {
     pub(crate) lacks_for_review: Option<SharedRecord>,
     /// Whether the node serves neither party, so that their statements do not change the plan.
     pub(crate) is_neutral: bool,
+    /// Whether the node is about to state an open period that no party has stated. Only the second statement, whoever
+    /// makes it, then calls for another plan.
+    pub(crate) states_first: bool,
     pub(crate) exposure: Exposure,
     pub(crate) is_over: bool,
 }
@@ -838,6 +841,11 @@ impl Case<'_> {
                 self.plan.exposure.hold(Risk::Readings, offer, &computed.statement);
             }
             if should_state(&computed) {
+                // A turn for new readings would only repeat this statement.
+                let stored = computed.stored_at.map_or(SENDING_TIME_MAX, |time| time.elapsed());
+                let sending_seconds = SENDING_TIME_MAX.saturating_sub(stored).as_secs();
+                self.plan.watch_from = self.plan.watch_from.max(self.now + sending_seconds);
+                self.plan.states_first = own.is_zero() && others.is_zero();
                 self.state(*speaker, Stage::Open, computed)?;
             }
         }
