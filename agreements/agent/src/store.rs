@@ -13,6 +13,7 @@ use pervade_terms::Evidence;
 use std::{
     collections::BTreeMap,
     fs::{self, DirBuilder, File},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io::{self, ErrorKind, Read, Seek, SeekFrom},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
@@ -31,6 +32,8 @@ const INVOICE_BLOCKS: &str = "invoice-blocks";
 pub(crate) const INVOICE_DAYS: u32 = 30;
 /// The most expired leases that are handled at once.
 const EXPIRED_LEASES_MAX: usize = 256;
+/// The number of locks for writing. A write waits for the disk twice, and those of other agreements rarely wait for it.
+const WRITERS: usize = 32;
 
 /// The directory with the records, which is created with the first one.
 pub struct RecordStore {
@@ -38,13 +41,15 @@ pub struct RecordStore {
     agent: Option<Address>,
     claims_secret: Option<B256>,
     retained_blocks: Option<u64>,
-    /// A file can have only one writer at a time.
-    writer: Mutex<()>,
-    /// A copy of the stored leases. Lock it before `writer`.
+    /// Held while `directory` is created, so that no one writes into it before it is durable.
+    creator: Mutex<()>,
+    /// Each directory has one of these locks, because a file can have only one writer at a time.
+    writers: [Mutex<()>; WRITERS],
+    /// A copy of the stored leases. Lock it before `writers`.
     leases: Mutex<BTreeMap<B256, Lease>>,
-    /// For each recent UTC day, the oldest block of the agreements that ended then. Lock it before `writer`.
+    /// For each recent UTC day, the oldest block of the agreements that ended then. Lock it before `writers`.
     invoice_blocks: Mutex<BTreeMap<u32, u64>>,
-    /// A copy of the stored bookmark. Lock it before `writer`.
+    /// A copy of the stored bookmark. Lock it before `writers`.
     bookmark: Mutex<Option<Bookmark>>,
     /// What the agent has last reported for clients.
     pub(crate) problems: Mutex<Problems>,
@@ -71,7 +76,8 @@ impl RecordStore {
             agent,
             claims_secret: None,
             retained_blocks,
-            writer: Mutex::default(),
+            creator: Mutex::default(),
+            writers: Default::default(),
             leases,
             invoice_blocks,
             bookmark,
@@ -124,9 +130,10 @@ impl RecordStore {
 
     /// Removes the records of an offer, except for its logs.
     pub(crate) fn remove(&self, offer: B256) {
-        let _writer = self.writer.lock();
+        let directory = self.directory.join(format!("{offer:x}"));
+        let _writer = self.writer_of(&directory).lock();
         let removed = self.leasable_files(offer).and_then(|paths| paths.iter().try_for_each(fs::remove_file));
-        let removed = removed.and_then(|()| fs::remove_dir(self.directory.join(format!("{offer:x}"))));
+        let removed = removed.and_then(|()| fs::remove_dir(&directory));
         let is_expected =
             |error: &io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty);
         if let Some(error) = removed.err().filter(|error| !is_expected(error)) {
@@ -239,16 +246,30 @@ impl RecordStore {
         Ok(())
     }
 
+    fn writer_of(&self, directory: &Path) -> &Mutex<()> {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(directory);
+        &self.writers[hash as usize % WRITERS]
+    }
+
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let _writer = self.writer.lock();
-        for directory in [self.directory.as_path(), pervade_host::fs::parent(path)] {
-            if !directory.is_dir() {
-                DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-                pervade_host::fs::sync_parent(directory).inspect_err(|_| drop(fs::remove_dir(directory)))?;
-            }
-        }
+        let creator = self.creator.lock();
+        create_directory(&self.directory)?;
+        drop(creator);
+
+        let directory = pervade_host::fs::parent(path);
+        let _writer = self.writer_of(directory).lock();
+        create_directory(directory)?;
         pervade_host::fs::replace_with_mode(path, bytes, 0o600)
     }
+}
+
+/// Creates a directory durably, unless it exists.
+fn create_directory(directory: &Path) -> io::Result<()> {
+    if directory.is_dir() {
+        return Ok(());
+    }
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    pervade_host::fs::sync_parent(directory).inspect_err(|_| drop(fs::remove_dir(directory)))
 }
 
 impl AgreementHost for RecordStore {
@@ -379,6 +400,19 @@ mod tests {
         assert_eq!([open().get(root, bills), open().get(offer, AgreementRecord::Inputs(root))], [Ok(None), Ok(None)]);
         open().remove(offer);
         assert_eq!(open().size(offer, bills), None);
+    }
+
+    #[test]
+    fn writers_of_the_same_record_take_turns() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = &RecordStore::open(directory.path().join("agreements"), None, None).unwrap();
+        let offers = [1, 2].map(B256::repeat_byte);
+        std::thread::scope(|scope| {
+            for offer in offers.repeat(4) {
+                scope.spawn(move || store.put(offer, AgreementRecord::Logs, b"logs").unwrap());
+            }
+        });
+        assert_eq!(offers.map(|offer| store.size(offer, AgreementRecord::Logs)), [Some(4); 2]);
     }
 
     #[test]
