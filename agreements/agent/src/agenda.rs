@@ -616,7 +616,8 @@ impl Entry {
 
         self.plan.calls.retain(|call| call.action.subject != subject);
         if self.plan.calls.is_empty() {
-            // No reading makes a party state again before the other has answered.
+            // No reading makes a party state again before the other has answered. The answer makes it bill again.
+            self.has_new_readings = true;
             self.plan.watch_from = u64::MAX;
         }
     }
