@@ -192,8 +192,10 @@ async fn a_proposal_is_found_in_a_block_that_replaces_a_reverted_one() {
     assert!(market.get(id).pending.is_empty());
 
     node.storage.unwind(snapshot).unwrap();
+    // The pool learns of the new head only from a block.
+    market.fixture.wait(1);
     propose(&market, id, |_, annex| annex.details = "new".into()).await;
-    assert_eq!(market.get(id).pending[0].proposed_block, snapshot + 1);
+    assert_eq!(market.get(id).pending[0].proposed_block, snapshot + 2);
 }
 
 /// Gives the blocks in an agreement's record the certificates that they would have on a network with one validator.
