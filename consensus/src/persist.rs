@@ -9,7 +9,6 @@ pub struct Persist {
     pub height: u64,
     /// The payloads of the records to append, in order. See [`crate::wal`].
     pub records: Vec<Bytes>,
-    /// The new sign state. If it is present, both files are synced. Otherwise the records may wait in memory
-    /// until the next sync.
+    /// The new sign state. If it is present, both files are synced. Otherwise the records are appended without a sync.
     pub signed: Option<SignState>,
 }

@@ -3,8 +3,7 @@ use super::FileStore;
 use std::{
     collections::BTreeMap,
     fs::{self, File, OpenOptions},
-    io::{self, Read, Seek, SeekFrom},
-    os::unix::fs::FileExt,
+    io::{self, Read, Seek, SeekFrom, Write},
     path::PathBuf,
 };
 
@@ -70,7 +69,8 @@ impl FileStore for DirectoryStore {
         let Some(OpenFile { file, .. }) = self.open.get_mut(name) else {
             return Err(io::Error::from(io::ErrorKind::NotFound));
         };
-        file.write_all_at(bytes, offset)
+        file.seek(SeekFrom::Start(offset))?;
+        file.write_all(bytes)
     }
 
     fn truncate(&mut self, name: &str, bytes: u64) -> io::Result<()> {

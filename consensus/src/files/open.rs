@@ -9,9 +9,6 @@ use crate::{
 };
 use bytes::Bytes;
 
-/// The maximum size of the WAL payloads that wait in memory for the next sync, in bytes.
-const UNWRITTEN_BYTES_MAX: usize = 64 << 10;
-
 /// The policy for a validator whose sign state file does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingSignState {
@@ -38,10 +35,6 @@ pub struct RecoveredState {
 pub struct ConsensusFiles {
     store: Box<dyn FileStore>,
     wal: WalFile,
-    /// The records that are not in the WAL yet. No signature depends on them, so a crash may lose them.
-    unwritten: Vec<Bytes>,
-    /// The height of the records in `unwritten`.
-    unwritten_height: u64,
     sign_state: Option<SignStateFile>,
     /// Whether a write has failed, which leaves the state on disk unknown.
     is_poisoned: bool,
@@ -73,8 +66,7 @@ impl ConsensusFiles {
         if let Some(signing) = &signing {
             recovered.require(signing.height, signing.wal_records);
         }
-        let files = Self { store, wal, unwritten: Vec::new(), unwritten_height: 0, sign_state, is_poisoned: false };
-        Ok((files, RecoveredState { wal: recovered, signing }))
+        Ok((Self { store, wal, sign_state, is_poisoned: false }, RecoveredState { wal: recovered, signing }))
     }
 
     /// Executes [`crate::Action::Persist`].
@@ -91,24 +83,18 @@ impl ConsensusFiles {
     /// Returns the same errors as [`Self::persist`]. After a failure, all later writes fail too.
     pub fn save(&mut self, height: u64, records: &[Bytes]) -> Result<(), ConsensusError> {
         self.unless_poisoned(|files| {
-            files.queue(height, records);
-            files.append_unwritten()?;
+            files.wal.append(files.store.as_mut(), height, records)?;
             files.wal.sync(files.store.as_mut())
         })
     }
 
-    /// Reopens and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`]. The result includes
-    /// the records that wait in memory.
+    /// Reopens and reads the WAL as a restarted node would, for [`crate::Event::SignerReconnected`].
     ///
     /// # Errors
     /// Returns [`ConsensusError::File`] if I/O fails.
     pub fn read_wal(&mut self) -> Result<RecoveredWal, ConsensusError> {
-        let (wal, mut recovered) = WalFile::open(self.store.as_mut())?;
+        let (wal, recovered) = WalFile::open(self.store.as_mut())?;
         self.wal = wal;
-        if !self.unwritten.is_empty() && recovered.height != self.unwritten_height {
-            recovered = RecoveredWal { height: self.unwritten_height, ..RecoveredWal::default() };
-        }
-        recovered.records.extend_from_slice(&self.unwritten);
         Ok(recovered)
     }
 
@@ -125,12 +111,9 @@ impl ConsensusFiles {
     }
 
     fn write(&mut self, persist: &Persist) -> Result<(), ConsensusError> {
-        self.queue(persist.height, &persist.records);
-        if persist.signed.is_some() || self.unwritten.iter().map(Bytes::len).sum::<usize>() > UNWRITTEN_BYTES_MAX {
-            self.append_unwritten()?;
-        }
+        let store = self.store.as_mut();
+        self.wal.append(store, persist.height, &persist.records)?;
         if let Some(state) = &persist.signed {
-            let store = self.store.as_mut();
             // Sync the WAL first, because the sign state records how many WAL records must exist.
             self.wal.sync(store)?;
             if let Some(sign_state) = &mut self.sign_state {
@@ -138,20 +121,6 @@ impl ConsensusFiles {
             }
         }
         Ok(())
-    }
-
-    /// Adds records to those that wait for the next write, and drops those of another height.
-    fn queue(&mut self, height: u64, records: &[Bytes]) {
-        if height != self.unwritten_height {
-            self.unwritten.clear();
-            self.unwritten_height = height;
-        }
-        self.unwritten.extend_from_slice(records);
-    }
-
-    fn append_unwritten(&mut self) -> Result<(), ConsensusError> {
-        let records = std::mem::take(&mut self.unwritten);
-        self.wal.append(self.store.as_mut(), self.unwritten_height, &records)
     }
 
     /// Returns the underlying store, so that a test can inspect it or simulate a power loss.

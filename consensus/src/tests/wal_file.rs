@@ -1,7 +1,7 @@
 //! Tests for the WAL file.
 use super::CHAIN;
 use crate::{
-    ConsensusFiles, FileStore, MemoryStore, MissingSignState, Persist, SplitMix64,
+    ConsensusFiles, FileStore, MemoryStore, MissingSignState, SplitMix64,
     wal::{WAL_FILE, WAL_RECORD_BYTES_MAX, WalFile},
 };
 use alloy_primitives::hex;
@@ -86,30 +86,6 @@ fn records_saved_for_remote_signer_survive_power_loss() {
         let recovered = files.read_wal().unwrap();
         assert_eq!((recovered.height, recovered.records), (7, payloads(3)), "seed {seed}");
     }
-}
-
-#[test]
-fn records_wait_in_memory_until_a_sync_or_the_size_limit() {
-    let store = Arc::new(Mutex::new(MemoryStore::new()));
-    let (mut files, _) = ConsensusFiles::open(Box::new(store.clone()), &CHAIN, None, MissingSignState::Fail).unwrap();
-    let written = || WalFile::open(&mut *store.lock().unwrap()).unwrap().1.records;
-    let unsigned = |height, records: &[Bytes]| Persist { height, records: records.to_vec(), signed: None };
-    let all = payloads(3);
-
-    files.persist(&unsigned(6, &all)).unwrap();
-    files.persist(&unsigned(7, &all[..2])).unwrap();
-    assert!(written().is_empty());
-    files.save(7, &all[2..]).unwrap();
-    assert_eq!(written(), all, "only the records of the new height should be written");
-
-    // The limit is 64 KiB.
-    files.persist(&unsigned(7, &[Bytes::from(vec![0_u8; 64 << 10])])).unwrap();
-    assert_eq!(written().len(), 3);
-    files.persist(&unsigned(7, &all[..1])).unwrap();
-    assert_eq!(written().len(), 5);
-
-    files.persist(&unsigned(7, &all[..1])).unwrap();
-    assert_eq!(files.read_wal().unwrap().records.len(), 6);
 }
 
 proptest! {

@@ -124,17 +124,12 @@ fn long_two_nodes_sharing_signer_fail_over_without_double_signing() {
             // The remaining node votes from the next height on.
             cluster.run_for(5_000);
             let other = 4 - twin;
-            // It may have missed a block, and a lost request for that block times out only after 8 s.
-            let deadline_ms = cluster.now_ms + 30_000;
-            while signed(&cluster, other, 0, 10) == 0 {
-                assert!(cluster.now_ms < deadline_ms, "seed {seed}: no node took over from {twin}");
-                cluster.run_for(200);
-            }
+            assert!(signed(&cluster, other, 0, 10) > 0, "seed {seed}: no node took over from {twin}");
             cluster.restart(twin);
         }
         let alarmed = |notice: &Notice| matches!(notice, Notice::KeyInUseElsewhere { .. });
         assert!(!cluster.notices.iter().any(|(_, notice)| alarmed(notice)), "seed {seed}");
         let head = cluster.heads()[1];
-        assert!(head > 60, "seed {seed}: {head} heights in 40 s or more");
+        assert!(head > 60, "seed {seed}: {head} heights in 40 s");
     }
 }
