@@ -253,3 +253,30 @@ fn long_meeting_in_a_backlog_lies_in_the_interval_of_a_notice() {
         has_meeting
     });
 }
+
+/// The histories are short, so that one notice does not excuse many meetings.
+#[test]
+fn long_no_meeting_is_missed_silently_whatever_the_order_of_arrival() {
+    for_all(&[Kind::Colocated], 600, |chains, random, kind, devices| {
+        let trigger = chains.trigger(kind, random.random_ratio(1, 2), [3, 9, 999][random.random_range(0..3_usize)]);
+        let mut samples = Vec::from_iter((0..random.random_range(4..10)).map(|index| Sample {
+            second: 2 * index,
+            is_other_thing: random.random(),
+            level: random.random_range(0..4),
+        }));
+        if random.random() {
+            let lags = [random.random_range(0..10), random.random_range(0..10)];
+            samples.sort_by_key(|it| it.second + lags[usize::from(it.is_other_thing)]);
+        } else {
+            let delayed = random.random_range(0..samples.len());
+            samples[delayed..].rotate_left(1);
+        }
+
+        let calls = chains.run(&trigger, devices, &samples);
+        let meetings = calls.iter().filter(|it| it.kind == FiringKind::Triggered).count();
+        let is_incomplete = meetings < oracle(&trigger, &samples);
+        let has_notice = calls.iter().any(|it| it.kind == FiringKind::Backlog);
+        assert!(has_notice || !is_incomplete, "{} s, {} m: {samples:?}", trigger.interval, trigger.hysteresis);
+        is_incomplete
+    });
+}

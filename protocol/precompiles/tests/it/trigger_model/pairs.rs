@@ -28,26 +28,41 @@ pub struct Meetings {
     together: BTreeSet<B256>,
     /// The instances that have been outdated for two positions of `otherThing`.
     unfollowed: BTreeSet<B256>,
+    /// The time at which each thing was last found apart after a meeting.
+    parted: BTreeMap<B256, u64>,
+    /// The period and the meters of each thing's moves since its last pause.
+    moves: BTreeMap<B256, Vec<(u64, f64)>>,
     dropped: Vec<Dropped>,
     /// The meters that `otherThing` has traveled.
     traveled: f64,
 }
 
-/// A position that was replaced or late.
+/// A position of `thing` or of an instance that was replaced or late.
 struct Dropped {
-    is_other: bool,
     /// The period of 30 seconds with the newest time of its side.
     period: u64,
-    /// Its meters from the newest position of `otherThing`, and what that had traveled by then.
-    apart: f64,
+    /// Its meters from the newest position of `otherThing`, or `None` for the last position of a meeting.
+    apart: Option<f64>,
+    /// What `otherThing` had traveled by then.
     traveled: f64,
 }
 
 impl Meetings {
+    /// Returns the meters that a thing has moved in the period of its newest position and the one before.
+    fn path(&self, newest: &Firing) -> f64 {
+        let in_period = |period: u64| {
+            let moves = self.moves.get(&newest.thing).into_iter().flatten();
+            let meters: f64 = moves.filter(|it| it.0 == period).map(|it| it.1).sum();
+            if meters < 8_388.607 { meters } else { f64::INFINITY }
+        };
+        in_period(newest.timeMs / 30_000) + in_period(newest.timeMs / 30_000 - 1)
+    }
+
     pub fn receive(&mut self, t: &Trigger, reading: Firing, is_undecidable: &mut bool) -> Verdict {
         let is_other = reading.thing == t.otherThing;
         let time = reading.timeMs;
         let radius = f64::from(t.radiusMeters);
+        let outer_radius = radius + f64::from(t.hysteresis.to::<u32>());
         let own_newest =
             self.all.iter().filter(|it| it.thing == reading.thing).map(|it| it.timeMs).fold(time, u64::max);
         let late = time < own_newest;
@@ -56,24 +71,33 @@ impl Meetings {
         let ball =
             partners.first().map(|center| (*center, partners.iter().map(|it| meters(center, it)).fold(0.0, f64::max)));
         let newest = partners.iter().map(|it| it.timeMs).max().unwrap_or(0);
+        let is_behind = late || time + t.interval.min(30) * 1_000 < newest;
         let other = self.all.iter().filter(|it| it.thing == t.otherThing).max_by_key(|it| it.timeMs);
+        let was_together = self.together.contains(&reading.thing);
         if let Some(previous) = previous {
-            let side = self.all.iter().filter(|it| (it.thing == t.otherThing) == is_other);
-            let period = side.map(|it| it.timeMs).fold(time, u64::max) / 30_000;
-            let lost = if late { &reading } else { previous };
-            let apart = if is_other { meters(previous, &reading) } else { other.map_or(0.0, |it| meters(it, lost)) };
-            self.traveled += if is_other && !late { apart } else { 0.0 };
-            let is_awaited = !self.together.contains(&reading.thing) && other.is_none_or(|it| it.timeMs < time);
-            let counts = if is_other { apart > 0.0 } else { is_awaited };
-            self.dropped.extend(counts.then_some(Dropped { is_other, period, apart, traveled: self.traveled }));
+            let step = meters(previous, &reading);
+            self.traveled += if is_other && !late { step } else { 0.0 };
+            let moves = self.moves.entry(reading.thing).or_default();
+            moves.push((own_newest / 30_000, step));
+            if previous.timeMs + 2 * t.interval * 1_000 < time {
+                moves.clear();
+            }
         }
-        let mut recent = self.dropped.iter().filter(|it| it.is_other != is_other && it.period + 1 >= newest / 30_000);
+        let mut recent = self.dropped.iter().filter(|it| it.period + 1 >= newest / 30_000);
         let may_meet_dropped = time < newest
-            && recent.any(|it| {
-                let apart = if is_other { it.apart } else { meters(other.unwrap(), &reading) - it.apart };
-                !exceeds(apart, radius + self.traveled - it.traveled, is_undecidable)
-            });
+            && match other.filter(|_| !is_other) {
+                Some(other) => {
+                    let path = self.path(other);
+                    path > 0.0 && !exceeds(meters(other, &reading), radius + path, is_undecidable)
+                }
+                None => recent.any(|it| match it.apart {
+                    Some(apart) => !exceeds(apart, radius + self.traveled - it.traveled, is_undecidable),
+                    None => self.traveled > it.traveled,
+                }),
+            };
         let mut is_apart = true;
+        let mut may_split = false;
+        let mut may_hide_parting = false;
 
         partners.sort_by_key(|it| it.timeMs);
         let mut firings = Vec::new();
@@ -90,33 +114,56 @@ impl Meetings {
                     }
                     _ => (is_unmatched && !self.unfollowed.contains(&first)).then(|| meters(previous, partner)),
                 };
-                let limit = radius + f64::from(t.hysteresis.to::<u32>());
-                if self.together.contains(&first) && apart.is_some_and(|it| exceeds(it, limit, is_undecidable)) {
+                if self.together.contains(&first) && apart.is_some_and(|it| exceeds(it, outer_radius, is_undecidable)) {
                     self.together.remove(&first);
+                    self.parted.insert(first, time.max(partner.timeMs));
                 }
                 self.unfollowed.extend((is_other && name != t.thing && precedes(partner, previous)).then_some(name));
             }
-            let is_only_partner = !is_other || name == t.thing;
-            is_apart &= !(is_only_partner && self.together.contains(&first));
-            if is_forgotten || !are_close(t, partner.timeMs, time) {
-                continue;
-            }
+
             let were_together = self.together.contains(&first);
-            let limit = radius + if were_together { f64::from(t.hysteresis.to::<u32>()) } else { 0.0 };
-            let are_together = !exceeds(meters(partner, &reading), limit, is_undecidable);
+            let limit = if were_together { outer_radius } else { radius };
+            let is_compared = !is_forgotten && are_close(t, partner.timeMs, time);
+            let are_together =
+                if is_compared { !exceeds(meters(partner, &reading), limit, is_undecidable) } else { were_together };
             firings.extend((are_together && !were_together).then(|| Firing { subject: name, late, ..reading.clone() }));
-            is_apart &= !(is_only_partner && are_together);
+
+            let is_only_partner = !is_other || name == t.thing;
+            let is_before_parting = self.parted.get(&first).is_some_and(|parted| time / 1_000 <= parted / 1_000);
+            may_split |= !is_only_partner || were_together || is_before_parting;
+            is_apart &= !(is_only_partner && (were_together || are_together));
+            let is_still =
+                previous.is_some_and(|it| it.value == reading.value && are_close(t, it.timeMs, partner.timeMs));
+            let is_lagging = time < partner.timeMs && !(late || (is_behind && is_only_partner));
+            if (were_together || are_together) && is_lagging && !is_still {
+                let path = self.path(partner);
+                may_hide_parting |=
+                    path > 0.0 && exceeds(meters(partner, &reading) + path, outer_radius, is_undecidable);
+            }
             if !late {
                 self.together.remove(&first);
                 self.together.extend(are_together.then_some(first));
+                self.parted.extend((were_together && !are_together).then_some((first, time.max(partner.timeMs))));
             }
         }
+
+        let is_awaited = !is_other && other.is_none_or(|it| it.timeMs < time);
+        let stays_together = was_together && self.together.contains(&reading.thing);
+        if let Some(previous) = previous.filter(|_| is_awaited && !stays_together) {
+            let side = self.all.iter().filter(|it| it.thing != t.otherThing);
+            let period = side.map(|it| it.timeMs).fold(time, u64::max) / 30_000;
+            let lost = if late { &reading } else { previous };
+            let apart = (!was_together).then(|| other.map_or(0.0, |it| meters(it, lost)));
+            self.dropped.push(Dropped { period, apart, traveled: self.traveled });
+        }
         let needs_notice = ball.is_some_and(|(center, range)| {
-            (is_backlog(t, time, late, newest) || time + 30_000 < newest || (is_apart && may_meet_dropped))
-                && !exceeds(meters(center, &reading), range + radius, is_undecidable)
+            let apart = meters(center, &reading);
+            let may_meet = (is_behind || (is_apart && may_meet_dropped)) && time <= newest + t.interval * 1_000;
+            (may_meet && !exceeds(apart, range + radius, is_undecidable))
+                || (is_behind && may_split && exceeds(apart + range, outer_radius, is_undecidable))
         });
         self.all.push(reading);
-        (firings, needs_notice)
+        (firings, needs_notice || may_hide_parting)
     }
 }
 

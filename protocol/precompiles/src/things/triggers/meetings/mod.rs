@@ -3,8 +3,8 @@
 //! A position is compared with the partner's newest one, if the two are at most `interval` apart. `otherThing` finds
 //! the instances of a fleet through a [`grid`] of cells, one instance per step of the evaluation.
 //!
-//! No earlier position is kept. A position that could have matched one therefore causes a `Backlog` notice, unless the
-//! partner's [`Range`] shows that the partner has never been near.
+//! No earlier position is kept. A position that arrives out of time order therefore causes a `Backlog` notice if it could
+//! have started a meeting, or split one in two. The partner's [`Range`] and its recent path rule that out for most positions.
 //!
 //! ```text
 //! State of a thing for itself as the subject:   +0 its Device   +1 the Range of `thing`, the fleet or `otherThing`
@@ -55,45 +55,78 @@ pub(super) fn colocate(
         if is_other { [config.otherThing, config.thing] } else { [config.thing, config.otherThing] };
 
     let mut own = Device::load(frame, trigger, thing)?;
-    let mut partner = Device::load(frame, trigger, partner_side)?;
+    let partner = Device::load(frame, trigger, partner_side)?;
     let previous = own.fix;
     let is_late = previous.is_some_and(|newest| time_ms < newest.time_ms);
-    let partner_range = update_ranges(frame, trigger, [own_side, partner_side], [own, partner], fix)?;
+    let step_mm = own.move_to(frame, config, fix)?;
+    let mut own_range = Range::extended(frame, trigger, own_side, fix)?;
+    let mut partner_range = Range::load(frame, trigger, partner_side)?;
+    if let Some(range) = partner_range.as_mut().filter(|_| is_other && !is_late)
+        && range.widen_trail(step_mm)
+    {
+        range.save(frame, trigger, partner_side)?;
+    }
+    // A fleet has a range, but no position of its own.
+    let meets_fleet = partner_range.is_some() && partner.fix.is_none();
 
     // The state of a pair is that of `thing` or of its instance.
+    let mut pair = if is_other { partner } else { own };
     let side = compare(frame, config, fix, partner.fix)?;
+    let newest_ms = partner.fix.map_or(time_ms, |it| it.time_ms.max(time_ms));
     let is_instance = !is_other && thing != config.thing;
-    let partner_fix = partner.fix;
-    let first = if is_other { &mut partner } else { &mut own };
-    if first.is_together && !is_late {
+    if pair.is_together && !is_late {
         let has_parted = match previous.zip(partner_range) {
             // No search has followed this instance, so only the range tells where `otherThing` has been.
-            Some((previous, range)) if is_instance && !first.is_listed => {
-                range.may_be_apart(frame, config, previous)?
-            }
-            _ => has_parted_unseen(frame, config, previous, fix, partner_fix)?,
+            Some((previous, range)) if is_instance && !pair.is_listed => range.may_be_apart(frame, config, previous)?,
+            _ => has_parted_unseen(frame, config, previous, fix, partner.fix)?,
         };
-        first.is_together = !has_parted;
+        if has_parted {
+            pair.follow(Side::Back, newest_ms);
+        }
     }
-    let meets = side == Side::Beyond && !first.is_together;
+    let meets = side == Side::Beyond && !pair.is_together;
+
     if let Some(range) = partner_range {
-        let is_apart = side != Side::Beyond && !first.is_together;
-        let may_meet_trail = is_apart && range.trail_may_meet(frame, config, fix, partner_fix.filter(|_| !is_other))?;
-        if range.may_hide_meeting(frame, config, fix, is_late, may_meet_trail)? {
+        let may_hide_firing = if is_late || range.is_far_ahead(frame, config, fix) {
+            // Nothing remembers when `otherThing` was with any instance of a fleet.
+            let may_split = meets_fleet || pair.was_together_since(time_ms);
+            range.may_meet(frame, config, fix)? || (may_split && range.may_be_apart(frame, config, fix)?)
+        } else if meets || pair.is_together {
+            lag_may_hide_parting(frame, config, previous, fix, partner)?
+        } else if is_other {
+            range.trail_may_meet(config, fix) && range.may_meet(frame, config, fix)?
+        } else {
+            matches!(partner.recent_sides(frame, config, fix)?, Some([Side::Beyond, _]))
+                && range.may_meet(frame, config, fix)?
+        };
+        if may_hide_firing {
             batch.add_backlog(thing, time_ms);
         }
     }
+
     if !is_late {
-        first.follow(side);
-        own.fix = Some(fix);
-        own.is_listed = is_instance;
+        pair.follow(side, newest_ms);
+        pair.is_listed = is_instance;
+    }
+    // Positions of `otherThing` that belong with a dropped one may still be on their way.
+    let is_awaited = !is_other && partner.fix.is_none_or(|other| other.time_ms < time_ms);
+    if let Some(previous) = previous.filter(|_| is_awaited) {
+        if !own.is_together {
+            let dropped = if is_late { fix } else { previous };
+            let apart_mm = partner.fix.map_or(Ok(0), |other| distance_mm(frame, dropped.position, other.position))?;
+            own_range.drop_position(apart_mm);
+        } else if !pair.is_together {
+            // The positions of the meeting that has just ended matter only if `otherThing` moves.
+            own_range.drop_position(radius_mm(config).saturating_add(1));
+        }
+    }
+    own_range.save(frame, trigger, own_side)?;
+    pair.save(frame, trigger)?;
+    if is_other {
         own.save(frame, trigger)?;
-        partner.save(frame, trigger)?;
     }
 
     let firing = meets.then(|| firing_of(FiringKind::Triggered, thing, &fix.reading(partner_side)));
-    // A fleet has a range, but no position of its own.
-    let meets_fleet = partner_range.is_some() && partner.fix.is_none();
     Ok(Effects {
         firings: Vec::from_iter(if is_late { firing.and_then(|firing| batch.late(firing)) } else { firing }),
         search: if meets_fleet { Search::start(frame, trigger, fix, previous)? } else { None },
@@ -101,40 +134,15 @@ pub(super) fn colocate(
     })
 }
 
-/// Adds a fix to the range of its side, and returns the partner's range. The devices are as they were before the fix.
-fn update_ranges(
-    frame: &mut Frame<'_>,
-    trigger: &Trigger,
-    [own_side, partner_side]: [B256; 2],
-    [own, partner]: [Device; 2],
-    fix: Fix,
-) -> Result<Option<Range>> {
-    let mut own_range = Range::extended(frame, trigger, own_side, fix)?;
-    let mut partner_range = Range::load(frame, trigger, partner_side)?;
-    let is_late = own.fix.is_some_and(|newest| fix.time_ms < newest.time_ms);
-    match own.fix {
-        Some(previous) if own_side == trigger.config.otherThing => {
-            let apart_mm = distance_mm(frame, previous.position, fix.position)?;
-            if !is_late {
-                own_range.widen_trail(apart_mm);
-                if let Some(range) = &mut partner_range
-                    && range.widen_trail(apart_mm)
-                {
-                    range.save(frame, trigger, partner_side)?;
-                }
-            }
-            own_range.drop_position(true, apart_mm);
-        }
-        // Positions of `otherThing` that belong with the dropped one may still be on their way.
-        Some(previous) if !own.is_together && partner.fix.is_none_or(|other| other.time_ms < fix.time_ms) => {
-            let dropped = if is_late { fix } else { previous };
-            let apart_mm = partner.fix.map_or(Ok(0), |other| distance_mm(frame, dropped.position, other.position))?;
-            own_range.drop_position(false, apart_mm);
-        }
-        _ => {}
+/// Moves the values of the current period and the one before from one time to another. A period is the tolerance for clocks.
+fn aged(frame: &Frame<'_>, values: [u64; 2], from_ms: u64, to_ms: u64) -> [u64; 2] {
+    let period_ms = frame.rules().limits.observed_ahead_ms_max;
+    let period = |time_ms: u64| time_ms.checked_div(period_ms).unwrap_or_default();
+    match period(to_ms).saturating_sub(period(from_ms)) {
+        0 => values,
+        1 => [0, values[0]],
+        _ => [0; 2],
     }
-    own_range.save(frame, trigger, own_side)?;
-    Ok(partner_range)
 }
 
 fn radius_mm(config: &IThings::Trigger) -> u64 {
@@ -171,6 +179,21 @@ fn has_parted_unseen(
     let is_unmatched = precedes(partner, previous) || (precedes(previous, partner) && precedes(partner, fix));
     Ok(is_unmatched
         && Side::of_distance(config, distance_mm(frame, previous.position, partner.position)?) == Side::Back)
+}
+
+/// Returns whether `fix`, which replaces `previous`, could have been apart from a position that the partner has dropped.
+fn lag_may_hide_parting(
+    frame: &mut Frame<'_>,
+    config: &IThings::Trigger,
+    previous: Option<Fix>,
+    fix: Fix,
+    partner: Device,
+) -> Result<bool> {
+    // If the thing stands still, the partner's positions have already been compared with this place.
+    let is_compared = previous.zip(partner.fix).is_some_and(|(previous, newest)| {
+        previous.position == fix.position && is_within_gap(previous.time_ms, newest.time_ms, config.interval)
+    });
+    Ok(!is_compared && matches!(partner.recent_sides(frame, config, fix)?, Some([_, Side::Back])))
 }
 
 /// Returns whether a trigger would evaluate a message of this instance of a public fleet.
@@ -227,21 +250,25 @@ impl Search {
         let newest_ms = previous_ms.max(self.fix.time_ms);
         let current = instance.fix.filter(|it| !is_outdated(it.time_ms, newest_ms, config.interval));
         let side = compare(frame, config, self.fix, current)?;
-        let meets = side == Side::Beyond && !instance.is_together;
-        let firing = meets.then(|| firing_of(FiringKind::Triggered, config.otherThing, &self.fix.reading(name)));
+        let firing = firing_of(FiringKind::Triggered, config.otherThing, &self.fix.reading(name));
         if self.fix.time_ms < newest_ms {
-            return Ok(firing.and_then(|firing| batch.late(firing)));
+            return Ok(if side == Side::Beyond && !instance.is_together { batch.late(firing) } else { None });
         }
 
+        let compared_ms = instance.fix.map_or(newest_ms, |it| it.time_ms.max(newest_ms));
         if instance.is_together && has_parted_unseen(frame, config, self.previous, self.fix, instance.fix)? {
-            instance.is_together = false;
+            instance.follow(Side::Back, compared_ms);
         }
-        instance.follow(side);
+        let meets = side == Side::Beyond && !instance.is_together;
+        if (meets || instance.is_together) && lag_may_hide_parting(frame, config, self.previous, self.fix, instance)? {
+            batch.add_backlog(config.otherThing, self.fix.time_ms);
+        }
+        instance.follow(side, compared_ms);
         // An outdated position can never match again, so later searches need not pay for it. One in a meeting stays
         // for one more search, which tells whether `otherThing` has left alone.
         let was_current = instance.fix.is_some_and(|it| !is_outdated(it.time_ms, previous_ms, config.interval));
         instance.is_listed = current.is_some() || (instance.is_together && was_current);
         instance.save(frame, trigger)?;
-        Ok(firing)
+        Ok(meets.then_some(firing))
     }
 }

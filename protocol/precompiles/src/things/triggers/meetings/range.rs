@@ -1,5 +1,5 @@
 //! [`Range`]: a bound on all positions that one side of a `Colocated` trigger has reported.
-use super::{distance_mm, radius_mm};
+use super::{aged, distance_mm, radius_mm};
 use crate::{
     Frame,
     slots::{Field, offset},
@@ -28,15 +28,15 @@ const FAR_MM: u64 = 1 << 34;
 /// A ball around the first position that contains all others, and the newest of their times.
 ///
 /// One device normally lags a few seconds behind the other, so the ball would cause a notice for nearly every
-/// position. The *trail* is a tighter bound on only the positions that were dropped recently. For `otherThing`, it is
-/// how far they can be from its newest position. For `thing`, it is [`FAR_MM`] minus how near they can be to that
-/// same position. Both grow with each move of `otherThing`, and zero means that there is none.
+/// position. The *trail* is a tighter bound on only the positions that `thing` or its instances have dropped recently.
+/// It is [`FAR_MM`] minus how near they can be to the newest position of `otherThing`, and so grows with each move of
+/// that thing. Zero means that there is none.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Range {
     center: Position,
     radius_mm: u64,
     newest_ms: u64,
-    /// The trails of the period with the newest time, and of the one before. A period is the tolerance for clocks.
+    /// The trails of the period with the newest time, and of the one before.
     trails_mm: [u64; 2],
 }
 
@@ -69,21 +69,14 @@ impl Range {
         let first = Self { center: fix.position, radius_mm: 0, newest_ms: 0, trails_mm: [0; 2] };
         let range = Self::load(frame, trigger, side)?.unwrap_or(first);
         let reach_mm = distance_mm(frame, range.center, fix.position)?.saturating_add(ROUNDING_MM);
-        let period_ms = frame.rules().limits.observed_ahead_ms_max;
-        let period = |time_ms: u64| time_ms.checked_div(period_ms).unwrap_or_default();
-        let trails_mm = match period(fix.time_ms).saturating_sub(period(range.newest_ms)) {
-            0 => range.trails_mm,
-            1 => [0, range.trails_mm[0]],
-            _ => [0; 2],
-        };
+        let trails_mm = aged(frame, range.trails_mm, range.newest_ms, fix.time_ms);
         let newest_ms = range.newest_ms.max(fix.time_ms);
         Ok(Self { radius_mm: range.radius_mm.max(reach_mm), newest_ms, trails_mm, ..range })
     }
 
     /// Adds a dropped position to the trail, given its distance from the newest position of `otherThing`.
-    pub(super) fn drop_position(&mut self, is_other: bool, apart_mm: u64) {
-        let trail_mm = if is_other { apart_mm } else { FAR_MM.saturating_sub(apart_mm) };
-        self.trails_mm[0] = self.trails_mm[0].max(trail_mm);
+    pub(super) fn drop_position(&mut self, apart_mm: u64) {
+        self.trails_mm[0] = self.trails_mm[0].max(FAR_MM.saturating_sub(apart_mm));
     }
 
     /// Widens the trail after `otherThing` has moved, and returns whether there is one.
@@ -93,21 +86,10 @@ impl Range {
         self.trails_mm != [0; 2]
     }
 
-    /// Returns whether a fix of the partner that lags behind this side could have met a position in the trail.
-    /// `other` is the newest position of `otherThing` if this is its range.
-    pub(super) fn trail_may_meet(
-        self,
-        frame: &mut Frame<'_>,
-        config: &IThings::Trigger,
-        fix: Fix,
-        other: Option<Fix>,
-    ) -> Result<bool> {
+    /// Returns whether a fix of `otherThing` lags behind this side, and could have met a position in the trail.
+    pub(super) fn trail_may_meet(self, config: &IThings::Trigger, fix: Fix) -> bool {
         let trail_mm = self.trails_mm[0].max(self.trails_mm[1]);
-        if fix.time_ms >= self.newest_ms || trail_mm == 0 {
-            return Ok(false);
-        }
-        let apart_mm = other.map_or(Ok(FAR_MM), |other| distance_mm(frame, fix.position, other.position))?;
-        Ok(apart_mm <= trail_mm.saturating_add(radius_mm(config)))
+        fix.time_ms < self.newest_ms && trail_mm > 0 && FAR_MM <= trail_mm.saturating_add(radius_mm(config))
     }
 
     /// Returns whether some position in this range is far enough from a fix of the partner to end a meeting.
@@ -116,25 +98,16 @@ impl Range {
         Ok(Side::of_distance(config, farthest_mm) == Side::Back)
     }
 
-    /// Returns whether a fix of the partner could have met a position in this range that it is not compared with.
-    /// `is_late` says whether the fix is older than its thing's newest one, and `may_meet_trail` is the result of
-    /// [`Self::trail_may_meet`].
-    pub(super) fn may_hide_meeting(
-        self,
-        frame: &mut Frame<'_>,
-        config: &IThings::Trigger,
-        fix: Fix,
-        is_late: bool,
-        may_meet_trail: bool,
-    ) -> Result<bool> {
-        // With a long interval, the newest position can be far from the one at the time of the fix. The trail covers a
-        // lag within the tolerance for clocks.
-        let is_behind = fix.time_ms.saturating_add(frame.rules().limits.observed_ahead_ms_max) < self.newest_ms;
-        let is_backlog = is_behind
-            || may_meet_trail
-            || is_outdated(fix.time_ms, self.newest_ms, config.interval)
-            || (is_late && !is_outdated(self.newest_ms, fix.time_ms, config.interval));
+    /// Returns whether some position in this range is near and recent enough to meet a fix of the partner.
+    pub(super) fn may_meet(self, frame: &mut Frame<'_>, config: &IThings::Trigger, fix: Fix) -> Result<bool> {
         let reach_mm = self.radius_mm.saturating_add(radius_mm(config));
-        Ok(is_backlog && distance_mm(frame, self.center, fix.position)? <= reach_mm)
+        Ok(!is_outdated(self.newest_ms, fix.time_ms, config.interval)
+            && distance_mm(frame, self.center, fix.position)? <= reach_mm)
+    }
+
+    /// Returns whether a fix of the partner is further behind this side than paths and trails reach.
+    pub(super) fn is_far_ahead(self, frame: &Frame<'_>, config: &IThings::Trigger, fix: Fix) -> bool {
+        fix.time_ms.saturating_add(frame.rules().limits.observed_ahead_ms_max) < self.newest_ms
+            || is_outdated(fix.time_ms, self.newest_ms, config.interval)
     }
 }

@@ -137,6 +137,14 @@ fn backlog_near_the_partner_gives_one_notice_with_its_interval() {
         let backlog = [(30, 12.0), (60, 10.0), (40, 10.0), (50, 10.0), (70, 12.0)];
         world.publish(backlog.map(|(second, north)| world.fix(offline, second, north, 10.0)).to_vec());
         let calls = Vec::from_iter(world.deliver().iter().map(|it| (it.kind, it.thing, it.timeMs, it.value.as_u64())));
+        if is_on_fleet && is_swapped {
+            assert_eq!(
+                calls,
+                [(Backlog, offline, ms(30), ms(70))],
+                "any position may split a meeting with some instance"
+            );
+            continue;
+        }
         assert_eq!(calls, [(Backlog, offline, ms(40), ms(60))]);
         assert_eq!(world.move_to(offline, 80, 12.0, 10.0), [], "the partner has never been there");
     }
@@ -279,4 +287,40 @@ fn slightly_lagging_position_gives_a_notice_only_near_the_recent_ones_of_the_par
     for (north, expected) in [(10.0, &[Backlog][..]), (10.021, &[])] {
         assert_calls(3_600, &[&earlier[..], &pass, &[(1, 296, north)]].concat(), expected);
     }
+}
+
+#[test]
+fn late_position_that_splits_a_meeting_gives_a_notice_even_after_its_end() {
+    let meeting = [(0, 0, 10.0), (1, 0, 10.0), (0, 100, 10.0)];
+    for end in [&[][..], &[(0, 110, 11.0)]] {
+        assert_calls(3_600, &[&meeting[..], end, &[(0, 50, 11.0)]].concat(), &[Triggered, Backlog]);
+    }
+}
+
+#[test]
+fn backlog_from_after_the_last_meeting_gives_no_notice() {
+    for (second, expected) in [(10, &[Backlog][..]), (11, &[])] {
+        let (mut world, [container, retailer]) = colocation(true, 3_600);
+        world.move_to(retailer, 0, 10.0, 10.0);
+        for (second, north) in [(0, 10.0), (10, 11.0), (100, 12.0)] {
+            world.move_to(container, second, north, 10.0);
+        }
+        assert_eq!(kinds(&world.move_to(container, second, 11.0, 10.0)), expected);
+    }
+}
+
+#[test]
+fn slight_lag_gives_a_notice_during_a_meeting_only_if_it_may_hide_a_parting() {
+    // One thing goes 44 m north and returns. If the other was 44 m south meanwhile, the two were apart.
+    for (north, south, expected) in
+        [(10.0004, 9.9996, &[Triggered, Backlog][..]), (10.0004, 10.0, &[Triggered]), (10.0001, 9.9999, &[Triggered])]
+    {
+        assert_calls(60, &[(0, 0, 10.0), (1, 0, 10.0), (0, 10, north), (0, 20, 10.0), (1, 11, south)], expected);
+    }
+}
+
+#[test]
+fn things_that_travel_together_give_no_notice_if_one_lags() {
+    let route = [(0, 0, 10.0), (1, 1, 10.0), (1, 61, 10.1), (0, 60, 10.1), (0, 121, 10.2), (1, 120, 10.2)];
+    assert_calls(10, &route, &[Triggered]);
 }
