@@ -58,13 +58,21 @@ impl RawValue {
         })
     }
 
-    /// Returns the value as a number. Numeric strings are parsed, and booleans become 1 or 0.
+    /// Returns the value as a number. Numeric strings are parsed. A boolean is no number, because some devices send
+    /// `false` in place of a measurement that has failed.
     pub(crate) fn number(&self) -> Option<Rational> {
         match self {
             Self::Number(number) => Some(number.clone()),
-            Self::Bool(value) => Some(Rational::from(i64::from(*value))),
             Self::Text(text) => parse_number(text),
-            Self::Bytes(_) => None,
+            Self::Bool(_) | Self::Bytes(_) => None,
+        }
+    }
+
+    /// Returns the value as a number where a flag is expected, so that booleans become 1 or 0.
+    pub(crate) fn number_or_flag(&self) -> Option<Rational> {
+        match self {
+            Self::Bool(value) => Some(Rational::from(i64::from(*value))),
+            other => other.number(),
         }
     }
 
@@ -135,6 +143,7 @@ impl RawValue {
             Self::Text(text) if text.contains(|c: char| c.is_ascii_digit()) => {
                 "a number (use \"match\" to extract it from a string)"
             }
+            Self::Bool(_) => "a number (list a boolean in \"absent\", or give it a value with \"enum\")",
             _ => "a number",
         }
     }
@@ -205,6 +214,24 @@ impl RawValue {
     /// # Errors
     /// Returns an error if the meter is exhausted.
     pub(crate) fn is_one_of(&self, values: &[Self], work: &mut Work<'_>) -> Result<bool, Error> {
+        self.matches_any(values, Self::number_or_flag, work)
+    }
+
+    /// Returns whether the value is in an `absent` list. A listed boolean never matches a number, which is a measurement.
+    ///
+    /// # Errors
+    /// Returns an error if the meter is exhausted.
+    pub(crate) fn is_absent(&self, sentinels: &[Self], work: &mut Work<'_>) -> Result<bool, Error> {
+        self.matches_any(sentinels, Self::number, work)
+    }
+
+    /// Searches a list. `as_number` converts a listed value for the comparison with a number.
+    fn matches_any(
+        &self,
+        values: &[Self],
+        as_number: fn(&Self) -> Option<Rational>,
+        work: &mut Work<'_>,
+    ) -> Result<bool, Error> {
         if values.is_empty() {
             return Ok(false);
         }
@@ -223,8 +250,10 @@ impl RawValue {
             }
         }
         let parsed = if let Self::Text(text) = self { parse_number(text).map(Self::Number) } else { None };
+        let is_numeric = parsed.is_some() || matches!(self, Self::Number(_));
         Ok(values.iter().any(|value| match (self, value) {
             (Self::Text(_), Self::Number(_)) => parsed.as_ref().is_some_and(|number| value.loosely_equals(number)),
+            (_, Self::Bool(_)) if is_numeric && as_number(value).is_none() => false,
             _ => value.loosely_equals(self),
         }))
     }

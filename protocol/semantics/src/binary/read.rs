@@ -302,7 +302,7 @@ impl LayoutReader<'_> {
 
     fn raw_value(&self, field: &Field, size: usize, work: &mut Work<'_>) -> FieldResult {
         let raw = self.raw(field, size)?;
-        let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_one_of(&field.absent, work))?;
+        let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_absent(&field.absent, work))?;
         Ok(match raw.filter(|_| !is_absent) {
             // A string of ASCII digits is parsed as a number if the field has `scale` or `add`.
             Some(text @ RawValue::Text(_)) if field.scale.is_some() || field.add.is_some() => {
@@ -413,7 +413,7 @@ impl LayoutReader<'_> {
                     } else {
                         work.large_number(raw_value.bits())?;
                     }
-                    raw_value.number()
+                    raw_value.number_or_flag()
                 }
                 (_, "payload.length") => count(self.payload.len()),
                 (_, "payload.position") => count((self.at / 8).saturating_sub(self.window.0)),

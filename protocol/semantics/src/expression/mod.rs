@@ -27,6 +27,7 @@ pub(crate) struct Expression {
     root: ExprNode,
     /// The distinct variable names, in order of first use.
     names: Vec<String>,
+    flags: Vec<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +40,37 @@ enum ExprNode {
     Power(Box<ExprNode>, Box<ExprNode>),
     Binary(Operator, Box<ExprNode>, Box<ExprNode>),
     Call(Function, Vec<ExprNode>),
+}
+
+impl ExprNode {
+    /// Clears the flag of each variable that is used as a quantity. `is_tested` says whether this node is only tested.
+    fn clear_quantities(&self, is_tested: bool, flags: &mut [bool]) {
+        match self {
+            Self::Number(_) => {}
+            Self::Name(index) => {
+                if let Some(is_flag) = flags.get_mut(*index) {
+                    *is_flag &= is_tested;
+                }
+            }
+            Self::Negate(inner) => inner.clear_quantities(false, flags),
+            Self::Not(inner) => inner.clear_quantities(true, flags),
+            Self::Binary(Operator::Or | Operator::And | Operator::Equal | Operator::NotEqual, left, right) => {
+                left.clear_quantities(true, flags);
+                right.clear_quantities(true, flags);
+            }
+            Self::Binary(_, left, right) | Self::Power(left, right) => {
+                left.clear_quantities(false, flags);
+                right.clear_quantities(false, flags);
+            }
+            Self::Call(function, arguments) => {
+                let returns_argument = matches!(function, Function::If | Function::Default);
+                for (index, argument) in arguments.iter().enumerate() {
+                    let is_condition = *function == Function::If && index == 0;
+                    argument.clear_quantities(is_condition || (is_tested && returns_argument), flags);
+                }
+            }
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,6 +158,11 @@ impl Expression {
         &self.names
     }
 
+    /// Returns for each of [`Self::names`] whether the variable is only tested for truth or equality.
+    pub(crate) fn flags(&self) -> &[bool] {
+        &self.flags
+    }
+
     /// Parses an expression.
     ///
     /// # Errors
@@ -135,7 +172,9 @@ impl Expression {
             return Err(format!("expression is longer than {SELECTOR_BYTES_MAX} bytes"));
         }
         let (root, names) = parse::tree(text)?;
-        Ok(Self { root, names })
+        let mut flags = vec![true; names.len()];
+        root.clear_quantities(false, &mut flags);
+        Ok(Self { root, names, flags })
     }
 
     /// Evaluates the expression. Returns `None` if a variable that it needs has no value. `values` must be in the order

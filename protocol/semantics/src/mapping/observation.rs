@@ -132,7 +132,7 @@ pub(crate) fn observe(
 
     match property.kind {
         ValueKind::Number => {
-            let number = raw_value.number().ok_or_else(|| kind("a number"))?;
+            let number = raw_value.number().ok_or_else(|| kind(raw_value.expected_number()))?;
             let rounding = if exact { Rounding::Exact } else { Rounding::HalfEven };
             let scaled = number.to_scaled(i32::from(property.exponent), rounding)?;
             let in_range = |number: &I256| (property.minimum..=property.maximum).contains(number);

@@ -225,18 +225,31 @@ impl Operand {
             OperandSource::Constant(raw_value) => Some(raw_value.clone()),
             OperandSource::Now => Some(RawValue::Number(Decimal::new(work.now_ms, -3)?.to_rational())),
             OperandSource::Compute { expression, inputs } => {
-                let values = inputs.iter().map(|input| input.number(scope, work)).collect::<Result<Vec<_>, _>>()?;
+                let mut values = Vec::with_capacity(inputs.len());
+                for (input, is_flag) in inputs.iter().zip(expression.flags()) {
+                    let as_number = if *is_flag { RawValue::number_or_flag } else { RawValue::number };
+                    values.push(input.number(as_number, scope, work)?);
+                }
                 expression.evaluate(&values, work)?.map(RawValue::Number)
             }
         };
         self.transform(raw, work)
     }
 
-    /// Evaluates the operand to a number. An empty string is no value, and any other that is not a number is an error.
-    pub(super) fn number(&self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<Option<Rational>, Error> {
+    /// Evaluates the operand to a number. An empty string is no value, and anything else that `as_number` cannot
+    /// convert is an error.
+    pub(super) fn number(
+        &self,
+        as_number: fn(&RawValue) -> Option<Rational>,
+        scope: Scope<'_>,
+        work: &mut Work<'_>,
+    ) -> Result<Option<Rational>, Error> {
         let Some(raw) = self.evaluate(scope, work)? else { return Ok(None) };
-        match raw.metered_number(work)? {
-            None if raw.size() > 0 => Err(Error::InvalidValue { needed: raw.expected_number(), found: raw.describe() }),
+        work.number(raw.bits())?;
+        match as_number(&raw) {
+            None if raw.size() > 0 || matches!(raw, RawValue::Bool(_)) => {
+                Err(Error::InvalidValue { needed: raw.expected_number(), found: raw.describe() })
+            }
             number => Ok(number),
         }
     }
@@ -276,7 +289,7 @@ impl Operand {
             (_, raw) => raw,
         };
 
-        let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_one_of(&self.absent, work))?;
+        let is_absent = raw.as_ref().map_or(Ok(false), |raw| raw.is_absent(&self.absent, work))?;
         let raw = raw.filter(|_| !is_absent);
         let Some(raw) = raw.or_else(|| self.default.clone()) else {
             let Some(reason) = &self.missing else { return Ok(None) };
@@ -301,8 +314,8 @@ impl Operand {
             return Ok(Some(raw_value));
         }
         let number = raw_value.metered_number(work)?;
-        let mut number =
-            number.ok_or_else(|| Error::InvalidValue { needed: "a number", found: raw_value.describe() })?;
+        let mut number = number
+            .ok_or_else(|| Error::InvalidValue { needed: raw_value.expected_number(), found: raw_value.describe() })?;
         if let Some(table) = &self.table {
             number = table.at(&number, work)?;
         }
@@ -350,7 +363,7 @@ pub(crate) fn numbers(
     work: &mut Work<'_>,
 ) -> Result<Vec<Option<Rational>>, Error> {
     let each = inputs.iter().map(|input| match input.evaluate(scope, work)? {
-        Some(raw_value) => raw_value.metered_number(work),
+        Some(raw_value) => work.number(raw_value.bits()).map(|()| raw_value.number_or_flag()),
         None => Ok(None),
     });
     each.collect()

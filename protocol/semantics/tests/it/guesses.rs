@@ -301,3 +301,41 @@ fn skipped_time_is_marked_and_an_offset_is_never_ambiguous() {
     assert_eq!(["2026-03-29T02:30:00", "2026-10-25T02:30:00"].map(source), [TimeSource::Fallback; 2]);
     assert_eq!(["2026-10-25T02:30:00+01:00", "2026-10-25T02:30:00+02:00"].map(source), [TimeSource::Payload; 2]);
 }
+
+#[test]
+fn a_boolean_is_no_measurement() {
+    for rule in [
+        json!({"value": "$.v"}),
+        json!({"value": "$.v", "unit": "kW.h"}),
+        json!({"value": "$.v", "scale": 10}),
+        json!({"compute": "v / 10"}),
+        json!({"compute": "if(v > 5, 1, 2)"}),
+        json!({"compute": "default(v, 1)"}),
+        json!({"value": "$.*", "aggregate": "sum"}),
+    ] {
+        let mapping = compile_rule(Format::Json, rule.clone());
+        assert_eq!(values(&mapping, br#"{"v":0}"#).unwrap().len(), 1, "{rule}");
+        let error = mapping.normalize(B256::ZERO, br#"{"v":false}"#, 0, &mut WorkCounter::default()).unwrap_err();
+        assert!(error.to_string().contains("list a boolean in"), "{rule}: {error}");
+    }
+}
+
+#[test]
+fn a_boolean_can_be_tested_or_given_a_value() {
+    for rule in [
+        json!({"value": "$.v", "enum": {"false": 7, "true": 8}}),
+        json!({"compute": "if(v, 8, 7)"}),
+        json!({"compute": "7 * !default(v, 1)"}),
+        json!({"compute": "7 * (v == 0 || v)"}),
+    ] {
+        assert_eq!(values(&compile_rule(Format::Json, rule.clone()), br#"{"v":false}"#).unwrap(), ["7"], "{rule}");
+    }
+}
+
+#[test]
+fn an_absent_false_keeps_real_zeros() {
+    let mapping = compile_rule(Format::Json, json!({"value": "$.v", "absent": [false], "default": 7}));
+    for (value, expected) in [(json!(false), "7"), (json!("false"), "7"), (json!(0), "0"), (json!("0"), "0")] {
+        assert_eq!(values(&mapping, json!({"v": value}).to_string().as_bytes()).unwrap(), [expected], "{value}");
+    }
+}

@@ -638,7 +638,7 @@ impl MappingRun<'_> {
     /// Reads the record's sequence number, if the mapping selects one and it has not been found yet.
     fn read_sequence(&mut self, scope: Scope<'_>, work: &mut Work<'_>) -> Result<(), Error> {
         if let (Some(operand), None) = (&self.mapping.sequence, self.signed.sequence) {
-            let number = operand.number(scope, work)?;
+            let number = operand.number(RawValue::number, scope, work)?;
             self.signed.sequence = number.and_then(|number| number.to_scaled(0, Rounding::Exact).ok()?.try_into().ok());
         }
         Ok(())

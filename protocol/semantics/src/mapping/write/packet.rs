@@ -111,7 +111,7 @@ fn encode(field: &Field, raw_value: &RawValue, size: usize, at: &str, work: &mut
 
     // Undo the field's transformations, in the reverse order of reading.
     work.large_number(raw_value.bits())?;
-    let mut number = raw_value.number().ok_or(Error::NoValue)?;
+    let mut number = raw_value.number_or_flag().ok_or(Error::NoValue)?;
     if let Some(add) = &field.add {
         number = work.calculate(Rational::subtract, &number, add)?;
     }
