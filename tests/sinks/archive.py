@@ -228,6 +228,7 @@ def check_pruned_period(node, checkpoint, selection):
     archiver(node, "prove-bill", 1, "bill.json", "--period", 1, *checkpoint)
     assert "due        1950.00 EUR" in node.run("verify", "bill.json", *checkpoint)
     archiver(node, "export", "archive.csv", *selection)
+    assert "is empty" in archiver(node, "export", "empty.csv", "--from", "2026-03-01", "--to", "2026-03-01", succeeds=False)
     archiver(node, "prove", "archive.bundle", *selection, *checkpoint)
     exported = (node.scope.path / "archive.csv").read_text()
     assert exported == (node.scope.path / "node.csv").read_text()

@@ -2,7 +2,7 @@
 use super::{
     names, print_field,
     sink::{PAGE_TIMEOUT, sink_error},
-    time::parse_time,
+    time::{check_range, parse_time},
     write_new,
 };
 use crate::{
@@ -190,6 +190,7 @@ fn read_error(error: SinkError) -> CliError {
 }
 
 async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, CliError> {
+    check_range(args.period.from, args.period.to)?;
     let node: Arc<dyn NodeClient> = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
     let extent = Feed::current_extent(&*node).await.map_err(sink_error)?;
     let named = args.filter.resolve(&*node).await.map_err(sink_error)?;
@@ -280,6 +281,9 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
             let reason = format!("the selected things have no reading with {name} in any period; check the full name");
             return Err(CliError::Setting { setting, reason });
         }
+    }
+    if count == 0 {
+        eprintln!("warning: the node has no matching readings in this range");
     }
     Ok(count)
 }
@@ -378,6 +382,7 @@ fn warn_of_omissions(batch: &Batch) {
 
 /// Writes the bundles, and returns what they cover, if anything.
 async fn prove(args: &ProveArgs, file: &File) -> Result<String, CliError> {
+    check_range(args.period.from, args.period.to)?;
     let remote = Remote::new(&args.period.remote.rpc);
     let client = remote.client(PAGE_TIMEOUT)?;
     let extent = Feed::current_extent(&client).await.map_err(sink_error)?;

@@ -1,5 +1,6 @@
 //! Parses the times and durations in arguments.
-use pervade_semantics::parse_rfc3339;
+use crate::CliError;
+use pervade_semantics::{parse_rfc3339, write_rfc3339};
 use std::{num::NonZeroU64, time::UNIX_EPOCH};
 
 /// The length of a Unix time in milliseconds. Other numbers are more likely to be seconds, or durations without a unit.
@@ -34,6 +35,15 @@ pub(super) fn parse_expiry(text: &str) -> Result<u64, String> {
         return Ok(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_add(ahead_ms.get() / 1_000));
     }
     text.parse().or_else(|_| parse_time(text).map(|time_ms| time_ms / 1_000))
+}
+
+/// Fails if no time lies between `--from` and `--to`.
+pub(super) fn check_range(from_ms: Option<u64>, to_ms: Option<u64>) -> Result<(), CliError> {
+    let from_ms = from_ms.unwrap_or(0);
+    let Some(to_ms) = to_ms.filter(|to_ms| *to_ms <= from_ms) else { return Ok(()) };
+    let [from, to] = [from_ms, to_ms].map(write_rfc3339);
+    let reason = format!("the range from {from} to {to} is empty; its end is not included, so pass a later one");
+    Err(CliError::Setting { setting: "to", reason })
 }
 
 #[cfg(test)]

@@ -93,8 +93,15 @@ impl ReadingQuery {
         archive: &Archive,
         mut visit: impl FnMut(&[Event]) -> Result<ControlFlow<()>>,
     ) -> Result<()> {
-        self.check_coverage(archive)?;
         let times = self.from.unwrap_or(0)..self.to.unwrap_or(u64::MAX);
+        if times.is_empty() {
+            let [from, to] = [times.start, times.end].map(format_time);
+            return Err(invalid(format!(
+                "--to: the range from {from} to {to} is empty; its end is not included, so pass a later one"
+            )));
+        }
+        self.check_coverage(archive)?;
+
         let filter = self.filter.without_things();
         let mut things = Vec::new();
         for name in &self.filter.thing {

@@ -2,7 +2,7 @@
 use super::{NameArgs, names, node, watch};
 use crate::{
     CliError,
-    commands::time::{parse_duration, parse_time},
+    commands::time::{check_range, parse_duration, parse_time},
     remote::{Remote, describe_error},
 };
 use alloy_primitives::{B256, U64, keccak256};
@@ -74,6 +74,7 @@ pub(super) async fn latest(args: &LatestArgs) -> Result<(), CliError> {
 }
 
 pub(super) async fn history(args: &HistoryArgs) -> Result<(), CliError> {
+    check_range(args.from, args.to)?;
     let node = node(&args.selection.name);
     let from_time_ms = args.from.map(U64::from);
     let to_time_ms = args.to.map(U64::from);

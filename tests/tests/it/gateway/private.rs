@@ -195,6 +195,24 @@ async fn long_alarms_and_exports_point_out_mistyped_names() -> eyre::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_commands_refuse_an_empty_range_of_time() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let prove = format!("readings prove {} --thing urn:y", dir.path().join("proof").display());
+    for command in ["readings export -", "thing history urn:y", prove.as_str()] {
+        for range in ["--from 2026-03-01 --to 2026-03-01", "--from 1h --to 8h"] {
+            let error = testbed.run(&format!("{command} {range}")).unwrap_err().to_string();
+            assert!(error.contains("is empty; its end is not included"), "{error}");
+        }
+    }
+
+    let shortest = testbed.command("readings export - --from 1700000000000 --to 1700000000001")?.output()?;
+    assert!(shortest.status.success());
+    assert!(String::from_utf8(shortest.stderr)?.contains("no matching readings"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_private_devices_get_an_alarm_before_their_first_reading() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
