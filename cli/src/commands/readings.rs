@@ -18,12 +18,13 @@ use pervade_contracts::IThings::countReadingsCall;
 use pervade_node::checkpoint::Checkpoint;
 use pervade_rpc_types::{
     BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, HistoryGap,
-    ObservationPage, ProofBundle, SinkProblem,
+    ObservationPage, PrivateStatus, ProofBundle, SinkProblem,
 };
 use pervade_sinks::{
     Batch, Body, Event, EventId, ExportFormat, Feed, NodeClient, ReadingFilter, ReadingWriter, SinkError, format_time,
 };
-use serde_json::json;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
     fs::File,
@@ -194,7 +195,6 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     let node: Arc<dyn NodeClient> = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
     let extent = Feed::current_extent(&*node).await.map_err(sink_error)?;
     let named = args.filter.resolve(&*node).await.map_err(sink_error)?;
-    let named_private = named.private;
     let filter = EventFilter {
         private: args.private || named.private,
         to_block: Some(extent.head),
@@ -202,7 +202,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
         to_time_ms: args.period.to.map(U64::from),
         ..named
     };
-    if named_private {
+    if filter.private {
         warn_of_gaps(&args.period, &filter).await?;
     }
 
@@ -337,14 +337,26 @@ async fn has_no_readings(
 /// Prints the periods for which the node cannot serve the private things of an export.
 async fn warn_of_gaps(period: &PeriodArgs, filter: &EventFilter) -> Result<(), CliError> {
     let remote = Remote::new(&period.remote.rpc);
-    let named =
-        filter.fleet.iter().map(|fleet| ("fleet", fleet)).chain(filter.source.iter().map(|tag| ("source", tag)));
+    let mut sources = filter.source.clone();
+    if sources.is_empty() && filter.fleet.is_empty() {
+        let status: PrivateStatus = remote.call_within("pervade_privateStatus", json!([]), PAGE_TIMEOUT).await?;
+        if !status.is_synced {
+            return Err(remote.error("the private store is catching up; retry later".into()));
+        }
+        if status.streams.is_empty() {
+            eprintln!("warning: the node reads no private stream; see `pervade private status`");
+        }
+        // As a source, a stream stands for all of its devices.
+        sources.extend(status.streams.iter().map(|held| held.stream));
+    }
+
+    let named = filter.fleet.iter().map(|fleet| ("fleet", fleet)).chain(sources.iter().map(|tag| ("source", tag)));
     for (field, name) in named {
         let query = json!([{
             field: name, "fromBlock": "earliest", "fromTimeMs": filter.from_time_ms, "toTimeMs": filter.to_time_ms,
             "limit": "0x1",
         }]);
-        let page: ObservationPage = remote.call_within("pervade_getObservations", query, PAGE_TIMEOUT).await?;
+        let page: ObservationPage = request_page(&remote, "pervade_getObservations", query).await?;
         // The feed waits for the batches that are on their way, and reports the rejected messages itself.
         let is_lacking =
             |gap: &&HistoryGap| matches!(gap.reason, GapReason::Disputed | GapReason::NotReader | GapReason::Erased);
@@ -425,7 +437,8 @@ async fn write_bundles(
     let mut batches = None;
     let progress = progress_bar(first.to(), last.to());
     loop {
-        let BundlePage { mut bundle, next, next_batch } = bundle_page(remote, &request).await?;
+        let BundlePage { mut bundle, next, next_batch } =
+            request_page(remote, "pervade_getProofBundle", json!([request])).await?;
         check_anchor(&bundle, checkpoint)?;
         request.complete = bundle.version == COUNTED_BUNDLE_VERSION;
 
@@ -460,12 +473,12 @@ async fn write_bundles(
     })
 }
 
-/// Requests a page, and waits for the private batches that the node is fetching.
-async fn bundle_page(remote: &Remote, request: &BundleRequest) -> Result<BundlePage, CliError> {
+/// Requests a page, and waits for the private batches that the node is fetching or erasing.
+async fn request_page<T: DeserializeOwned>(node: &Remote, method: &'static str, params: Value) -> Result<T, CliError> {
     let started = Instant::now();
     let is_early = |reason: &str| reason.ends_with(GapReason::Fetching.describe()) || reason.ends_with("retry later");
     loop {
-        match remote.call_within("pervade_getProofBundle", json!([request]), PAGE_TIMEOUT).await {
+        match node.call_within(method, params.clone(), PAGE_TIMEOUT).await {
             Err(CliError::Remote { reason, .. }) if is_early(&reason) && started.elapsed() < BATCH_WAIT_MAX => {
                 tokio::time::sleep(BATCH_POLL_PERIOD).await;
             }

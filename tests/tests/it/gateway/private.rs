@@ -213,6 +213,30 @@ async fn long_commands_refuse_an_empty_range_of_time() -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_export_of_all_private_streams_warns_of_erased_readings() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let warnings = |flags: &str| -> eyre::Result<String> {
+        let output = testbed.command(&format!("readings export - {flags}"))?.output()?;
+        assert!(output.status.success(), "{output:?}");
+        Ok(String::from_utf8(output.stderr)?)
+    };
+    assert!(warnings("--private")?.contains("reads no private stream"));
+
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    let add = format!("fleet add urn:x:{{{{N}}}} --private --admit 1 --mqtt BROKER/x/{{{{N}}}} {mapping}");
+    let fleet = printed_id(&testbed.run(&add)?, "fleet")?;
+    testbed.publish("x/a", json!({ "v": 1 }).to_string()).await?;
+    wait_until("the reading", async || Ok(testbed.run("readings export - --private")?.contains("urn:x:a"))).await?;
+    assert_eq!(warnings("--private")?, "");
+
+    testbed.run(&format!("private erase {fleet} --yes"))?;
+    wait_until("the warning", async || Ok(warnings("--private")?.contains("are erased"))).await?;
+    assert!(!warnings("--private --from 2100-01-01")?.contains("are erased"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_private_devices_get_an_alarm_before_their_first_reading() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
