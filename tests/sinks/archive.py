@@ -287,6 +287,8 @@ def check_bucket(scope, options):
     node.run("private", "erase", "urn:example:secret", "--yes")
     node.wait_for_sink("archive")
     assert list_private() == 0, "the erasure has not reached the archive"
+    flags = ["--private", "--retained", "--thing", "urn:example:secret"]
+    assert "have been erased" in archiver(node, "export", "erased.csv", *flags, succeeds=False)
     process.kill()
     check_mistakes(node)
     print(archiver(node, "verify"), end="")

@@ -10,7 +10,11 @@ use alloy_primitives::B256;
 use pervade_contracts::{Rules, private::DAY_SECONDS, thing_name};
 use pervade_semantics::parse_rfc3339;
 use pervade_sinks::{Event, ExportFormat, ReadingFilter, ReadingWriter, format_time};
-use std::{collections::BTreeSet, io::Write, ops::ControlFlow};
+use std::{
+    collections::BTreeSet,
+    io::Write,
+    ops::{ControlFlow, Range},
+};
 
 /// The most by which a reading is normally dated ahead of its block, as a node assumes for blocks that it never had.
 const LEAD_MS_MAX: u64 = 2 * Rules::LATEST.limits.observed_ahead_ms_max;
@@ -65,6 +69,12 @@ impl NamedThing<'_> {
 }
 
 impl ReadingQuery {
+    /// Returns the UTC days that the range touches, counted from 1970.
+    fn days(&self) -> Range<u64> {
+        let day_ms = 1_000 * DAY_SECONDS;
+        self.from.unwrap_or(0) / day_ms..self.to.unwrap_or(u64::MAX).div_ceil(day_ms)
+    }
+
     /// Fails if the archive is known to lack readings of the range.
     fn check_coverage(&self, archive: &Archive) -> Result<()> {
         let last = archive.last()?;
@@ -114,7 +124,7 @@ impl ReadingQuery {
         // The manifests name the day of each file, so the files of other days are never read.
         let end = archive.last()?.next_block;
         let mut files = archive.files();
-        let days = times.start / 1_000 / DAY_SECONDS..times.end.div_ceil(1_000 * DAY_SECONDS);
+        let days = self.days();
         files.retain(|file| match &file.contents {
             Contents::Readings { day, streams } => {
                 days.contains(&u64::from(*day)) && (self.private || streams.is_empty())
@@ -209,6 +219,13 @@ pub async fn export(
             delayed_streams,
             "the archive lacks private messages that are disputed, rejected, delayed or granted too late"
         );
+    }
+    let days = query.days();
+    let mut removed = archive.manifests().iter().flat_map(|manifest| &manifest.removed).map(|file| &file.contents);
+    if query.private
+        && removed.any(|it| matches!(it, Contents::Readings { day, .. } if days.contains(&u64::from(*day))))
+    {
+        tracing::warn!("private readings of these days have been erased from the archive");
     }
     if archive.manifests().iter().any(|manifest| manifest.has_skipped_events) {
         tracing::warn!("the archive lacks the readings of contract events that used too little gas");
