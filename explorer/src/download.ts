@@ -41,14 +41,14 @@ const iso = (ms: number): string => (isDate(ms) ? new Date(ms).toISOString() : S
 const plain = (kind: string, value: unknown): Cell => (kind === "position" ? Object.values(position(value)).join(" ") : (value as Cell));
 
 function readingRow(entry: ObservationEntry): Cell[] {
-  const { kind, value, number, exponent, unit, iri, property, subject } = entry.observation;
+  const { kind, value, number, exponent, unit, iri, property, subject, timeSource } = entry.observation;
   const exact = kind === "number" ? decimal(signed(number), exponent) : plain(kind, value);
-  return [iso(observedAt(entry)), iri ?? property, exact, unit, entry.source, subject, entry.trustLevel, entry.possibleDuplicate, Number(entry.blockNumber), entry.transactionHash];
+  return [iso(observedAt(entry)), iri ?? property, exact, unit, entry.source, subject, entry.trustLevel, entry.possibleDuplicate, Number(entry.blockNumber), entry.transactionHash, timeSource];
 }
 
 /** Saves readings in time order, with exact values in the units of their models. */
 export async function saveReadings(name: string, filter: ReadingFilter): Promise<void> {
-  const rows: Cell[][] = [["time", "property", "value", "unit", "source", "subject", "trust_level", "possible_duplicate", "block", "transaction"]];
+  const rows: Cell[][] = [["time", "property", "value", "unit", "source", "subject", "trust_level", "possible_duplicate", "block", "transaction", "time_source"]];
   let page: ObservationPage | undefined;
   do {
     page = await call<ObservationPage>("pervade_getObservations", [{ ...filter, fromBlock: "earliest", toBlock: page?.toBlock, orderBy: "time", cursor: page?.next }]);

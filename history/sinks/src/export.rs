@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-const COLUMNS: [&str; 11] = [
+const COLUMNS: [&str; 12] = [
     "time",
     "thing_id",
     "property",
@@ -18,6 +18,7 @@ const COLUMNS: [&str; 11] = [
     "subject",
     "block_number",
     "id",
+    "time_source",
 ];
 
 /// The format of an export.
@@ -83,6 +84,7 @@ impl<'a> ReadingWriter<'a> {
                         reading.subject.to_string(),
                         event.id.block.to_string(),
                         event.id.to_string(),
+                        field.time_source.as_str().to_owned(),
                     ];
                     output.write_row(row)?;
                 }
@@ -99,7 +101,21 @@ impl<'a> ReadingWriter<'a> {
 mod tests {
     use super::*;
     use crate::event::tests::reading;
-    use pervade_rpc_types::ReadingKind;
+    use pervade_rpc_types::{ReadingKind, TimeSource};
+    use std::sync::Arc;
+
+    #[test]
+    fn csv_marks_substitute_times() {
+        let mut event = reading(ReadingKind::Number, "1");
+        if let Body::Reading(reading) = &mut event.body {
+            Arc::get_mut(&mut reading.field).unwrap().time_source = TimeSource::Fallback;
+        }
+        let mut file = Vec::new();
+        ReadingWriter::new(&mut file, ExportFormat::Csv).unwrap().write(&[event]).unwrap();
+        let file = String::from_utf8(file).unwrap();
+        let last_column: Vec<_> = file.lines().filter_map(|line| line.rsplit(',').next()).collect();
+        assert_eq!(last_column, ["time_source", "fallback"]);
+    }
 
     #[test]
     fn csv_quotes_text_and_defuses_formulas_but_not_negative_numbers() {
@@ -112,7 +128,7 @@ mod tests {
             lines[1].starts_with("2023-11-14T22:13:20.001Z,urn:example:cellar,urn:t,-18.50,Cel,none,false,0x01"),
             "{file}"
         );
-        assert!(lines[1].ends_with("02,12,000000000012-000001-0000001-00002"), "{file}");
+        assert!(lines[1].ends_with("02,12,000000000012-000001-0000001-00002,payload"), "{file}");
         assert!(lines[2].contains(r#",urn:t,"'=1+""a"",b;'=2",Cel,"#), "{file}");
     }
 }
