@@ -105,7 +105,7 @@ pub(super) const LAYOUTS: &[Layout] = &[
         topics: &[
             ("Without member files", "validator member"),
             ("Blocks", "block-period-ms empty-block-period-ms"),
-            ("Gas and fees", "gas-limit base-fee beneficiary"),
+            ("Gas and fees", "gas-limit base-fee"),
             ("Features", "permissions"),
         ],
         ..PLAIN

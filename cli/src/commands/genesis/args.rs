@@ -3,8 +3,7 @@ use crate::commands::founding::{MEMBER_FILE_SUFFIX, MemberFile};
 use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::{
-    BaseFeeRule, BeneficiaryRule, MemberConfig, NetworkParams, PermissionRule, PrecompileActivations, ValidatorConfig,
-    params,
+    BaseFeeRule, MemberConfig, NetworkParams, PermissionRule, PrecompileActivations, ValidatorConfig, params,
 };
 use std::path::PathBuf;
 
@@ -47,9 +46,6 @@ pub struct NewArgs {
     /// Require permissions for accounts to send transactions
     #[arg(long, value_enum, value_name = "SWITCH", default_value_t = Switch::Off)]
     pub permissions: Switch,
-    /// Recipient of transaction fees: proposer or an address
-    #[arg(long, value_name = "RECIPIENT", default_value = "proposer", value_parser = beneficiary)]
-    pub beneficiary: BeneficiaryRule,
     /// Output file, which must not exist yet [default: standard output]
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
@@ -90,7 +86,6 @@ impl NewArgs {
             Switch::Off => PermissionRule::Off,
             Switch::On => PermissionRule::On,
         };
-        network.beneficiary = self.beneficiary;
         network.create2_deployer = true;
         network.precompiles = PrecompileActivations::all_from_genesis();
         network
@@ -159,16 +154,6 @@ pub(crate) fn base_fee(text: &str) -> Result<BaseFeeRule, String> {
         Some(("dynamic", minimum)) => Ok(BaseFeeRule::Dynamic { minimum: wei(minimum)? }),
         Some(("fixed", value)) => Ok(BaseFeeRule::Fixed { value: wei(value)? }),
         _ => Err("expected dynamic, dynamic:MINIMUM, fixed:VALUE or zero".to_owned()),
-    }
-}
-
-fn beneficiary(text: &str) -> Result<BeneficiaryRule, String> {
-    match text {
-        "proposer" => Ok(BeneficiaryRule::Proposer),
-        _ => match address(text) {
-            Ok(address) => Ok(BeneficiaryRule::Fixed { address }),
-            Err(_) => Err("expected proposer or an address".to_owned()),
-        },
     }
 }
 

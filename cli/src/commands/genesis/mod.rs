@@ -153,15 +153,12 @@ mod tests {
             "fixed:9",
             "--permissions",
             "on",
-            "--beneficiary",
-            "0x00000000000000000000000000000000000000cc",
         ]);
         let GenesisFile { spec, json, .. } = build(network, &[]).unwrap();
         let file: serde_json::Value = serde_json::from_slice(&json).unwrap();
         let pervade = &file["config"]["pervade"];
         assert_eq!(pervade["baseFee"], serde_json::json!({"kind": "fixed", "value": 9}));
         assert_eq!(pervade["precompiles"]["contractDatabase"], serde_json::json!({"block": 0}));
-        assert_eq!(pervade["beneficiary"]["address"], "0x00000000000000000000000000000000000000cc");
         assert_eq!((&pervade["blockPeriodMs"], &pervade["emptyBlockPeriodMs"]), (&250.into(), &0.into()));
         assert_eq!((&pervade["systemGasSharePercent"], &pervade["permissions"]), (&20.into(), &"on".into()));
         assert_eq!(file["alloc"]["0x00000000000000000000000000000000000000aa"]["balance"], "0x14d1120d7b160000");
@@ -195,7 +192,6 @@ mod tests {
             ("--base-fee", "free", "dynamic, dynamic:MINIMUM, fixed:VALUE or zero"),
             ("--base-fee", "fixed", "dynamic, dynamic:MINIMUM, fixed:VALUE or zero"),
             ("--base-fee", "fixed:x", "not a number of wei"),
-            ("--beneficiary", "me", "proposer or an address"),
         ] {
             let error = parse(&[flag, value]).unwrap_err();
             assert!(error.contains(reason), "{flag} {value}: {error}");
