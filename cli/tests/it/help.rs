@@ -134,7 +134,7 @@ fn merged_commands_refuse_a_mix_of_their_jobs() {
         "governance propose member acme $ADDRESS --expel",
         "fleet enroll urn:x kitchen --admit 1",
         "fleet enroll urn:x kitchen --admit-prefix urn:",
-        "device verify sensor.json --receipt $HASH --slot 1",
+        "device verify sensor.json --receipt $HASH --account $ADDRESS",
         "export --snapshot file 1 2",
         "import --snapshot file --trust-file",
     ] {

@@ -1,7 +1,7 @@
 //! `pervade device verify`: queries a node and prints only verified data.
 use super::DeviceArgs;
 use crate::CliError;
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256};
 use clap::{ArgAction, Args};
 use pervade_client::rpc::redact_url;
 
@@ -14,9 +14,6 @@ pub struct VerifyArgs {
     /// Verify the nonce and the balance of this account
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["row", "receipt"])]
     pub account: Option<Address>,
-    /// Also verify this storage slot of the account
-    #[arg(long, value_name = "SLOT", requires = "account", conflicts_with_all = ["row", "receipt"])]
-    pub slot: Option<U256>,
     /// Verify a row of the Contract Database
     #[arg(long, action = ArgAction::Set, num_args = 3, value_names = ["DATABASE", "TABLE", "KEY"])]
     pub row: Vec<B256>,
@@ -28,13 +25,9 @@ pub struct VerifyArgs {
 pub(super) fn run(args: &VerifyArgs) -> Result<(), CliError> {
     let (_, mut chain) = args.device.open()?;
     if let Some(address) = args.account {
-        let slots: Vec<B256> = args.slot.iter().map(|slot| B256::from(*slot)).collect();
-        let account = chain.account(address, &slots)?;
+        let account = chain.account(address, &[])?;
         println!("nonce      {}", account.nonce);
         println!("balance    {} wei", account.balance);
-        for value in account.slots {
-            println!("slot       {}", B256::from(value));
-        }
     }
     if let [database, table, key] = args.row[..] {
         match chain.row(database, table, key)? {
