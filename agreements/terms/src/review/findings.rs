@@ -3,7 +3,7 @@ use crate::view::visible;
 use alloy_primitives::Address;
 use pervade_contracts::agreements::Offer;
 use pervade_rpc_types::{FindingSeverity, ReviewFinding};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// The most findings with one code and severity that a review lists. A further one counts the rest.
 pub(super) const FINDINGS_PER_CODE_MAX: usize = 8;
@@ -26,13 +26,14 @@ pub(super) struct Findings {
     pub account: Address,
     is_party: bool,
     listed: Vec<(Key, ReviewFinding)>,
-    keys: BTreeSet<Key>,
+    /// The highest degree with which each finding was added.
+    degrees: BTreeMap<Key, i128>,
 }
 
 impl Findings {
     pub(super) fn new(offer: &Offer, account: Address) -> Self {
         let is_party = [offer.supplier, offer.customer].contains(&account);
-        Self { account, is_party, listed: Vec::new(), keys: BTreeSet::new() }
+        Self { account, is_party, listed: Vec::new(), degrees: BTreeMap::new() }
     }
 
     pub(super) fn add(&mut self, code: &'static str, risk: Risk, message: impl AsRef<str>) {
@@ -41,6 +42,11 @@ impl Findings {
 
     /// Adds a finding that stays the same as long as its `subject` does, although a new price changes its message.
     pub(super) fn add_about(&mut self, code: &'static str, risk: Risk, subject: &str, message: &str) {
+        self.add_graded(code, risk, subject, 0, message);
+    }
+
+    /// Adds a finding that an amendment can make worse without changing its `subject`. A higher `degree` is worse.
+    pub(super) fn add_graded(&mut self, code: &'static str, risk: Risk, subject: &str, degree: i128, message: &str) {
         let severity = match risk {
             Risk::Fatal => FindingSeverity::Error,
             Risk::Parties if self.is_party => FindingSeverity::Override,
@@ -48,7 +54,10 @@ impl Findings {
             _ => FindingSeverity::Note,
         };
         let key = (code, severity as u8, subject.to_owned());
-        if self.keys.insert(key.clone()) {
+        if let Some(known) = self.degrees.get_mut(&key) {
+            *known = degree.max(*known);
+        } else {
+            self.degrees.insert(key.clone(), degree);
             let message = visible(message);
             self.listed.push((key, ReviewFinding { code: code.into(), severity, message, ..ReviewFinding::default() }));
         }
@@ -68,10 +77,10 @@ impl Findings {
         self.listed.iter().any(|(_, it)| it.severity != FindingSeverity::Note)
     }
 
-    /// Turns the findings that the version in force has too into notes, because an amendment does not cause them.
+    /// Turns the findings that the version in force has too into notes, unless the amendment makes them worse.
     pub(super) fn excuse(&mut self, in_force: &Self) {
         for (key, finding) in &mut self.listed {
-            if in_force.keys.contains(key) {
+            if in_force.degrees.get(&*key).is_some_and(|agreed| self.degrees[&*key] <= *agreed) {
                 finding.severity = FindingSeverity::Note;
             }
         }

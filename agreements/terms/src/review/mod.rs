@@ -5,7 +5,7 @@
 //! party more than the shown tolerance and forgiven gaps beyond the shown terms has a finding that needs an override.
 //!
 //! An amendment is reviewed like an offer, as far as it changes anything. A finding that the version in force has too
-//! is only a note.
+//! is only a note, unless the amendment makes it worse.
 mod amendment;
 mod assumptions;
 pub(crate) mod cases;

@@ -1,5 +1,5 @@
 //! Checks that no device is paid for twice for the same time, in one offer or in several agreements.
-use super::{Concurrent, Proposal, Review, Risk};
+use super::{Concurrent, Proposal, Replaced, Review, Risk};
 use crate::{
     offer::{Chain, OfferError, properties_of},
     parameters::{Schema, TemplateKind, list},
@@ -16,6 +16,7 @@ use std::{
 #[derive(Clone)]
 pub(super) struct Billing<'a> {
     item: usize,
+    place: usize,
     pub source: &'a Source,
     pub time: Range<u64>,
 }
@@ -27,10 +28,10 @@ impl<'a> Billing<'a> {
         let end = if item.until == 0 { agreed.end } else { agreed.end.min(item.until) };
         let mut all = Vec::new();
         for place in places {
-            let mut current = Self { item: index, source: &item.sources[place], time: start..end };
+            let mut current = Self { item: index, place, source: &item.sources[place], time: start..end };
             for change in item.sourceChanges.iter().filter(|it| usize::from(it.source) == place) {
                 all.push(Self { time: current.time.start..change.time.min(end), ..current });
-                current = Self { item: index, source: &change.next, time: change.time.max(start)..end };
+                current = Self { item: index, place, source: &change.next, time: change.time.max(start)..end };
             }
             all.push(current);
         }
@@ -83,6 +84,48 @@ pub(super) fn paid_for(template: Option<&Schema>, item: &Item) -> Range<usize> {
     }
 }
 
+/// What the version in force bills. A double payment that was accepted for one device and time excuses no other.
+struct Accepted<'a> {
+    by_item: Vec<Vec<Billing<'a>>>,
+    /// The Unix second up to which an amendment changes no bill.
+    billed_until: u64,
+}
+
+impl<'a> Accepted<'a> {
+    fn of(replaced: Replaced<'a>, template: Option<&Schema>) -> Self {
+        let agreed = replaced.offer.boundary(0)..replaced.end;
+        let items = replaced.annex.items.iter().enumerate();
+        let by_item = items.map(|(index, item)| Billing::of(index, item, paid_for(template, item), &agreed)).collect();
+        Self { by_item, billed_until: replaced.billed_until }
+    }
+
+    /// Returns whether an amendment's billing has a part of `time` for which its place had no like source.
+    fn lacks(&self, own: &Billing<'_>, time: &Range<u64>, is_alike: impl Fn(&Billing<'_>) -> bool) -> bool {
+        let mut start = own.time.start.max(time.start).max(self.billed_until);
+        // The billings of a place are in the order of their times.
+        for old in self.by_item.get(own.item).into_iter().flatten() {
+            if old.place == own.place && old.time.contains(&start) && is_alike(old) {
+                start = old.time.end;
+            }
+        }
+        start < own.time.end.min(time.end)
+    }
+
+    /// Returns whether an amendment's billing has a new source for a part of `time`.
+    fn lacks_source(&self, own: &Billing<'_>, time: &Range<u64>) -> bool {
+        self.lacks(own, time, |old| old.source == own.source)
+    }
+
+    /// Returns whether an amendment's billing overlaps another one for a new device or time.
+    fn lacks_overlap(&self, own: &Billing<'_>, other: &Billing<'_>) -> bool {
+        let what = |it: &Billing<'_>| (it.name(), it.source.subject, it.source.property);
+        self.lacks(own, &other.time, |old| {
+            let is_same_device = old.name() == other.name() || old.key() == own.key();
+            what(old) == what(own) && is_same_device && old.overlaps(other)
+        })
+    }
+}
+
 /// What an offer bills, by each name of each device.
 type Billed<'a> = BTreeMap<B256, Vec<Billing<'a>>>;
 
@@ -91,6 +134,8 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
     let customer = Risk::Account(offer.customer);
     let template = Schema::of_code(offer.termsHash, None).ok();
     let agreed = offer.boundary(0)..end;
+    let accepted = review.proposal.replaced.map(|it| Accepted::of(it, template.as_ref()));
+    let accepted = accepted.as_ref();
 
     let mut billed = Billed::new();
     for (index, item) in annex.items.iter().enumerate() {
@@ -100,32 +145,34 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
                 let is_same_thing = known.item == index && known.source.thing == billing.source.thing;
                 known.overlaps(&billing) && !(is_same_thing && known.source.property != billing.source.property)
             };
-            if let Some(known) = billing.identities().filter_map(|it| billed.get(&it)).flatten().find(repeats) {
+            let repeated = || billing.identities().filter_map(|it| billed.get(&it)).flatten().filter(repeats);
+            let added = accepted.and_then(|it| {
+                repeated().find(|known| it.lacks_overlap(&billing, known) || it.lacks_overlap(known, &billing))
+            });
+            if let Some(known) = added.or_else(|| repeated().next()) {
                 let message =
                     format!("Item {} counts a device that item {} already counts.", index + 1, known.item + 1);
-                review.findings.add(
-                    "already-paid",
-                    if known.item == index { Risk::Parties } else { customer },
-                    message,
-                );
+                let risk = if known.item == index { Risk::Parties } else { customer };
+                review.findings.add_graded("already-paid", risk, &message, added.is_some().into(), &message);
             }
             billing.identities().for_each(|it| billed.entry(it).or_default().push(billing.clone()));
         }
     }
 
+    let bills_more = accepted.is_some_and(|it| billed.values().flatten().any(|own| it.lacks_source(own, &agreed)));
     if !is_search_complete {
         let message = "The node could not search all other agreements. Try again, or raise --rpc.evmtimeout.";
-        review.findings.add("already-paid", customer, message);
+        review.findings.add_graded("already-paid", customer, message, bills_more.into(), message);
     }
     if !review.proposal.is_supplier_search_complete && bills_counter(review, &billed)? {
         let message = "The node could not search all offers on the same devices, so the supplier may bill a meter to \
                        another customer too. Try again, or raise --rpc.evmtimeout.";
-        review.findings.add("partial-review", Risk::Parties, message);
+        review.findings.add_graded("partial-review", Risk::Parties, message, bills_more.into(), message);
     }
     for other in concurrent {
         review.chain.check_time()?;
         if other.offer.boundary(0) < agreed.end && agreed.start < other.end {
-            compare(review, &billed, other)?;
+            compare(review, &billed, accepted, other)?;
         }
     }
     Ok(())
@@ -148,18 +195,27 @@ fn is_counted(review: &Review<'_>, source: &Source) -> Result<bool, OfferError> 
 }
 
 /// Compares what an offer bills with another agreement of its customer or its supplier.
-fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> Result<(), OfferError> {
+fn compare(
+    review: &mut Review<'_>,
+    billed: &Billed<'_>,
+    accepted: Option<&Accepted<'_>>,
+    other: &Concurrent,
+) -> Result<(), OfferError> {
     let chain = review.chain;
     let offer = review.proposal.offer;
     let kind = TemplateKind::of_code(offer.termsHash);
     let has_same_customer = other.offer.customer == offer.customer;
 
+    let agreed = other.offer.boundary(0)..other.end;
     let mut shared = Vec::new();
+    let mut shares_more = false;
     if let Some(annex) = &other.annex {
-        let agreed = other.offer.boundary(0)..other.end;
         for billing in annex.items.iter().flat_map(|it| Billing::of(0, it, 0..it.sources.len(), &agreed)) {
-            let own = billing.identities().filter_map(|it| billed.get(&it)).flatten().find(|it| it.overlaps(&billing));
-            shared.extend(own.map(|it| it.source));
+            chain.check_time()?;
+            let same_device = || billing.identities().filter_map(|it| billed.get(&it)).flatten();
+            shared.extend(same_device().find(|it| it.overlaps(&billing)).map(|it| it.source));
+            shares_more |= accepted
+                .is_some_and(|it| same_device().any(|own| own.overlaps(&billing) && it.lacks_overlap(own, &billing)));
         }
     } else {
         // Without the items, the offer still says which devices it reads, and for a private one also when.
@@ -169,6 +225,7 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
         });
         for (name, time) in private.chain(other.offer.things.iter().map(|it| (*it, 0..other.end))) {
             let own = billed.get(&name).into_iter().flatten();
+            shares_more |= accepted.is_some_and(|it| own.clone().any(|billing| it.lacks_source(billing, &time)));
             shared.extend(own.filter(|it| it.time.start < time.end && time.start < it.time.end).map(|it| it.source));
         }
     }
@@ -180,10 +237,13 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
             other.offer.streams.iter().any(|it| offer.streams.iter().any(|own| own.stream == it.stream));
         // Only the items show the keys, and any supplier can have the same key under another ID.
         let has_key = || billed.values().flatten().any(|it| it.key().is_some());
-        if shared.is_empty() && (is_certain || !(shares_stream || other.offer.supplier == offer.supplier || has_key()))
-        {
+        let may_share_any = !is_certain && (shares_stream || other.offer.supplier == offer.supplier || has_key());
+        if shared.is_empty() && !may_share_any {
             return Ok(());
         }
+        shares_more |= may_share_any
+            && accepted.is_some_and(|it| billed.values().flatten().any(|own| it.lacks_source(own, &agreed)));
+
         // An insurer covers many farmers on the same gauges, but none twice, whoever gets the money.
         let is_other_risk = kind == Some(TemplateKind::IndexInsurance)
             && beneficiaries(chain, offer)?.is_disjoint(&beneficiaries(chain, &other.offer)?);
@@ -202,7 +262,7 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
                  the customer's node with the role `private`."
             )
         };
-        review.findings.add("already-paid", risk, message);
+        review.findings.add_graded("already-paid", risk, &message, shares_more.into(), &message);
     } else if other.offer.supplier == offer.supplier {
         // One truck can carry the loads of several shippers, but a counted unit is used only once.
         for source in shared {
@@ -212,7 +272,7 @@ fn compare(review: &mut Review<'_>, billed: &Billed<'_>, other: &Concurrent) -> 
                     "In agreement {id}, the supplier {verb} the same meter and time to another customer. End that \
                      agreement first, or start later."
                 );
-                review.findings.add("already-paid", Risk::Parties, message);
+                review.findings.add_graded("already-paid", Risk::Parties, &message, shares_more.into(), &message);
                 break;
             }
         }

@@ -10,7 +10,7 @@ use crate::{
         Draft,
         calendar::{DAY, HOUR, format_time},
     },
-    review::{Replaced, changes::CHANGES_MAX},
+    review::{Concurrent, Replaced, changes::CHANGES_MAX},
 };
 use alloy_primitives::B256;
 use pervade_contracts::agreements::{
@@ -448,4 +448,50 @@ fn a_public_offer_with_an_arbiter_names_the_appeal_to_the_validators() {
         review.trust.concat().contains("If the arbiter is overdue")
     };
     assert_eq!(worlds.map(names_appeal), [true, false, false]);
+}
+
+/// Returns a household with an item for each of some meters.
+fn fleet(devices: [&str; 2]) -> World {
+    let items = devices.map(|device| json!({"device": device}));
+    household().with(json!({"sources": [{"property": "ActiveEnergy"}], "items": items}))
+}
+
+/// Returns an amendment file that gives an item another source in five hours.
+fn replacement(item: u32, to: Value) -> Value {
+    json!({"from": "+5h", "replace": [{"item": item, "to": to, "lastValue": "29000", "firstValue": "5"}]})
+}
+
+#[test]
+fn long_an_accepted_double_payment_excuses_no_other_meter_or_time() {
+    // Both agreements bill the meter `a`, and the other one lasts a day longer.
+    let Draft { offer, annex } = fleet(["urn:a", "urn:c"]).with(json!({"periods": 4})).draft("seller").unwrap();
+    let other =
+        Concurrent { id: 1, end: offer.end(), offer: offer.into(), is_pending: false, annex: Some(annex.into()) };
+    let mut deal = Deal::new(fleet(["urn:a", "urn:b"]));
+    for (file, if_readable, if_unreadable) in [
+        (json!({"parameters": price("0.35")}), "", ""),
+        (json!({"end": "+30h"}), "", ""),
+        (replacement(1, json!({"device": "urn:d"})), "", "already-paid"),
+        (replacement(1, json!({"device": "urn:c"})), "already-paid", "already-paid"),
+        (json!({"periods": 4}), "already-paid", "already-paid"),
+    ] {
+        let draft = deal.amend(file.clone());
+        for (annex, expected) in [(other.annex.clone(), if_readable), (None, if_unreadable)] {
+            deal.world.concurrent = vec![Concurrent { annex, ..other.clone() }];
+            let review = deal.world.review_as(&draft, Some(deal.replaced()), true, &[]);
+            assert_eq!(objections(&review), expected, "{file}");
+            assert!(messages(&review, "already-paid").contains("agreement 1"));
+        }
+    }
+}
+
+#[test]
+fn an_incomplete_search_is_excused_only_for_what_is_already_billed() {
+    let mut deal = Deal::new(household());
+    deal.world.is_supplier_search_complete = false;
+    for (file, expected) in
+        [(json!({"end": "+30h"}), ""), (replacement(0, json!({"device": "urn:b"})), "partial-review")]
+    {
+        assert_eq!(objections(&deal.review(&deal.amend(file))), expected);
+    }
 }
