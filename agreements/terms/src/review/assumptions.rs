@@ -40,9 +40,14 @@ pub(super) fn check(
     recent: &[Vec<Reading>],
     prefix: &str,
 ) -> Result<(), OfferError> {
+    if cases.schema.kind.is_some() {
+        for (source, readings) in recent.iter().enumerate() {
+            check_rating(review, cases, source, readings, prefix);
+        }
+    }
+
     let chain = review.chain;
     let offer = review.proposal.offer;
-    let acceptor = review.acceptor();
     let raw = &cases.raw;
     let mut add = |code, risk, message: String| review.findings.add(code, risk, format!("{prefix}{message}"));
 
@@ -89,41 +94,13 @@ pub(super) fn check(
 
     for (source, readings) in recent.iter().enumerate() {
         let number = source + 1;
-        if readings.len() >= EVIDENCE_MIN
-            && let Some(problem) = contradiction(cases, source, readings)
-        {
-            add("false-assumption", Risk::Parties, format!("The recent readings of source {number} {problem}."));
-        }
         if kind == TemplateKind::Metered && cases.counter(source).is_some() {
-            // Whatever exceeds the limit is not billed, so the party that pays for a register gains from a low one.
-            // Readings cannot confirm it, because a customer can leave its meter idle until the offer is accepted.
-            let is_credit = |it: &Value| it["isCredit"].as_bool() == Some(true);
             let own = &raw["registers"][source];
-            let rating = |it: &Value| int(&it["counter"]["maxPerHour"]);
             let paid = Risk::Account(if is_credit(own) { offer.customer } else { offer.supplier });
             let mapping = chain.mapping(sources[source].mappingId)?;
             let is_signed = !sources[source].key.is_empty();
             let meter = Meter { number, register: own, mapping: mapping.as_deref(), readings, is_signed, paid };
             meter.check(&mut add);
-
-            if let Some((comparison, is_measured)) = absurd_rating(cases, source, readings) {
-                // Without a consumption, the rating also sets the price, and with it the author's tolerance.
-                let payer = Risk::Account(if is_credit(own) { offer.supplier } else { offer.customer });
-                let message = format!(
-                    "Source {number} is rated {comparison}. The rating sets what a gap puts at stake, so check \
-                     maxPerHour in the offer, and its unit."
-                );
-                add("high-rating", if is_measured { payer } else { acceptor }, message);
-            }
-
-            let opposite = list(&raw["registers"]).iter().filter(|it| is_credit(it) != is_credit(own));
-            let is_mutual = is_credit(own) && opposite.map(rating).max().is_some_and(|it| it <= rating(own));
-            if readings.len() < EVIDENCE_MIN || (paid == acceptor && !is_mutual) {
-                let message = format!(
-                    "Nothing above the largest increase per hour of source {number} is billed. Compare it with the meter's rating."
-                );
-                add("unverified-assumption", if paid == acceptor { paid } else { Risk::Nobody }, message);
-            }
         }
 
         if cases.is_published(source) {
@@ -164,6 +141,57 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+fn is_credit(register: &Value) -> bool {
+    register["isCredit"] == true
+}
+
+/// Checks that a source's readings fit the assumptions, and that its rating is neither too high nor too low.
+fn check_rating(review: &mut Review<'_>, cases: &Cases<'_>, source: usize, readings: &[Reading], prefix: &str) {
+    let offer = review.proposal.offer;
+    let acceptor = review.acceptor();
+    let raw = &cases.raw;
+    let number = source + 1;
+    let mut add = |code, risk, degree, message: String| {
+        let message = format!("{prefix}{message}");
+        review.findings.add_graded(code, risk, &message, degree, &message);
+    };
+
+    let strictness = cases.rating(source).saturating_neg();
+    if readings.len() >= EVIDENCE_MIN
+        && let Some(problem) = contradiction(cases, source, readings)
+    {
+        let message = format!("The recent readings of source {number} {problem}.");
+        add("false-assumption", Risk::Parties, strictness, message);
+    }
+    if cases.schema.kind != Some(TemplateKind::Metered) || cases.counter(source).is_none() {
+        return;
+    }
+
+    let own = &raw["registers"][source];
+    let rating = |it: &Value| int(&it["counter"]["maxPerHour"]);
+    let paid = Risk::Account(if is_credit(own) { offer.customer } else { offer.supplier });
+    if let Some((comparison, is_measured)) = absurd_rating(cases, source, readings) {
+        // Without a consumption, the rating also sets the price, and with it the author's tolerance.
+        let payer = Risk::Account(if is_credit(own) { offer.supplier } else { offer.customer });
+        let message = format!(
+            "Source {number} is rated {comparison}. The rating sets what a gap puts at stake, so check \
+             maxPerHour in the offer, and its unit."
+        );
+        add("high-rating", if is_measured { payer } else { acceptor }, cases.rating(source), message);
+    }
+
+    // Whatever exceeds the limit is not billed, so the party that pays for a register gains from a low one.
+    // Readings cannot confirm it, because a customer can leave its meter idle until the offer is accepted.
+    let opposite = list(&raw["registers"]).iter().filter(|it| is_credit(it) != is_credit(own));
+    let is_mutual = is_credit(own) && opposite.map(rating).max().is_some_and(|it| it <= rating(own));
+    if readings.len() < EVIDENCE_MIN || (paid == acceptor && !is_mutual) {
+        let message = format!(
+            "Nothing above the largest increase per hour of source {number} is billed. Compare it with the meter's rating."
+        );
+        add("unverified-assumption", if paid == acceptor { paid } else { Risk::Nobody }, strictness, message);
+    }
 }
 
 /// Returns how a register's rating compares with its recent readings if it is far too high, and whether they count.

@@ -82,7 +82,7 @@ impl<'a> Variant<'a> {
     /// Returns what must be run for some items: the parameters that are new, or else the latest ones.
     fn all(review: &Review<'a>, scope: &[usize]) -> Vec<Self> {
         let Proposal { offer, annex, replaced, .. } = review.proposal;
-        let start = replaced.map_or(0, |it| it.undecided_start());
+        let start = review.undecided_start;
         // An item that an amendment treats unlike its peers needs a comparison with its own past.
         let mut groups = Vec::new();
         for group in variants(&annex.items, scope.iter().copied()) {
@@ -121,10 +121,23 @@ impl<'a> Variant<'a> {
     }
 
     fn add_about(&self, review: &mut Review<'_>, code: &'static str, risk: Risk, subject: &str, message: &str) {
-        review.findings.add_about(
+        self.add_graded(review, code, risk, subject, 0, message);
+    }
+
+    fn add_graded(
+        &self,
+        review: &mut Review<'_>,
+        code: &'static str,
+        risk: Risk,
+        subject: &str,
+        degree: i128,
+        message: &str,
+    ) {
+        review.findings.add_graded(
             code,
             risk,
             &format!("{} {subject}", self.index),
+            degree,
             &format!("{}{message}", self.prefix),
         );
     }
@@ -144,9 +157,10 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         review.require_trust("unknown-terms", Risk::Parties, offer.termsHash, &offer.termsHash.to_string(), doubt)?;
     }
     let offsets = utc_offsets(zone, &offer.timing.boundaries);
-    if annex.items.iter().any(|it| it.utcOffsets != offsets) {
+    for (index, item) in annex.items.iter().enumerate().filter(|(_, it)| it.utcOffsets != offsets) {
+        let is_new = review.alters(index, |old| old.utcOffsets != item.utcOffsets);
         let message = "The offsets from UTC are not those of the time zone, which shifts local times and prices.";
-        review.findings.add("wrong-time", Risk::Parties, message);
+        review.findings.add_graded("wrong-time", Risk::Parties, message, is_new.into(), message);
     }
 
     let variants = Variant::all(review, scope);
@@ -185,7 +199,7 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         }
 
         // A template that is fair for the first item is so for the others, but for a meter that counts as idle.
-        let is_idle = cases.values.iter().any(|it| it.key == "registers.isIdleWhenSilent" && it.shown == "yes");
+        let is_idle = idle_registers(&cases) > 0;
         let mut withheld = None;
         if (position == 0 && review.is_shown) || schema.kind.is_none() || is_idle {
             let (amount, outcome) = check_withholding(review, variant, &cases, &invented, &sources)?;
@@ -214,6 +228,17 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         review.findings.add("wrong-deposit", Risk::Account(offer.arbiter), message);
     }
     Ok(())
+}
+
+/// Returns the number of registers that count as idle while they are silent.
+fn idle_registers(cases: &Cases<'_>) -> usize {
+    cases.values.iter().filter(|it| it.key == "registers.isIdleWhenSilent" && it.shown == "yes").count()
+}
+
+/// Returns an amount as the nearest percentage of a price.
+fn percent(amount: i128, price: i128) -> i128 {
+    let price = price.saturating_abs().max(1);
+    amount.saturating_mul(100).saturating_add(price / 2) / price
 }
 
 /// Says that the cases cover only a part of a period, and how to get them for all of it.
@@ -370,7 +395,8 @@ fn check_cases(
     } else if is_conclusive && !matches!(kind, None | Some(TemplateKind::Metered)) {
         if schedule.per_period(best.saturating_add(schedule.is_cut().into())) < invented.price {
             let message = format!("Even the best case pays only {}.", currency.show(best));
-            variant.add_about(review, "cannot-pay", Risk::Account(offer.supplier), "best case", &message);
+            let unpaid = percent(invented.price.saturating_sub(schedule.per_period(best)), invented.price);
+            variant.add_graded(review, "cannot-pay", Risk::Account(offer.supplier), "best case", unpaid, &message);
         }
         if kind != Some(TemplateKind::IndexInsurance) && bad.due >= perfect.due {
             let message = format!("This case costs the supplier nothing: {}", invented.bad.description);
@@ -424,7 +450,11 @@ fn check_silence(
     if bearing_party(offer) == Some(payer) && silent.split.held > 0 {
         if exceeds(if limits.gap_cap == 0 { price } else { price.saturating_mul(SILENT_PRICES_MAX) }) {
             let message = format!("{cost} Set a lower gapCap, or set gapsBorneBy to neither.");
-            variant.add_about(review, "costly-silence", Risk::Account(payer), &limits.gap_cap.to_string(), &message);
+            // Without a cap, the ratings bound what a silence costs.
+            let ratings = cases.numbers("maxPerHour").into_iter().fold(0, i128::saturating_add);
+            let degree = if limits.gap_cap == 0 { ratings } else { 0 };
+            let cap = limits.gap_cap.to_string();
+            variant.add_graded(review, "costly-silence", Risk::Account(payer), &cap, degree, &message);
         }
     } else if cases.schema.kind == Some(TemplateKind::Metered) {
         // Without recent readings, the price is only a guess, so the estimate is compared with the rating.
@@ -458,9 +488,12 @@ fn check_cuts(
     let cuts =
         Vec::from_iter(times.filter(|it| (offer.boundary(0)..offer.end()).contains(it) && !boundaries.contains(it)));
     let period_of = |time: &u64| boundaries.partition_point(|it| it < time);
-    if cuts.chunk_by(|a, b| period_of(a) == period_of(b)).any(|it| it.len() >= PARTS_MAX) {
-        let message =
-            format!("The parameters change more than {} times in a period, on which the terms fail.", PARTS_MAX - 1);
+    for crowded in cuts.chunk_by(|a, b| period_of(a) == period_of(b)).filter(|it| it.len() >= PARTS_MAX) {
+        let number = period_of(&crowded[0]);
+        let message = format!(
+            "The parameters change more than {} times in period {number}, on which the terms fail.",
+            PARTS_MAX - 1
+        );
         variant.add(review, "failing-terms", Risk::Parties, &message);
     }
     let is_new =
@@ -517,7 +550,13 @@ fn check_withholding(
                 "By withholding readings, the {role} gains {}, which is beyond the tolerance and is not held.",
                 currency.show(gain.certain)
             );
-            variant.add_about(review, "withholding-gain", side.other, role, &message);
+            // The gain follows the price, so its amount does not show whether an amendment makes it worse.
+            let degree = if cases.schema.kind.is_none() {
+                percent(gain.certain, invented.price)
+            } else {
+                idle_registers(cases) as i128
+            };
+            variant.add_graded(review, "withholding-gain", side.other, role, degree, &message);
         }
         if let Some((amount, outcome)) = gain.by_default.filter(|_| is_fault || holders.contains(&side.account))
             && amount > largest.0

@@ -140,6 +140,8 @@ struct Review<'a> {
     /// The members of the payees, who are on the supplier's side.
     paid_members: BTreeSet<Option<String>>,
     findings: Findings,
+    /// The Unix second from which parameters matter. Earlier ones neither cause a finding nor excuse one.
+    undecided_start: u64,
     /// Whether anyone sees more of the review than its findings.
     is_shown: bool,
     figures: Option<Figures>,
@@ -201,6 +203,7 @@ impl<'a> Review<'a> {
             custody: Custody::of(chain, offer)?,
             paid_members: offer.payees.iter().map(|it| chain.member(*it)).collect::<Result<_, _>>()?,
             findings: Findings::new(offer, account),
+            undecided_start: proposal.replaced.map_or(0, |it| it.undecided_start()),
             is_shown: true,
             figures: None,
             has_skipped_items: false,
@@ -241,6 +244,11 @@ impl<'a> Review<'a> {
     /// Returns the item that an amendment replaces with the one at an index.
     fn replaced_item(&self, index: usize) -> Option<&'a Item> {
         self.proposal.replaced?.annex.items.get(index)
+    }
+
+    /// Returns whether an amendment adds the item at an index, or replaces one that `differs` from it.
+    fn alters(&self, index: usize, differs: impl FnOnce(&Item) -> bool) -> bool {
+        self.proposal.replaced.is_some() && self.replaced_item(index).is_none_or(differs)
     }
 
     /// Objects to a trusted account that is not its member's admin. A stolen gateway key has the member's name too.
@@ -345,7 +353,8 @@ fn findings_in_force(
     let zone = description.zone();
 
     let proposal = Proposal { offer: &offer, annex, end: replaced.end, replaced: None, ..proposal };
-    let mut review = Review { is_shown: false, ..Review::new(chain, proposal, &zone, account)? };
+    let undecided_start = replaced.undecided_start();
+    let mut review = Review { is_shown: false, undecided_start, ..Review::new(chain, proposal, &zone, account)? };
     review.check(&scope, &description)?;
     Ok(review.findings)
 }

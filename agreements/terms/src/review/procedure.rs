@@ -8,6 +8,7 @@ use crate::{
         gaps::bearing_party,
     },
 };
+use pervade_contracts::agreements::{Item, Offer};
 
 /// How long after its start an offer can stay open.
 const LATE_ACCEPTANCE_MAX: u64 = 2 * DAY;
@@ -27,7 +28,7 @@ pub(super) fn check(review: &mut Review<'_>) -> Result<(), OfferError> {
 
 fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
     let chain = review.chain;
-    let Proposal { offer, validators, .. } = review.proposal;
+    let Proposal { offer, annex, replaced, validators, .. } = review.proposal;
     let neutrals = [("related-arbiter", "arbiter", offer.arbiter), ("related-referee", "referee", offer.referee)];
     for (code, office, account) in neutrals.into_iter().filter(|it| !it.2.is_zero()) {
         review.require_admin(code, office, account)?;
@@ -68,7 +69,12 @@ fn people(review: &mut Review<'_>) -> Result<(), OfferError> {
     for payee in offer.payees.iter().filter(|it| **it != offer.supplier) {
         let risk = if offer.proposer == offer.supplier { Risk::Nobody } else { Risk::Account(offer.supplier) };
         let message = format!("Some of the money goes to {}, and not to the supplier.", account_name(chain, *payee)?);
-        review.findings.add("other-payee", risk, message);
+        let pays = |offer: &Offer, item: &Item| offer.payees.get(usize::from(item.payee)) == Some(payee);
+        let gets_more = replaced.is_some_and(|in_force| {
+            let mut items = annex.items.iter().enumerate();
+            items.any(|(index, item)| pays(offer, item) && review.alters(index, |old| !pays(in_force.offer, old)))
+        });
+        review.findings.add_graded("other-payee", risk, &message, gets_more.into(), &message);
     }
 
     review.result.trust.push(if offer.arbiter.is_zero() {

@@ -46,6 +46,8 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
     let Proposal { offer, annex, replaced, .. } = review.proposal;
     let template = Schema::of_code(offer.termsHash, None).ok();
     let kind = template.as_ref().and_then(|it| it.kind);
+    let rules = |it: &Offer| (it.money.gapBearer, it.referee, it.payees.len());
+    let has_same_rules = replaced.is_some_and(|it| rules(it.offer) == rules(offer));
     let mut origins = BTreeSet::new();
     let mut unreadable = BTreeSet::new();
     let mut devices = vec![Vec::new(); annex.items.len()];
@@ -77,13 +79,16 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
             let is_metered = matches!(kind, Some(TemplateKind::Metered | TemplateKind::IndexInsurance));
             let is_counter =
                 is_metered || mapping.properties.iter().any(|it| it.id == source.property && it.is_counter);
-            if !is_familiar(review, index, place, source, &device)?
-                && origins.insert((origin(source, &device), is_counter))
-            {
-                trust(review, source, &device)?;
+            // One source stands for all of its origin, but one that is agreed must not stand for a new one.
+            let is_new = review.alters(index, |old| introduces(old, item, place, source));
+            let is_familiar = is_familiar(review, index, place, source, &device)?;
+            let is_worse = is_new && !is_familiar;
+            let is_agreed = is_familiar && has_same_rules;
+            if !is_agreed && origins.insert((origin(source, &device), is_counter, is_worse)) {
+                trust(review, source, &device, is_worse)?;
                 custody(review, &device, is_counter)?;
             }
-            if device.id.is_none() && unreadable.insert(device.owner) {
+            if device.id.is_none() && unreadable.insert((device.owner, is_new)) {
                 doubt_unreadable(review, &device)?;
             }
         }
@@ -96,7 +101,13 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
     check_sharing(review)
 }
 
-/// Returns whether an amendment's source is as trustworthy as the one that it replaces, under the same rules.
+/// Returns whether an amended item puts a source into a place, or returns to one that the old item has left.
+fn introduces(old: &Item, new: &Item, place: usize, source: &Source) -> bool {
+    !all_sources(old).any(|it| it == (place, source))
+        || new.sourceChanges.iter().any(|it| it.next == *source && !old.sourceChanges.contains(it))
+}
+
+/// Returns whether an amendment's source is as trustworthy as the one that it replaces.
 fn is_familiar(
     review: &Review<'_>,
     index: usize,
@@ -104,9 +115,7 @@ fn is_familiar(
     source: &Source,
     device: &Device,
 ) -> Result<bool, OfferError> {
-    let Proposal { offer, replaced, .. } = review.proposal;
-    let rules = |it: &Offer| (it.money.gapBearer, it.referee, it.payees.len());
-    let Some(replaced) = replaced.filter(|it| rules(it.offer) == rules(offer)) else { return Ok(false) };
+    let Some(replaced) = review.proposal.replaced else { return Ok(false) };
     // A fleet's new item is like its last one.
     let old = replaced.annex.items.get(index).or(replaced.annex.items.last());
     let Some(old) = old.and_then(|it| source_after(it, place, u64::MAX)) else { return Ok(false) };
@@ -327,7 +336,7 @@ pub(super) fn check_recent(review: &mut Review<'_>, source: &Source, series: &Se
     Ok(())
 }
 
-fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<(), OfferError> {
+fn trust(review: &mut Review<'_>, source: &Source, device: &Device, is_worse: bool) -> Result<(), OfferError> {
     let name = device_name(device);
     let owner = account_name(review.chain, device.owner)?;
     let is_signed = !source.key.is_empty();
@@ -354,7 +363,7 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device) -> Result<()
         if controls && !is_signed {
             let message =
                 format!("The {role} can invent the readings of {name}. Pin a key, or use a third member's device.");
-            review.findings.add("unsigned-source", side.other, message);
+            review.findings.add_graded("unsigned-source", side.other, &message, is_worse.into(), &message);
         }
     }
     Ok(())

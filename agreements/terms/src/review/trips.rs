@@ -111,23 +111,6 @@ pub(super) fn check(
     }
 
     let supplier = Risk::Account(offer.supplier);
-    for name in ["origin", "destination"].into_iter().filter(|it| *it == "destination" || place(raw, it).is_some()) {
-        if int(&raw[name]["radiusMeters"]) < RADIUS_MIN {
-            let message = format!("A tracker can miss so small a {name}. Use a radius of at least {RADIUS_MIN} m.");
-            add("false-delivery", supplier, message);
-        }
-    }
-    let stay = int(&raw["staySeconds"]);
-    let [shortest, longest] = STAY_SECONDS;
-    if !(shortest..=longest).contains(&stay) {
-        let (risk, effect) = if stay < shortest {
-            (Risk::Account(offer.customer), "driving past can count as a delivery")
-        } else {
-            (supplier, "a real delivery can be too short to count")
-        };
-        add("false-delivery", risk, format!("With this shortest stop, {effect}. Set staySeconds to 3m to 30m."));
-    }
-
     let (silence, risk) = if assumes_sleep(raw) {
         let message = "A silence that begins at the destination, or near the origin, counts as a stop there. A truck \
                        that drives through as an outage begins can then earn the whole freight. If the tracker never \
@@ -162,7 +145,37 @@ pub(super) fn check(
                        from a cell tower counts like any other.";
         add("false-delivery", Risk::Nobody, message.into());
     }
+    check_stops(review, raw, prefix);
     Ok(())
+}
+
+/// Checks that a tracker can tell a stop at the origin or the destination from driving past.
+fn check_stops(review: &mut Review<'_>, raw: &Value, prefix: &str) {
+    let offer = review.proposal.offer;
+    let supplier = Risk::Account(offer.supplier);
+    let mut add = |risk, degree, message: String| {
+        let message = format!("{prefix}{message}");
+        review.findings.add_graded("false-delivery", risk, &message, degree, &message);
+    };
+
+    for name in ["origin", "destination"].into_iter().filter(|it| *it == "destination" || place(raw, it).is_some()) {
+        let radius = int(&raw[name]["radiusMeters"]);
+        if radius < RADIUS_MIN {
+            let message = format!("A tracker can miss so small a {name}. Use a radius of at least {RADIUS_MIN} m.");
+            add(supplier, RADIUS_MIN.saturating_sub(radius), message);
+        }
+    }
+    let stay = int(&raw["staySeconds"]);
+    let [shortest, longest] = STAY_SECONDS;
+    if !(shortest..=longest).contains(&stay) {
+        let (risk, effect) = if stay < shortest {
+            (Risk::Account(offer.customer), "driving past can count as a delivery")
+        } else {
+            (supplier, "a real delivery can be too short to count")
+        };
+        let excess = shortest.saturating_sub(stay).max(stay.saturating_sub(longest));
+        add(risk, excess, format!("With this shortest stop, {effect}. Set staySeconds to 3m to 30m."));
+    }
 }
 
 /// Returns the fastest change per hour to or from a possible temperature up to `ceiling`, as `Signals.heedChanges` does.

@@ -495,3 +495,24 @@ fn an_incomplete_search_is_excused_only_for_what_is_already_billed() {
         assert_eq!(objections(&deal.review(&deal.amend(file))), expected);
     }
 }
+
+#[test]
+fn an_accepted_rating_excuses_no_higher_one() {
+    let deal = Deal::new(household().with(json!({"parameters.registers.0.counter.maxPerHour": "43000"})));
+    for (rating, expected) in [("42000", ""), ("44000", "high-rating")] {
+        let file = json!({"parameters": {"registers": [{"counter": {"maxPerHour": rating}}]}});
+        assert_eq!(objections(&deal.review(&deal.amend(file))), expected);
+    }
+}
+
+#[test]
+fn an_unsigned_meter_that_was_replaced_excuses_no_later_one() {
+    let mut deal = Deal::new(household().with(json!({"sources.0.trust": "gateway"})));
+    deal.current = deal.amend(replacement(0, json!({"device": "urn:signed"})));
+    assert_eq!(objections(&deal.review(&deal.amend(json!({"parameters": price("0.35")})))), "");
+    for device in ["urn:example:meter-1", "urn:other"] {
+        let mut file = replacement(0, json!({"device": device, "trust": "gateway"}));
+        file["from"] = "+9h".into();
+        assert_eq!(objections(&deal.review(&deal.amend(file))), "unsigned-source", "{device}");
+    }
+}
