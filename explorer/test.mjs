@@ -53,6 +53,12 @@ test("a stored amount is shown so that it reads as the same value", () => {
   }
 });
 
+test("a change of a weekly tariff has all of its prices", () => {
+  const tariff = (value) => ({ prices: [{ from: "Mon 08:00:00", value }, { from: "Sat 00:00:00", value: "0.21" }] });
+  assert.equal(difference(tariff("0.34"), tariff("0.34")), undefined);
+  assert.deepEqual(difference(tariff("0.34"), tariff("0.36")), tariff("0.36"));
+});
+
 test("a change has only the edited parameters, so that other items keep their own values", () => {
   const before = { charge: "9.50", unit: "kWh", registers: [{ label: "Energy", prices: [{ from: "06:00", value: "0.34" }, { value: "0.21" }] }] };
   const withPrices = (prices) => ({ ...before, registers: [{ label: "Energy", prices }] });

@@ -132,6 +132,18 @@ fn a_new_price_applies_from_its_time_and_the_limits_cover_both() {
 }
 
 #[test]
+fn a_weekly_tariff_changes_only_as_a_whole_list() {
+    let office = |value: &str| json!([{"from": "Mon-Fri 08:00", "value": value}, {"from": "18:00", "value": "0.10"}]);
+    let offered = |value: &str| Deal::new("metered", json!({"parameters.registers.0.prices": office(value)}));
+    let change = |prices: Value| json!({"parameters": {"registers": [{"prices": prices}]}});
+    let mut deal = offered("0.30");
+    deal.refuses(json!({"parameters": day_price("0.36")}), "give the whole list");
+    deal.refuses(change(json!([{"value": "0.36"}, {"value": "0.10"}])), "give the whole list");
+    deal.amend(change(office("0.36")));
+    assert_eq!(deal.annex.items[0].parameters, offered("0.36").annex.items[0].parameters);
+}
+
+#[test]
 fn a_cap_survives_a_higher_price() {
     let mut deal = Deal::new("metered", json!({"highest": "50.00"}));
     deal.amend(json!({"parameters": day_price("0.68")}));

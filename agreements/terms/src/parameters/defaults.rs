@@ -10,7 +10,7 @@ use crate::{
 };
 use alloy_primitives::I256;
 use jiff::civil::Time;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// The time before an agreement that a schedule of restarts covers, which is the longest usual margin.
@@ -50,6 +50,36 @@ pub(super) fn abbreviate(written: &mut Value, scales: Scales<'_>, span: &RangeIn
             prices.remove(0);
         }
     }
+}
+
+/// Checks that changes to `written` parameters refer to no price of a weekly tariff by its position.
+///
+/// An agreement has one price for each day of `Mon-Fri 08:00`, so its positions are not those of the offer file.
+pub(crate) fn check_weekly_prices(
+    written: &Map<String, Value>,
+    changes: &Map<String, Value>,
+) -> Result<(), OfferError> {
+    let (Some(registers), Some(changes)) = (written.get("registers"), changes.get("registers")) else { return Ok(()) };
+    for (index, register) in list(registers).iter().enumerate() {
+        let old = list(&register["prices"]);
+        let is_weekly = old.len() > 1 && WEEKDAYS.into_iter().any(|day| text(&old[0]["from"]).starts_with(day));
+        let change = changes.get(index).or_else(|| changes.get(index.to_string()));
+        let is_partial = |price: &Value| price.get("from").is_none() || price.get("value").is_none();
+        let uses_position = match change.map(|it| &it["prices"]) {
+            Some(Value::Object(_)) => true,
+            Some(Value::Array(new)) => new.len() > 1 && new.iter().take(old.len()).any(is_partial),
+            _ => false,
+        };
+        if is_weekly && uses_position {
+            let example = r#"[{"from": "Mon-Fri 08:00", "value": "0.36"}, {"from": "18:00", "value": "0.21"}]"#;
+            let reason = format!(
+                "in a weekly tariff, a position stands for only one day; give the whole list with each `from` and \
+                 `value`, such as {example}"
+            );
+            return Err(reason).at(&format!("parameters.registers.{index}.prices"));
+        }
+    }
+    Ok(())
 }
 
 fn abbreviate_restarts(written: &mut Value, scales: Scales<'_>, span: &RangeInclusive<u64>) {
