@@ -337,6 +337,15 @@ impl Walk<'_> {
         int(&self.root["cycleSeconds"]) > 86_400
     }
 
+    /// Returns what follows a list's label for one element: the day and time of a price, or else a number.
+    fn element_name(&self, key: &str, index: usize, raw: &Value) -> String {
+        if self.schema.kind == Some(TemplateKind::Metered) && key == "registers.prices" {
+            format!(" ({})", Notation::Clock.show(text(&raw["from"]), self.scales, "", self.is_weekly()))
+        } else {
+            format!(" {}", index + 1)
+        }
+    }
+
     fn show(&self, shape: &Shape, raw: &Value, key: &str, label: &str, values: &mut Vec<ParameterValue>) {
         let Annotation { notation, is_assumption, .. } = self.schema.annotation(key);
         let (shown, number, content) = match shape {
@@ -357,8 +366,8 @@ impl Walk<'_> {
                 // Without its number, the only list in a list would look like the outer one.
                 let is_numbered = list(raw).len() > 1 || matches!(**element, Shape::List { .. });
                 for (index, it) in list(raw).iter().enumerate() {
-                    let number = if is_numbered { format!(" {}", index + 1) } else { String::new() };
-                    self.show(element, it, key, &format!("{label}{number}"), values);
+                    let name = if is_numbered { self.element_name(key, index, it) } else { String::new() };
+                    self.show(element, it, key, &format!("{label}{name}"), values);
                 }
                 return;
             }

@@ -516,3 +516,11 @@ fn an_unsigned_meter_that_was_replaced_excuses_no_later_one() {
         assert_eq!(objections(&deal.review(&deal.amend(file))), "unsigned-source", "{device}");
     }
 }
+
+#[test]
+fn a_changed_price_is_named_by_its_day_and_time() {
+    let tariff = |value: &str| json!([{"from": "Mon 00:00", "value": "0.30"}, {"from": "Sat 06:00", "value": value}]);
+    let deal = Deal::new(meter().with(json!({"parameters.registers.0.prices": tariff("0.20")})));
+    let found = rows(&deal.review(&deal.amend(json!({"parameters": {"registers": [{"prices": tariff("0.25")}]}}))));
+    assert!(found.contains("Prices (Sat 06:00:00) / Price per unit") && !found.contains("(Mon"), "{found}");
+}
