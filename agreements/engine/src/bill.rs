@@ -14,7 +14,7 @@ use crate::{
     sources::{Rejections, device_of},
 };
 use alloy_primitives::I256;
-use pervade_contracts::agreements::Amount;
+use pervade_contracts::agreements::{Amount, Annex};
 use pervade_rpc_types::{
     AgreementBill, BillQuery, BillSeries, LeftOutReadings, PeriodStage, ReadingKind, SeriesGap, SeriesKind, SeriesPoint,
 };
@@ -62,7 +62,7 @@ pub fn show_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Res
         Some(billed) => show(&evaluator, item, &billed)?,
         None => AgreementBill {
             notes: vec!["This node does not have the readings of this bill; they may have been erased.".into()],
-            ..without_readings(times, item, &decided, &currency)
+            ..without_readings(times, &annex, item, &decided, &currency)
         },
     };
     if let Some(settled) = settled {
@@ -76,10 +76,17 @@ pub fn show_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Res
     Ok(AgreementBill { stage, ..shown })
 }
 
-fn without_readings(period: Period, item: usize, billed: &ItemBill, currency: &Currency) -> AgreementBill {
+fn without_readings(
+    period: Period,
+    annex: &Annex,
+    item: usize,
+    billed: &ItemBill,
+    currency: &Currency,
+) -> AgreementBill {
     AgreementBill {
         period: period.index as u32,
         item: item as u32,
+        items: annex.items.len() as u32,
         start: period.start,
         end: period.end,
         stage: PeriodStage::Open,
@@ -99,7 +106,7 @@ pub(crate) fn show(evaluator: &Evaluator<'_>, item: usize, billed: &Billed) -> R
     let bill = &evidence.bill;
     let currency = currency_of(engine, offer)?;
     let zone = Description::parse(annex.details.as_bytes()).zone();
-    let mut shown = without_readings(period, item, &evidence.item_bill(0), &currency);
+    let mut shown = without_readings(period, annex, item, &evidence.item_bill(0), &currency);
     let end = bill.completed_at.unwrap_or(period.end).max(period.start).min(period.end);
 
     for (index, (original, series)) in annex.items[item].sources.iter().zip(&billed.series).enumerate() {

@@ -174,6 +174,22 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.prints("customer", &format!("verify bill.json {anchor}"), "8.50 EUR");
 }
 
+#[tokio::test]
+async fn long_the_bill_of_one_item_says_that_there_are_others() {
+    let mut market = Market::open();
+    for name in ["old", "new"] {
+        market.meter(name, (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    }
+    market.offer["sources"] = json!([{"property": "ActiveEnergy"}]);
+    market.offer["items"] = json!([{"device": "urn:example:old"}, {"device": "urn:example:new"}]);
+    market.prints("supplier", "agreement try offer.json", "item       1 of 2");
+    market.agree();
+    market.prints("customer", "agreement bill 1 --wait", "item       1 of 2");
+    market.prints("customer", "agreement bill 1 --item 2", "item       2 of 2");
+    let anchor = format!("--checkpoint {}", text(&market.run("customer", "checkpoint").stdout).trim());
+    market.prints("customer", &format!("agreement prove 1 bill.json {anchor}"), "item       1 of 2");
+}
+
 #[test]
 fn long_a_third_owner_consents_once_to_a_private_meter_with_two_registers() {
     let mut market = Market::open();

@@ -350,6 +350,7 @@ export type BillSeries = {
 export type AgreementBill = {
   period: number;
   item: number;
+  items: number;
   start: number;
   end: number;
   asOf: number | null;

@@ -128,6 +128,7 @@ pub fn bill_csv(file: &OfferFile, csv: &str) -> Result<Vec<AgreementBill>, Offer
         let is_cut = *rows.end() < end && evidence.split().held > 0;
         bills.push(AgreementBill {
             period: index,
+            items: file.items.len().max(1) as u32,
             start,
             end,
             stage: PeriodStage::Open,

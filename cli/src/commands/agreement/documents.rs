@@ -118,16 +118,22 @@ async fn requests(node: &Remote, args: &InvoiceArgs) -> Result<Vec<InvoiceReques
 }
 
 pub(super) fn prove(args: &ProveArgs) -> Result<(), CliError> {
+    let mut report = Report::default();
     let proof: Value = block_on(async {
         let node = Remote::new(&args.remote.rpc);
         let mut query = args.choice.query(&node, args.agreement).await?;
         query.checkpoint = args.checkpoint.map(|checkpoint| checkpoint.number);
-        request(&node, "pervade_getAgreementProof", &query).await
+        let proof: Value = request(&node, "pervade_getAgreementProof", &query).await?;
+        if query.item.is_none() && query.device.is_none() {
+            let index = proof["bill"]["index"].as_u64().unwrap_or_default() as u32;
+            report.item(index, details(&node, args.agreement, None).await?.items, "--item proves another");
+        }
+        Ok::<_, CliError>(proof)
     })??;
     write(&args.file, &format!("{proof}\n"))?;
     let anchor = args.checkpoint.map(|checkpoint| format!(" --checkpoint {checkpoint}")).unwrap_or_default();
     let command = format!("pervade verify {} --from-genesis genesis.json{anchor}", args.file.display());
-    Report::default().field("wrote", &args.file.display().to_string()).field("verify", &command).print();
+    report.field("wrote", &args.file.display().to_string()).field("verify", &command).print();
     Ok(())
 }
 

@@ -63,11 +63,12 @@ pub(super) fn try_terms(args: &TryArgs) -> Result<(), CliError> {
         let trial = TrialRequest { offer, item: args.item };
         block_on(async { request(&Remote::new(&args.remote.rpc), "pervade_tryTerms", &trial).await })??
     };
+    let hint = if args.csv.is_some() { "a CSV file bills only the first" } else { "--item shows another" };
     for (index, bill) in bills.iter().enumerate() {
         if index > 0 {
             println!();
         }
-        Report::default().bill(bill).print();
+        Report::default().item(bill.item, bill.items, hint).bill(bill).print();
     }
     match bills.iter().find_map(|bill| bill.failure.as_ref()) {
         Some(reason) => Err(invalid(&args.offer, reason)),

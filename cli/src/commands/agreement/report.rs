@@ -79,6 +79,14 @@ impl Report {
         self.field("period", &format!("{}, {}", ordinal(bill.period), span(bill.start, bill.end)))
     }
 
+    /// Appends which item is meant, and a hint on how to get the others, unless there is only one.
+    pub(super) fn item(&mut self, index: u32, count: u32, hint: &str) -> &mut Self {
+        if count <= 1 {
+            return self;
+        }
+        self.field("item", &format!("{} of {count}; {hint}", ordinal(index)))
+    }
+
     pub(super) fn bill(&mut self, bill: &AgreementBill) -> &mut Self {
         self.period(bill);
         for series in &bill.series {

@@ -208,7 +208,7 @@ pub(super) async fn bill(args: &BillArgs) -> Result<(), CliError> {
     let mut report = Report::default();
     if args.all {
         let mut rows = vec![["item", "due", "held", "first source"].map(String::from)];
-        for item in 0..details(&node, id, None).await?.items {
+        for item in 0..first.items {
             query.period = Some(first.period);
             query.item = Some(item);
             let bill: AgreementBill = request(&node, "pervade_getAgreementBill", &query).await?;
@@ -218,7 +218,7 @@ pub(super) async fn bill(args: &BillArgs) -> Result<(), CliError> {
         }
         report.period(&first).table([Right, Right, Right, Left], rows);
     } else {
-        report.bill(&first);
+        report.item(first.item, first.items, "--item shows another, and --all lists them").bill(&first);
     }
     report.field("stage", &words(first.stage)).print();
     Ok(())
@@ -226,7 +226,7 @@ pub(super) async fn bill(args: &BillArgs) -> Result<(), CliError> {
 
 /// Prints what an agreement waits for, and which readings of a bill are missing or did not count.
 pub(in crate::commands) async fn explain(node: &Remote, id: u64, choice: &BillChoice) -> Result<(), CliError> {
-    let AgreementDetails { summary, next_step, items, periods, .. } = details(node, id, None).await?;
+    let AgreementDetails { summary, next_step, periods, .. } = details(node, id, None).await?;
     Report::default().field("status", &words(summary.status)).field("next", &next_step).print();
     if !periods.iter().any(has_started) {
         return Ok(());
@@ -234,10 +234,7 @@ pub(in crate::commands) async fn explain(node: &Remote, id: u64, choice: &BillCh
     let bill: AgreementBill = request(node, "pervade_getAgreementBill", &choice.query(node, id).await?).await?;
     let mut report = Report::default();
     report.period(&bill).field("stage", &words(bill.stage));
-    if items > 1 {
-        let hint = format!("`pervade agreement bill {id} --all` lists them");
-        report.field("item", &format!("{} of {items}; {hint}", ordinal(bill.item)));
-    }
+    report.item(bill.item, bill.items, &format!("`pervade agreement bill {id} --all` lists them"));
     for series in &bill.series {
         report.line("").field("source", &series.label).field("counted", &plural(series.count, "reading"));
         for gap in &series.gaps {

@@ -35,6 +35,8 @@ pub struct AgreementBill {
     pub period: u32,
     /// The item.
     pub item: u32,
+    /// The number of items in the period, each of which has its own bill.
+    pub items: u32,
     /// The start of the period, or of the item's time in it.
     pub start: u64,
     /// The end of the period, or of the item's time in it.
