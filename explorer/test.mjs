@@ -7,7 +7,7 @@ import { buildSync } from "esbuild";
 
 function load(path) {
   const entryPoints = [fileURLToPath(new URL(path, import.meta.url))];
-  const [{ text }] = buildSync({ entryPoints, format: "esm", write: false }).outputFiles;
+  const [{ text }] = buildSync({ entryPoints, bundle: true, format: "esm", write: false }).outputFiles;
   return import(`data:text/javascript,${encodeURIComponent(text)}`);
 }
 
@@ -67,4 +67,16 @@ test("a change has only the edited parameters, so that other items keep their ow
   assert.deepEqual(difference(before, withPrices([{ from: "06:00", value: "0.34" }, { value: "0.25" }])), { registers: { 0: { prices: { 1: { value: "0.25" } } } } });
   // The remaining price must not inherit the time of the removed one.
   assert.deepEqual(difference(before, withPrices([{ value: "0.21" }])), { registers: { 0: { prices: [{ from: null, value: "0.21" }] } } });
+});
+
+test("a download of readings says if the node lacks some", async (t) => {
+  const { saveReadings } = await load("src/download.ts");
+  globalThis.document = { createElement: () => ({ click() {} }) };
+  // The file is released after a minute, which would delay the exit.
+  const { setTimeout } = globalThis;
+  t.mock.method(globalThis, "setTimeout", (work) => setTimeout(work));
+  for (const [page, warns] of [[{}, false], [{ gaps: [{ reason: "erased" }] }, true], [{ retained: { fromTimeMs: "0x5" } }, false], [{ retained: { fromTimeMs: "0x6" } }, true]]) {
+    t.mock.method(globalThis, "fetch", async () => Response.json([{ id: 0, result: { observations: [], ...page } }]));
+    assert.equal(Boolean(await saveReadings("attic", { fromTimeMs: "0x5" })), warns, JSON.stringify(page));
+  }
 });

@@ -46,16 +46,19 @@ function readingRow(entry: ObservationEntry): Cell[] {
   return [iso(observedAt(entry)), iri ?? property, exact, unit, entry.source, subject, entry.trustLevel, entry.possibleDuplicate, Number(entry.blockNumber), entry.transactionHash, timeSource];
 }
 
-/** Saves readings in time order, with exact values in the units of their models. */
-export async function saveReadings(name: string, filter: ReadingFilter): Promise<void> {
+/** Saves readings in time order, with exact values in the units of their models. Returns a warning if some are missing. */
+export async function saveReadings(name: string, filter: ReadingFilter): Promise<string | void> {
   const rows: Cell[][] = [["time", "property", "value", "unit", "source", "subject", "trust_level", "possible_duplicate", "block", "transaction", "time_source"]];
   let page: ObservationPage | undefined;
+  let isIncomplete = false;
   do {
     page = await call<ObservationPage>("pervade_getObservations", [{ ...filter, fromBlock: "earliest", toBlock: page?.toBlock, orderBy: "time", cursor: page?.next }]);
     rows.push(...page.observations.map(readingRow));
+    isIncomplete ||= Boolean(page.gaps?.length) || Number(filter.fromTimeMs ?? 0) < Number(page.retained?.fromTimeMs ?? 0);
     if (rows.length > READINGS_MAX + 1) throw new Error(`The range has more than ${count(READINGS_MAX)} readings. Choose a shorter one, or use pervade readings export.`);
   } while (page.next);
   saveCsv(name, rows);
+  if (isIncomplete) return "The file may lack readings that are pruned, erased, rejected or not available to this node. Use pervade readings export to see which.";
 }
 
 /** Saves a proof bundle, which `pervade verify` checks offline. */
