@@ -6,7 +6,7 @@ use super::{
     description::{self, BrokerEndpoint, WillArgs},
     grant, merge,
     meter_keys::{self, MeterKey},
-    names,
+    names, omissions,
     options::{self, OptionArgs},
     plant::{self, PlantArgs},
     print_field,
@@ -106,7 +106,7 @@ pub struct AddArgs {
     /// Minimum trust level for messages that the device does not sign [default: unchanged, or gateway]
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub min_trust: Option<TrustLevel>,
-    /// Remove the values that earlier commands have added to the thing, as --description always does
+    /// Remove the values and reset the options that earlier commands have added to the thing, as --description always does
     #[arg(long)]
     pub replace: bool,
     /// Contract that may read and watch the thing; can be repeated. For a private thing, use `pervade thing grant`
@@ -180,6 +180,8 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), CliError> {
             let account = Account::open(&args.account).await?;
             print_field("account", &account.address().to_string());
             let private = Registration::prepare(&account, args, &proposal.draft()).await?;
+            let earlier = registered_description(&account, args, private.as_ref()).await?;
+            omissions::check(args, &proposal.draft(), earlier.as_deref())?;
             let gateways = gateways(&account, args).await?;
             check::probe(&account, &proposal.draft(), &gateways, &args.check).await?;
             let description = proposal.define(&account, args).await?;
@@ -206,6 +208,8 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let account = Account::open(&args.account).await?;
     print_field("account", &account.address().to_string());
     let mut private = Registration::prepare(&account, args, &draft).await?;
+    let earlier = registered_description(&account, args, private.as_ref()).await?;
+    omissions::check(args, &draft, earlier.as_deref())?;
     let gateways = gateways(&account, args).await?;
     super::quorum::check(args, &gateways)?;
     super::quorum::warn_without_time(args, &gateways);

@@ -7,7 +7,8 @@ use url::Url;
 
 const KINDS: [&str; 3] = ["properties", "actions", "events"];
 
-fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+/// Returns the members of an object, or nothing for any other value.
+pub(super) fn entries(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flat_map(Map::iter)
 }
 
@@ -17,15 +18,18 @@ pub(super) fn names(description: &Value) -> BTreeSet<String> {
 }
 
 fn names_in(affordances: &Value) -> BTreeSet<String> {
-    let names = entries(affordances).flat_map(|(name, affordance)| match is_group(affordance) {
+    entries(affordances).flat_map(|(name, affordance)| value_names(name, affordance)).collect()
+}
+
+fn value_names(name: &str, affordance: &Value) -> BTreeSet<String> {
+    match is_group(affordance) {
         true => entries(&affordance["properties"]).map(|(name, _)| name.clone()).collect(),
-        false => vec![name.clone()],
-    });
-    names.collect()
+        false => BTreeSet::from([name.to_owned()]),
+    }
 }
 
 /// Returns the topic, queue or URL of an affordance, unless it is relative like those of a controller's values.
-fn source(affordance: &Value) -> Option<(&str, &Value)> {
+pub(super) fn source(affordance: &Value) -> Option<(&str, &Value)> {
     let form = &affordance["forms"][0];
     form["href"]
         .as_str()
@@ -37,6 +41,15 @@ fn source(affordance: &Value) -> Option<(&str, &Value)> {
 pub(super) fn redirected(new: &Value, earlier: &Value) -> Vec<String> {
     let differs = |name: &str, now| earlier["properties"].get(name).is_some_and(|then| source(then) != source(now));
     entries(&new["properties"]).filter(|(name, now)| differs(name, now)).map(|(name, _)| name.clone()).collect()
+}
+
+/// Returns the property of `new` that takes over the name or the source of an earlier one, or a member of its group.
+pub(super) fn successor<'a>(new: &'a Value, name: &str, property: &Value) -> Option<&'a Value> {
+    let names = value_names(name, property);
+    entries(&new["properties"]).find_map(|(other_name, other)| {
+        let has_source = source(other).is_some() && source(other) == source(property);
+        (has_source || !names.is_disjoint(&value_names(other_name, other))).then_some(other)
+    })
 }
 
 /// Returns `new` with the affordances of `earlier` that it does not replace by name or by source.

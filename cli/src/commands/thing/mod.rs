@@ -12,6 +12,7 @@ mod history;
 mod merge;
 pub(super) mod meter_keys;
 mod meters;
+mod omissions;
 mod options;
 mod plant;
 mod presets;

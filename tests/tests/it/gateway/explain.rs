@@ -73,7 +73,7 @@ async fn long_names_each_mistake_between_a_device_and_the_chain() -> eyre::Resul
     expect("connected", "Connection refused").await?;
     add("BROKER/a --login --no-check")?;
     expect("connected", "credential").await?;
-    add("BROKER/a")?;
+    add("BROKER/a --replace")?;
     testbed.publish("A", r#"{"v":1}"#).await?;
     expect("received", "no message has arrived").await?;
     testbed.publish("a", r#"{"v":1}"#).await?;

@@ -173,3 +173,27 @@ async fn the_advised_parts_of_a_large_controller_fit_and_have_each_value_once() 
     assert!(add("--part 0/3 --dry-run").is_err() && add("--part 4/3 --dry-run").is_err());
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_repeated_command_resets_options_only_with_replace() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+
+    for (command, options) in [
+        ("thing add urn:a --mqtt BROKER/a", "--drop-repeats --login"),
+        ("thing add urn:b --http http://127.0.0.1:1/", "--interval 2.5"),
+        ("thing add urn:c --modbus 127.0.0.1:1 --register v=input:0", "--timeout 0.5"),
+        ("fleet add urn:d:{{N}} --mqtt BROKER/d/{{N}} --private", "--name-levels 2"),
+    ] {
+        let add = format!("{command} {mapping} --no-check");
+        testbed.run(&format!("{add} {options}"))?;
+        let refusal = testbed.run(&add).unwrap_err().to_string();
+        assert!(refusal.contains(&format!("is registered with `{options}`")), "{refusal}");
+
+        testbed.run(&format!("{add} {options}"))?;
+        testbed.run(&format!("{add} --replace"))?;
+        testbed.run(&add)?;
+    }
+    Ok(())
+}
