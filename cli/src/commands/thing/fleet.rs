@@ -38,7 +38,7 @@ pub struct FleetArgs {
     /// [default: unchanged, initially 0, or no limit for a private fleet]
     #[arg(long, value_name = "COUNT")]
     pub admit: Option<u32>,
-    /// Only enroll devices whose IDs start with this prefix
+    /// Only enroll devices whose IDs start with this prefix. An empty prefix allows all IDs [default: unchanged]
     #[arg(long, value_name = "PREFIX", requires = "admit")]
     pub admit_prefix: Option<String>,
     /// Store no latest values for contracts, which makes messages cheaper. Triggers and queries still get every reading.
@@ -85,8 +85,7 @@ pub fn run(command: FleetCommand) -> Result<(), CliError> {
     crate::commands::block_on(async {
         match command {
             FleetCommand::Add(mut args) => {
-                args.thing.private.quota =
-                    args.admit.map(|count| (count, args.admit_prefix.clone().unwrap_or_default()));
+                args.thing.private.quota = args.admit.map(|count| (count, args.admit_prefix.clone()));
                 args.thing.options.no_latest = args.no_latest;
                 add(&args).await
             }
@@ -100,7 +99,8 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
     check_prefix(&args.thing.id, args.admit_prefix.as_deref().unwrap_or_default())?;
     let (account, fleet) = add::describe_and_register(&args.thing).await?;
     if let Some(quota) = args.admit.filter(|_| !args.thing.private.private) {
-        let prefix = args.admit_prefix.clone().unwrap_or_default();
+        let known = account.view(THINGS_ADDRESS, &IThings::enrollmentQuotaOfCall { fleet }).await?;
+        let prefix = args.admit_prefix.clone().unwrap_or(known.prefix);
         account.send(THINGS_ADDRESS, &IThings::setEnrollmentQuotaCall { fleet, quota, prefix }).await?;
     }
     if !args.thing.private.private {

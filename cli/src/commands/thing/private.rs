@@ -56,7 +56,7 @@ pub struct PrivateArgs {
     pub redefine: bool,
     /// The values of `pervade fleet add --admit` and `--admit-prefix`.
     #[arg(skip)]
-    pub quota: Option<(u32, String)>,
+    pub quota: Option<(u32, Option<String>)>,
 }
 
 /// A private stream that has passed all checks and is about to be registered or updated.
@@ -118,6 +118,7 @@ impl Registration {
         let mut rule = known.as_ref().and_then(|known| known.definition.enrollment().ok()?);
         if let Some((count, prefix)) = args.private.quota.clone() {
             let stream = known.as_ref().map(|known| known.definition.stream()).unwrap_or_default();
+            let prefix = prefix.or_else(|| rule.as_ref().map(|rule| rule.prefix.clone())).unwrap_or_default();
             rule = Some(enrollment::admitting(rule, &enrollment::status(&account.node, stream).await?, count, prefix));
         }
         Ok(Some(Self { keys: device_keys(args, &[], known.as_ref())?, known, readers, rule }))

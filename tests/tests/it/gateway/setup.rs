@@ -197,3 +197,19 @@ async fn long_a_repeated_command_resets_options_only_with_replace() -> eyre::Res
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_repeated_command_keeps_the_prefix_of_a_fleets_quota() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+
+    for (stem, flags) in [("urn:a:", "--no-check"), ("urn:b:", "--no-check --private")] {
+        let add = format!("fleet add {stem}{{{{N}}}} --mqtt BROKER/t/{{{{N}}}} {flags}");
+        testbed.run(&format!("{add} --admit 1 --admit-prefix {stem}eu"))?;
+        let fleet = printed_id(&testbed.run(&format!("{add} --admit 2"))?, "fleet")?;
+        let expected = format!("2 more devices whose IDs start with {stem}eu");
+        wait_until("the new quota", async || Ok(testbed.run(&format!("thing show {fleet}"))?.contains(&expected)))
+            .await?;
+    }
+    Ok(())
+}
