@@ -11,6 +11,7 @@ use super::{
     plant::{self, PlantArgs},
     print_field,
     private::{PrivateArgs, Registration},
+    triggers,
     webhook::{self, WebhookArgs},
 };
 use crate::{
@@ -106,7 +107,8 @@ pub struct AddArgs {
     /// Minimum trust level for messages that the device does not sign [default: unchanged, or gateway]
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub min_trust: Option<TrustLevel>,
-    /// Remove the values and reset the options that earlier commands have added to the thing, as --description always does
+    /// Remove the values and reset the options that earlier commands have added to the thing, as --description always
+    /// does. Also accept a mapping that cuts off a trigger
     #[arg(long)]
     pub replace: bool,
     /// Contract that may read and watch the thing; can be repeated. For a private thing, use `pervade thing grant`
@@ -246,7 +248,8 @@ async fn registered_description(
     })
 }
 
-/// Adds the values of the registered description to a new one, and prints what becomes of them.
+/// Adds the values of the registered description to a new one, and prints what becomes of them. Fails if
+/// the result would cut off a trigger.
 async fn with_earlier(
     account: &Account,
     args: &AddArgs,
@@ -256,6 +259,14 @@ async fn with_earlier(
     let earlier = registered_description(account, args, private).await?.unwrap_or_default();
     let (Ok(earlier), Ok(new)) = (earlier.parse::<Value>(), new.parse::<Value>()) else { return Ok(new.to_owned()) };
     let result = if args.replace || args.description.is_some() { new.clone() } else { merge::merged(&new, &earlier) };
+    let thing = match private {
+        Some(private) => private.stream(),
+        None => find(account, &args.id).await?.map(|known| known.thing),
+    };
+    if let Some(thing) = thing {
+        Box::pin(triggers::check(&account.node, args, thing, &earlier.to_string(), &result.to_string())).await?;
+    }
+
     let missing = |all, some| Vec::from_iter(&merge::names(all) - &merge::names(some));
     for (label, names, advice) in [
         ("kept", missing(&result, &new), "; to remove them, pass --replace"),

@@ -22,6 +22,7 @@ mod rejections;
 mod replay;
 mod show;
 mod transfer;
+mod triggers;
 mod watch;
 mod webhook;
 

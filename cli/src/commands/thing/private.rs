@@ -131,6 +131,11 @@ impl Registration {
         Ok(())
     }
 
+    /// Returns the stream's on-chain ID, if an earlier command has defined the stream.
+    pub(super) fn stream(&self) -> Option<B256> {
+        self.known.as_ref().map(|known| known.definition.stream())
+    }
+
     /// Returns the description that is registered now.
     pub(super) fn description(&self) -> Option<String> {
         let registered = self.known.as_ref().filter(|known| known.on_chain.is_some() && !known.is_outdated());

@@ -49,7 +49,7 @@ use crate::{
     binary::{Field, Layout},
     error::Error,
     meter::{Meter, Work, WorkCounter},
-    model::SemanticModel,
+    model::{Property, SemanticModel},
     protobuf::Schema,
     text::LinePatterns,
 };
@@ -250,6 +250,11 @@ impl Mapping {
     /// Returns the model that the mapping targets.
     pub fn model(&self) -> &SemanticModel {
         &self.model
+    }
+
+    /// Returns the property of each rule, including the rules of nested mappings.
+    pub fn properties(&self) -> impl Iterator<Item = &Property> {
+        self.layers().flat_map(|layer| &layer.rules).filter_map(|rule| self.model.properties().get(rule.property))
     }
 
     /// Returns the signature of the event or function, for ABI mappings.

@@ -213,3 +213,40 @@ async fn long_a_repeated_command_keeps_the_prefix_of_a_fleets_quota() -> eyre::R
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_new_mapping_cuts_off_an_alarm_only_with_replace() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let first = super::explain::mapping(dir.path(), "v")?;
+    let compatible = super::explain::mapping(dir.path(), "w")?;
+    let other_model = "--mapping models/climate/json-sensor.mapping.json";
+    let other_property = super::explain::mapping(dir.path(), "x")?;
+    let file = dir.path().join("x.json");
+    let mut document: Value = std::fs::read_to_string(&file)?.parse()?;
+    document["observations"][0]["property"] = "urn:unused".into();
+    std::fs::write(&file, document.to_string())?;
+
+    for (trigger, command, watched) in [
+        (1, "thing add urn:a --mqtt BROKER/a", "urn:a"),
+        (2, "fleet add urn:b:{{N}} --mqtt BROKER/b/{{N}}", "urn:b:1"),
+        (3, "thing add urn:c --mqtt BROKER/c --private", "urn:c"),
+        (4, "fleet add urn:d:{{N}} --mqtt BROKER/d/{{N}} --private", "urn:d:{{N}}"),
+    ] {
+        let add = |flags: &str| testbed.run(&format!("{command} {flags}"));
+        add(&first)?;
+        if watched == "urn:b:1" {
+            testbed.run("fleet enroll urn:b:{{N}} 1")?;
+        }
+        testbed.run(&format!("thing alarm {watched} level --above 8"))?;
+        add(&compatible)?;
+
+        for mapping in [other_model, other_property.as_str()] {
+            let refusal = add(mapping).unwrap_err().to_string();
+            assert!(refusal.contains(&format!("would cut off trigger {trigger} ")), "{refusal}");
+        }
+        let replaced = add(&format!("{other_model} --replace"))?;
+        assert_eq!(replaced.matches("gets no more readings").count(), 1, "{replaced}");
+    }
+    Ok(())
+}
