@@ -13,6 +13,7 @@ use super::{
     private::{PrivateArgs, Registration},
     triggers,
     webhook::{self, WebhookArgs},
+    wildcards,
 };
 use crate::{
     CliError,
@@ -38,7 +39,8 @@ pub struct AddArgs {
     pub id: String,
     /// MQTT topic of the device, such as mqtt://broker/plant/cellar
     ///
-    /// The topic may have wildcards. The other schemes are mqtts, and mqtt+ws and mqtt+wss for WebSocket.
+    /// The topic may have wildcards if one of its levels is the last part of the ID, or if the mapping reads a subject.
+    /// The other schemes are mqtts, and mqtt+ws and mqtt+wss for WebSocket.
     #[arg(long, value_name = "URL", conflicts_with_all = ["amqp", "description"])]
     pub mqtt: Option<String>,
     /// AMQP queue of the device, such as amqp://broker/vhost/queue
@@ -212,6 +214,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let mut private = Registration::prepare(&account, args, &draft).await?;
     let earlier = registered_description(&account, args, private.as_ref()).await?;
     omissions::check(args, &draft, earlier.as_deref())?;
+    Box::pin(wildcards::check(&account.node, args, &draft, earlier.as_deref())).await?;
     let gateways = gateways(&account, args).await?;
     super::quorum::check(args, &gateways)?;
     super::quorum::warn_without_time(args, &gateways);

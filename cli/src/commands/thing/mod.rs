@@ -25,6 +25,7 @@ mod transfer;
 mod triggers;
 mod watch;
 mod webhook;
+mod wildcards;
 
 pub use add::AddArgs;
 pub(super) use add::register_station;

@@ -257,6 +257,14 @@ impl Mapping {
         self.layers().flat_map(|layer| &layer.rules).filter_map(|rule| self.model.properties().get(rule.property))
     }
 
+    /// Returns whether the payload identifies the subject of every observation.
+    pub fn reads_subjects(&self) -> bool {
+        let is_identified = |content: &Content| content.setting.subject.is_read() || content.mapping.reads_subjects();
+        self.format == Format::Epcis
+            || (self.rules.iter().all(|rule| rule.setting.subject.is_read())
+                && self.content.as_deref().is_none_or(is_identified))
+    }
+
     /// Returns the signature of the event or function, for ABI mappings.
     pub fn signature(&self) -> Option<&Signature> {
         self.signature.as_ref()

@@ -77,6 +77,20 @@ impl Subject {
         Operand::standalone(value, at, context).map(Self::Named)
     }
 
+    /// Returns whether the subject is an identifier in the payload. A part's name is unique only within its device.
+    pub(crate) fn is_read(&self) -> bool {
+        let is_selected = |operand: &Operand| !operand.selectors().is_empty();
+        match self {
+            Self::Default | Self::Given | Self::Part(_) => false,
+            Self::Named(operand) | Self::Eui(operand) | Self::Epc(operand) | Self::Barcode(operand) => {
+                is_selected(operand)
+            }
+            Self::Gs1 { primary, qualifiers } => {
+                qualifiers.iter().chain([primary]).any(|(_, operand)| is_selected(operand))
+            }
+        }
+    }
+
     /// Returns all subjects of an observation. `defaults` apply if the rule has no `subject`, and `given` is the
     /// caller's subject.
     ///

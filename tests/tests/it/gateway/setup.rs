@@ -250,3 +250,35 @@ async fn long_a_new_mapping_cuts_off_an_alarm_only_with_replace() -> eyre::Resul
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_wildcard_needs_a_topic_or_a_payload_that_names_the_device() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    let file = dir.path().join("v.json");
+    let mut document: Value = std::fs::read_to_string(&file)?.parse()?;
+
+    for (command, subject, is_accepted, is_pointed_out) in [
+        ("thing add urn:a --mqtt BROKER/tele/+/SENSOR", json!("given"), false, true),
+        ("thing add urn:a --mqtt BROKER/tele/# --private", json!("given"), false, true),
+        ("thing add urn:a --mqtt BROKER/tele/+", json!({"part": "$.probe"}), false, true),
+        ("thing add urn:a --mqtt BROKER/tele/+", json!("$.id"), true, false),
+        ("thing add urn:plug --mqtt BROKER/tele/plug/+", json!("given"), true, true),
+        ("fleet add urn:b:{{N}} --mqtt BROKER/+/{{N}}", json!("given"), true, true),
+        ("fleet add urn:c:{{N}} --mqtt BROKER/tele/+ --device-field $.id", json!("given"), true, false),
+    ] {
+        document["subject"] = subject;
+        std::fs::write(&file, document.to_string())?;
+        let result = testbed.run(&format!("{command} {mapping} --no-check"));
+        assert_eq!(result.is_ok(), is_accepted, "{command}: {result:?}");
+        let text = result.unwrap_or_else(|error| error.to_string());
+        assert_eq!(text.contains("count as one device"), is_pointed_out, "{command}: {text}");
+    }
+
+    // Without --mapping, the registered mapping decides.
+    testbed.run("thing add urn:a --mqtt BROKER/other/+ --no-check")?;
+    let refusal = testbed.run("thing add urn:plug --mqtt BROKER/other/+ --no-check").unwrap_err().to_string();
+    assert!(refusal.contains("count as one device"), "{refusal}");
+    Ok(())
+}
