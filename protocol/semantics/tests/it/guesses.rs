@@ -311,11 +311,13 @@ fn a_boolean_is_no_measurement() {
         json!({"compute": "v / 10"}),
         json!({"compute": "if(v > 5, 1, 2)"}),
         json!({"compute": "default(v, 1)"}),
-        json!({"value": "$.*", "aggregate": "sum"}),
+        json!({"over": "$.list", "value": "@", "aggregate": "sum"}),
     ] {
         let mapping = compile_rule(Format::Json, rule.clone());
-        assert_eq!(values(&mapping, br#"{"v":0}"#).unwrap().len(), 1, "{rule}");
-        let error = mapping.normalize(B256::ZERO, br#"{"v":false}"#, 0, &mut WorkCounter::default()).unwrap_err();
+        assert_eq!(values(&mapping, br#"{"v":0,"list":[0]}"#).unwrap().len(), 1, "{rule}");
+        let error = mapping
+            .normalize(B256::ZERO, br#"{"v":false,"list":[false]}"#, 0, &mut WorkCounter::default())
+            .unwrap_err();
         assert!(error.to_string().contains("list a boolean in"), "{rule}: {error}");
     }
 }
