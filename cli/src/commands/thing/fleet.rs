@@ -69,7 +69,7 @@ pub struct EnrollArgs {
     /// Instead, set the number of new devices that gateways may enroll on their first message. With 0, all of them wait
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["devices", "waiting", "csv", "meter_mapping"])]
     pub admit: Option<u32>,
-    /// Let gateways enroll only devices whose IDs start with this prefix
+    /// Let gateways enroll only devices whose IDs start with this prefix. An empty prefix allows all IDs [default: unchanged]
     #[arg(long, value_name = "PREFIX", requires = "admit", conflicts_with_all = ["devices", "waiting", "csv"])]
     pub admit_prefix: Option<String>,
     /// The fleet's owner.
@@ -156,10 +156,11 @@ fn check_placeholders(args: &AddArgs) -> Result<(), CliError> {
     }
 }
 
-/// Sets the number of new devices that gateways may enroll.
-async fn admit(account: &Account, known: &RegisteredThing, quota: u32, prefix: String) -> Result<(), CliError> {
+/// Sets the number of new devices that gateways may enroll. Without a prefix, the fleet keeps its own.
+async fn admit(account: &Account, known: &RegisteredThing, quota: u32, prefix: Option<String>) -> Result<(), CliError> {
     if known.private {
         let mut fleet = PrivateFleet::load(&account.node, known.thing).await?;
+        let prefix = prefix.or_else(|| fleet.rule.as_ref().map(|rule| rule.prefix.clone())).unwrap_or_default();
         check_prefix(&fleet.definition.id, &prefix)?;
         let rule = enrollment::admitting(fleet.rule.take(), &fleet.status, quota, prefix);
         enrollment::warn_of_shared_quota(&rule, &known.gateways);
@@ -167,6 +168,8 @@ async fn admit(account: &Account, known: &RegisteredThing, quota: u32, prefix: S
         fleet.show();
         return Ok(());
     }
+    let rule = account.view(THINGS_ADDRESS, &IThings::enrollmentQuotaOfCall { fleet: known.thing }).await?;
+    let prefix = prefix.unwrap_or(rule.prefix);
     check_prefix(&known.id, &prefix)?;
     account.send(THINGS_ADDRESS, &IThings::setEnrollmentQuotaCall { fleet: known.thing, quota, prefix }).await?;
     show_quota(&account.node, known.thing).await
@@ -176,7 +179,7 @@ async fn enroll(args: &EnrollArgs) -> Result<(), CliError> {
     let account = Account::open(&args.account).await?;
     let mut known = find(&account, &args.fleet).await?;
     if let Some(quota) = args.admit {
-        return admit(&account, &known, quota, args.admit_prefix.clone().unwrap_or_default()).await;
+        return admit(&account, &known, quota, args.admit_prefix.clone()).await;
     }
 
     let name = known.thing;

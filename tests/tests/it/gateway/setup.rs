@@ -210,6 +210,8 @@ async fn long_a_repeated_command_keeps_the_prefix_of_a_fleets_quota() -> eyre::R
         let expected = format!("2 more devices whose IDs start with {stem}eu");
         wait_until("the new quota", async || Ok(testbed.run(&format!("thing show {fleet}"))?.contains(&expected)))
             .await?;
+        let raised = testbed.run(&format!("fleet enroll {fleet} --admit 3"))?;
+        assert!(raised.contains(&format!("3 more devices whose IDs start with {stem}eu")), "{raised}");
     }
     Ok(())
 }
