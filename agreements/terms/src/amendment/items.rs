@@ -225,7 +225,9 @@ impl AmendmentDraft<'_> {
         if self.annex.items.len() + file.add.len() > ITEMS_MAX {
             return Err(invalid("add", format!("an agreement has at most {ITEMS_MAX} items; make another offer")));
         }
-        let Some(model) = self.annex.items.last().cloned() else { return Ok(()) };
+        // A removed item has missed all changes after its end.
+        let remaining = self.annex.items.iter().rfind(|item| item.until == 0);
+        let Some(model) = remaining.or(self.annex.items.last()).cloned() else { return Ok(()) };
         for (index, given) in file.add.iter().enumerate() {
             chain.check_time()?;
             self.add(&drafters, &model, given).map_err(|error| error.inside(&format!("add[{index}].")))?;

@@ -449,3 +449,13 @@ fn an_end_that_is_over_leaves_only_the_time_to_sign() {
         assert_eq!(deal.draft(file.clone()).unwrap().0.timing.expiry, NOW + seconds, "{file}");
     }
 }
+
+#[test]
+fn a_new_item_does_not_get_the_outdated_price_of_a_removed_one() {
+    let mut deal = Deal::new("metered", json!({}));
+    deal.amend(json!({"add": [{"device": "urn:flat-2"}]}));
+    deal.amend(json!({"from": "+5h", "remove": [1]}));
+    deal.amend(json!({"from": "+10h", "parameters": day_price("0.5")}));
+    deal.amend(json!({"from": "+20h", "add": [{"device": "urn:flat-3"}]}));
+    assert_eq!(deal.prices(2, 20), ["9.5", "0.5"]);
+}
