@@ -64,7 +64,7 @@ test("a change has only the edited parameters, so that other items keep their ow
   const withPrices = (prices) => ({ ...before, registers: [{ label: "Energy", prices }] });
   assert.equal(difference(before, structuredClone(before)), undefined);
   assert.deepEqual(difference(before, { ...before, charge: "10", unit: undefined }), { charge: "10", unit: null });
-  assert.deepEqual(difference(before, withPrices([{ from: "06:00", value: "0.34" }, { value: "0.25" }])), { registers: { 0: { prices: { 1: { value: "0.25" } } } } });
+  assert.deepEqual(difference(before, withPrices([{ from: "06:00", value: "0.34" }, { value: "0.25" }])), { registers: { 0: { prices: [{ from: "06:00", value: "0.34" }, { value: "0.25" }] } } });
   // The remaining price must not inherit the time of the removed one.
   assert.deepEqual(difference(before, withPrices([{ value: "0.21" }])), { registers: { 0: { prices: [{ from: null, value: "0.21" }] } } });
 });

@@ -7,7 +7,7 @@ use crate::{
     Carry, Input, PARTS_MAX, Period,
     money::parse_decimal,
     offer::{At, Description, Drafter, ItemTerms, OfferError, account, invalid, properties_of, resolve_source},
-    parameters::check_weekly_prices,
+    parameters::check_price_changes,
     templates,
 };
 use alloy_primitives::{B256, Bytes};
@@ -91,7 +91,7 @@ fn with_parameters(
 ) -> Result<Vec<ParameterChange>, OfferError> {
     let encode = |written: &Map<String, Value>| drafter.terms(written, sources).map(|terms| terms.parameters);
     let mut old = drafter.written(parameters_after(item, time), &item.sources)?;
-    check_weekly_prices(&old, changes)?;
+    check_price_changes(&old, changes)?;
     let mut new = patched(&old, changes).at("parameters")?;
     let mut all = vec![ParameterChange { time, parameters: encode(&new)? }];
     for change in item.parameterChanges.iter().filter(|change| change.time > time) {

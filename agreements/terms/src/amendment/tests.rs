@@ -100,7 +100,7 @@ impl Deal {
 }
 
 fn day_price(value: &str) -> Value {
-    json!({"registers": {"0": {"prices": {"0": {"value": value}}}}})
+    json!({"registers": {"0": {"prices": [{"from": "06:00", "value": value}, {"from": "22:00", "value": "0.21"}]}}})
 }
 
 fn exchange(from: &str, device: &str) -> Value {
@@ -137,10 +137,24 @@ fn a_weekly_tariff_changes_only_as_a_whole_list() {
     let offered = |value: &str| Deal::new("metered", json!({"parameters.registers.0.prices": office(value)}));
     let change = |prices: Value| json!({"parameters": {"registers": [{"prices": prices}]}});
     let mut deal = offered("0.30");
-    deal.refuses(json!({"parameters": day_price("0.36")}), "give the whole list");
+    deal.refuses(change(json!({"0": {"value": "0.36"}})), "give the whole list");
     deal.refuses(change(json!([{"value": "0.36"}, {"value": "0.10"}])), "give the whole list");
     deal.amend(change(office("0.36")));
     assert_eq!(deal.annex.items[0].parameters, offered("0.36").annex.items[0].parameters);
+}
+
+#[test]
+fn only_a_fixed_price_changes_by_its_position() {
+    let offered = |prices: Value| Deal::new("metered", json!({"parameters.registers.0.prices": prices}));
+    let change = |prices: Value| json!({"parameters": {"registers": [{"prices": prices}]}});
+    let night = json!({"from": "22:00", "value": "0.2"});
+    let daily = offered(json!([{"value": "0.2"}, {"from": "07:00", "value": "0.3"}, night]));
+    daily.refuses(change(json!({"1": {"value": "0.36"}})), "give the whole list");
+    daily.refuses(change(json!([{"value": "0.36"}, night])), "give the whole list");
+
+    let mut fixed = offered(json!([{"value": "0.3"}]));
+    fixed.amend(change(json!({"0": {"value": "0.36"}})));
+    assert_eq!(fixed.prices(0, 0), ["9.5", "0.36"]);
 }
 
 #[test]

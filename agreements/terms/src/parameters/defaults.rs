@@ -52,28 +52,29 @@ pub(super) fn abbreviate(written: &mut Value, scales: Scales<'_>, span: &RangeIn
     }
 }
 
-/// Checks that changes to `written` parameters refer to no price of a weekly tariff by its position.
+/// Checks that changes to `written` parameters refer to no price of a time-of-use tariff by its position.
 ///
-/// An agreement has one price for each day of `Mon-Fri 08:00`, so its positions are not those of the offer file.
-pub(crate) fn check_weekly_prices(
+/// The positions are not those of the offer file. An agreement sorts the prices, has one for each day of
+/// `Mon-Fri 08:00`, and merges the prices before and after midnight if they are equal.
+pub(crate) fn check_price_changes(
     written: &Map<String, Value>,
     changes: &Map<String, Value>,
 ) -> Result<(), OfferError> {
     let (Some(registers), Some(changes)) = (written.get("registers"), changes.get("registers")) else { return Ok(()) };
     for (index, register) in list(registers).iter().enumerate() {
         let old = list(&register["prices"]);
-        let is_weekly = old.len() > 1 && WEEKDAYS.into_iter().any(|day| text(&old[0]["from"]).starts_with(day));
+        let has_times = old.iter().any(|price| text(&price["from"]).contains(':'));
         let change = changes.get(index).or_else(|| changes.get(index.to_string()));
         let is_partial = |price: &Value| price.get("from").is_none() || price.get("value").is_none();
         let uses_position = match change.map(|it| &it["prices"]) {
-            Some(Value::Object(_)) => true,
+            Some(Value::Object(_)) => old.len() > 1,
             Some(Value::Array(new)) => new.len() > 1 && new.iter().take(old.len()).any(is_partial),
             _ => false,
         };
-        if is_weekly && uses_position {
+        if has_times && uses_position {
             let example = r#"[{"from": "Mon-Fri 08:00", "value": "0.36"}, {"from": "18:00", "value": "0.21"}]"#;
             let reason = format!(
-                "in a weekly tariff, a position stands for only one day; give the whole list with each `from` and \
+                "a price's position can differ from the offer file; give the whole list with each `from` and \
                  `value`, such as {example}"
             );
             return Err(reason).at(&format!("parameters.registers.{index}.prices"));
