@@ -64,10 +64,15 @@ fn rebase(old: &Value, new: &Value, later: &Value) -> Value {
         _ if later == old => new.clone(),
         (Value::Object(old), Value::Object(new), Value::Object(later)) => rebased(old, new, later).into(),
         (Value::Array(old), Value::Array(new), Value::Array(later))
-            if old.len() == new.len() && old.len() == later.len() =>
+            if is_aligned(old, new) && is_aligned(old, later) =>
         {
             old.iter().zip(new).zip(later).map(|((old, new), later)| rebase(old, new, later)).collect()
         }
         _ => later.clone(),
     }
+}
+
+/// Returns whether each position means the same in two lists. Prices with different starts do not.
+fn is_aligned(one: &[Value], other: &[Value]) -> bool {
+    one.len() == other.len() && one.iter().zip(other).all(|(a, b)| a.get("from") == b.get("from"))
 }

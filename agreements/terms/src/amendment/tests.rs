@@ -473,3 +473,13 @@ fn a_new_item_does_not_get_the_outdated_price_of_a_removed_one() {
     deal.amend(json!({"from": "+20h", "add": [{"device": "urn:flat-3"}]}));
     assert_eq!(deal.prices(2, 20), ["9.5", "0.5"]);
 }
+
+#[test]
+fn a_future_price_does_not_move_to_the_hours_of_an_earlier_tariff() {
+    let mut deal = Deal::new("metered", json!({}));
+    deal.amend(json!({"from": "+50h", "parameters": day_price("0.5")}));
+    let agreed = deal.annex.items[0].parameterChanges[0].clone();
+    let prices = json!([{"from": "01:00", "value": "0.1"}, {"from": "06:00", "value": "0.34"}]);
+    deal.amend(json!({"from": "+10h", "parameters": {"registers": [{"prices": prices}]}}));
+    assert_eq!(deal.annex.items[0].parameterChanges.last(), Some(&agreed));
+}
