@@ -7,7 +7,7 @@ use crate::{
     Carry, Input, PARTS_MAX, Period,
     money::parse_decimal,
     offer::{At, Description, Drafter, ItemTerms, OfferError, account, invalid, properties_of, resolve_source},
-    parameters::check_price_changes,
+    parameters::{TemplateKind, check_price_changes},
     templates,
 };
 use alloy_primitives::{B256, Bytes};
@@ -93,6 +93,14 @@ fn with_parameters(
     let mut old = drafter.written(parameters_after(item, time), &item.sources)?;
     check_price_changes(&old, changes)?;
     let mut new = patched(&old, changes).at("parameters")?;
+    // A limit of the mean that stayed below a new band would penalize a load within that band.
+    let has_default_mean = drafter.kind() == Some(TemplateKind::ColdChain) && old.get("meanLimit") == old.get("high");
+    if has_default_mean
+        && !changes.contains_key("meanLimit")
+        && let Some(high) = changes.get("high")
+    {
+        new.insert("meanLimit".into(), high.clone());
+    }
     let mut all = vec![ParameterChange { time, parameters: encode(&new)? }];
     for change in item.parameterChanges.iter().filter(|change| change.time > time) {
         let later = drafter.written(&change.parameters, &item.sources)?;

@@ -483,3 +483,19 @@ fn a_future_price_does_not_move_to_the_hours_of_an_earlier_tariff() {
     deal.amend(json!({"from": "+10h", "parameters": {"registers": [{"prices": prices}]}}));
     assert_eq!(deal.annex.items[0].parameterChanges.last(), Some(&agreed));
 }
+
+#[test]
+fn the_default_limit_of_the_mean_follows_the_highest_temperature() {
+    for mean in [None, Some("7")] {
+        let offered = |high: &str| {
+            let mut changes = json!({"periods": 1, "parameters.high": high});
+            if let Some(mean) = mean {
+                changes["parameters.meanLimit"] = mean.into();
+            }
+            Deal::new("cold-chain", changes)
+        };
+        let mut deal = offered("8");
+        deal.amend(json!({"parameters": {"high": "12"}}));
+        assert_eq!(deal.annex.items[0].parameters, offered("12").annex.items[0].parameters, "{mean:?}");
+    }
+}

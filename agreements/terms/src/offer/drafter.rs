@@ -4,7 +4,7 @@ use super::{
     items::{Plan, check_scales},
     properties_of, sources,
 };
-use crate::{Terms, money::Currency};
+use crate::{Terms, money::Currency, parameters::TemplateKind};
 use pervade_contracts::agreements::{Item, Source, UtcOffset};
 use pervade_rpc_types::{OfferFile, OfferItem, OfferSource};
 use pervade_semantics::Property;
@@ -95,6 +95,11 @@ impl<'a> Drafter<'a> {
     /// Returns the offsets from UTC that every item needs.
     pub fn utc_offsets(&self) -> Vec<UtcOffset> {
         calendar::utc_offsets(&self.plan.zone, &self.plan.boundaries)
+    }
+
+    /// Returns the template, or `None` for custom terms.
+    pub(crate) const fn kind(&self) -> Option<TemplateKind> {
+        self.plan.schema.kind
     }
 
     fn properties(&self, sources: &[Source]) -> Result<Vec<Property>, OfferError> {
