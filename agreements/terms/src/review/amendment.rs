@@ -9,7 +9,7 @@ use crate::{
     parameters::{Scales, Schema},
 };
 use jiff::tz::TimeZone;
-use pervade_contracts::agreements::Item;
+use pervade_contracts::agreements::{Item, Source};
 use std::collections::BTreeMap;
 
 pub(super) fn check(
@@ -20,6 +20,7 @@ pub(super) fn check(
     lump_sums(review);
     effective_time(review, replaced);
     late_end(review, replaced);
+    partial_replacements(review, replaced)?;
 
     let Proposal { offer, annex, end, .. } = review.proposal;
     let chain = review.chain;
@@ -77,6 +78,31 @@ fn keeps_parameters(schema: Option<&Schema>, old: &Item, new: &Item, time: u64) 
         Some(changed.all(|it| proposed.get(it) == agreed.get(it)))
     };
     agreed == proposed || keeps_values() == Some(true)
+}
+
+/// Objects if one source moves to a new device, while another source of the item stays on the old device.
+fn partial_replacements(review: &mut Review<'_>, replaced: Replaced<'_>) -> Result<(), OfferError> {
+    let Proposal { annex, .. } = review.proposal;
+    let device = |source: &Source| (source.thing, source.device);
+    for (index, (old, new)) in replaced.annex.items.iter().zip(&annex.items).enumerate() {
+        let device_after = |place: usize, time: u64| source_after(new, place, time).map(device);
+        for change in new.sourceChanges.iter().filter(|it| !old.sourceChanges.contains(it)) {
+            review.chain.check_time()?;
+            let previous = device_after(usize::from(change.source), change.time.saturating_sub(1));
+            if previous == Some(device(&change.next)) {
+                continue;
+            }
+            for place in (0..new.sources.len()).filter(|place| device_after(*place, change.time) == previous) {
+                let scope = if annex.items.len() > 1 { format!("Item {}: ", index + 1) } else { String::new() };
+                let message = format!(
+                    "{scope}Source {} still reads the old device. If that device is gone, replace this source too.",
+                    place + 1
+                );
+                review.findings.add("silent-source", Risk::Parties, message);
+            }
+        }
+    }
+    Ok(())
 }
 
 fn lump_sums(review: &mut Review<'_>) {

@@ -524,3 +524,16 @@ fn a_changed_price_is_named_by_its_day_and_time() {
     let found = rows(&deal.review(&deal.amend(json!({"parameters": {"registers": [{"prices": tariff("0.25")}]}}))));
     assert!(found.contains("Prices (Sat 06:00:00) / Price per unit") && !found.contains("(Mon"), "{found}");
 }
+
+#[test]
+fn a_source_that_stays_on_a_replaced_device_needs_an_override() {
+    let world = World::brief("cold-chain");
+    let deal = Deal { current: world.draft("seller").unwrap(), world, decided: 0 };
+    let moved = |source: u32| json!({"source": source, "to": {"device": "urn:example:truck-8"}});
+    let review = |replace: Value| deal.review(&deal.amend(json!({"from": "+1h", "replace": replace})));
+
+    let partial = review(json!([moved(0)]));
+    assert!(objections(&partial).contains("silent-source"));
+    assert!(messages(&partial, "silent-source").contains("Source 2 still reads the old device"));
+    assert!(!messages(&review(json!([moved(0), moved(1)])), "silent-source").contains("old device"));
+}
