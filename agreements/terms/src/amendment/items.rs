@@ -372,6 +372,7 @@ impl AmendmentDraft<'_> {
                 wanted.push(self.like(source, OfferSource { device, ..OfferSource::default() })?);
             }
         }
+        Drafter::check_item(given, &wanted)?;
         let mut sources = Vec::new();
         for (index, source) in wanted.into_iter().enumerate() {
             let source = OfferSource { device: source.device.clone().or(given.device.clone()), ..source };

@@ -1,6 +1,6 @@
 //! [`Drafter`]: drafts items, sources and parameters, for a first offer as for an amendment.
 use super::{
-    At, Chain, Device, ItemTerms, OfferError, calendar,
+    At, Chain, Device, ItemTerms, OfferError, calendar, invalid,
     items::{Plan, check_scales},
     properties_of, sources,
 };
@@ -49,6 +49,7 @@ impl<'a> Drafter<'a> {
     /// Drafts an item. It takes the sources and parameters that it does not name from the file.
     pub fn item(&self, given: &OfferItem) -> Result<DraftedItem, OfferError> {
         let named = self.plan.sources_of(given)?;
+        Self::check_item(given, &named)?;
         let mut sources = Vec::new();
         let mut devices = Vec::new();
         for (index, source) in named.iter().enumerate() {
@@ -66,6 +67,17 @@ impl<'a> Drafter<'a> {
         let name = given.name.clone().or(given.device.clone()).unwrap_or_default();
         let item = Item { name, sources, ..self.plan.item(&own) };
         Ok(DraftedItem { item, devices, readings: own.readings, margin: own.margin })
+    }
+
+    /// Checks that an item with these sources cannot be mistaken for another one.
+    pub(crate) fn check_item(given: &OfferItem, sources: &[OfferSource]) -> Result<(), OfferError> {
+        if let Some(device) = &given.device
+            && !sources.is_empty()
+            && sources.iter().all(|source| source.device.as_ref().is_some_and(|own| own != device))
+        {
+            return Err(invalid("device", format!("no source would read {device}; remove `device` from the sources")));
+        }
+        Ok(())
     }
 
     /// Resolves the source at an index of an item. If it names no property, a template chooses one.

@@ -106,3 +106,10 @@ fn encoded_parameters_return_to_the_notation_of_a_file() {
         );
     }
 }
+
+#[test]
+fn an_item_cannot_name_a_device_that_no_source_reads() {
+    let draft = |device: &str| World::brief("metered").with(json!({"items": [{"device": device}]})).draft("seller");
+    assert!(draft("urn:example:meter-1").is_ok());
+    assert!(draft("urn:example:meter-2").map(drop).unwrap_err().to_string().contains("no source would read"));
+}
