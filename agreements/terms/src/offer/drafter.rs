@@ -5,7 +5,7 @@ use super::{
     properties_of, sources,
 };
 use crate::{Terms, money::Currency, parameters::TemplateKind};
-use pervade_contracts::agreements::{Item, Source, UtcOffset};
+use pervade_contracts::agreements::{ITEMS_MAX, Item, Source, UtcOffset};
 use pervade_rpc_types::{OfferFile, OfferItem, OfferSource};
 use pervade_semantics::Property;
 use serde_json::{Map, Value};
@@ -71,6 +71,12 @@ impl<'a> Drafter<'a> {
 
     /// Checks that an item with these sources cannot be mistaken for another one.
     pub(crate) fn check_item(given: &OfferItem, sources: &[OfferSource]) -> Result<(), OfferError> {
+        if let Some(name) = &given.name
+            && name.parse::<usize>().is_ok_and(|number| number <= ITEMS_MAX)
+        {
+            let reason = format!("commands would take {name} for a position; add a word, as in \"Flat {name}\"");
+            return Err(invalid("name", reason));
+        }
         if let Some(device) = &given.device
             && !sources.is_empty()
             && sources.iter().all(|source| source.device.as_ref().is_some_and(|own| own != device))

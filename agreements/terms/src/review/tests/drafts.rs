@@ -5,6 +5,7 @@ use crate::offer::{
     calendar::{DAY, MINUTE},
     gap_bearer,
 };
+use pervade_contracts::agreements::ITEMS_MAX;
 use pervade_rpc_types::GapBearer;
 use serde_json::{Value, json};
 
@@ -112,4 +113,11 @@ fn an_item_cannot_name_a_device_that_no_source_reads() {
     let draft = |device: &str| World::brief("metered").with(json!({"items": [{"device": device}]})).draft("seller");
     assert!(draft("urn:example:meter-1").is_ok());
     assert!(draft("urn:example:meter-2").map(drop).unwrap_err().to_string().contains("no source would read"));
+}
+
+#[test]
+fn the_name_of_an_item_cannot_be_a_position() {
+    let draft = |name: String| World::brief("metered").with(json!({"items": [{"name": name}]})).draft("seller");
+    assert!(draft(ITEMS_MAX.to_string()).map(drop).unwrap_err().to_string().contains("add a word"));
+    assert!(draft((ITEMS_MAX + 1).to_string()).is_ok());
 }
