@@ -2,6 +2,7 @@
 use crate::{
     Agreements, Viewer,
     choice::Choice,
+    corrections,
     decided::History,
     details::if_known,
     error::Result,
@@ -73,6 +74,7 @@ pub fn show_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Res
         shown.amounts.by_default = currency.format(amount);
         shown.amounts.held = currency.format(0);
     }
+    shown.notes.extend(corrections::notes(engine, &agreement, period, viewer.has_private_role)?);
     Ok(AgreementBill { stage, ..shown })
 }
 

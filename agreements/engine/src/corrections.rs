@@ -62,6 +62,25 @@ pub(crate) fn check(
     Ok(())
 }
 
+/// Returns a note for each correction that has changed what a period costs, or whose amount the caller cannot see.
+pub(crate) fn notes(
+    engine: &Agreements,
+    agreement: &Agreement,
+    period: u16,
+    has_private_role: bool,
+) -> Result<Vec<String>> {
+    let corrects = |it: &&Version| it.offer.amendment.isCorrection && it.offer.amendment.period == period;
+    let mut notes = Vec::new();
+    for version in agreement.versions.iter().filter(corrects) {
+        let number = version.number;
+        let sums = if_known(agreement.lump_sums(engine, number, has_private_role))?;
+        if !sums.as_deref().is_some_and(is_nothing) {
+            notes.push(format!("Amendment {number} corrects this period. This bill does not include that correction."));
+        }
+    }
+    Ok(notes)
+}
+
 fn is_nothing(amounts: &[i128]) -> bool {
     amounts.iter().all(|amount| *amount == 0)
 }

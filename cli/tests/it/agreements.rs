@@ -273,3 +273,14 @@ async fn transactions_are_tried_at_the_time_of_a_node_that_has_skipped_ahead() {
     // The gateway may not use this address, but the request reaches it.
     market.refuses("referee", "thing read urn:example:room --within 20s", "the read failed");
 }
+
+#[tokio::test]
+async fn long_a_bill_says_that_it_has_been_corrected() {
+    let market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    market.agree();
+    assert!(!market.prints("customer", "agreement bill 1 --wait", "settled").contains("corrects"));
+    let approval = market.proposes("supplier", "agreement correct 1 --period 1 --amount -2.00");
+    market.prints("customer", &approval, "is in force");
+    market.prints("customer", "agreement bill 1", "Amendment 1 corrects this period");
+}
