@@ -284,3 +284,22 @@ async fn long_a_bill_says_that_it_has_been_corrected() {
     market.prints("customer", &approval, "is in force");
     market.prints("customer", "agreement bill 1", "Amendment 1 corrects this period");
 }
+
+#[tokio::test]
+async fn long_the_invoice_of_one_payee_says_that_there_are_others() {
+    let mut market = Market::open();
+    for name in ["old", "new"] {
+        market.meter(name, (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    }
+    let payee = mnemonic_accounts(1).unwrap()[0].address();
+    let company = json!({
+        "name": "Acme", "street": "Kai 1", "postalCode": "20457", "city": "Hamburg", "country": "DE",
+        "vatId": "DE123456789",
+    });
+    market.offer["invoice"] = json!({"vatPercent": "19", "seller": company, "buyer": company});
+    market.offer["sources"] = json!([{"property": "ActiveEnergy"}]);
+    market.offer["items"] = json!([{"device": "urn:example:old"}, {"device": "urn:example:new", "payee": payee}]);
+    market.agree();
+    market.prints("customer", "agreement bill 1 --wait", "settled");
+    market.prints("supplier", "agreement invoice 1", "payee      1 of 2");
+}

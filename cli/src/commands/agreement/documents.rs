@@ -69,7 +69,15 @@ pub struct ProveArgs {
 pub(super) async fn invoice(args: &InvoiceArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
     let mut report = Report::default();
-    for query in requests(&node, args).await? {
+    let queries = requests(&node, args).await?;
+    if args.number.is_none() {
+        let count = details(&node, args.agreement, None).await?.payees.len();
+        if count > 1 {
+            report
+                .field("payee", &format!("{} of {count}; --payee writes the invoice of another", ordinal(args.payee)));
+        }
+    }
+    for query in queries {
         let files: InvoiceFiles = request(&node, "pervade_getInvoice", &query).await?;
         let kind = if files.is_credit_note { "credit note" } else { "invoice" };
         let purpose = match (&query.number, query.version) {
