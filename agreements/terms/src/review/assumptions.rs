@@ -4,7 +4,7 @@
 use super::{
     Review, Risk,
     cases::{Cases, hourly_rate, varies},
-    meters::Meter,
+    meters::{Meter, is_reversed},
     schedule::{EVIDENCE_MIN, usual_step},
 };
 use crate::{
@@ -90,6 +90,12 @@ pub(super) fn check(
             );
             add("weak-assumption", Risk::Parties, message);
         }
+    }
+
+    if kind == TemplateKind::Metered && is_reversed(list(&raw["registers"]), sources) {
+        let message = "The customer pays for the export, and is credited for the import. Unless the supplier is the \
+                       producer, list the sources in the order of the registers.";
+        add("false-assumption", Risk::Parties, message.to_owned());
     }
 
     for (source, readings) in recent.iter().enumerate() {

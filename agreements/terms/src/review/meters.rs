@@ -5,10 +5,34 @@ use crate::{
     parameters::{int, list},
     series::Reading,
 };
+use alloy_primitives::keccak256;
+use pervade_contracts::agreements::Source;
 use serde_json::Value;
 
 /// The bundled mappings of plugs, which may save their total only now and then.
 const PLUGS: [&str; 4] = ["tasmota-energy", "shelly-switch", "zigbee2mqtt-plug", "milesight-ws523"];
+
+/// The counters of the bundled model for energy from the grid.
+const IMPORTS: [&str; 3] = [
+    "http://qudt.org/vocab/quantitykind/ActiveEnergy",
+    "urn:pervade:meter/ImportTariff1",
+    "urn:pervade:meter/ImportTariff2",
+];
+/// The counters of the bundled model for energy into the grid.
+const EXPORTS: [&str; 3] =
+    ["urn:pervade:meter/ExportedEnergy", "urn:pervade:meter/ExportTariff1", "urn:pervade:meter/ExportTariff2"];
+
+/// Returns whether an import is credited and an export is charged, as if the sources were in the wrong order.
+pub(super) fn is_reversed(registers: &[Value], sources: &[Source]) -> bool {
+    let has = |properties: [&str; 3], is_credit: bool| {
+        let ids = properties.map(keccak256);
+        registers
+            .iter()
+            .zip(sources)
+            .any(|(register, source)| register["isCredit"] == is_credit && ids.contains(&source.property))
+    };
+    has(IMPORTS, true) && has(EXPORTS, false)
+}
 
 /// A register of the template `metered`, with its source.
 pub(super) struct Meter<'a> {

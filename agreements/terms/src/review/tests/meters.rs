@@ -138,3 +138,17 @@ fn long_a_month_of_ten_second_readings_is_reviewed_without_an_override() {
     assert_eq!(objections(&review), "");
     assert!(messages(&review, "partial-review").contains("of 31d. To rehearse the whole period"), "{review:#?}");
 }
+
+#[test]
+fn an_import_and_an_export_in_the_wrong_order_need_an_override() {
+    let register =
+        |is_credit: bool| json!({"counter": {"maxPerHour": 43}, "prices": [{"value": 1}], "isCredit": is_credit});
+    for (properties, is_reversed) in
+        [(["ActiveEnergy", "ExportedEnergy"], false), (["ExportedEnergy", "ActiveEnergy"], true)]
+    {
+        let sources = properties.map(|it| json!({"device": "meter", "property": it}));
+        let changes = json!({"sources": sources, "parameters.registers": [register(false), register(true)]});
+        let review = World::brief("metered").with(changes).offered_by("seller");
+        assert_eq!(objections(&review).contains("false-assumption"), is_reversed, "{properties:?}");
+    }
+}
