@@ -357,3 +357,10 @@ fn a_document_keeps_its_recorded_bytes() {
         }
     }
 }
+
+#[test]
+fn a_rate_that_looks_like_a_fraction_needs_a_percent_sign() {
+    for (rate, is_refused) in [("0.19", true), ("0.99", true), ("1", false), ("0.5%", false)] {
+        assert_eq!(refused_field(&[("/vatPercent", json!(rate))]).is_some(), is_refused, "{rate}");
+    }
+}

@@ -37,6 +37,10 @@ impl Vat {
 
         let rate =
             rate.ok_or_else(|| InvoiceError::new(RATE, "give the rate, such as 19, or choose reverse charge"))?;
+        let has_sign = settings.vat_percent.as_deref().is_some_and(|text| text.contains('%'));
+        let fix = "write 19 for 19%, not 0.19; for a rate below one percent, add the percent sign";
+        InvoiceError::unless(has_sign || !(1..100).contains(&rate), RATE, fix)?;
+
         let issuers = [seller, buyer].map(|party| given(&party.vat_id).and_then(vat_prefix).unwrap_or(&party.country));
         let is_domestic = seller.country == buyer.country && issuers[0] == issuers[1];
         let fix = "a sale across a border is not zero rated; choose reverse charge, or give the rate that applies";
