@@ -42,6 +42,9 @@ pub fn parse_time(text: &str, zone: &TimeZone, now: u64) -> Result<u64, String> 
         now.cast_signed().saturating_add(parse_duration(text)?)
     } else if let Ok(time) = text.parse::<Timestamp>() {
         time.as_second()
+    } else if text.contains('[') {
+        // The parser of local times would ignore the zone.
+        return Err(format!("{text:?} names a time zone; leave that out, or add an offset such as +01:00"));
     } else {
         let local = text.parse::<DateTime>();
         let local = local.map_err(|_| format!("{text:?} is not a time such as 2026-10-01T08:00, now or +10m"))?;
@@ -129,6 +132,7 @@ mod tests {
         assert!(utc_offsets(&TimeZone::UTC, &[0, DAY]).is_empty());
         assert_eq!([time("-1h"), time("2026-10-25T02:00:00+01:00")], [Ok(3_600), Ok(1_792_890_000)]);
         assert!(time("2026-10-25T02:30").unwrap_err().contains("skip or repeat"));
+        assert!(time("2026-10-01T08:00[Asia/Tokyo]").unwrap_err().contains("names a time zone"));
         assert!(boundaries(10, "0s", 1, &berlin).is_err() && parse_duration("1.5s").is_err());
         assert_eq!((format_duration(576).as_str(), parse_duration("9m 36s")), ("9m 36s", Ok(576)));
     }
