@@ -188,6 +188,11 @@ async fn long_the_bill_of_one_item_says_that_there_are_others() {
     market.prints("customer", "agreement bill 1 --item 2", "item       2 of 2");
     let anchor = format!("--checkpoint {}", text(&market.run("customer", "checkpoint").stdout).trim());
     market.prints("customer", &format!("agreement prove 1 bill.json {anchor}"), "item       1 of 2");
+    market.prints(
+        "customer",
+        &format!("agreement prove 1 new.json --device urn:example:new {anchor}"),
+        "item       2 of 2",
+    );
 }
 
 #[test]

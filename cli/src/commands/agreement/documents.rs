@@ -12,7 +12,7 @@ use crate::{
 };
 use clap::Args;
 use pervade_node::checkpoint::Checkpoint;
-use pervade_rpc_types::{AgreementFilter, BillPage, InvoiceFiles, InvoiceRequest, PeriodStage};
+use pervade_rpc_types::{AgreementBill, AgreementFilter, BillPage, InvoiceFiles, InvoiceRequest, PeriodStage};
 use serde_json::Value;
 use std::{
     fs,
@@ -132,9 +132,12 @@ pub(super) fn prove(args: &ProveArgs) -> Result<(), CliError> {
         let mut query = args.choice.query(&node, args.agreement).await?;
         query.checkpoint = args.checkpoint.map(|checkpoint| checkpoint.number);
         let proof: Value = request(&node, "pervade_getAgreementProof", &query).await?;
-        if query.item.is_none() && query.device.is_none() {
+        // After a move, two items have the same device.
+        if query.item.is_none() {
             let index = proof["bill"]["index"].as_u64().unwrap_or_default() as u32;
-            report.item(index, details(&node, args.agreement, None).await?.items, "--item proves another");
+            // A customer's key may get its bill, but not the agreement.
+            let bill: AgreementBill = request(&node, "pervade_getAgreementBill", &query).await?;
+            report.item(index, bill.items, "--item proves another");
         }
         Ok::<_, CliError>(proof)
     })??;
