@@ -308,3 +308,19 @@ async fn long_the_invoice_of_one_payee_says_that_there_are_others() {
     market.prints("customer", "agreement bill 1 --wait", "settled");
     market.prints("supplier", "agreement invoice 1", "payee      1 of 2");
 }
+
+#[tokio::test]
+async fn long_the_list_of_all_bills_has_the_time_of_all_items() {
+    let mut market = Market::open();
+    for name in ["old", "new"] {
+        market.meter(name, (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    }
+    market.offer["period"] = json!("48h");
+    market.offer["sources"] = json!([{"property": "ActiveEnergy"}]);
+    market.offer["items"] = json!([{"device": "urn:example:old"}, {"device": "urn:example:new"}]);
+    market.agree();
+    let before = market.prints("customer", "agreement bill 1 --all", "period");
+    let approval = market.proposes("supplier", "agreement amend 1 --remove 1 --from -20h");
+    market.prints("customer", &approval, "is in force");
+    market.prints("customer", "agreement bill 1 --all", before.lines().next().unwrap());
+}

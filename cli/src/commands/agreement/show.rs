@@ -208,15 +208,19 @@ pub(super) async fn bill(args: &BillArgs) -> Result<(), CliError> {
     let mut report = Report::default();
     if args.all {
         let mut rows = vec![["item", "due", "held", "first source"].map(String::from)];
+        // The first item may be billed for only a part of the period.
+        let mut whole = first.clone();
         for item in 0..first.items {
             query.period = Some(first.period);
             query.item = Some(item);
             let bill: AgreementBill = request(&node, "pervade_getAgreementBill", &query).await?;
+            whole.start = whole.start.min(bill.start);
+            whole.end = whole.end.max(bill.end);
             let [due, held] = [&bill.amounts.due, &bill.amounts.held].map(|amount| money(Some(amount), &bill.currency));
             let source = bill.series.into_iter().next().unwrap_or_default().label;
             rows.push([ordinal(item).to_string(), due, held, source]);
         }
-        report.period(&first).table([Right, Right, Right, Left], rows);
+        report.period(&whole).table([Right, Right, Right, Left], rows);
     } else {
         report.item(first.item, first.items, "--item shows another, and --all lists them").bill(&first);
     }
