@@ -1,5 +1,5 @@
 //! `pervade thing alarm`: deploys and arms `contracts/examples/Alarm.sol`, without a Solidity compiler.
-use super::{Operation, enrollment::PrivateFleet, grant, names, print_field};
+use super::{Operation, definitions, enrollment::PrivateFleet, grant, names, print_field};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
@@ -13,6 +13,7 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_private_store::Definition;
 use pervade_rpc_types::{PrivateDefinition, RegisteredThing};
+use pervade_semantics::{Property, ValueKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -62,6 +63,17 @@ struct NumericProperty {
     iri: String,
     unit: String,
     model: B256,
+    limit_max: Option<I256>,
+}
+
+/// Returns the highest whole limit that a valid value can exceed, or `None` if the computation overflows.
+fn limit_max(property: &Property) -> Option<I256> {
+    let scale = I256::try_from(10_i128.checked_pow(u32::from(property.exponent.unsigned_abs()))?).ok()?;
+    if property.exponent < 0 {
+        property.maximum.checked_sub(I256::ONE)?.checked_div_euclid(scale)
+    } else {
+        property.maximum.checked_mul(scale)?.checked_sub(I256::ONE)
+    }
 }
 
 /// Deploys the contract, lets it watch the thing, and creates its trigger.
@@ -77,6 +89,13 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), CliError> {
     };
     let properties = numeric_properties(&account, thing, &registered).await?;
     let property = select(&properties, &args.property)?;
+    if let Some(limit_max) = property.limit_max.filter(|limit_max| args.above > *limit_max) {
+        let reason = format!(
+            "the model rejects all values above {}, so the alarm would never fire; use at most {limit_max} {}",
+            args.above, property.unit
+        );
+        return Err(CliError::Setting { setting: "above", reason });
+    }
     let artifact: Artifact = serde_json::from_str(include_str!("../../../../contracts/examples/Alarm.json"))
         .map_err(|error| CliError::Call { reason: format!("the bundled Alarm.json is invalid: {error}") })?;
 
@@ -128,7 +147,7 @@ async fn tag(account: &Account, fleet: B256, registered: &RegisteredThing, id: &
     Ok(tag)
 }
 
-/// Returns the numeric properties of the models that a thing's mappings use. There is at least one.
+/// Returns the numeric properties that a thing's mappings report. There is at least one.
 async fn numeric_properties(
     account: &Account,
     thing: B256,
@@ -149,10 +168,14 @@ async fn numeric_properties(
     let mut found = BTreeSet::new();
     for id in used {
         let model = account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?.model;
-        for property in account.view(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await?.properties {
-            if matches!(property.kind, ISemantics::ValueKind::Number | ISemantics::ValueKind::Counter) {
-                found.insert(NumericProperty { iri: property.iri, unit: property.unit, model });
-            }
+        let mapping = definitions::fetch(&account.node, id).await?;
+        for property in mapping.properties().filter(|property| property.kind == ValueKind::Number) {
+            found.insert(NumericProperty {
+                iri: property.iri.clone(),
+                unit: property.unit.clone(),
+                model,
+                limit_max: limit_max(property),
+            });
         }
     }
     if found.is_empty() {
@@ -220,7 +243,8 @@ mod tests {
 
     #[test]
     fn name_must_select_exactly_one_property() {
-        let property = |iri: &str| NumericProperty { iri: iri.into(), unit: String::new(), model: B256::ZERO };
+        let property =
+            |iri: &str| NumericProperty { iri: iri.into(), unit: String::new(), model: B256::ZERO, limit_max: None };
         let properties = BTreeSet::from(["http://a/Temperature", "http://a#Level", "urn:b:level"].map(property));
         assert_eq!(select(&properties, "temperature").unwrap().iri, "http://a/Temperature");
         assert_eq!(select(&properties, "urn:b:level").unwrap().iri, "urn:b:level");

@@ -284,3 +284,23 @@ async fn long_a_wildcard_needs_a_topic_or_a_payload_that_names_the_device() -> e
     assert!(refusal.contains("count as one device"), "{refusal}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_an_alarm_that_can_never_fire_is_refused() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    testbed.run(&format!("thing add urn:a --mqtt BROKER/a {mapping}"))?;
+    testbed.run("thing add urn:b --mqtt BROKER/b --mapping models/climate/json-sensor.mapping.json")?;
+
+    let refusal = testbed.run("thing alarm urn:a unused --above 8").unwrap_err().to_string();
+    assert!(refusal.contains("numeric properties are urn:level"), "{refusal}");
+
+    // Both properties have the maximum 100. Their exponents are 0 and -2.
+    for watched in ["urn:a level", "urn:b RelativeHumidity"] {
+        let refusal = testbed.run(&format!("thing alarm {watched} --above 100")).unwrap_err().to_string();
+        assert!(refusal.contains("use at most 99"), "{refusal}");
+        testbed.run(&format!("thing alarm {watched} --above 99"))?;
+    }
+    Ok(())
+}
