@@ -154,15 +154,24 @@ async fn numeric_properties(
     registered: &RegisteredThing,
 ) -> Result<BTreeSet<NumericProperty>, CliError> {
     let mut used = mappings(&registered.description);
-    if registered.private {
-        // The description is next to the stream's secret, which travels only if there are no readings yet.
+    let stream = registered.fleet.unwrap_or(thing);
+    // A private description is next to the stream's secret, which must not travel over plain HTTP.
+    if registered.private && account.node.is_confidential() {
+        used = mappings(&private_description(account, stream).await?);
+    }
+    if registered.private && used.is_empty() {
         let filter = if registered.private_fleet { "fleet" } else { "source" };
         let query = json!([{ filter: thing, "private": true, "order": "newestFirst" }]);
         let page: Value = account.node.call("pervade_getObservations", query).await?;
         let found = page["observations"].as_array().into_iter().flatten();
         used.extend(found.filter_map(|it| it["mappingId"].as_str()?.parse::<B256>().ok()));
         if used.is_empty() {
-            used = mappings(&private_description(account, registered.fleet.unwrap_or(thing)).await?);
+            used = mappings(&private_description(account, stream).await?);
+        } else {
+            print_field(
+                "warning",
+                "the alarm uses the model of past readings, and never fires if that model has been replaced",
+            );
         }
     }
     let mut found = BTreeSet::new();

@@ -304,3 +304,19 @@ async fn long_an_alarm_that_can_never_fire_is_refused() -> eyre::Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_private_alarm_uses_the_current_mapping() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = "thing add urn:a --mqtt BROKER/a --private";
+    let added = testbed.run(&format!("{add} {}", super::explain::mapping(dir.path(), "v")?))?;
+    testbed.publish("a", r#"{"v":1}"#).await?;
+    values(&testbed, &added, 1).await?;
+
+    testbed.run(&format!("{add} --mapping models/climate/json-sensor.mapping.json"))?;
+    let refusal = testbed.run("thing alarm urn:a level --above 8").unwrap_err().to_string();
+    assert!(refusal.contains("level is unknown"), "{refusal}");
+    testbed.run("thing alarm urn:a temperature --above 8")?;
+    Ok(())
+}
