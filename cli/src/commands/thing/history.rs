@@ -15,7 +15,7 @@ use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart, ObservationPage}
 use pervade_semantics::write_rfc3339;
 use serde_json::json;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Write as _},
     num::NonZeroU64,
     time::Duration,
@@ -23,6 +23,8 @@ use std::{
 
 /// The timeout for one page.
 pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of readings that are searched for subjects that a summary mixes.
+const SAMPLED_READINGS_MAX: u64 = 256;
 
 /// Arguments of `pervade thing latest`.
 #[derive(Debug, Args)]
@@ -87,7 +89,7 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), CliError> {
             client.aggregates(&filter, interval_ms, duplicates).await.map_err(|error| failed(&node, &error))?;
         print(aggregates.iter().map(aggregate_line));
         warn_if_empty(aggregates.len());
-        return warn_of_gaps(&node, &filter).await;
+        return warn_of_hidden_details(&node, &filter).await;
     }
     let is_fleet = !filter.fleet.is_empty();
     let order = if is_fleet { HistoryOrder::Chain } else { HistoryOrder::Time };
@@ -120,12 +122,25 @@ fn warn_if_empty(count: usize) {
     }
 }
 
-/// Prints the periods for which the node cannot serve a private stream's readings, which a summary would hide.
-async fn warn_of_gaps(node: &Remote, filter: &HistoryFilter) -> Result<(), CliError> {
+/// Prints the periods for which the node cannot serve a private stream's readings, and warns if a device has
+/// several subjects for one property. A summary would hide both.
+async fn warn_of_hidden_details(node: &Remote, filter: &HistoryFilter) -> Result<(), CliError> {
     let mut query = json!(filter);
-    query["limit"] = json!(U64::from(1));
+    query["limit"] = json!(U64::from(SAMPLED_READINGS_MAX));
     let page: ObservationPage = node.call_within("pervade_getObservations", json!([query]), PAGE_TIMEOUT).await?;
     page.gaps.iter().flatten().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
+
+    let mut subjects = BTreeMap::new();
+    let is_mixed = page.observations.iter().any(|entry| {
+        let subject = entry.observation.subject;
+        *subjects.entry((entry.source, entry.observation.property)).or_insert(subject) != subject
+    });
+    if is_mixed {
+        eprintln!(
+            "warning: these figures mix several subjects of one device, such as its housing and its probe; omit \
+             --interval to see the subject of each reading"
+        );
+    }
     Ok(())
 }
 

@@ -320,3 +320,23 @@ async fn long_a_private_alarm_uses_the_current_mapping() -> eyre::Result<()> {
     testbed.run("thing alarm urn:a temperature --above 8")?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_summary_warns_if_it_mixes_the_sensors_of_a_device() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    let file = dir.path().join("v.json");
+    let mut document: Value = std::fs::read_to_string(&file)?.parse()?;
+    document["subject"] = json!({"part": "$.probe"});
+    std::fs::write(&file, document.to_string())?;
+    let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/a {mapping}"))?;
+
+    for (count, probe, is_mixed) in [(1, "inner", false), (2, "inner", false), (3, "outer", true)] {
+        testbed.publish("a", json!({"v": count, "probe": probe}).to_string()).await?;
+        values(&testbed, &added, count).await?;
+        let warnings = String::from_utf8(testbed.command("thing history urn:a --interval 1h")?.output()?.stderr)?;
+        assert_eq!(warnings.contains("mix several subjects"), is_mixed, "{warnings}");
+    }
+    Ok(())
+}
