@@ -4,7 +4,7 @@ use super::{
     check::{self, CheckArgs},
     definitions::define,
     description::{self, BrokerEndpoint, WillArgs},
-    grant, merge,
+    exposure, grant, merge,
     meter_keys::{self, MeterKey},
     names, omissions,
     options::{self, OptionArgs},
@@ -215,6 +215,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let earlier = registered_description(&account, args, private.as_ref()).await?;
     omissions::check(args, &draft, earlier.as_deref())?;
     Box::pin(wildcards::check(&account.node, args, &draft, earlier.as_deref())).await?;
+    Box::pin(exposure::check(&account, args, &draft, earlier.as_deref())).await?;
     let gateways = gateways(&account, args).await?;
     super::quorum::check(args, &gateways)?;
     super::quorum::warn_without_time(args, &gateways);

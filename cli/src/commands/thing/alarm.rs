@@ -194,7 +194,7 @@ async fn numeric_properties(
 }
 
 /// Returns the description in a private stream's definition.
-async fn private_description(account: &Account, stream: B256) -> Result<String, CliError> {
+pub(super) async fn private_description(account: &Account, stream: B256) -> Result<String, CliError> {
     if !account.node.is_confidential() {
         let reason = "plain HTTP to another host would expose the stream's secret; use https:// or a local tunnel";
         return Err(CliError::Setting { setting: "rpc", reason: reason.into() });

@@ -6,6 +6,7 @@ mod command;
 pub(super) mod description;
 mod device_list;
 mod enrollment;
+mod exposure;
 pub mod fleet;
 mod handover;
 mod history;

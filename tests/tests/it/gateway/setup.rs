@@ -340,3 +340,19 @@ async fn long_a_summary_warns_if_it_mixes_the_sensors_of_a_device() -> eyre::Res
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_public_thing_does_not_silently_share_a_private_topic() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    testbed.run("thing add urn:a --mqtt BROKER/t/1")?;
+    let added = testbed.run("fleet add urn:b:{{N}} --mqtt BROKER/t/{{N}} --private")?;
+    assert!(added.contains("can still read the messages of t/1"), "{added}");
+
+    for command in ["thing add urn:c --mqtt BROKER/t/2", "fleet add urn:b:{{ID}} --mqtt BROKER/t/{{ID}}"] {
+        let refusal = testbed.run(command).unwrap_err().to_string();
+        assert!(refusal.contains("receives from t/{{N}}"), "{refusal}");
+    }
+    testbed.run("thing add urn:c --mqtt BROKER/other/2")?;
+    Ok(())
+}
