@@ -12,7 +12,7 @@ use pervade_bindings::{
 };
 use pervade_contracts::fleet;
 use pervade_node::gateway::bindings;
-use pervade_rpc_types::{GatewayStatus, HoldReason};
+use pervade_rpc_types::{GatewayContact, GatewayStatus, HoldReason};
 use serde_json::json;
 use std::{
     collections::BTreeSet,
@@ -178,6 +178,8 @@ pub(super) async fn confirm(
         return Ok(());
     }
 
+    warn_of_separate_gateways(account, gateways).await?;
+
     let owner = account.address();
     let started = Instant::now();
     let head: u64 = account.node.call::<U64>("eth_blockNumber", json!([])).await?.to();
@@ -208,6 +210,23 @@ pub(super) async fn confirm(
             }
         }
         break;
+    }
+    Ok(())
+}
+
+/// Says that the subscriptions of separate gateways are unconfirmed. A broker queues nothing before the first one.
+async fn warn_of_separate_gateways(account: &Account, gateways: &[Address]) -> Result<(), CliError> {
+    let confirmed = embedded(account, gateways).await?.map(|status| status.account);
+    // Not every client may list the gateways.
+    let contacts: Option<Vec<GatewayContact>> = account.node.call("pervade_getGateways", json!([])).await.ok();
+    for gateway in gateways.iter().filter(|gateway| Some(**gateway) != confirmed) {
+        let is_connected = |contact: &GatewayContact| contact.connected && contact.status.account == *gateway;
+        let (label, state) = match &contacts {
+            Some(contacts) if !contacts.iter().any(is_connected) => ("warning", "is not connected to this node"),
+            _ => ("note", "may not have subscribed yet"),
+        };
+        let effect = "It misses the messages of a new source until it subscribes; check `pervade gateway list`";
+        print_field(label, &format!("the gateway {gateway} {state}. {effect}"));
     }
     Ok(())
 }

@@ -356,3 +356,15 @@ async fn long_a_public_thing_does_not_silently_share_a_private_topic() -> eyre::
     testbed.run("thing add urn:c --mqtt BROKER/other/2")?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_adding_a_thing_warns_of_an_absent_gateway() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let absent = alloy_primitives::Address::repeat_byte(7);
+
+    let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/a --gateway {absent}"))?;
+    assert!(added.contains(&format!("{absent} is not connected")), "{added}");
+    assert!(!testbed.run("thing add urn:b --mqtt BROKER/b")?.contains("until it subscribes"));
+    Ok(())
+}
