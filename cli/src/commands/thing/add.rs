@@ -292,6 +292,12 @@ async fn with_earlier(
                        you undo this change, or its messages are published again, even erased ones";
         print_field("warning", warning);
     }
+    if !sources.is_subset(&merge::broker_sources(&result)) {
+        print_field(
+            "warning",
+            "messages that still wait at the broker for the old topic or property are not published",
+        );
+    }
     Ok(result.to_string())
 }
 

@@ -52,6 +52,12 @@ pub(super) fn check(args: &AddArgs, draft: &str, earlier: Option<&str>) -> Resul
             Some(new) => *flag == "interval" && args.plant.interval.is_none() && *new != *value,
             None => true,
         });
+        // A new name abandons the broker's queue, and breaks the contracts that read the property.
+        let is_renamed = draft["properties"].get(name).is_none();
+        let is_controller = args.plant.modbus.is_some() || args.plant.opcua.is_some();
+        if is_renamed && !is_controller && args.properties.is_empty() && *successor == draft["properties"]["state"] {
+            omitted.insert("property", Value::from(name.as_str()));
+        }
         if !omitted.is_empty() {
             let omitted: Vec<_> = omitted.iter().map(|(flag, value)| argument(flag, value)).collect();
             let reason = format!(

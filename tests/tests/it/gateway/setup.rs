@@ -368,3 +368,16 @@ async fn long_adding_a_thing_warns_of_an_absent_gateway() -> eyre::Result<()> {
     assert!(!testbed.run("thing add urn:b --mqtt BROKER/b")?.contains("until it subscribes"));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_repeated_command_renames_a_property_only_on_request() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = "thing add urn:a --mqtt BROKER/a --no-check";
+    testbed.run(&format!("{add} --property level"))?;
+
+    let refusal = testbed.run(add).unwrap_err().to_string();
+    assert!(refusal.contains("is registered with `--property 'level'`"), "{refusal}");
+    assert!(testbed.run(&format!("{add} --property state"))?.contains("still wait at the broker"));
+    Ok(())
+}
