@@ -1,5 +1,5 @@
 //! `pervade private erase` and `pervade private retention`.
-use super::{access::StreamAccess, confirm, format_time, now, print_field};
+use super::{access::StreamAccess, confirm, format_time, node_status, now, print_field};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
@@ -91,6 +91,12 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     let warning = "a broker may hold copies for an earlier topic or gateway of the stream, which are published if it \
                    returns there; delete those sessions or queues at the broker";
     print_field("warning", warning);
+    for other in node_status(&account.node).await?.streams {
+        if other.stream != stream.identifier && other.id.as_ref() == Some(&args.stream) {
+            let advice = format!("to erase them too, repeat this command for {}", other.stream);
+            print_field("keeps", &format!("the readings of a retired stream with the same ID; {advice}"));
+        }
+    }
     if args.device.is_some() && names::id_of(&account.node, call.device).await?.is_none() {
         print_field(
             "warning",

@@ -220,6 +220,7 @@ pub fn run(command: ThingCommand) -> Result<(), CliError> {
                 private::check_no_backlog(&account.node, thing).await?;
                 account.send(THINGS_ADDRESS, &IThings::retireCall { thing }).await?;
                 print_field("retired", &format!("{thing}  {}", args.thing));
+                print_field("note", "its alarms and other triggers stop; if you add the ID again, create new ones");
                 Ok(())
             }
         }

@@ -115,6 +115,12 @@ impl Registration {
         }
         let known = find(account, &args.id).await?;
         check_definitions(account, args, known.as_ref(), &status).await?;
+        if known.is_none() {
+            for other in status.streams.iter().filter(|other| other.id.as_ref() == Some(&args.id)) {
+                let effect = "its readings, readers, triggers and retention period do not carry over";
+                print_field("warning", &format!("the earlier stream {} has the same ID, but {effect}", other.stream));
+            }
+        }
         let mut rule = known.as_ref().and_then(|known| known.definition.enrollment().ok()?);
         if let Some((count, prefix)) = args.private.quota.clone() {
             let stream = known.as_ref().map(|known| known.definition.stream()).unwrap_or_default();

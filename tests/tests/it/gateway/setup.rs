@@ -381,3 +381,25 @@ async fn long_a_repeated_command_renames_a_property_only_on_request() -> eyre::R
     assert!(testbed.run(&format!("{add} --property state"))?.contains("still wait at the broker"));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_reused_id_points_to_the_retired_stream() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = "thing add urn:a --mqtt BROKER/a --private";
+    let is_listed = async |stream: &str| -> eyre::Result<bool> {
+        let status = testbed.node.rpc.call("pervade_privateStatus", json!([])).await?;
+        Ok(status["streams"].as_array().into_iter().flatten().any(|it| it["stream"] == stream && it["id"] == "urn:a"))
+    };
+    let retired = printed_id(&testbed.run(add)?, "thing")?.to_string();
+    wait_until("the first stream", async || is_listed(&retired).await).await?;
+    assert!(testbed.run("thing remove urn:a")?.contains("triggers stop"));
+
+    let added = testbed.run(add)?;
+    assert!(added.contains(&format!("the earlier stream {retired}")), "{added}");
+    let current = printed_id(&added, "thing")?.to_string();
+    wait_until("the second stream", async || is_listed(&current).await).await?;
+    let erased = testbed.run("private erase urn:a --yes")?;
+    assert!(erased.contains(&format!("repeat this command for {retired}")), "{erased}");
+    Ok(())
+}
