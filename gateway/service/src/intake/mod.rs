@@ -124,6 +124,8 @@ pub(super) struct Intake {
     latest: LatestValues,
     gaps: Gaps,
     repeats: Repeats,
+    /// The arrival time of the last message before this intake opened, or 0. `repeats` lacks the messages until then.
+    forgotten_until_ms: u64,
     /// The highest counter of each meter that has sent an encrypted telegram.
     counters: BTreeMap<u64, TelegramCounter>,
     /// The acknowledgments that wait for the chain, once there has been one.
@@ -163,6 +165,7 @@ impl Intake {
             latest,
             gaps,
             repeats: Repeats::new(),
+            forgotten_until_ms: state.arrived_at_ms,
             counters: counters.into_iter().map(|counter| (counter.meter, counter)).collect(),
             withheld: None,
             has_stale_backlog,
@@ -347,6 +350,16 @@ impl Intake {
         }
         let counter = counter.filter(|_| !is_old);
         self.counters.extend(counter.map(|counter| (counter.meter, counter)));
+
+        // A measurement from before a restart may repeat a forgotten message. A quorum's other gateways remember it.
+        if verdict == DeliveryStatus::New
+            && self.feed.drops_repeats
+            && !is_quorum
+            && self.forgotten_until_ms != 0
+            && own_time_ms(&self.feed, &message.body, arrived_ms).is_some_and(|ms| ms <= self.forgotten_until_ms)
+        {
+            verdict = DeliveryStatus::Uncertain;
+        }
 
         if self.to.journal.is_full(self.feed.tenant) {
             self.gaps.on_interruption(now_ms);

@@ -86,6 +86,22 @@ async fn drops_a_repeated_measurement_only_if_it_has_its_own_time() {
 }
 
 #[tokio::test]
+async fn marks_a_measurement_that_may_repeat_one_from_before_a_restart() {
+    let journal = Journal::in_memory();
+    let mut window = AckWindow::new();
+    let rule = serde_json::json!({"value": "$.v", "time": {"path": "$.t", "format": "unix-ms"}});
+    let feed = Arc::new(Feed { drops_repeats: true, ..dead_letters::feed(rule) });
+    let old_ms = journal.now_ms() - 60_000;
+    for time_ms in [old_ms, old_ms, journal.now_ms() + 25_000] {
+        let mut intake = Intake::open(feed.clone(), Destinations::new(journal.clone(), StatusBoard::default())).await;
+        intake.receive(window.put(format!(r#"{{"t":{time_ms},"v":1}}"#).into(), None)).await;
+        assert!(window.settled().await.accepted);
+    }
+    let marks: Vec<_> = journal.all().await.iter().map(|entry| entry.is_possible_duplicate).collect();
+    assert_eq!(marks, [false, true, false]);
+}
+
+#[tokio::test]
 async fn stream_without_a_message_resumes_at_its_first_connection() {
     let journal = Journal::in_memory();
     let first = journal.now_ms();
