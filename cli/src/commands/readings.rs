@@ -202,7 +202,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
         to_time_ms: args.period.to.map(U64::from),
         ..named
     };
-    if filter.private {
+    if filter.private || has_private_stream(&args.period, &filter.source).await {
         warn_of_gaps(&args.period, &filter).await?;
     }
 
@@ -332,6 +332,18 @@ async fn has_no_readings(
         }
     }
     Ok(true)
+}
+
+/// Returns whether a source is a private stream. The identifier of a retired one does not make a filter private.
+async fn has_private_stream(period: &PeriodArgs, sources: &[B256]) -> bool {
+    let remote = Remote::new(&period.remote.rpc);
+    for source in sources {
+        // Not every client may call contracts.
+        if matches!(super::private::stream_on_chain(&remote, *source).await, Ok(Some(_))) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Prints the periods for which the node cannot serve the private things of an export.

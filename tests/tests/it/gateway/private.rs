@@ -233,6 +233,9 @@ async fn long_export_of_all_private_streams_warns_of_erased_readings() -> eyre::
     testbed.run(&format!("private erase {fleet} --yes"))?;
     wait_until("the warning", async || Ok(warnings("--private")?.contains("are erased"))).await?;
     assert!(!warnings("--private --from 2100-01-01")?.contains("are erased"));
+
+    testbed.run(&format!("thing remove {fleet}"))?;
+    assert!(warnings(&format!("--thing {fleet}"))?.contains("are erased"));
     Ok(())
 }
 
