@@ -45,17 +45,24 @@ pub(super) async fn check(
 ) -> Result<(), CliError> {
     let earlier = mappings(earlier);
     let new = mappings(new);
-    if earlier.is_subset(&new) {
+    if earlier == new {
         return Ok(());
     }
     let removed = outputs(node, &earlier - &new).await?;
+    let added = outputs(node, &new - &earlier).await?;
     let remaining = outputs(node, new).await?;
 
     let mut losses = Vec::new();
     for (id, state) in candidates(node, thing).await? {
         let trigger = &state.trigger;
-        let Some(lost) = removed.iter().find(|output| output.feeds(trigger)) else { continue };
         let is_fed = remaining.iter().any(|output| output.feeds(trigger));
+        let is_bypassed = added.iter().any(|output| output.property.id == trigger.property && !output.feeds(trigger));
+        if is_fed && is_bypassed && state.status != TriggerStatus::Ended && watches(node, trigger, thing).await? {
+            let reason = "because it names another model or mapping";
+            print_field("warning", &format!("trigger {id} ignores the readings of the new mapping, {reason}"));
+        }
+
+        let Some(lost) = removed.iter().find(|output| output.feeds(trigger)) else { continue };
         let is_safe =
             state.status == TriggerStatus::Ended || !needs_mapping(trigger) || (is_fed && trigger.subject.is_zero());
         if is_safe || !watches(node, trigger, thing).await? {

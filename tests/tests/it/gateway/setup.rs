@@ -403,3 +403,18 @@ async fn long_a_reused_id_points_to_the_retired_stream() -> eyre::Result<()> {
     assert!(erased.contains(&format!("repeat this command for {retired}")), "{erased}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_second_source_warns_if_an_alarm_ignores_its_model() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let climate = "--mapping models/climate/json-sensor.mapping.json";
+    testbed.run(&format!("thing add urn:a --mqtt BROKER/a {climate}"))?;
+    testbed.run("thing alarm urn:a temperature --above 8")?;
+
+    for (mapping, is_ignored) in [(climate, false), ("--mapping models/cold-chain/json-tracker.mapping.json", true)] {
+        let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/b --property b {mapping}"))?;
+        assert_eq!(added.contains("trigger 1 ignores"), is_ignored, "{added}");
+    }
+    Ok(())
+}
