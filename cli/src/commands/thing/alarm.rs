@@ -13,7 +13,7 @@ use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_private_store::Definition;
 use pervade_rpc_types::{PrivateDefinition, RegisteredThing};
-use pervade_semantics::{Property, ValueKind};
+use pervade_semantics::ValueKind;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -47,7 +47,9 @@ pub struct AlarmArgs {
 }
 
 fn limit(text: &str) -> Result<I256, &'static str> {
-    I256::from_dec_str(text).map_err(|_| "use a whole number without a unit, such as 30 or -18")
+    // The parser reads a text without digits as zero.
+    let number = I256::from_dec_str(text).ok().filter(|_| text.bytes().any(|byte| byte.is_ascii_digit()));
+    number.ok_or("use a whole number without a unit, such as 30 or -18")
 }
 
 /// The compiled contract, which `make contracts` generates.
@@ -58,21 +60,34 @@ struct Artifact {
 }
 
 /// A numeric property of one of a thing's models.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct NumericProperty {
     iri: String,
     unit: String,
     model: B256,
-    limit_max: Option<I256>,
+    /// The model's range, in units of `10^exponent`.
+    minimum: I256,
+    maximum: I256,
+    exponent: i8,
 }
 
-/// Returns the highest whole limit that a valid value can exceed, or `None` if the computation overflows.
-fn limit_max(property: &Property) -> Option<I256> {
-    let scale = I256::try_from(10_i128.checked_pow(u32::from(property.exponent.unsigned_abs()))?).ok()?;
-    if property.exponent < 0 {
-        property.maximum.checked_sub(I256::ONE)?.checked_div_euclid(scale)
-    } else {
-        property.maximum.checked_mul(scale)?.checked_sub(I256::ONE)
+impl NumericProperty {
+    /// Checks that the model's range lets an alarm with this limit both fire and reset.
+    fn check_limit(&self, limit: I256) -> Result<(), CliError> {
+        let number = |digits: I256, exponent: i8| format!("{digits}e{exponent}").parse().unwrap_or(f64::NAN);
+        let minimum: f64 = number(self.minimum, self.exponent);
+        let maximum = number(self.maximum, self.exponent);
+        let reason = if number(limit, 0) >= maximum {
+            format!("the alarm would never fire, because the model's maximum is {maximum}; use a lower limit")
+        } else if number(limit, 0) - 1.0 < minimum {
+            format!(
+                "the alarm would fire only once, because it resets one unit below {limit}, and the model's minimum is \
+                 {minimum}; use a higher limit, or your own contract with a Threshold trigger"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(CliError::Argument { name: "--above", reason })
     }
 }
 
@@ -89,13 +104,7 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), CliError> {
     };
     let properties = numeric_properties(&account, thing, &registered).await?;
     let property = select(&properties, &args.property)?;
-    if let Some(limit_max) = property.limit_max.filter(|limit_max| args.above > *limit_max) {
-        let reason = format!(
-            "the model rejects all values above {}, so the alarm would never fire; use at most {limit_max} {}",
-            args.above, property.unit
-        );
-        return Err(CliError::Setting { setting: "above", reason });
-    }
+    property.check_limit(args.above)?;
     let artifact: Artifact = serde_json::from_str(include_str!("../../../../contracts/examples/Alarm.json"))
         .map_err(|error| CliError::Call { reason: format!("the bundled Alarm.json is invalid: {error}") })?;
 
@@ -112,6 +121,8 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), CliError> {
     };
     account.transact(contract, args.value, arm.into()).await?;
     print_field("armed", &format!("{} above {} {}", property.iri, args.above, property.unit));
+    let reset = limit.saturating_sub(I256::ONE);
+    print_field("resets", &format!("after an alarm, the value must fall to {reset} before the next one"));
     if registered.private {
         print_field("public", "every member sees the limit, and the time and the device's tag of each alarm");
     }
@@ -153,27 +164,11 @@ async fn numeric_properties(
     thing: B256,
     registered: &RegisteredThing,
 ) -> Result<BTreeSet<NumericProperty>, CliError> {
-    let mut used = mappings(&registered.description);
-    let stream = registered.fleet.unwrap_or(thing);
-    // A private description is next to the stream's secret, which must not travel over plain HTTP.
-    if registered.private && account.node.is_confidential() {
-        used = mappings(&private_description(account, stream).await?);
-    }
-    if registered.private && used.is_empty() {
-        let filter = if registered.private_fleet { "fleet" } else { "source" };
-        let query = json!([{ filter: thing, "private": true, "order": "newestFirst" }]);
-        let page: Value = account.node.call("pervade_getObservations", query).await?;
-        let found = page["observations"].as_array().into_iter().flatten();
-        used.extend(found.filter_map(|it| it["mappingId"].as_str()?.parse::<B256>().ok()));
-        if used.is_empty() {
-            used = mappings(&private_description(account, stream).await?);
-        } else {
-            print_field(
-                "warning",
-                "the alarm uses the model of past readings, and never fires if that model has been replaced",
-            );
-        }
-    }
+    let used = if registered.private {
+        private_mappings(account, thing, registered).await?
+    } else {
+        mappings(&registered.description)
+    };
     let mut found = BTreeSet::new();
     for id in used {
         let model = account.view(SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?.model;
@@ -183,7 +178,9 @@ async fn numeric_properties(
                 iri: property.iri.clone(),
                 unit: property.unit.clone(),
                 model,
-                limit_max: limit_max(property),
+                minimum: property.minimum,
+                maximum: property.maximum,
+                exponent: property.exponent,
             });
         }
     }
@@ -191,6 +188,36 @@ async fn numeric_properties(
         return Err(invalid("it has no numeric values; run `pervade thing add` again with --mapping"));
     }
     Ok(found)
+}
+
+/// Returns the mappings in a private stream's definition, or else those of its recent readings.
+async fn private_mappings(
+    account: &Account,
+    thing: B256,
+    registered: &RegisteredThing,
+) -> Result<BTreeSet<B256>, CliError> {
+    let filter = if registered.private_fleet { "fleet" } else { "source" };
+    let query = json!([{ filter: thing, "private": true, "order": "newestFirst" }]);
+    let page: Value = account.node.call("pervade_getObservations", query).await?;
+    let readings = page["observations"].as_array().into_iter().flatten();
+    let recent: BTreeSet<B256> = readings.filter_map(|it| it["mappingId"].as_str()?.parse().ok()).collect();
+    let advice = "check the alarm with `pervade explain` after the next message";
+
+    // The description is next to the stream's secret, which must not travel over plain HTTP.
+    if !recent.is_empty() && !account.node.is_confidential() {
+        print_field("warning", &format!("over plain HTTP, only the mappings of past readings are known; {advice}"));
+        return Ok(recent);
+    }
+
+    // A device that signs can choose a mapping that the description does not name.
+    let named = mappings(&private_description(account, registered.fleet.unwrap_or(thing)).await?);
+    if named.is_empty() {
+        return Ok(recent);
+    }
+    if !recent.is_subset(&named) {
+        print_field("warning", &format!("recent readings have another mapping than the registered one; {advice}"));
+    }
+    Ok(named)
 }
 
 /// Returns the description in a private stream's definition.
@@ -240,7 +267,19 @@ mod tests {
     #[test]
     fn limit_must_be_a_whole_number() {
         assert_eq!(limit("-1"), Ok(I256::MINUS_ONE));
+        assert!(limit("").is_err());
         assert!(limit("7.5").unwrap_err().contains("whole number"));
+    }
+
+    #[test]
+    fn limit_must_let_the_alarm_fire_and_reset() {
+        // The range is 0 to 100.
+        let humidity = NumericProperty { maximum: limit("10000").unwrap(), exponent: -2, ..Default::default() };
+        let check = |text: &str| humidity.check_limit(limit(text).unwrap());
+        assert!(check("0").unwrap_err().to_string().contains("only once"));
+        assert!(check("1").is_ok());
+        assert!(check("99").is_ok());
+        assert!(check("100").unwrap_err().to_string().contains("never fire"));
     }
 
     #[test]
@@ -252,8 +291,7 @@ mod tests {
 
     #[test]
     fn name_must_select_exactly_one_property() {
-        let property =
-            |iri: &str| NumericProperty { iri: iri.into(), unit: String::new(), model: B256::ZERO, limit_max: None };
+        let property = |iri: &str| NumericProperty { iri: iri.into(), ..Default::default() };
         let properties = BTreeSet::from(["http://a/Temperature", "http://a#Level", "urn:b:level"].map(property));
         assert_eq!(select(&properties, "temperature").unwrap().iri, "http://a/Temperature");
         assert_eq!(select(&properties, "urn:b:level").unwrap().iri, "urn:b:level");

@@ -299,7 +299,7 @@ async fn long_an_alarm_that_can_never_fire_is_refused() -> eyre::Result<()> {
     // Both properties have the maximum 100. Their exponents are 0 and -2.
     for watched in ["urn:a level", "urn:b RelativeHumidity"] {
         let refusal = testbed.run(&format!("thing alarm {watched} --above 100")).unwrap_err().to_string();
-        assert!(refusal.contains("use at most 99"), "{refusal}");
+        assert!(refusal.contains("maximum is 100"), "{refusal}");
         testbed.run(&format!("thing alarm {watched} --above 99"))?;
     }
     Ok(())
