@@ -348,6 +348,7 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
     print_field("gateways", &all.join(", "));
     for consumer in &args.grants {
         let operations = Operation::Read.bit() | Operation::Watch.bit();
+        super::warn_of_earlier_grant(&account.node, thing, *consumer, operations).await?;
         grant(account, thing, *consumer, operations, u64::MAX).await?;
     }
     check::confirm(account, thing, &gateways, &args.check).await

@@ -156,6 +156,12 @@ pub enum Operation {
 }
 
 impl Operation {
+    /// Returns the names of the operations in a grant.
+    fn names(bits: u8) -> Vec<String> {
+        let allowed = Self::value_variants().iter().filter(|operation| bits & operation.bit() != 0);
+        allowed.map(|operation| format!("{operation:?}").to_lowercase()).collect()
+    }
+
     /// Returns the operation's bit in a grant.
     fn bit(self) -> u8 {
         match self {
@@ -195,6 +201,7 @@ pub fn run(command: ThingCommand) -> Result<(), CliError> {
                 if args.operations.contains(&Operation::Watch) && !args.reveal {
                     check_public(&account, thing).await?;
                 }
+                warn_of_earlier_grant(&account.node, thing, args.consumer, bits).await?;
                 if let Some(version) = args.service_version {
                     let consumer = args.consumer;
                     let expiry = args.until;
@@ -236,6 +243,33 @@ async fn check_public(account: &Account, thing: alloy_primitives::B256) -> Resul
                   triggers, which your node reports to every member at your cost. Pass --reveal if you trust the \
                   contract's code, or use `pervade thing alarm`, or leave `watch` out of --operations";
     Err(CliError::Argument { name: "THING", reason: reason.into() })
+}
+
+/// Warns of the operations that a new grant takes away, and of suspended triggers, which no grant resumes.
+async fn warn_of_earlier_grant(
+    node: &Remote,
+    thing: alloy_primitives::B256,
+    consumer: Address,
+    operations: u8,
+) -> Result<(), CliError> {
+    // For a device without a grant of its own, this is the fleet's grant.
+    let earlier = node.view(None, THINGS_ADDRESS, &IThings::grantOfCall { thing, consumer }).await?;
+    if operations == 0 || earlier.expiry == 0 {
+        return Ok(());
+    }
+
+    let lost = earlier.operations & !operations;
+    if lost != 0 {
+        let effect = if lost & Operation::Watch.bit() == 0 { "" } else { ", so its triggers stop watching this thing" };
+        let fix =
+            format!("run `pervade thing grant` with --operations {}", Operation::names(operations | lost).join(","));
+        let lost = Operation::names(lost).join(", ");
+        print_field("warning", &format!("{consumer} loses {lost}{effect}; to allow both old and new, {fix}"));
+    }
+    if operations & Operation::Watch.bit() != 0 {
+        Box::pin(triggers::warn_of_suspended(node, thing, consumer)).await?;
+    }
+    Ok(())
 }
 
 async fn grant(

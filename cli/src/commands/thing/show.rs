@@ -88,13 +88,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), CliError> {
         }
     }
     for (consumer, (operations, _)) in names::grants(&node, name, thing.fleet).await? {
-        let all = [Operation::Read, Operation::Write, Operation::Invoke, Operation::Watch];
-        let allowed: Vec<_> = all
-            .iter()
-            .filter(|operation| operations & operation.bit() != 0)
-            .map(|operation| format!("{operation:?}"))
-            .collect();
-        print_field("granted", &format!("{consumer} {}", allowed.join(", ").to_lowercase()));
+        print_field("granted", &format!("{consumer} {}", Operation::names(operations).join(", ")));
     }
 
     let gateway_problems = watch::gateway_problems(&node, name).await?;

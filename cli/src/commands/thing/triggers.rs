@@ -1,7 +1,7 @@
-//! Stops a new description from cutting off the triggers that watch a thing or fleet.
+//! Finds the triggers of a thing or fleet that a new description would cut off, or that are suspended.
 use super::{AddArgs, alarm::mappings, definitions, names, print_field};
 use crate::{CliError, remote::Remote};
-use alloy_primitives::{B256, U256};
+use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
@@ -94,6 +94,18 @@ pub(super) async fn check(
     }
     for loss in losses {
         print_field("warning", &format!("{loss}, gets no more readings; create a new trigger"));
+    }
+    Ok(())
+}
+
+/// Warns of each suspended trigger that a contract has on a thing or fleet.
+pub(super) async fn warn_of_suspended(node: &Remote, thing: B256, contract: Address) -> Result<(), CliError> {
+    for (id, state) in candidates(node, thing).await? {
+        let is_suspended = state.owner == contract && state.status == TriggerStatus::Suspended;
+        if is_suspended && watches(node, &state.trigger, thing).await? {
+            let fix = format!("call resumeTrigger({id}) at {THINGS_ADDRESS}");
+            print_field("warning", &format!("trigger {id} stays suspended until you {fix}"));
+        }
     }
     Ok(())
 }
