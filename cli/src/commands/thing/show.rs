@@ -87,8 +87,10 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), CliError> {
             print_field("subscribed", &format!("{affordance}, {decoding}"));
         }
     }
-    for (consumer, (operations, _)) in names::grants(&node, name, thing.fleet).await? {
-        print_field("granted", &format!("{consumer} {}", Operation::names(operations).join(", ")));
+    let now = node.now().await?;
+    for (consumer, (operations, expiry)) in names::grants(&node, name, thing.fleet).await? {
+        let label = if expiry < now { "expired" } else { "granted" };
+        print_field(label, &format!("{consumer} {}", Operation::names(operations).join(", ")));
     }
 
     let gateway_problems = watch::gateway_problems(&node, name).await?;

@@ -265,6 +265,20 @@ async fn long_a_grant_warns_of_lost_operations_and_suspended_triggers() -> eyre:
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_an_expired_grant_is_shown_as_expired() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    testbed.run(&format!("thing add urn:a --mqtt BROKER/a {mapping}"))?;
+    let contract = "0x1111111111111111111111111111111111111111";
+    testbed.run(&format!("thing grant urn:a {contract} --until 2020-01-01"))?;
+
+    let shown = testbed.run("thing show urn:a")?;
+    assert!(shown.contains(&format!("expired    {contract} read, watch")), "{shown}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_a_new_mapping_cuts_off_an_alarm_only_with_replace() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
