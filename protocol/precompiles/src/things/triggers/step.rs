@@ -196,6 +196,9 @@ fn fence(
     let slot = state_slot(frame, trigger, thing, reading.subject)?;
     let mut fence = Fence::load(frame, slot)?;
     if fix.time_ms < fence.newest_ms {
+        if fence.may_split_earlier_stay(fix.time_ms, side) {
+            batch.add_backlog(thing, fix.time_ms);
+        }
         let kind = fence.late_kind(fix.time_ms, side);
         return Ok(kind.and_then(|kind| batch.late(firing_of(kind, thing, reading))).into());
     }

@@ -7,6 +7,8 @@ pub const WAIT_SECONDS: u64 = 60;
 #[derive(Default)]
 pub struct Fence {
     accepted: Vec<Firing>,
+    /// The times of all entries and exits.
+    pub crossings_ms: Vec<u64>,
     /// The time of the fix with which the current stay has begun.
     entered_ms: Option<u64>,
     /// The crossing that may be a stray fix, and the block time at which it has arrived.
@@ -53,6 +55,7 @@ impl Fence {
 
     fn cross(&mut self, fix: Firing) -> Firing {
         self.entered_ms = self.entered_ms.is_none().then_some(fix.timeMs);
+        self.crossings_ms.push(fix.timeMs);
         self.accepted.push(fix.clone());
         Firing { kind: if self.entered_ms.is_some() { FiringKind::Triggered } else { FiringKind::Cleared }, ..fix }
     }

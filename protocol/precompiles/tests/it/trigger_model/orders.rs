@@ -219,9 +219,9 @@ fn long_late_reading_that_meets_the_condition_fires_once_per_batch_and_changes_n
         let is_due = |index: &&usize| is_late(&samples, **index) && samples[**index].level <= LIMIT;
         let due = indexes.chunks(BATCH).filter_map(|batch| batch.iter().find(is_due)).map(|it| time_ms(samples[*it]));
         assert_eq!(Vec::from_iter(late.iter().map(|it| it.timeMs)), Vec::from_iter(due), "{samples:?}");
-        let has_warned = !late.is_empty() || calls.iter().any(|it| it.kind == FiringKind::Backlog);
+        let has_warned = calls.iter().any(|it| it.late);
         let is_complete = live.len() >= oracle(&trigger, &samples);
-        assert!(kind == Kind::Geofence || is_complete || has_warned, "an excursion is missed silently: {samples:?}");
+        assert!(is_complete || has_warned, "an excursion is missed silently: {samples:?}");
         !late.is_empty()
     });
 }

@@ -21,6 +21,7 @@ const IS_INSIDE: Field = Field::new(50, 1);
 const HAS_JUMP: Field = Field::new(51, 1);
 const CROSSED_MS: Field = Field::new(52, 50);
 const KNOWN: [Field; 2] = [Field::new(102, 1), Field::new(103, 1)];
+const HAS_LEFT: Field = Field::new(104, 1);
 const POSITIONS: [Field; 2] = [Field::new(128, 64), Field::new(192, 64)];
 /// The offset of the jump's word, which starts with its fix. The two words before it belong to the timer.
 const JUMP: u64 = 3;
@@ -36,6 +37,8 @@ pub(crate) struct Fence {
     pub(crate) is_inside: bool,
     /// The time of the fix that has last changed `is_inside`.
     crossed_ms: u64,
+    /// Whether any stay has ended.
+    has_left: bool,
     /// The last two accepted positions, newest first.
     recent: [Option<Position>; 2],
     /// The crossing that may be a stray fix, with the Unix second at which it fires unless another fix has arrived.
@@ -51,6 +54,7 @@ impl Fence {
             newest_ms: NEWEST_MS.get_u64(word),
             is_inside: IS_INSIDE.is_set(word),
             crossed_ms: CROSSED_MS.get_u64(word),
+            has_left: HAS_LEFT.is_set(word),
             recent: [recent(KNOWN[0], POSITIONS[0]), recent(KNOWN[1], POSITIONS[1])],
             jump: Fix::from_word(jump).map(|fix| (fix, DEADLINE.get_u64(jump))),
         })
@@ -65,6 +69,7 @@ impl Fence {
             (IS_INSIDE, self.is_inside.into()),
             (HAS_JUMP, self.jump.is_some().into()),
             (CROSSED_MS, self.crossed_ms),
+            (HAS_LEFT, self.has_left.into()),
             (KNOWN[0], self.recent[0].is_some().into()),
             (KNOWN[1], self.recent[1].is_some().into()),
             (POSITIONS[0], self.recent[0].map_or(0, Position::bits)),
@@ -85,6 +90,11 @@ impl Fence {
             Side::Back if self.is_inside && time_ms > self.crossed_ms => Some(FiringKind::Cleared),
             _ => None,
         }
+    }
+
+    /// Returns whether a late fix may show that a stay which has ended was two.
+    pub(crate) fn may_split_earlier_stay(self, time_ms: u64, side: Side) -> bool {
+        side == Side::Back && self.has_left && time_ms < self.crossed_ms
     }
 
     /// Returns whether a fix repeats the newest one, so that it says nothing about a stay or a jump.
@@ -126,6 +136,7 @@ impl Fence {
     }
 
     fn cross(&mut self, fix: Fix) -> Crossing {
+        self.has_left |= self.is_inside;
         self.is_inside = !self.is_inside;
         self.crossed_ms = fix.time_ms;
         self.recent = [Some(fix.position), self.recent[0]];

@@ -109,6 +109,11 @@ fn late_fix_fires_if_it_is_inside_or_interrupts_the_current_stay() {
         (19, 64.0, None),
         (21, 64.0, Some((Cleared, true))),
         (31, 63.0, None),
+        // Once the stay has ended, only a notice can say that it may have been two.
+        (1_000, 64.0, Some((Cleared, false))),
+        (1_010, 64.0, None),
+        (999, 64.0, Some((Backlog, true))),
+        (1_000, 64.0, None),
     ] {
         let calls = Vec::from_iter(world.move_to(thing, second, north, 10.0).iter().map(|it| (it.kind, it.late)));
         assert_eq!(calls, Vec::from_iter(expected), "the fix at {second}");
