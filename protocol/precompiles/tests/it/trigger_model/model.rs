@@ -51,7 +51,7 @@ struct Subject {
     /// The time of the newest reading that the trigger has evaluated.
     watermark: u64,
     is_raised: bool,
-    /// The times of the readings that have continued an excursion after its firing.
+    /// The times of the readings that have continued a run, or an excursion after its firing.
     held: Vec<u64>,
     /// The times of the consecutive readings beyond the limit that end with the newest one, each with the
     /// milliseconds by which it counts as earlier because it is in the future.
@@ -257,12 +257,14 @@ impl Model {
             subject.watermark = subject.watermark.max(self.s.previous);
         }
         if time < subject.watermark {
-            if is_back && subject.held.iter().any(|held| time < *held) {
+            let ends_run = !is_beyond && t.kind == Kind::Sustained && t.minReadings != 1;
+            if (is_back || ends_run) && subject.held.iter().any(|held| time < *held) {
                 self.s.backlogs.entry(reading.thing).or_default().insert(time);
             }
             return is_beyond.then_some(Firing { late: true, ..reading });
         }
-        if !is_ahead && time > subject.watermark {
+        let is_newest = !is_ahead && time > subject.watermark;
+        if is_newest {
             subject.watermark = time;
             subject.held.extend((subject.is_raised && !is_back).then_some(time));
         }
@@ -281,6 +283,8 @@ impl Model {
             } else {
                 subject.repeats + usize::from(has_timestamp && run[run.len() - 2].0 == time)
             };
+            let continues_run = t.kind == Kind::Sustained && run.len() - subject.repeats > 1;
+            subject.held.extend((is_newest && continues_run).then_some(time));
         }
         let holds = is_beyond
             && (t.kind == Kind::Threshold

@@ -220,8 +220,8 @@ fn long_late_reading_that_meets_the_condition_fires_once_per_batch_and_changes_n
         let due = indexes.chunks(BATCH).filter_map(|batch| batch.iter().find(is_due)).map(|it| time_ms(samples[*it]));
         assert_eq!(Vec::from_iter(late.iter().map(|it| it.timeMs)), Vec::from_iter(due), "{samples:?}");
         let has_warned = calls.iter().any(|it| it.late);
-        let is_complete = live.len() >= oracle(&trigger, &samples);
-        assert!(is_complete || has_warned, "an excursion is missed silently: {samples:?}");
+        let is_exact = live.len() == oracle(&trigger, &samples);
+        assert!(is_exact || has_warned, "an excursion is missed or invented silently: {samples:?}");
         !late.is_empty()
     });
 }

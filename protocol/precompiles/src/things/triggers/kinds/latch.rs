@@ -28,8 +28,8 @@ pub(crate) struct Latch {
     pub(crate) is_raised: bool,
     /// Whether a `Threshold` records every reading because its thing has no latest values.
     pub(crate) is_complete: bool,
-    /// The time of the newest reading that has continued an excursion after its firing. An earlier one that is back
-    /// may split an excursion in two.
+    /// The time of the newest reading that has continued a run, or an excursion after its firing. An earlier one that
+    /// is back may split either in two.
     pub(crate) held_ms: u64,
     /// The number of consecutive readings beyond the limit that end with the newest one, and their first and last time.
     run_readings: u16,
@@ -66,12 +66,17 @@ impl Latch {
         ])
     }
 
-    /// Moves the newest time forward. `is_held` says whether the trigger was raised before that time and still is.
+    /// Moves the newest time forward. `is_held` says whether a run or an excursion has continued until then.
     pub(crate) fn advance(&mut self, time_ms: u64, is_held: bool) {
         if time_ms > self.newest_ms {
             self.newest_ms = time_ms;
             self.held_ms = if is_held { time_ms } else { self.held_ms };
         }
+    }
+
+    /// Returns whether the newest reading has continued a run of a `Sustained` trigger.
+    pub(crate) const fn continues_run(self) -> bool {
+        self.run_readings > 1
     }
 
     /// Evaluates a reading that has arrived in order and lies on `side` of the limit.

@@ -329,3 +329,16 @@ fn things_that_travel_together_give_no_notice_if_one_lags() {
     let route = [(0, 0, 10.0), (1, 1, 10.0), (1, 61, 10.1), (0, 60, 10.1), (0, 121, 10.2), (1, 120, 10.2)];
     assert_calls(10, &route, &[Triggered]);
 }
+
+#[test]
+fn late_reading_that_interrupts_a_sustained_run_gives_a_notice() {
+    // A value of 8 is within the hysteresis.
+    for (late, expected) in [((6, 4), &[Backlog][..]), ((6, 8), &[Backlog]), ((8, 4), &[])] {
+        let mut world = World::new();
+        world.create(Trigger { minReadings: 2, ..world.on_temperature(TriggerKind::Sustained) });
+        world.report(&[(4, 12), (7, 12), (9, 4)]);
+        assert_eq!(kinds(&world.deliver()), [Triggered]);
+        world.report(&[late]);
+        assert_eq!(kinds(&world.deliver()), expected, "{late:?}");
+    }
+}
