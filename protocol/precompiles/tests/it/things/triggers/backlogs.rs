@@ -109,9 +109,10 @@ fn late_fix_fires_if_it_is_inside_or_interrupts_the_current_stay() {
         (19, 64.0, None),
         (21, 64.0, Some((Cleared, true))),
         (31, 63.0, None),
+        // The tracker is parked, so its jump fires only with the next fix.
+        (1_000, 64.0, None),
+        (1_010, 64.0, Some((Cleared, false))),
         // Once the stay has ended, only a notice can say that it may have been two.
-        (1_000, 64.0, Some((Cleared, false))),
-        (1_010, 64.0, None),
         (999, 64.0, Some((Backlog, true))),
         (1_000, 64.0, None),
     ] {
