@@ -8,7 +8,7 @@ pub const WAIT_SECONDS: u64 = 60;
 pub struct Fence {
     accepted: Vec<Firing>,
     /// The times of all entries and exits.
-    pub crossings_ms: Vec<u64>,
+    crossings_ms: Vec<u64>,
     /// The time of the fix with which the current stay has begun.
     entered_ms: Option<u64>,
     /// The crossing that may be a stray fix, and the block time at which it has arrived.
@@ -21,6 +21,15 @@ impl Fence {
     /// Returns whether the trigger has reported the subject as inside at a time during the current stay.
     pub fn was_inside_at(&self, time_ms: u64) -> bool {
         self.entered_ms.is_some_and(|entered_ms| entered_ms < time_ms)
+    }
+
+    /// Returns whether a time is before the last exit. During a stay, the absence before it counts in whole seconds.
+    pub fn precedes_exit(&self, time_ms: u64) -> bool {
+        match self.crossings_ms[..] {
+            [.., exit_ms] if self.entered_ms.is_none() => time_ms < exit_ms,
+            [.., exit_ms, entry_ms] => time_ms < exit_ms + (entry_ms - exit_ms) % 1_000,
+            _ => false,
+        }
     }
 
     /// Evaluates a fix in time order. `is_inside` is `None` in the margin.

@@ -310,7 +310,7 @@ impl Model {
 
         let subject = s.subjects.entry((reading.thing, reading.subject)).or_default();
         if reading.timeMs < subject.watermark {
-            if is_inside == Some(false) && subject.fence.crossings_ms.iter().skip(1).any(|it| reading.timeMs < *it) {
+            if is_inside == Some(false) && subject.fence.precedes_exit(reading.timeMs) {
                 s.backlogs.entry(reading.thing).or_default().insert(reading.timeMs);
             }
             let kind = match is_inside {

@@ -11,7 +11,12 @@ use super::{Fix, Side};
 use crate::{
     Frame,
     slots::{Field, offset},
-    things::{IThings::FiringKind, Result, geodesy::Position, triggers::pack},
+    things::{
+        IThings::FiringKind,
+        Result,
+        geodesy::Position,
+        triggers::{pack, to_ms},
+    },
 };
 use alloy_primitives::U256;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -22,6 +27,9 @@ const HAS_JUMP: Field = Field::new(51, 1);
 const CROSSED_MS: Field = Field::new(52, 50);
 const KNOWN: [Field; 2] = [Field::new(102, 1), Field::new(103, 1)];
 const HAS_LEFT: Field = Field::new(104, 1);
+const AWAY_SECONDS: Field = Field::new(105, 23);
+/// The longest absence that fits into its field, 97 days.
+const AWAY_SECONDS_MAX: u64 = (1 << 23) - 1;
 const POSITIONS: [Field; 2] = [Field::new(128, 64), Field::new(192, 64)];
 /// The offset of the jump's word, which starts with its fix. The two words before it belong to the timer.
 const JUMP: u64 = 3;
@@ -39,6 +47,8 @@ pub(crate) struct Fence {
     crossed_ms: u64,
     /// Whether any stay has ended.
     has_left: bool,
+    /// The whole seconds between the last exit and the current stay, or zero outside a stay.
+    away_seconds: u64,
     /// The last two accepted positions, newest first.
     recent: [Option<Position>; 2],
     /// The crossing that may be a stray fix, with the Unix second at which it fires unless another fix has arrived.
@@ -55,6 +65,7 @@ impl Fence {
             is_inside: IS_INSIDE.is_set(word),
             crossed_ms: CROSSED_MS.get_u64(word),
             has_left: HAS_LEFT.is_set(word),
+            away_seconds: AWAY_SECONDS.get_u64(word),
             recent: [recent(KNOWN[0], POSITIONS[0]), recent(KNOWN[1], POSITIONS[1])],
             jump: Fix::from_word(jump).map(|fix| (fix, DEADLINE.get_u64(jump))),
         })
@@ -70,6 +81,7 @@ impl Fence {
             (HAS_JUMP, self.jump.is_some().into()),
             (CROSSED_MS, self.crossed_ms),
             (HAS_LEFT, self.has_left.into()),
+            (AWAY_SECONDS, self.away_seconds),
             (KNOWN[0], self.recent[0].is_some().into()),
             (KNOWN[1], self.recent[1].is_some().into()),
             (POSITIONS[0], self.recent[0].map_or(0, Position::bits)),
@@ -94,7 +106,8 @@ impl Fence {
 
     /// Returns whether a late fix may show that a stay which has ended was two.
     pub(crate) fn may_split_earlier_stay(self, time_ms: u64, side: Side) -> bool {
-        side == Side::Back && self.has_left && time_ms < self.crossed_ms
+        let left_ms = self.crossed_ms.saturating_sub(to_ms(self.away_seconds));
+        side == Side::Back && self.has_left && time_ms < left_ms
     }
 
     /// Returns whether a fix repeats the newest one, so that it says nothing about a stay or a jump.
@@ -138,6 +151,8 @@ impl Fence {
     fn cross(&mut self, fix: Fix) -> Crossing {
         self.has_left |= self.is_inside;
         self.is_inside = !self.is_inside;
+        let seconds = fix.time_ms.saturating_sub(self.crossed_ms) / 1_000;
+        self.away_seconds = if self.is_inside && self.has_left { seconds.min(AWAY_SECONDS_MAX) } else { 0 };
         self.crossed_ms = fix.time_ms;
         self.recent = [Some(fix.position), self.recent[0]];
         (if self.is_inside { FiringKind::Triggered } else { FiringKind::Cleared }, fix)

@@ -115,6 +115,12 @@ fn late_fix_fires_if_it_is_inside_or_interrupts_the_current_stay() {
         // Once the stay has ended, only a notice can say that it may have been two.
         (999, 64.0, Some((Backlog, true))),
         (1_000, 64.0, None),
+        // After a return, the backlog of the trip cannot split a stay.
+        (1_020, 64.5, None),
+        (1_030, 63.0, Some((Triggered, false))),
+        (1_029, 64.0, None),
+        (1_000, 64.0, None),
+        (999, 64.0, Some((Backlog, true))),
     ] {
         let calls = Vec::from_iter(world.move_to(thing, second, north, 10.0).iter().map(|it| (it.kind, it.late)));
         assert_eq!(calls, Vec::from_iter(expected), "the fix at {second}");
