@@ -168,7 +168,7 @@ fn latch(
         // A reading in the margin does not end an excursion, but it ends a run.
         let needs_run = config.kind == TriggerKind::Sustained && config.minReadings != 1;
         let interrupts = side == Side::Back || (side == Side::Margin && needs_run);
-        if interrupts && reading.time_ms < latch.held_ms {
+        if interrupts && latch.may_be_split_at(reading.time_ms) {
             batch.add_backlog(thing, reading.time_ms);
         }
         return Ok(if side == Side::Beyond { batch.late(firing) } else { None });
@@ -176,8 +176,8 @@ fn latch(
 
     latch.step(frame, config, reading, side);
     if !(may_omit && reading.is_remembered && latch.is_raised == before.is_raised) {
-        let is_held = (before.is_raised && latch.is_raised) || latch.continues_run();
-        latch.advance(reading.present_ms(frame).unwrap_or_default(), is_held);
+        latch.advance(reading.present_ms(frame).unwrap_or_default(), before.is_raised && latch.is_raised);
+        latch.hold_sustained_run();
         latch.is_complete |= may_omit && reading.latest_ms.is_none();
         frame.store(THINGS_ADDRESS, slot, latch.word())?;
     }

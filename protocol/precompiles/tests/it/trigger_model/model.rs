@@ -51,7 +51,7 @@ struct Subject {
     /// The time of the newest reading that the trigger has evaluated.
     watermark: u64,
     is_raised: bool,
-    /// The times of the readings that have continued a run, or an excursion after its firing.
+    /// The times of the readings that have completed a sustained run, or continued an excursion after its firing.
     held: Vec<u64>,
     /// The times of the consecutive readings beyond the limit that end with the newest one, each with the
     /// milliseconds by which it counts as earlier because it is in the future.
@@ -258,13 +258,13 @@ impl Model {
         }
         if time < subject.watermark {
             let ends_run = !is_beyond && t.kind == Kind::Sustained && t.minReadings != 1;
-            if (is_back || ends_run) && subject.held.iter().any(|held| time < *held) {
+            let is_in_run = t.kind == Kind::Sustained && subject.run.iter().any(|it| it.0 - it.1 <= time);
+            if (is_back || ends_run) && (is_in_run || subject.held.iter().any(|held| time < *held)) {
                 self.s.backlogs.entry(reading.thing).or_default().insert(time);
             }
             return is_beyond.then_some(Firing { late: true, ..reading });
         }
-        let is_newest = !is_ahead && time > subject.watermark;
-        if is_newest {
+        if !is_ahead && time > subject.watermark {
             subject.watermark = time;
             subject.held.extend((subject.is_raised && !is_back).then_some(time));
         }
@@ -283,8 +283,6 @@ impl Model {
             } else {
                 subject.repeats + usize::from(has_timestamp && run[run.len() - 2].0 == time)
             };
-            let continues_run = t.kind == Kind::Sustained && run.len() - subject.repeats > 1;
-            subject.held.extend((is_newest && continues_run).then_some(time));
         }
         let holds = is_beyond
             && (t.kind == Kind::Threshold
@@ -292,6 +290,8 @@ impl Model {
                 || (t.duration != 0 && run.iter().any(|it| it.0 - it.1 + t.duration * 1_000 <= time - lead)));
         let was_raised = subject.is_raised;
         subject.is_raised = holds || (was_raised && !is_back);
+        let continues_run = is_beyond && t.kind == Kind::Sustained && run.len() - subject.repeats > 1;
+        subject.held.extend((subject.is_raised && continues_run).then_some(subject.watermark));
         (holds && !was_raised).then_some(reading)
     }
 

@@ -28,8 +28,8 @@ pub(crate) struct Latch {
     pub(crate) is_raised: bool,
     /// Whether a `Threshold` records every reading because its thing has no latest values.
     pub(crate) is_complete: bool,
-    /// The time of the newest reading that has continued a run, or an excursion after its firing. An earlier one that
-    /// is back may split either in two.
+    /// The time of the newest reading that has completed a sustained run, or continued an excursion after its firing.
+    /// An earlier one that is back may split either in two.
     pub(crate) held_ms: u64,
     /// The number of consecutive readings beyond the limit that end with the newest one, and their first and last time.
     run_readings: u16,
@@ -66,7 +66,7 @@ impl Latch {
         ])
     }
 
-    /// Moves the newest time forward. `is_held` says whether a run or an excursion has continued until then.
+    /// Moves the newest time forward. `is_held` says whether the trigger was raised before that time and still is.
     pub(crate) fn advance(&mut self, time_ms: u64, is_held: bool) {
         if time_ms > self.newest_ms {
             self.newest_ms = time_ms;
@@ -74,9 +74,16 @@ impl Latch {
         }
     }
 
-    /// Returns whether the newest reading has continued a run of a `Sustained` trigger.
-    pub(crate) const fn continues_run(self) -> bool {
-        self.run_readings > 1
+    /// Remembers a run of several readings that has raised the trigger. A spike that never fires is forgotten.
+    pub(crate) const fn hold_sustained_run(&mut self) {
+        if self.is_raised && self.run_readings > 1 {
+            self.held_ms = self.newest_ms;
+        }
+    }
+
+    /// Returns whether a late reading may lie within an excursion, or within the current run, which can still fire.
+    pub(crate) const fn may_be_split_at(self, time_ms: u64) -> bool {
+        time_ms < self.held_ms || (self.run_readings > 0 && self.run_first_ms <= time_ms)
     }
 
     /// Evaluates a reading that has arrived in order and lies on `side` of the limit.

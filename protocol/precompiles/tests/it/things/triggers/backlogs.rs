@@ -349,3 +349,19 @@ fn late_reading_that_interrupts_a_sustained_run_gives_a_notice() {
         assert_eq!(kinds(&world.deliver()), expected, "{late:?}");
     }
 }
+
+#[test]
+fn normal_backlog_gives_a_notice_for_a_short_run_only_while_that_can_still_fire() {
+    for (live, second, expected) in [
+        (&[(4, 12), (7, 12)][..], 6, &[Backlog][..]),
+        // The reading precedes the run, or the run has ended without a firing.
+        (&[(4, 12), (7, 12)], 3, &[]),
+        (&[(4, 12), (7, 12), (9, 4)], 6, &[]),
+    ] {
+        let mut world = World::new();
+        world.create(Trigger { minReadings: 3, ..world.on_temperature(TriggerKind::Sustained) });
+        world.report(live);
+        world.report(&[(second, 4)]);
+        assert_eq!(kinds(&world.deliver()), expected, "{live:?}, {second}");
+    }
+}
