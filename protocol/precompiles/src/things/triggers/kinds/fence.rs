@@ -110,6 +110,14 @@ impl Fence {
         side == Side::Back && self.has_left && time_ms < left_ms
     }
 
+    /// Assumes that a stay has ended as late as the known fixes allow, because earlier ones are unknown.
+    pub(crate) const fn assume_earlier_stay(&mut self) {
+        if !self.has_left && !self.is_inside {
+            self.crossed_ms = self.newest_ms;
+        }
+        self.has_left = true;
+    }
+
     /// Returns whether a fix repeats the newest one, so that it says nothing about a stay or a jump.
     pub(crate) fn is_duplicate(self, fix: Fix) -> bool {
         let newest = self.jump.map(|(jump, _)| jump.position).or(self.recent[0]);

@@ -10,7 +10,7 @@ use crate::{
         triggers::{
             batch::Batch,
             definition,
-            kinds::{Latch, Monitor, Reading, Side, TimerCheck},
+            kinds::{Fence, Latch, Monitor, Reading, Side, TimerCheck},
             meetings,
             record::Trigger,
             step::{self, firing_of},
@@ -195,14 +195,20 @@ impl Evaluator {
         firings
     }
 
-    /// Assumes that an excursion has lasted until a subject's newest reading, because its earlier ones are unknown. Any
-    /// late reading that is back then causes a `Backlog` notice.
+    /// Assumes that a subject has had an excursion or a stay, because its earlier readings are unknown. A late reading
+    /// that may split one then causes a `Backlog` notice.
     pub fn assume_held(&mut self, frame: &Frame<'_>, device: B256, subject: B256) -> Result<()> {
-        if !matches!(self.trigger.config.kind, TriggerKind::Threshold | TriggerKind::Sustained) {
+        let kind = self.trigger.config.kind;
+        if !matches!(kind, TriggerKind::Threshold | TriggerKind::Sustained | TriggerKind::Geofence) {
             return Ok(());
         }
         let frame = &mut Frame::new(*frame.call(), &mut self.slots);
         let slot = step::state_slot(frame, &self.trigger, device, subject)?;
+        if kind == TriggerKind::Geofence {
+            let mut fence = Fence::load(frame, slot)?;
+            fence.assume_earlier_stay();
+            return fence.store(frame, slot);
+        }
         let mut latch = Latch::from_word(frame.load(THINGS_ADDRESS, slot)?);
         latch.held_ms = latch.newest_ms;
         frame.store(THINGS_ADDRESS, slot, latch.word())

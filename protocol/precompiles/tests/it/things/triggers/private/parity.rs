@@ -166,3 +166,30 @@ fn a_remapped_record_fires_only_a_trigger_that_names_its_mapping() {
         assert_eq!(fleet.query(|frame, _| evaluator.message(frame, message)).len(), usize::from(is_named));
     }
 }
+
+#[test]
+fn late_fix_causes_a_notice_if_the_evaluator_may_have_missed_a_stay() {
+    // The tracker is inside at 50 degrees, and outside at 51.
+    for (latitude, is_restarted) in [(50, false), (50, true), (51, false), (51, true)] {
+        let mut fleet = Fleet::new();
+        let mapping = fleet.mapping;
+        let model = fleet.model;
+        let trigger = Trigger { thing: fleet.stream, ..config(&fleet, Geofence) };
+        let id = fleet.open(trigger, REPORTING);
+        let mut evaluator = fleet.query(|frame, _| Evaluator::new(frame, id, START));
+        let decoder = fleet.query(|frame, _| Decoder::load(frame, mapping));
+        let block_time = fleet.now();
+
+        for (second, north) in [(100, latitude), (50, 51)] {
+            let payload = format!(r#"{{"t":[],"p":[["{TRUCK}",{north},10,{}]]}}"#, ms(second));
+            let decoded = decoder.decode(TRUCK, EventTime::message(START * 1_000), payload.as_bytes()).unwrap();
+            let readings = &Readings { observations: decoded.observations, ..Default::default() };
+            let message = PrivateMessage { device: TRUCK, mapping, model, block_time, readings };
+            fleet.query(|frame, _| evaluator.message(frame, message));
+            if is_restarted {
+                fleet.query(|frame, _| evaluator.assume_held(frame, TRUCK, TRUCK));
+            }
+        }
+        assert_eq!(evaluator.end_batch().len(), usize::from(is_restarted), "{latitude}");
+    }
+}
