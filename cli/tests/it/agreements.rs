@@ -237,6 +237,8 @@ async fn long_the_referee_divides_what_a_silent_meter_leaves_open() {
     market.prints("supplier", "agreement show 1 --wait", "due        2.00 EUR\nheld       10.00 EUR");
     market.prints("supplier", "agreement settle 1 100% --yes", "waits for");
     market.prints("customer", "agreement show 1", "proposes 100%");
+    let unconfirmed = text(&market.run("customer", "agreement settle 1 --estimate").stdout);
+    assert!(unconfirmed.contains("due        2.00 EUR\nheld       10.00 EUR\ntotal      "), "{unconfirmed}");
     market.prints("referee", "agreement settle 1 70% --yes", "done");
     market.prints("customer", "agreement show 1", "status     ended\ndue        9.00 EUR");
 }

@@ -1,7 +1,7 @@
 //! The steps of `pervade agreement` that sign what the node has prepared, and need no review.
 use super::{
     parse_index,
-    report::{Report, ordinal},
+    report::{Report, money, ordinal},
     request,
     show::{details, print_next_step},
 };
@@ -166,14 +166,32 @@ pub(super) async fn decline(DeclineArgs { step, hash }: &DeclineArgs) -> Result<
 pub(super) async fn settle(args: &SettleArgs) -> Result<(), CliError> {
     let step = &args.step;
     let account = Account::open(&step.party.account).await?;
-    let periods = details(&account.node, step.party.agreement, None).await?.periods;
-    let period = Some(choose(args.period, &periods, "held", |period| period.stage == PeriodStage::Held)?);
+    let agreement = details(&account.node, step.party.agreement, None).await?;
+    let is_held = |period: &AgreementPeriod| period.stage == PeriodStage::Held;
+    let index = choose(args.period, &agreement.periods, "held", is_held)?;
+    if let Some(period) = agreement.periods.iter().find(|period| period.index == index && is_held(period)) {
+        print_stakes(args, period, &agreement.summary.currency);
+    }
+
     let kind = match (args.estimate, args.by_default) {
         (true, _) => ActionKind::AcceptEstimate,
         (_, true) => ActionKind::Proceed,
         _ => ActionKind::Share,
     };
-    take(&account, ActionRequest { period, shares: args.shares.clone(), ..step.request(kind) }, step.yes).await
+    let action = ActionRequest { period: Some(index), shares: args.shares.clone(), ..step.request(kind) };
+    take(&account, action, step.yes).await
+}
+
+/// Prints the amounts of a whole period, which a settlement decides although a bill shows only one item.
+fn print_stakes(args: &SettleArgs, period: &AgreementPeriod, currency: &str) {
+    let mut report = Report::default();
+    report.field("due", &money(period.due.as_ref(), currency));
+    report.field("held", &money(period.held.as_ref(), currency));
+    if args.estimate || args.by_default {
+        let total = if args.estimate { period.estimate.as_ref() } else { period.by_default.as_ref() };
+        report.field("total", &money(total, currency));
+    }
+    report.print();
 }
 
 pub(super) async fn paid(PaidArgs { step, reference, period, amendment }: &PaidArgs) -> Result<(), CliError> {
