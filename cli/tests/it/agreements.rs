@@ -168,6 +168,7 @@ async fn long_an_exchanged_meter_is_billed_and_proved() {
     market.prints("supplier", unpaid, "no bills");
     market.prints("customer", "agreement show 1", "recorded the payment of period 1");
     market.refuses("supplier", "agreement paid 1 --yes", "no period is settled and unpaid");
+    market.refuses("supplier", "agreement paid 1 --period 1 --yes", "already paid");
 
     let anchor = format!("--checkpoint {}", text(&market.run("customer", "checkpoint").stdout).trim());
     market.prints("customer", &format!("agreement prove 1 bill.json {anchor}"), "bill.json");

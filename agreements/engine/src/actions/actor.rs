@@ -204,6 +204,11 @@ impl<'a> Actor<'a> {
                  of a colleague who handles their invoices. The customer records only refunds",
                 agreement.id
             ),
+            (ActionKind::RecordPayment, _) => format!(
+                "{account} has no payment to record for this bill, which is already paid, not yet settled, or owed \
+                 to someone else; see the bills of agreement {}",
+                agreement.id
+            ),
             (ActionKind::GiveNotice, _) if is_party_in_force => format!(
                 "a notice cannot end agreement {} before {end}; propose an earlier end to the other party instead",
                 agreement.id
