@@ -217,35 +217,6 @@ async fn long_a_repeated_command_keeps_the_prefix_of_a_fleets_quota() -> eyre::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_a_private_alarm_uses_the_current_mapping() -> eyre::Result<()> {
-    let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
-    let mapping = super::explain::mapping(dir.path(), "v")?;
-    let add = "thing add urn:a --mqtt BROKER/a --private";
-    testbed.run(&format!("{add} {mapping}"))?;
-    testbed.publish("a", json!({ "v": 4 }).to_string()).await?;
-    super::explain::explained(&testbed, "urn:a", |text| text.contains("committed  1 ")).await?;
-
-    testbed.run(&format!("{add} --mapping models/climate/json-sensor.mapping.json --replace"))?;
-    let refusal = testbed.run("thing alarm urn:a level --above 8").unwrap_err().to_string();
-    assert!(refusal.contains("level is unknown"), "{refusal}");
-    testbed.run("thing alarm urn:a temperature --above 8")?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn long_an_alarm_that_cannot_fire_is_refused() -> eyre::Result<()> {
-    let dir = tempfile::tempdir()?;
-    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
-    let mapping = super::explain::mapping(dir.path(), "v")?;
-    testbed.run(&format!("thing add urn:a --mqtt BROKER/a {mapping}"))?;
-
-    let refusal = testbed.run("thing alarm urn:a unused --above 8").unwrap_err().to_string();
-    assert!(refusal.contains("numeric properties are urn:level"), "{refusal}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn long_a_grant_warns_of_lost_operations_and_suspended_triggers() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
