@@ -5,18 +5,22 @@ use crate::{
     account::{Account, AccountArgs},
     commands::{amount::amount, register_abi},
 };
-use alloy_primitives::{B256, Bytes, I256, U256};
+use alloy_primitives::{B256, Bytes, I256, U64, U256, utils::format_ether};
 use alloy_sol_types::{SolCall, sol};
 use clap::Args;
 use pervade_bindings::MAPPING_TERM;
-use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::ISemantics;
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
+use pervade_contracts::{ISemantics, IThings};
 use pervade_private_store::Definition;
 use pervade_rpc_types::{PrivateDefinition, RegisteredThing};
 use pervade_semantics::ValueKind;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+
+/// The gas limit of a call, and the margin of its fee cap in wei, as `TriggerClient.sol` sets them.
+const ACTION_GAS: u32 = 1_000_000;
+const FEE_MARGIN_WEI: u128 = 1_000_000_000;
 
 sol! {
     function arm(bytes32 thing, bytes32 model, string property, int256 limit);
@@ -105,6 +109,7 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), CliError> {
     let properties = numeric_properties(&account, thing, &registered).await?;
     let property = select(&properties, &args.property)?;
     property.check_limit(args.above)?;
+    check_value(&account, args.value).await?;
     let artifact: Artifact = serde_json::from_str(include_str!("../../../../contracts/examples/Alarm.json"))
         .map_err(|error| CliError::Call { reason: format!("the bundled Alarm.json is invalid: {error}") })?;
 
@@ -127,6 +132,28 @@ pub(super) async fn run(args: &AlarmArgs) -> Result<(), CliError> {
         print_field("public", "every member sees the limit, and the time and the device's tag of each alarm");
     }
     Ok(())
+}
+
+/// Checks that `value` exceeds the trigger's deposit at the current base fee, and that the account can pay it.
+async fn check_value(account: &Account, value: U256) -> Result<(), CliError> {
+    let head: Value = account.node.call("eth_getBlockByNumber", json!(["latest", false])).await?;
+    let base_fee = head["baseFeePerGas"].as_str().and_then(|fee| fee.parse::<U64>().ok()).unwrap_or_default();
+    let fee_cap = 4 * base_fee.to::<u128>() + FEE_MARGIN_WEI;
+    let trigger = IThings::Trigger::new(IThings::TriggerKind::Threshold, [0; 4], ACTION_GAS, fee_cap);
+    let deposit = account.view(THINGS_ADDRESS, &IThings::triggerDepositCall { trigger }).await?;
+    let balance: U256 = account.node.call("eth_getBalance", json!([account.address(), "latest"])).await?;
+
+    let reason = if value <= deposit {
+        format!(
+            "must exceed the trigger's deposit of {}ether; a number without a unit is in wei",
+            format_ether(deposit)
+        )
+    } else if value > balance {
+        format!("exceeds the account's balance of {}ether; fund the account, or pass less", format_ether(balance))
+    } else {
+        return Ok(());
+    };
+    Err(CliError::Argument { name: "--value", reason })
 }
 
 fn invalid(reason: &str) -> CliError {

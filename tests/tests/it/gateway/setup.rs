@@ -339,6 +339,21 @@ async fn long_an_alarm_that_can_never_fire_is_refused() -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_an_alarm_that_cannot_be_paid_deploys_no_contract() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = super::explain::mapping(dir.path(), "v")?;
+    testbed.run(&format!("thing add urn:a --mqtt BROKER/a {mapping}"))?;
+
+    for (value, cause) in [("1", "the trigger's deposit"), ("1000000000000000ether", "the account's balance")] {
+        let output = testbed.command(&format!("thing alarm urn:a level --above 8 --value {value}"))?.output()?;
+        assert!(!String::from_utf8_lossy(&output.stdout).contains("contract"), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_a_private_alarm_uses_the_current_mapping() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
