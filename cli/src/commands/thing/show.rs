@@ -104,6 +104,9 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), CliError> {
     for StageProblem { reason, fix } in of_triggers.filter_map(|stage| stage.problem) {
         print_field("problem", &format!("{reason}; {fix}").replace(char::is_control, " "));
     }
+    for warning in path.warnings.iter().filter(|warning| warning.starts_with("trigger ")) {
+        print_field("warning", warning);
+    }
 
     if names::has_devices(&thing) {
         fleet::show_devices(&node, &thing).await?;

@@ -68,7 +68,7 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
     {
         path.stage(name, count, counted, fault.or(idle.filter(|_| !path.has_failed())));
     }
-    Ok(())
+    warn_of_interruption(path, id, CALLS_MAX)
 }
 
 /// Adds the stages of the triggers that watch a device and have not ended.
@@ -86,6 +86,7 @@ pub(super) fn explain_all(path: &mut PathBuilder<'_>, device: &Device) -> Result
         };
         let Some(watch) = Watch::load(stores, event.triggerId)?.filter(is_relevant) else { continue };
         ids.push(watch.id.to_string());
+        warn_of_interruption(path, watch.id, CALLS_MAX / created.len())?;
         for (index, (total, finding)) in
             totals.iter_mut().zip(watch.examine(stores, Some(&matcher), CALLS_MAX / created.len())?).enumerate()
         {
@@ -149,7 +150,6 @@ impl Watch {
         };
         let idle = problem(unmet(config, &readings.unwrap_or_default()), fix).filter(|_| is_waiting);
         let calls = newest::<Triggered>(stores, &[&[self.id.into()]], calls_max)?;
-        let idle = backlog(calls.iter().map(|(block, call)| (*block, call.firing.kind))).or(idle);
         Ok([matched, Finding { count: Some(firings), fault: None, idle }, self.delivery(stores, calls)?])
     }
 
@@ -208,15 +208,34 @@ impl Watch {
     }
 }
 
-/// Reports the first `Backlog` notice among calls, each of which is given with its block number.
-fn backlog(calls: impl IntoIterator<Item = (u64, FiringKind)>) -> Option<StageProblem> {
-    let (block, _) = calls.into_iter().find(|(_, kind)| matches!(kind, FiringKind::Backlog))?;
-    problem(
-        format!(
-            "some readings were too late or too inaccurate to evaluate, so it sent a Backlog notice in block {block}"
-        ),
-        "look for a missed excursion or meeting with `pervade thing history`",
-    )
+/// Warns if one of a trigger's newest calls shows that it may have missed something.
+fn warn_of_interruption(path: &mut PathBuilder<'_>, id: U256, calls_max: usize) -> Result<(), HistoryError> {
+    let calls = newest::<Triggered>(path.stores, &[&[id.into()]], calls_max)?;
+    let kinds = calls.iter().map(|(block, call)| match call.firing.dropped {
+        0 => (*block, call.firing.kind),
+        _ => (*block, FiringKind::Dropped),
+    });
+    if let Some(cause) = interruption(kinds) {
+        // `pervade thing show` recognizes the warnings of triggers by their first word.
+        path.warn(format!(
+            "trigger {id}: {cause}; look for a missed excursion or meeting with `pervade thing history`"
+        ));
+    }
+    Ok(())
+}
+
+/// Describes the first interruption among calls, each of which is given with its block number.
+fn interruption(calls: impl IntoIterator<Item = (u64, FiringKind)>) -> Option<String> {
+    calls.into_iter().find_map(|(block, kind)| {
+        let cause = match kind {
+            FiringKind::Backlog => "some readings were too late or too inaccurate to evaluate",
+            FiringKind::Skipped => "it has skipped messages",
+            FiringKind::Dropped => "it has dropped firings",
+            FiringKind::Resumed => "it was suspended for a time",
+            _ => return None,
+        };
+        Some(format!("{cause}, as it reported in block {block}"))
+    })
 }
 
 /// Describes a condition that has not fired, next to the readings that it has seen.
@@ -242,9 +261,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backlog_notice_is_reported_despite_a_newer_firing() {
-        assert!(backlog([(9, FiringKind::Triggered), (8, FiringKind::Resumed)]).is_none());
-        let found = backlog([(9, FiringKind::Triggered), (8, FiringKind::Backlog)]).unwrap();
-        assert!(found.reason.ends_with("notice in block 8"), "{}", found.reason);
+    fn interruption_is_reported_despite_a_newer_firing() {
+        assert!(interruption([(9, FiringKind::Triggered), (8, FiringKind::Reconfigured)]).is_none());
+        for kind in [FiringKind::Backlog, FiringKind::Skipped, FiringKind::Dropped, FiringKind::Resumed] {
+            let found = interruption([(9, FiringKind::Triggered), (8, kind)]).unwrap();
+            assert!(found.ends_with("in block 8"), "{found}");
+        }
     }
 }

@@ -281,7 +281,13 @@ async fn long_names_each_mistake_in_a_trigger_or_request() -> eyre::Result<()> {
     fails(testbed, "--request 5", "connected", "has not contacted this node").await?;
     owner.things(&grant(thing, 0)).await?;
     testbed.publish("a", r#"{"v":6}"#).await?;
-    fails(testbed, "--trigger 1", "matched", "has no watch grant").await
+    fails(testbed, "--trigger 1", "matched", "has no watch grant").await?;
+
+    // The trigger works again, but has missed a reading.
+    owner.things(&grant(thing, 15)).await?;
+    owner.call(contract, &IThings::resumeTriggerCall { triggerId: U256::ONE }, U256::ZERO).await?;
+    let warning = "trigger 1: it was suspended";
+    wait_until("the warning", async || Ok(testbed.run("thing show urn:x:a")?.contains(warning))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
