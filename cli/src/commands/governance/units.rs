@@ -46,6 +46,11 @@ impl Unit {
         let text = text.trim();
         let end = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '_' | ',')).unwrap_or(text.len());
         let (number, unit) = text.split_at(end);
+        // A comma may be a decimal comma. Only gas is shown with commas, and only plain gas has no decimals.
+        let is_grouped_gas = self == Self::Gas && matches!(unit.trim(), "" | "gas");
+        if number.contains(',') && !is_grouped_gas {
+            return Err(format!("`{text}` is ambiguous; omit the comma, and write decimals with a point"));
+        }
         let number = number.replace(['_', ','], "");
         let unit = unit.trim();
         let value = match self {
@@ -196,6 +201,14 @@ mod tests {
             let error = unit.read(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn rejects_a_comma_that_may_be_a_decimal_comma() {
+        for (unit, text) in [(Unit::Wei, "0,001ether"), (Unit::Milliseconds, "0,5s"), (Unit::Gas, "60,5M")] {
+            assert!(unit.read(text).unwrap_err().contains("omit the comma"), "{text}");
+        }
+        assert_eq!(Unit::Gas.read("60,000,000 gas"), Ok(60_000_000));
     }
 
     #[test]
