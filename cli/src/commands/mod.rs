@@ -1,4 +1,5 @@
 //! The subcommands, one module each. A module defines the command's arguments, runs it and prints the result.
+mod address;
 pub mod admin;
 pub mod agreement;
 mod amount;

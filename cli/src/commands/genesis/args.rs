@@ -1,5 +1,8 @@
 //! The arguments of `pervade genesis`, parsed into the types of the chain specification.
-use crate::commands::founding::{MEMBER_FILE_SUFFIX, MemberFile};
+use crate::commands::{
+    address::address,
+    founding::{MEMBER_FILE_SUFFIX, MemberFile},
+};
 use alloy_primitives::{Address, Bytes, U256, hex, utils::parse_ether};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::{
@@ -155,8 +158,4 @@ pub(crate) fn base_fee(text: &str) -> Result<BaseFeeRule, String> {
         Some(("fixed", value)) => Ok(BaseFeeRule::Fixed { value: wei(value)? }),
         _ => Err("expected dynamic, dynamic:MINIMUM, fixed:VALUE or zero".to_owned()),
     }
-}
-
-fn address(text: &str) -> Result<Address, String> {
-    text.parse().map_err(|_| format!("`{text}` is not an address: expected 40 hexadecimal digits"))
 }

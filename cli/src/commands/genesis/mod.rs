@@ -189,6 +189,7 @@ mod tests {
             ("--fund", "0x00000000000000000000000000000000000000aa=lots", "not an amount"),
             ("--fund", "0x00000000000000000000000000000000000000aa=-1", "not an amount"),
             ("--fund", "0x00000000000000000000000000000000000000aa=1.0000000000000000001", "18 decimals"),
+            ("--fund", "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92267=1", "wrong checksum"),
             ("--base-fee", "free", "dynamic, dynamic:MINIMUM, fixed:VALUE or zero"),
             ("--base-fee", "fixed", "dynamic, dynamic:MINIMUM, fixed:VALUE or zero"),
             ("--base-fee", "fixed:x", "not a number of wei"),

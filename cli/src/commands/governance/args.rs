@@ -7,7 +7,7 @@ use super::{
 use crate::{
     CliError,
     account::AccountArgs,
-    commands::{founding::MemberFile, genesis::validator},
+    commands::{address::address, founding::MemberFile, genesis::validator},
     remote::RemoteArgs,
 };
 use alloy_primitives::{Address, Bytes, U256, utils::parse_ether};
@@ -85,7 +85,7 @@ pub struct MemberArgs {
     #[arg(value_name = "FILE|NAME")]
     pub name: String,
     /// With a name: the account that manages the member's accounts and nodes
-    #[arg(value_name = "ADMIN")]
+    #[arg(value_name = "ADMIN", value_parser = address)]
     pub admin: Option<Address>,
     /// Peer ID or address of one of the member's nodes, as printed by `pervade keys node`; repeat for each node
     #[arg(long = "node", value_name = "PEER", value_parser = node_id)]
@@ -150,7 +150,7 @@ pub struct ParameterArgs {
 #[derive(Debug, Args)]
 pub struct GatewayArgs {
     /// Account of the gateway
-    #[arg(value_name = "ACCOUNT")]
+    #[arg(value_name = "ACCOUNT", value_parser = address)]
     pub account: Address,
     /// Remove the gateway instead of adding it
     #[arg(long)]
@@ -164,7 +164,7 @@ pub struct GatewayArgs {
 #[derive(Debug, Args)]
 pub struct PermissionArgs {
     /// Account whose permissions to set
-    #[arg(value_name = "ACCOUNT")]
+    #[arg(value_name = "ACCOUNT", value_parser = address)]
     pub account: Address,
     /// Comma-separated permissions, which replace the current ones
     #[arg(value_name = "PERMISSIONS", value_delimiter = ',', required = true)]
