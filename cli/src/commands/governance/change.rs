@@ -144,8 +144,14 @@ impl GovernanceChange {
                 (Some(unit), Ok(value)) => format!("{name} becomes {}", unit.write(value)),
                 _ => format!("{name} becomes {value}"),
             },
+            Self::Permission { account, permissions: 0 } => {
+                format!(
+                    "{account} loses the permissions that votes gave it, but keeps any that it has through a member"
+                )
+            }
             Self::Permission { account, permissions } => {
-                format!("{account} may {}", describe_permissions(*permissions))
+                let allowed = describe_permissions(*permissions);
+                format!("{account} may {allowed}, and keeps any permissions that it has through a member")
             }
             Self::Admission { name, admin, permissions, nodes } => {
                 let nodes: String = nodes.iter().map(|node| format!(", node {node}")).collect();
@@ -192,6 +198,7 @@ mod tests {
                 "emptyBlockPeriodMs becomes 5 s",
             ),
             (GovernanceChange::Permission { account, permissions: 5 }, "may send transactions, register things"),
+            (GovernanceChange::Permission { account, permissions: 0 }, "keeps any that it has through a member"),
             (
                 GovernanceChange::Admission {
                     name: "acme".into(),
