@@ -192,6 +192,7 @@ fn read_error(error: SinkError) -> CliError {
 
 async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, CliError> {
     check_range(args.period.from, args.period.to)?;
+    args.filter.check_owner().map_err(sink_error)?;
     let node: Arc<dyn NodeClient> = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
     let extent = Feed::current_extent(&*node).await.map_err(sink_error)?;
     let named = args.filter.resolve(&*node).await.map_err(sink_error)?;

@@ -211,6 +211,7 @@ pub async fn export(
     format: ExportFormat,
     output: &mut dyn Write,
 ) -> Result<usize> {
+    query.filter.check_owner().map_err(|error| invalid(error.to_string()))?;
     let gaps: usize = archive.manifests().iter().map(|manifest| manifest.private_gaps).sum();
     let delayed_streams = archive.last()?.cursor()?.delayed.len();
     if query.private && gaps + delayed_streams > 0 {

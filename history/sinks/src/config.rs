@@ -135,6 +135,17 @@ pub struct ReadingFilter {
 }
 
 impl ReadingFilter {
+    /// Checks that `owner` has things to qualify, because it selects nothing by itself.
+    ///
+    /// # Errors
+    /// Returns an error if there is an owner but no thing.
+    pub fn check_owner(&self) -> Result<(), SinkError> {
+        if self.owner.is_some() && self.thing.is_empty() {
+            return Err(SinkError::config("--owner does not select an owner's things; name them with --thing"));
+        }
+        Ok(())
+    }
+
     /// Returns the filter for the assets and properties, whose names resolve without a node.
     pub fn without_things(&self) -> EventFilter {
         let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));

@@ -71,6 +71,7 @@ impl Sink {
     /// # Errors
     /// Returns an error if a setting or an ABI is invalid.
     pub fn new(mut config: SinkConfig, directory: Option<&Path>) -> Result<Self, SinkError> {
+        config.filter.check_owner()?;
         let destination = Destination::parse(&config)?;
         let name = config.name.clone().unwrap_or_else(|| destination.default_name());
         check_sink_name(&name).map_err(|rule| SinkError::config(format!("--name: {rule}")))?;
@@ -384,6 +385,15 @@ mod tests {
             let reports = reports.map(|it| json!([it[0]["name"], it[0]["nextBlock"], it[0]["forget"]]));
             assert_eq!(reports.collect::<Value>(), expected);
         }
+    }
+
+    #[test]
+    fn refuses_an_owner_without_things() {
+        let mut config = SinkConfig { url: "postgres://db/erp".into(), ..SinkConfig::default() };
+        config.filter.owner = Some(alloy_primitives::Address::repeat_byte(1));
+        assert!(Sink::new(config.clone(), None).is_err_and(|error| error.detail.contains("--thing")));
+        config.filter.thing.push("urn:example:cellar".into());
+        assert!(Sink::new(config, None).is_ok());
     }
 
     #[tokio::test]
