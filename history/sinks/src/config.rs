@@ -146,6 +146,16 @@ impl ReadingFilter {
         Ok(())
     }
 
+    /// Checks that each property is an IRI or a hash. A sink would otherwise pass all readings without delivering one.
+    pub(crate) fn check_properties(&self) -> Result<(), SinkError> {
+        match self.property.iter().find(|name| !name.contains(':') && parse_hash(name).is_none()) {
+            None => Ok(()),
+            Some(name) => Err(SinkError::config(format!(
+                "--property: {name} is not a full IRI, such as http://qudt.org/vocab/quantitykind/Temperature"
+            ))),
+        }
+    }
+
     /// Returns the filter for the assets and properties, whose names resolve without a node.
     pub fn without_things(&self) -> EventFilter {
         let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));

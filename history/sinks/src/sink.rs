@@ -72,6 +72,7 @@ impl Sink {
     /// Returns an error if a setting or an ABI is invalid.
     pub fn new(mut config: SinkConfig, directory: Option<&Path>) -> Result<Self, SinkError> {
         config.filter.check_owner()?;
+        config.filter.check_properties()?;
         let destination = Destination::parse(&config)?;
         let name = config.name.clone().unwrap_or_else(|| destination.default_name());
         check_sink_name(&name).map_err(|rule| SinkError::config(format!("--name: {rule}")))?;
@@ -394,6 +395,16 @@ mod tests {
         assert!(Sink::new(config.clone(), None).is_err_and(|error| error.detail.contains("--thing")));
         config.filter.thing.push("urn:example:cellar".into());
         assert!(Sink::new(config, None).is_ok());
+    }
+
+    #[test]
+    fn refuses_the_short_name_of_a_property() {
+        let hash = B256::repeat_byte(1).to_string();
+        for (name, is_valid) in [("temperature", false), ("urn:example:temperature", true), (hash.as_str(), true)] {
+            let mut config = SinkConfig { url: "postgres://db/erp".into(), ..SinkConfig::default() };
+            config.filter.property.push(name.into());
+            assert_eq!(Sink::new(config, None).is_ok(), is_valid, "{name}");
+        }
     }
 
     #[tokio::test]
