@@ -60,6 +60,21 @@ fn while_absent(path: &Path, check: impl FnOnce()) {
 }
 
 #[test]
+fn long_backup_warns_if_it_has_another_data_directory_than_the_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    found(dir, ["a"]);
+    let node = start(dir, "a", "--port 0");
+    wait_for_blocks(&node);
+    drop(node);
+    fs::rename(dir.join("a/data"), dir.join("other")).unwrap();
+    fs::create_dir(dir.join("a/data")).unwrap();
+    fs::copy(dir.join("genesis.json"), dir.join("a/data/genesis.json")).unwrap();
+    let printed = succeed(dir, "backup backup --dir a --datadir other");
+    assert!(printed.contains("check --datadir"), "{printed}");
+}
+
+#[test]
 fn long_restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
@@ -70,7 +85,7 @@ fn long_restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     fail(dir, "backup a/backup --dir a", "inside the node's directories");
     fail(dir, "backup backup --dir a --datadir elsewhere", "no node has run");
     let printed = succeed(dir, "backup backup --dir a");
-    assert!(!printed.contains("outside"), "{printed}");
+    assert!(!printed.contains("outside") && !printed.contains("check --datadir"), "{printed}");
     fail(dir, "backup backup --dir a", "exists; choose a new directory");
     fail(dir, "restore backup --dir a --yes", "private exists");
     while_absent(&dir.join("a/data/private"), || fail(dir, "restore backup --dir a --yes", "in use by another"));

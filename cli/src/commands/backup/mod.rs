@@ -102,6 +102,14 @@ pub fn run(args: &BackupArgs) -> Result<(), CliError> {
     let manifest = write(&dir, &datadir, &args.backup, head).inspect_err(|_| _ = fs::remove_dir_all(&args.backup))?;
 
     print_field("backup", &format!("{}: {}", args.backup.display(), manifest.describe()));
+    if let Some(other) = other_datadir(&dir, &datadir) {
+        let used = datadir.root().display();
+        let other = other.display();
+        print_field(
+            "warning",
+            &format!("it has the data of {used}, but {CONFIG_FILE} names {other}; check --datadir and PERVADE_DATADIR"),
+        );
+    }
     for file in named_files(&config).map(|file| dir.join(file)) {
         let name = file.strip_prefix(&dir).map(|name| Path::new(NODE_PART).join(name));
         if !name.is_ok_and(|name| manifest.files.contains_key(&name)) {
@@ -144,6 +152,14 @@ fn write(dir: &Path, datadir: &DataDir, backup: &Path, head: u64) -> Result<Mani
     let rules = RulesStamp::check_directory(&datadir.database()).ok().flatten();
     let rules = rules.unwrap_or_else(|| RulesStamp::new(&spec, spec.genesis_header()));
     Manifest::write(backup, spec.genesis_hash(), &rules, head)
+}
+
+/// Returns the data directory that the settings in `dir` name, if a node has run there and it is not `used`.
+fn other_datadir(dir: &Path, used: &DataDir) -> Option<PathBuf> {
+    let file = dir.join(CONFIG_FILE);
+    let config = NodeOptions::default().resolve(Some(file.as_path())).ok()?;
+    let named = dir.join(config.chain.datadir.as_ref()?).canonicalize().ok()?;
+    (named != used.root() && DataDir::new(&named).genesis().exists()).then_some(named)
 }
 
 /// Returns the files that the settings name and that the chain cannot replace.
