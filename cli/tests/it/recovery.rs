@@ -75,6 +75,20 @@ fn long_backup_warns_if_it_has_another_data_directory_than_the_settings() {
 }
 
 #[test]
+fn long_backup_warns_of_a_journal_among_the_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    found(dir, ["a"]);
+    let node = start(dir, "a", "--port 0");
+    wait_for_blocks(&node);
+    assert!(!succeed(dir, "backup first --dir a").contains("journal"));
+    fs::create_dir(dir.join("a/journal")).unwrap();
+    fs::write(dir.join("a/journal/journal.redb"), "").unwrap();
+    let printed = succeed(dir, "backup second --dir a");
+    assert!(printed.contains("second/node/journal is a copy of a gateway's journal"), "{printed}");
+}
+
+#[test]
 fn long_restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

@@ -38,6 +38,8 @@ use std::{
 /// The directories of a backup.
 const NODE_PART: &str = "node";
 const DATA_PART: &str = "data";
+/// The file that identifies the directory of a gateway's journal.
+const JOURNAL_FILE: &str = "journal.redb";
 
 /// Arguments of `pervade backup`.
 #[derive(Debug, Args)]
@@ -109,6 +111,11 @@ pub fn run(args: &BackupArgs) -> Result<(), CliError> {
             "warning",
             &format!("it has the data of {used}, but {CONFIG_FILE} names {other}; check --datadir and PERVADE_DATADIR"),
         );
+    }
+    for name in manifest.files.keys().filter(|name| name.ends_with(JOURNAL_FILE)) {
+        let journal = args.backup.join(pervade_host::fs::parent(name));
+        let advice = "which must not be restored; move the journal out of --dir, and make a new backup";
+        print_field("warning", &format!("{} is a copy of a gateway's journal, {advice}", journal.display()));
     }
     for file in named_files(&config).map(|file| dir.join(file)) {
         let name = file.strip_prefix(&dir).map(|name| Path::new(NODE_PART).join(name));
