@@ -18,8 +18,11 @@ pub(crate) fn check(
     let sums = proposal.lump_sums();
     let hash = offer.offer_hash();
     let cancellation = agreement.cancellation().filter(|it| it.hash != hash && offer.period_count() == 0);
-    if is_nothing(&sums) || (!offer.amendment.isCorrection && cancellation.is_none()) {
+    if is_nothing(&sums) {
         return Ok(());
+    }
+    if !offer.amendment.isCorrection && cancellation.is_none() {
+        return check_fee(engine, agreement, proposal, has_private_role, review, overrides);
     }
     let period = offer.amendment.period;
     let number = period.saturating_add(1);
@@ -55,6 +58,51 @@ pub(crate) fn check(
         let after = currency.show(before.saturating_add(total(&sums)));
         let subject = if cancellation.is_some() { "The cancellation".to_owned() } else { format!("Period {number}") };
         review.summary.push(format!("{subject} then costs {after} instead of {}.", currency.show(before)));
+    }
+    if let Some(message) = objection {
+        add_finding(review, "already-paid", message, overrides);
+    }
+    Ok(())
+}
+
+/// Adds the sum of all fees to the summary of a further fee, and objects if the same party has already paid one.
+///
+/// An end that is moved with its fee would otherwise cost that fee twice.
+fn check_fee(
+    engine: &Agreements,
+    agreement: &Agreement,
+    proposal: Proposal<'_>,
+    has_private_role: bool,
+    review: &mut AgreementReview,
+    overrides: &[String],
+) -> Result<()> {
+    let Proposal { offer, currency, .. } = proposal;
+    let fee = total(&proposal.lump_sums());
+    let hash = offer.offer_hash();
+
+    let mut earlier_fees = Vec::new();
+    let mut objection = None;
+    let earlier = agreement.versions.iter().take_while(|it| it.hash != hash);
+    for version in earlier.filter(|it| it.number > 0 && !it.offer.amendment.isCorrection) {
+        let sums = if_known(agreement.lump_sums(engine, version.number, has_private_role))?.unwrap_or_default();
+        let amount = total(&sums);
+        if amount == 0 {
+            continue;
+        }
+        earlier_fees.push(amount);
+        if amount.signum() == fee.signum() {
+            objection = Some(format!(
+                "Amendment {} already has a fee of {}. This fee is paid in addition.",
+                version.number,
+                currency.show(amount)
+            ));
+        }
+    }
+
+    if !earlier_fees.is_empty() {
+        let before = total(&earlier_fees);
+        let after = currency.show(before.saturating_add(fee));
+        review.summary.push(format!("All fees then come to {after} instead of {}.", currency.show(before)));
     }
     if let Some(message) = objection {
         add_finding(review, "already-paid", message, overrides);

@@ -327,3 +327,18 @@ async fn long_the_list_of_all_bills_has_the_time_of_all_items() {
     market.prints("customer", &approval, "is in force");
     market.prints("customer", "agreement bill 1 --all", before.lines().next().unwrap());
 }
+
+#[tokio::test]
+async fn long_moving_an_end_does_not_silently_repeat_its_fee() {
+    let mut market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    market.offer["period"] = json!("96h");
+    market.agree();
+    let approval = market.proposes("supplier", "agreement end 1 --at +48h --fee 25.00");
+    market.prints("customer", &approval, "is in force");
+
+    let again = format!("agreement end 1 --at +24h --fee 25.00 {RISKS} --yes");
+    market.refuses("supplier", &again, "already-paid");
+    let refund = format!("agreement end 1 --at +24h --fee -10.00 {RISKS} --yes");
+    market.prints("supplier", &refund, "All fees then come to 15.00 EUR instead of 25.00 EUR.");
+}
