@@ -226,6 +226,7 @@ pub(crate) fn examine(
     add_own_findings(engine, proposal, &mut review, overrides)?;
     if let Some(agreement) = amended {
         corrections::check(engine, agreement, proposal, registry.has_private_role, &mut review, overrides)?;
+        review.findings.extend(lost_proposal(agreement, offer, principal));
     }
     if backdates_vat(engine, proposal, registry.has_private_role)? {
         let message = "The period's invoice would be replaced by one with today's VAT, which changes its total. To keep \
@@ -256,6 +257,29 @@ pub(crate) fn examine(
     accounts.retain(|it| listed.insert(*it));
     review.awaited = accounts.into_iter().map(|it| named(engine, it)).collect::<Result<_>>()?;
     Ok(review)
+}
+
+/// Returns a note if an amendment replaces or voids another one that a party has proposed.
+fn lost_proposal(agreement: &Agreement, offer: &Offer, party: Address) -> Option<ReviewFinding> {
+    let hash = offer.offer_hash();
+    let own = agreement.pending.iter().find(|it| it.offer.proposer == party && it.hash != hash)?;
+    let is_open = !own.has_expired(agreement.now()) && own.applies_to(agreement);
+    if !is_open || own.offer.amendment.replaces != offer.amendment.replaces {
+        return None;
+    }
+
+    let name = if own.offer.amendment.isCorrection {
+        format!("correction of period {}", own.offer.amendment.period.saturating_add(1))
+    } else {
+        "amendment".to_owned()
+    };
+    let message = if offer.proposer == party {
+        format!("This proposal replaces your pending {name}. To keep both, wait until that one is in force.")
+    } else {
+        format!("This amendment voids your pending {name}. If you still want that one, propose it again afterward.")
+    };
+    let severity = FindingSeverity::Note;
+    Some(ReviewFinding { code: "undone-change".into(), severity, message, ..ReviewFinding::default() })
 }
 
 /// Returns the block in which an offer was proposed, unless it is only a draft.

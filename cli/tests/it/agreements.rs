@@ -342,3 +342,16 @@ async fn long_moving_an_end_does_not_silently_repeat_its_fee() {
     let refund = format!("agreement end 1 --at +24h --fee -10.00 {RISKS} --yes");
     market.prints("supplier", &refund, "All fees then come to 15.00 EUR instead of 25.00 EUR.");
 }
+
+#[tokio::test]
+async fn long_a_review_names_the_pending_proposal_that_is_lost() {
+    let market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    market.agree();
+    market.prints("customer", "agreement bill 1 --wait", "settled");
+    let correction = format!("agreement correct 1 --period 1 --amount -2.00 {RISKS} --yes");
+    assert!(!market.prints("supplier", &correction, "waits for").contains("your pending"));
+    market.prints("supplier", &correction.replace("-2.00", "-3.00"), "replaces your pending correction of period 1");
+    let approval = market.proposes("customer", "agreement correct 1 --period 1 --amount -4.00");
+    market.prints("supplier", &approval, "voids your pending correction of period 1");
+}
