@@ -355,3 +355,16 @@ async fn long_a_review_names_the_pending_proposal_that_is_lost() {
     let approval = market.proposes("customer", "agreement correct 1 --period 1 --amount -4.00");
     market.prints("supplier", &approval, "voids your pending correction of period 1");
 }
+
+#[tokio::test]
+async fn long_a_payment_must_name_its_bill_while_a_correction_is_unpaid() {
+    let market = Market::open();
+    market.meter("old", (0..29).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
+    market.agree();
+    market.prints("customer", "agreement bill 1 --wait", "settled");
+    let approval = market.proposes("supplier", "agreement correct 1 --period 1 --amount 2.00");
+    market.prints("customer", &approval, "is in force");
+    market.refuses("supplier", "agreement paid 1 --yes", "--period or --amendment");
+    market.prints("supplier", "agreement paid 1 --amendment 1 --yes", "(amendment 1) has been paid");
+    market.prints("supplier", "agreement paid 1 --yes", "Record that period 1 has been paid");
+}

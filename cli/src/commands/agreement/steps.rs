@@ -199,9 +199,15 @@ pub(super) async fn paid(PaidArgs { step, reference, period, amendment }: &PaidA
     let mut action =
         ActionRequest { version: *amendment, reference: reference.clone(), ..step.request(ActionKind::RecordPayment) };
     if amendment.is_none() {
-        let periods = details(&account.node, step.party.agreement, None).await?.periods;
+        let agreement = details(&account.node, step.party.agreement, Some(account.address())).await?;
+        let is_lump_sum = |it: &AgreementAction| it.kind == ActionKind::RecordPayment && it.version.is_some();
+        if period.is_none() && agreement.actions.iter().any(is_lump_sum) {
+            let reason = "a fee or a correction is unpaid, so name the bill with --period or --amendment; see \
+                          `pervade agreement bills`";
+            return Err(CliError::Call { reason: reason.into() });
+        }
         let is_unpaid = |period: &AgreementPeriod| period.stage == PeriodStage::Settled && !period.is_paid;
-        action.period = Some(choose(*period, &periods, "settled and unpaid", is_unpaid)?);
+        action.period = Some(choose(*period, &agreement.periods, "settled and unpaid", is_unpaid)?);
     }
     take(&account, action, step.yes).await
 }
