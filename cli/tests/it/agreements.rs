@@ -368,3 +368,13 @@ async fn long_a_payment_must_name_its_bill_while_a_correction_is_unpaid() {
     market.prints("supplier", "agreement paid 1 --amendment 1 --yes", "(amendment 1) has been paid");
     market.prints("supplier", "agreement paid 1 --yes", "Record that period 1 has been paid");
 }
+
+#[test]
+fn only_the_account_that_gave_rights_can_take_them_back() {
+    let market = Market::open();
+    let colleague = market.offer["referee"].as_str().unwrap();
+    market.prints("supplier", &format!("agreement colleague add {colleague} --invoices --yes"), "done");
+    let removal = format!("agreement colleague remove {colleague} --yes");
+    market.refuses("customer", &removal, "has no rights from");
+    market.prints("supplier", &removal, "Take back all rights");
+}

@@ -87,6 +87,17 @@ pub(super) fn set_mandate(engine: &Agreements, request: &ActionRequest) -> Resul
         }));
     }
 
+    if !can_sign && !can_invoice {
+        // With a wrong key or address, the transaction would succeed, and the colleague would keep its rights.
+        let held = contract(engine, &IAgreements::mandateOfCall { party: company, colleague })?;
+        if !held.canSign && !held.canInvoice {
+            return Err(invalid(format!(
+                "mandate.colleague: {colleague} has no rights from {company}; check the address, and use the account \
+                 that has given the rights"
+            )));
+        }
+    }
+
     let mut mandate = Mandate {
         canSign: can_sign,
         canInvoice: can_invoice,
