@@ -5,6 +5,8 @@ use std::{num::NonZeroU64, time::UNIX_EPOCH};
 
 /// The length of a Unix time in milliseconds. Other numbers are more likely to be seconds, or durations without a unit.
 const UNIX_MS_DIGITS: usize = 13;
+/// The length of a Unix time in seconds.
+const UNIX_SECONDS_DIGITS: usize = 10;
 
 /// Parses a duration such as `15m` into milliseconds.
 pub(super) fn parse_duration(text: &str) -> Result<NonZeroU64, String> {
@@ -34,7 +36,11 @@ pub(super) fn parse_expiry(text: &str) -> Result<u64, String> {
     if let Ok(ahead_ms) = parse_duration(text) {
         return Ok(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().saturating_add(ahead_ms.get() / 1_000));
     }
-    text.parse().or_else(|_| parse_time(text).map(|time_ms| time_ms / 1_000))
+    match text.parse::<u64>() {
+        // The largest number stands for "never".
+        Ok(seconds) if text.len() == UNIX_SECONDS_DIGITS || seconds == u64::MAX => Ok(seconds),
+        _ => parse_time(text).map(|time_ms| time_ms / 1_000),
+    }
 }
 
 /// Fails if no time lies between `--from` and `--to`.
@@ -49,6 +55,15 @@ pub(super) fn check_range(from_ms: Option<u64>, to_ms: Option<u64>) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_expiry_is_read_as_seconds_only_if_it_has_their_length() {
+        assert_eq!(parse_expiry("1700000000000"), Ok(1_700_000_000));
+        assert_eq!(parse_expiry(&u64::MAX.to_string()), Ok(u64::MAX));
+        for invalid in ["30", "20270301", "1700000000000000"] {
+            assert!(parse_expiry(invalid).is_err(), "{invalid}");
+        }
+    }
 
     #[test]
     fn parses_times_and_durations() {
