@@ -209,10 +209,15 @@ impl Registration {
         // A reader that joins later does not get the readings so far.
         let start = if on_chain.is_some_and(|on_chain| on_chain.batches > 0) { now() } else { 0 };
         for (member, name) in self.readers {
-            let extend =
-                |span: std::ops::Range<u64>| Ok(if span.contains(&now()) { span.start } else { start }..u64::MAX);
-            set_reader(account, stream, member, B256::ZERO, extend).await?;
+            // Repeating the command must not lift the limits that `pervade private reader` has set.
+            let keep_or_open = |span: std::ops::Range<u64>| Ok(if span.is_empty() { start..u64::MAX } else { span });
+            let span = set_reader(account, stream, member, B256::ZERO, keep_or_open).await?;
             print_field("reader", &name);
+            if span.end != u64::MAX || span.start > now() {
+                let note =
+                    format!("{name} keeps its limited time span; to change it, use `pervade private reader add`");
+                print_field("note", &note);
+            }
         }
         Ok(stream)
     }

@@ -466,3 +466,16 @@ async fn long_a_second_source_warns_if_an_alarm_ignores_its_model() -> eyre::Res
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_repeated_command_keeps_the_end_of_a_readers_span() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = "thing add urn:a --mqtt BROKER/a --private --reader dev";
+    testbed.run(add)?;
+    testbed.run("private reader remove urn:a dev --after 2099-01-01")?;
+
+    let again = testbed.run(add)?;
+    assert!(again.contains("dev keeps its limited time span"), "{again}");
+    wait_until("the span's end", async || Ok(testbed.run("private status")?.contains("until 2099-01-01"))).await
+}
