@@ -18,7 +18,7 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::gateway::allowance,
+    commands::{gateway::allowance, private::format_time},
 };
 use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
@@ -349,7 +349,15 @@ pub(super) async fn connect(account: &Account, thing: B256, args: &AddArgs) -> R
     for consumer in &args.grants {
         let operations = Operation::Read.bit() | Operation::Watch.bit();
         super::warn_of_earlier_grant(&account.node, thing, *consumer, operations).await?;
-        grant(account, thing, *consumer, operations, u64::MAX).await?;
+
+        // Repeating the command must not lift the expiry that `pervade thing grant` has set.
+        let earlier = account.view(THINGS_ADDRESS, &IThings::grantOfCall { thing, consumer: *consumer }).await?;
+        let expiry = if earlier.operations == 0 { u64::MAX } else { earlier.expiry };
+        grant(account, thing, *consumer, operations, expiry).await?;
+        if expiry != u64::MAX {
+            let end = format_time(expiry);
+            print_field("note", &format!("the grant keeps its expiry, {end}; to change it, use `pervade thing grant`"));
+        }
     }
     check::confirm(account, thing, &gateways, &args.check).await
 }

@@ -479,3 +479,19 @@ async fn long_a_repeated_command_keeps_the_end_of_a_readers_span() -> eyre::Resu
     assert!(again.contains("dev keeps its limited time span"), "{again}");
     wait_until("the span's end", async || Ok(testbed.run("private status")?.contains("until 2099-01-01"))).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_repeated_command_keeps_the_expiry_of_a_grant() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let contract = "0x1111111111111111111111111111111111111111";
+    let add = format!("thing add urn:a --mqtt BROKER/a --grant {contract}");
+    testbed.run(&add)?;
+    testbed.run(&format!("thing grant urn:a {contract} --until 2020-01-01"))?;
+
+    let again = testbed.run(&add)?;
+    assert!(again.contains("keeps its expiry, 2020-01-01"), "{again}");
+    let shown = testbed.run("thing show urn:a")?;
+    assert!(shown.contains(&format!("expired    {contract}")), "{shown}");
+    Ok(())
+}
