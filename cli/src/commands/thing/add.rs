@@ -263,6 +263,7 @@ async fn with_earlier(
     let earlier = registered_description(account, args, private).await?.unwrap_or_default();
     let (Ok(earlier), Ok(new)) = (earlier.parse::<Value>(), new.parse::<Value>()) else { return Ok(new.to_owned()) };
     let result = if args.replace || args.description.is_some() { new.clone() } else { merge::merged(&new, &earlier) };
+    check_commands(&new, &earlier, &result)?;
     let thing = match private {
         Some(private) => private.stream(),
         None => find(account, &args.id).await?.map(|known| known.thing),
@@ -299,6 +300,28 @@ async fn with_earlier(
         );
     }
     Ok(result.to_string())
+}
+
+/// Refuses to move a thing's only source while its commands keep their topics, which may be another device's.
+fn check_commands(new: &Value, earlier: &Value, result: &Value) -> Result<(), CliError> {
+    let moved = merge::redirected(new, earlier);
+    let commands = merge::kept_commands(result, new);
+    if moved.is_empty() || commands.is_empty() {
+        return Ok(());
+    }
+
+    let problem = format!(
+        "{} gets a new source, but the commands for {} would still go to the old topics",
+        moved.join(", "),
+        commands.join(", ")
+    );
+    // The commands may belong to a source that stays.
+    if merge::names(earlier).iter().any(|name| !moved.contains(name) && !commands.contains(name)) {
+        print_field("warning", &format!("{problem}; to move them too, repeat --commands"));
+        return Ok(());
+    }
+    let reason = format!("{problem}. Repeat --commands to move them, or pass --replace to remove them");
+    Err(CliError::Argument { name: "ID", reason })
 }
 
 /// Registers a description with a secret for each gateway, and prints the new ones.

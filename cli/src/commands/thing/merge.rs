@@ -1,6 +1,6 @@
 //! Keeps what earlier runs of `pervade thing add` have put into a description.
 use super::plant::is_group;
-use pervade_bindings::MAPPING_TERM;
+use pervade_bindings::{COMMAND_TERM, MAPPING_TERM};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use url::Url;
@@ -41,6 +41,14 @@ pub(super) fn source(affordance: &Value) -> Option<(&str, &Value)> {
 pub(super) fn redirected(new: &Value, earlier: &Value) -> Vec<String> {
     let differs = |name: &str, now| earlier["properties"].get(name).is_some_and(|then| source(then) != source(now));
     entries(&new["properties"]).filter(|(name, now)| differs(name, now)).map(|(name, _)| name.clone()).collect()
+}
+
+/// Returns the names of the commands that `result` has kept from an earlier description, and that `new` lacks.
+pub(super) fn kept_commands(result: &Value, new: &Value) -> Vec<String> {
+    let renewed = names(new);
+    let affordances = KINDS.iter().flat_map(|kind| entries(&result[kind]));
+    let commands = affordances.filter(|(_, affordance)| affordance.get(COMMAND_TERM).is_some());
+    commands.map(|(name, _)| name.clone()).filter(|name| !renewed.contains(name)).collect()
 }
 
 /// Returns the property of `new` that takes over the name or the source of an earlier one, or a member of its group.

@@ -495,3 +495,23 @@ async fn long_a_repeated_command_keeps_the_expiry_of_a_grant() -> eyre::Result<(
     assert!(shown.contains(&format!("expired    {contract}")), "{shown}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_new_topic_does_not_leave_the_commands_on_the_old_device() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add =
+        |name: &str, flags: &str| testbed.run(&format!("thing add urn:a --mqtt BROKER/tele/{name}/SENSOR {flags}"));
+    add("old", "--commands tasmota")?;
+    add("old", "--no-check")?;
+
+    let refusal = add("new", "--no-check").unwrap_err().to_string();
+    assert!(refusal.contains("the commands for power would still go to the old topics"), "{refusal}");
+    add("new", "--commands tasmota")?;
+
+    // A second source can move without the commands.
+    add("probe", "--property probe")?;
+    let moved = add("other", "--property probe")?;
+    assert!(moved.contains("to move them too"), "{moved}");
+    Ok(())
+}
