@@ -144,35 +144,25 @@ pub(super) async fn logs(node: &Remote, topics: &Value) -> Result<Vec<Log>, CliE
     Ok(logs)
 }
 
-/// Reconstructs a thing's grants from the node's logs, as the operation bits and expiry of each account.
+/// Returns the operation bits and expiry of each account that may use a thing, also through a grant on its fleet.
 pub(super) async fn grants(
     node: &Remote,
     thing: B256,
     fleet: Option<B256>,
 ) -> Result<BTreeMap<Address, (u8, u64)>, CliError> {
+    let topics = json!([IThings::Granted::SIGNATURE_HASH, Vec::from_iter(fleet.into_iter().chain([thing]))]);
+    let granted = logs(node, &topics).await?;
+    let consumers: BTreeSet<B256> = granted.iter().filter_map(|log| log.topics.get(2).copied()).collect();
+
+    // The logs only name the candidates, because a transfer or a new version of a service ends a grant too.
     let mut grants = BTreeMap::new();
-    let kinds = [
-        IThings::Granted::SIGNATURE_HASH,
-        IThings::ThingRegistered::SIGNATURE_HASH,
-        IThings::ThingTransferred::SIGNATURE_HASH,
-    ];
-    for log in logs(node, &json!([kinds, Vec::from_iter(fleet.into_iter().chain([thing]))])).await? {
-        let (Some(kind), Some(consumer)) = (log.topics.first(), log.topics.get(2)) else { continue };
-        // A new generation of the thing or of its fleet starts without grants.
-        if *kind != IThings::Granted::SIGNATURE_HASH {
-            grants.clear();
-        } else if log.topics.get(1) == Some(&thing)
-            && let Ok(grant) = IThings::Granted::abi_decode_data(&log.data)
-        {
-            grants.insert(Address::from_word(*consumer), grant);
+    for word in consumers {
+        let consumer = Address::from_word(word);
+        let grant = node.view(None, THINGS_ADDRESS, &IThings::grantOfCall { thing, consumer }).await?;
+        if grant.operations != 0 {
+            grants.insert(consumer, (grant.operations, grant.expiry));
         }
     }
-    // A grant for one version of a service ends without a log of the thing.
-    for (consumer, (operations, _)) in &mut grants {
-        let call = IThings::grantOfCall { thing, consumer: *consumer };
-        *operations = node.view(None, THINGS_ADDRESS, &call).await?.operations;
-    }
-    grants.retain(|_, (operations, _)| *operations != 0);
     Ok(grants)
 }
 

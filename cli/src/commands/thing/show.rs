@@ -88,7 +88,9 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), CliError> {
         }
     }
     let now = node.now().await?;
-    for (consumer, (operations, expiry)) in names::grants(&node, name, thing.fleet).await? {
+    // The chain knows a private device only through its stream.
+    let holder = thing.fleet.filter(|_| thing.private).unwrap_or(name);
+    for (consumer, (operations, expiry)) in names::grants(&node, holder, thing.fleet).await? {
         let label = if expiry < now { "expired" } else { "granted" };
         print_field(label, &format!("{consumer} {}", Operation::names(operations).join(", ")));
     }

@@ -515,3 +515,21 @@ async fn long_a_new_topic_does_not_leave_the_commands_on_the_old_device() -> eyr
     assert!(moved.contains("to move them too"), "{moved}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_device_shows_the_grants_of_its_fleet() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let contract = "0x1111111111111111111111111111111111111111";
+    let fleet = "urn:a:{{N}}";
+    testbed.run("fleet add urn:a:{{N}} --mqtt BROKER/a/{{N}}")?;
+    testbed.run(&format!("fleet enroll {fleet} 1"))?;
+    testbed.run(&format!("thing grant {fleet} {contract} --operations write"))?;
+
+    let shown = testbed.run("thing show urn:a:1")?;
+    assert!(shown.contains(&format!("granted    {contract} write")), "{shown}");
+    testbed.run(&format!("thing grant urn:a:1 {contract} --operations none"))?;
+    let shown = testbed.run("thing show urn:a:1")?;
+    assert!(!shown.contains(contract), "{shown}");
+    Ok(())
+}
