@@ -42,9 +42,12 @@ use crate::{
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::Address;
+use alloy_sol_types::SolEvent;
 use clap::{Args, Subcommand, ValueEnum};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings;
+use serde_json::json;
+use std::collections::BTreeSet;
 
 /// The subcommands of `pervade thing`.
 #[derive(Debug, Subcommand)]
@@ -211,7 +214,8 @@ pub fn run(command: ThingCommand) -> Result<(), CliError> {
                     return Ok(());
                 }
                 if !args.binding {
-                    return grant(&account, thing, args.consumer, bits, args.until).await;
+                    grant(&account, thing, args.consumer, bits, args.until).await?;
+                    return Box::pin(warn_of_device_grants(&account.node, thing, args.consumer, bits)).await;
                 }
                 let call =
                     IThings::grantBindingCall { thing, consumer: args.consumer, operations: bits, expiry: args.until };
@@ -268,6 +272,34 @@ async fn warn_of_earlier_grant(
     }
     if operations & Operation::Watch.bit() != 0 {
         Box::pin(triggers::warn_of_suspended(node, thing, consumer)).await?;
+    }
+    Ok(())
+}
+
+/// Warns of the devices on which a contract keeps operations that its new grant on their fleet lacks.
+async fn warn_of_device_grants(
+    node: &Remote,
+    fleet: alloy_primitives::B256,
+    consumer: Address,
+    operations: u8,
+) -> Result<(), CliError> {
+    if !names::get(node, fleet).await?.is_some_and(|found| !found.private && names::is_fleet(&found.id)) {
+        return Ok(());
+    }
+    let topics = json!([IThings::Granted::SIGNATURE_HASH, null, consumer.into_word()]);
+    let granted = names::logs(node, &topics).await?;
+    let things: BTreeSet<_> = granted.iter().filter_map(|log| log.topics.get(1).copied()).collect();
+
+    let now = node.now().await?;
+    for thing in things {
+        let Some(device) = names::get(node, thing).await?.filter(|found| found.fleet == Some(fleet)) else { continue };
+        let own = node.view(None, THINGS_ADDRESS, &IThings::grantOfCall { thing, consumer }).await?;
+        let kept = own.operations & !operations;
+        if kept != 0 && own.expiry >= now {
+            let kept = Operation::names(kept).join(", ");
+            let fix = "to change the device's own grant, run `pervade thing grant` for that device";
+            print_field("warning", &format!("{consumer} keeps {kept} on {}; {fix}", device.id));
+        }
     }
     Ok(())
 }

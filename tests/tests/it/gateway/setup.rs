@@ -533,3 +533,22 @@ async fn long_a_device_shows_the_grants_of_its_fleet() -> eyre::Result<()> {
     assert!(!shown.contains(contract), "{shown}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_revoking_a_fleets_grant_names_the_devices_that_keep_theirs() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let contract = "0x1111111111111111111111111111111111111111";
+    let fleet = "urn:a:{{N}}";
+    testbed.run("fleet add urn:a:{{N}} --mqtt BROKER/a/{{N}}")?;
+    testbed.run(&format!("fleet enroll {fleet} 1"))?;
+    testbed.run(&format!("thing grant {fleet} {contract} --operations write"))?;
+    testbed.run(&format!("thing grant urn:a:1 {contract} --operations write"))?;
+
+    let revoke = format!("thing grant {fleet} {contract} --operations none");
+    let revoked = testbed.run(&revoke)?;
+    assert!(revoked.contains("keeps write on urn:a:1"), "{revoked}");
+    testbed.run(&format!("thing grant urn:a:1 {contract} --operations none"))?;
+    assert!(!testbed.run(&revoke)?.contains("warning"));
+    Ok(())
+}
