@@ -219,6 +219,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
     let gateways = gateways(&account, args).await?;
     super::quorum::check(args, &gateways)?;
     super::quorum::warn_without_time(args, &gateways);
+    super::quorum::warn_of_polled_repeats(args);
     check::probe(&account, &draft, &gateways, &args.check).await?;
     let mapping = match (&args.mapping, args.webhook.server()) {
         (Some(file), Some(server)) => {

@@ -51,6 +51,17 @@ pub(super) fn warn_without_time(args: &AddArgs, gateways: &[Address]) {
     }
 }
 
+/// Warns that each heartbeat of a polled URL repeats a reading that has its own timestamp.
+pub(super) fn warn_of_polled_repeats(args: &AddArgs) {
+    let is_polled = args.http.is_some() || args.coap.is_some() && args.plant.interval.is_some();
+    let file = args.mapping.as_deref().filter(|_| is_polled && !args.drop_repeats);
+    if file.is_some_and(|file| reads_time(file, args).unwrap_or(false)) {
+        let warning = "each heartbeat publishes an unchanged response again, with its old timestamp, so sums and \
+                       averages count that reading several times. To count it once, pass --drop-repeats";
+        print_field("warning", warning);
+    }
+}
+
 fn reads_time(file: &Path, args: &AddArgs) -> Result<bool, CliError> {
     let (mapping, program) = load(file, args.model.as_deref())?;
     let is_dated =

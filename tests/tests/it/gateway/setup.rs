@@ -552,3 +552,16 @@ async fn long_revoking_a_fleets_grant_names_the_devices_that_keep_theirs() -> ey
     assert!(!testbed.run(&revoke)?.contains("warning"));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_polling_warns_that_heartbeats_repeat_a_dated_reading() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = "--mapping models/cold-chain/json-tracker.mapping.json";
+    let add = format!("thing add urn:a --http http://127.0.0.1:1/ {mapping} --no-check");
+
+    let added = testbed.run(&add)?;
+    assert!(added.contains("each heartbeat"), "{added}");
+    assert!(!testbed.run(&format!("{add} --drop-repeats"))?.contains("each heartbeat"));
+    Ok(())
+}
