@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_disk_does_not_widen_the_windows_of_a_periodic_source() {
+    fn a_slow_disk_does_not_widen_the_windows_of_a_periodic_source() {
         let mut gaps = live();
         for silent_at in (START..START + 200_000).step_by(10_000) {
             assert_eq!(after_silence(&mut gaps, silent_at, 10_000), silent_at - DELAY_MS_MAX);

@@ -305,7 +305,7 @@ async fn withheld_batch_delays_no_public_reading_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_owner_gets_one_page_between_two_pages_of_other_events() {
+async fn a_slow_owner_gets_one_page_between_two_pages_of_other_events() {
     // Each private message uses up the time of a page.
     let config = crate::harness::limited(|limits| limits.call_time_max = std::time::Duration::ZERO);
     let mut fixture = Fixture::start_with(OWNER, true, config).await;
