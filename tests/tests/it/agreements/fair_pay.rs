@@ -41,7 +41,8 @@ async fn slow_honest_suppliers_earn_full_pay_with_imperfect_devices() -> eyre::R
             steps.run("a meter that is never away", meter(market, 72, hours(0).collect())),
             steps.run("a meter that is away for 60 hours", meter(market, 72, hours(60).collect())),
             steps.run("a session within a period", session(market, 3, [900, 0])),
-            steps.run("a session across the end of a period", session(market, 5, [300, 600])),
+            // The first bill estimates three of the session's four hours, and the second one deducts that.
+            steps.run("a session across the end of a period", session(market, 5, [300 + 450, 600 - 450])),
         );
         Ok(())
     })
