@@ -1,4 +1,5 @@
 //! `pervade node`: runs a node.
+use super::genesis::unknown_settings;
 use crate::CliError;
 use alloy_signer_local::PrivateKeySigner;
 use clap::Args;
@@ -98,7 +99,9 @@ async fn serve(
         }
     };
     chain.spec = limited(&chain.spec);
-    for setting in chain.spec.unknown_settings() {
+    // The file only serves these warnings, and a development chain may have none.
+    let genesis_file = config.chain.chain.clone().unwrap_or_else(|| chain.datadir.genesis());
+    for setting in unknown_settings(&chain.spec, &std::fs::read(genesis_file).unwrap_or_default()) {
         tracing::warn!(?setting, "unknown genesis setting has no effect");
     }
     let gateway = gateway_role(config, &chain.spec)?;

@@ -1,9 +1,11 @@
 //! `pervade genesis`: creates and checks genesis files.
 mod args;
 mod summary;
+mod unknown;
 
 pub(crate) use args::{BASE_FEE_DEFAULT, base_fee, validator};
 pub use args::{CheckArgs, NewArgs};
+pub(crate) use unknown::unknown_settings;
 
 use super::founding::{FOUNDERS_FIELD, MemberFile};
 use crate::CliError;
@@ -68,7 +70,7 @@ pub fn new(args: NewArgs) -> Result<(), CliError> {
         None => io::stdout().write_all(&json).map_err(CliError::file("write", "standard output")),
         Some(file) => {
             write_new(&file, &json).map_err(CliError::file("write", &file))?;
-            print(&format!("file           {}\n{}", file.display(), summary(&spec, &founders)))
+            print(&format!("file           {}\n{}", file.display(), summary(&spec, &json, &founders)))
         }
     }
 }
@@ -78,8 +80,8 @@ pub fn new(args: NewArgs) -> Result<(), CliError> {
 /// # Errors
 /// Returns an error that names the invalid field.
 pub fn check(args: CheckArgs) -> Result<(), CliError> {
-    let GenesisFile { spec, founders, .. } = GenesisFile::read(&args.file)?;
-    print(&summary(&spec, &founders))
+    let GenesisFile { spec, json, founders } = GenesisFile::read(&args.file)?;
+    print(&summary(&spec, &json, &founders))
 }
 
 /// Builds the genesis file, and validates it by parsing it as a node would.

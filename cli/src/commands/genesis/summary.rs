@@ -1,4 +1,5 @@
 //! A human-readable summary of a chain specification.
+use super::unknown_settings;
 use crate::commands::{founding::MemberFile, governance::describe_permissions};
 use alloy_primitives::{Address, utils::format_ether};
 use pervade_chainspec::{
@@ -7,8 +8,8 @@ use pervade_chainspec::{
 };
 use std::fmt::Write;
 
-/// Formats the chain's identity, rules, members, accounts and forks.
-pub(super) fn summary(spec: &ChainSpec, founders: &[MemberFile]) -> String {
+/// Formats the chain's identity, rules, members, accounts and forks. `json` is the file of `spec`.
+pub(super) fn summary(spec: &ChainSpec, json: &[u8], founders: &[MemberFile]) -> String {
     let header = spec.genesis_header();
     let mut lines = vec![
         ("chain id", spec.chain_id().to_string()),
@@ -30,8 +31,8 @@ pub(super) fn summary(spec: &ChainSpec, founders: &[MemberFile]) -> String {
         let problem = "none, so no account can pay for a transaction: use --fund, or --base-fee zero";
         lines.push(("funds", problem.to_owned()));
     }
-    for path in spec.unknown_settings() {
-        lines.push(("warning", format!("the setting {path:?} is unknown and has no effect; remove it")));
+    for path in unknown_settings(spec, json) {
+        lines.push(("warning", format!("the setting {path:?} is unknown and has no effect; correct or remove it")));
     }
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -170,7 +171,7 @@ mod tests {
         let mut network = NetworkParams::new(7, vec![crate::commands::genesis::validator(validator).unwrap()]);
         let warns = |network: &NetworkParams| {
             let genesis = ChainSpec::new_network(network.clone());
-            summary(&ChainSpec::from_genesis(genesis, None).unwrap(), &[]).contains("no account can pay")
+            summary(&ChainSpec::from_genesis(genesis, None).unwrap(), b"", &[]).contains("no account can pay")
         };
         assert!(warns(&network));
         network.base_fee = BaseFeeRule::Zero;
@@ -184,7 +185,7 @@ mod tests {
     fn warns_of_unknown_settings() {
         let json = br#"{"config": {"chainId": 9, "contractSizeLimit": 2147483647},
             "gasLimit": "0x47e7c4", "difficulty": "0x1", "alloc": {}}"#;
-        let text = summary(&ChainSpec::from_json("besu.json", json).unwrap(), &[]);
+        let text = summary(&ChainSpec::from_json("besu.json", json).unwrap(), json, &[]);
         assert!(text.contains("warning        the setting \"config.contractSizeLimit\" is unknown"), "{text}");
     }
 
@@ -195,7 +196,7 @@ mod tests {
             "byzantiumBlock": 4, "constantinopleBlock": 5, "petersburgBlock": 5, "istanbulBlock": 6, "berlinBlock": 7,
             "londonBlock": 8, "shanghaiTime": 90, "terminalTotalDifficulty": 1000},
             "gasLimit": "0x47e7c4", "difficulty": "0x20000", "alloc": {}}"#;
-        let text = summary(&ChainSpec::from_json("test.json", json).unwrap(), &[]);
+        let text = summary(&ChainSpec::from_json("test.json", json).unwrap(), json, &[]);
         let lines: Vec<_> = text.lines().collect();
         assert_eq!(lines[0], "chain id       9");
         assert!(lines[2].ends_with("0x56e81f171bcc55a6ff8345e692c0f86e5b48e01b996cadc001622fb5e363b421"));
