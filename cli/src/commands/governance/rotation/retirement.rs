@@ -68,6 +68,16 @@ pub(super) async fn retire(member: &Member<'_>, slot: &KeySlot, change: &KeyChan
 
 /// Says what the revocation of an account has frozen. It never fails, because the account is revoked already.
 pub(in crate::commands::governance) async fn warn_of_frozen(node: &Remote, account: Address) {
+    let validators = Box::pin(node.view(None, GOVERNANCE_ADDRESS, &IGovernance::validatorsCall {})).await;
+    if validators.is_ok_and(|all| all.iter().any(|validator| validator.account == account)) {
+        let warning = format!(
+            "{account} is a validator's account, so it can still vote and spend until the validators move its seat. \
+             Run `pervade member rotate voter`"
+        );
+        print_field("warning", &warning);
+        return;
+    }
+
     let mut frozen: Vec<String> = Vec::new();
     let search = async {
         let balance: U256 = node.call("eth_getBalance", json!([account, "latest"])).await?;
