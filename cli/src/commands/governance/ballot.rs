@@ -59,6 +59,8 @@ pub(super) struct Ballot {
     pub(super) replaced: Option<Address>,
     /// The chain's gateways that belong to the member of an expulsion, if the votes were loaded.
     pub(super) member_gateways: Vec<Address>,
+    /// The admin of the member whose name an open admission uses, if the votes were loaded.
+    pub(super) existing_admin: Option<Address>,
 }
 
 /// Returns the current validators.
@@ -109,6 +111,7 @@ pub(super) async fn load_summary(
         proposed_key: None,
         replaced: None,
         member_gateways: Vec::new(),
+        existing_admin: None,
     })
 }
 
@@ -129,12 +132,28 @@ pub(super) async fn load_details(node: &Remote, id: U256, now_s: u64) -> Result<
     if let GovernanceChange::Expulsion { name } = &ballot.change {
         ballot.member_gateways = gateways_of(node, name).await?;
     }
+    if let GovernanceChange::Admission { name, .. } = &ballot.change
+        && ballot.is_open()
+    {
+        ballot.existing_admin = Box::pin(admin_of(node, name)).await?;
+    }
     if ballot.waits_for_key()
         && let Some(account) = ballot.change.key().and_then(key_account)
     {
         ballot.proposed_key = Some(proposed_key(node, account).await?);
     }
     Ok(ballot)
+}
+
+/// Returns the admin of the member with this name, if there is such a member.
+async fn admin_of(node: &Remote, name: &str) -> Result<Option<Address>, CliError> {
+    let member_id =
+        node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: name.to_owned() }).await?;
+    if member_id == 0 {
+        return Ok(None);
+    }
+    let member = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: member_id }).await?;
+    Ok(Some(member.admin))
 }
 
 /// Returns the chain's gateways that belong to the member with this name.
@@ -294,9 +313,20 @@ impl Ballot {
             lines.extend(voters(None).map(|voters| ("not voted", voters)));
         }
         lines.push(("state", self.state(now_s)));
+        lines.extend(self.takeover().map(|warning| ("warning", warning)));
         lines.extend(self.warnings().into_iter().map(|warning| ("warning", warning)));
         lines.extend(self.next().into_iter().map(|next| ("next", next)));
         lines
+    }
+
+    /// Returns a warning if an admission hands an existing member to another admin.
+    fn takeover(&self) -> Option<String> {
+        let GovernanceChange::Admission { name, admin, .. } = &self.change else { return None };
+        let existing = self.existing_admin.filter(|existing| existing != admin)?;
+        Some(format!(
+            "{name} already exists: {admin} would replace its admin {existing}, and control its accounts and nodes. A \
+             new member needs another name"
+        ))
     }
 
     /// Returns what an expulsion leaves in place: the member's gateways, and trusted nodes that it no longer lists.
@@ -397,6 +427,7 @@ mod tests {
             proposed_key: None,
             replaced: None,
             member_gateways: Vec::new(),
+            existing_admin: None,
         }
     }
 
@@ -439,6 +470,16 @@ mod tests {
         }
         assert!(!expulsion(ProposalStatus::Rejected).contains("warning"));
         assert!(!text(&ballot(ProposalStatus::Open, 1)).contains("warning"));
+    }
+
+    #[test]
+    fn admission_warns_if_it_replaces_the_admin_of_an_existing_member() {
+        let admin = Address::repeat_byte(7);
+        for (existing_admin, warns) in [(None, false), (Some(admin), false), (Some(Address::repeat_byte(8)), true)] {
+            let change = GovernanceChange::Admission { name: "acme".into(), admin, permissions: 1, nodes: Vec::new() };
+            let shown = text(&Ballot { change, existing_admin, ..ballot(ProposalStatus::Open, 1) });
+            assert_eq!(shown.contains("warning acme already exists"), warns, "{shown}");
+        }
     }
 
     #[test]
