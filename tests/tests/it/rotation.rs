@@ -148,6 +148,10 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     let api_key = operator.url()?.rsplit('/').next().wrap_err("no API key")?.to_owned();
     ensure!(fs::read_to_string(operator.dir.join("client.env"))?.contains(&api_key));
 
+    let foreign_keys = member_keys(root.path(), "member1");
+    let mixed = format!("member rotate agent --dir {} --keys {}", operator.dir.display(), foreign_keys.display());
+    ensure!(operator.run(&mixed).is_err_and(|error| error.to_string().contains("another member's keys")));
+
     let mut added = String::new();
     for thing in ["urn:example:public", "urn:example:private --private"] {
         added += &operator.run_as(0, "admin", &format!("thing add {thing} --webhook"))?;

@@ -60,11 +60,31 @@ impl<'a> Member<'a> {
             let Some(account) = KeySlot::new(&keys, role).address()? else { continue };
             let id = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?.memberId;
             if id != 0 {
-                return Ok(Self { args, node, keys, id });
+                let member = Self { args, node, keys, id };
+                Box::pin(member.require_own_directory()).await?;
+                return Ok(member);
             }
         }
         let reason =
             format!("{} has no key of a member of this network; name the directory from `member init`", keys.display());
+        Err(CliError::Setting { setting: "keys", reason })
+    }
+
+    /// Refuses to replace a key in the directory of another member, because the new account would join this member.
+    async fn require_own_directory(&self) -> Result<(), CliError> {
+        if OFFLINE_ROLES.contains(&self.args.role) {
+            return Ok(());
+        }
+        // A separate gateway has no member file.
+        let Ok(own) = own_file(&self.args.dirs.node) else { return Ok(()) };
+        let id = self.view(&IGovernance::memberOfCall { account: own.member.admin }).await?.memberId;
+        if id == 0 || id == self.id {
+            return Ok(());
+        }
+
+        let keys = self.keys.display();
+        let name = own.member.name;
+        let reason = format!("{keys} has another member's keys; name those of {name}, to which --dir belongs");
         Err(CliError::Setting { setting: "keys", reason })
     }
 
