@@ -4,15 +4,16 @@ use crate::{
     CliError,
     commands::admin,
     node_dir::CLIENT_FILE,
-    testnet::{API_KEYS_FILE, new_secret},
+    testnet::{API_KEYS_FILE, CONFIG_FILE, new_secret},
 };
 use pervade_node::keys::read_api_keys;
 use serde_json::{Value, json};
-use std::{cmp::Reverse, fs};
+use std::{cmp::Reverse, fs, path::Path};
 
 pub(super) async fn rotate(args: &RotationArgs) -> Result<(), CliError> {
     let node = &args.dirs.node;
     let file = node.dir.join(API_KEYS_FILE);
+    require_used_file(&node.dir)?;
     let keys = read_api_keys(&file)?;
     let mut text = fs::read_to_string(&file).map_err(CliError::file("read", &file))?;
     let secrets = keys.iter().flat_map(|key| [Some(&key.secret), key.wallet_secret.as_ref()]).flatten();
@@ -46,4 +47,37 @@ pub(super) async fn rotate(args: &RotationArgs) -> Result<(), CliError> {
         &format!("give the keys in {} to your second node, separate gateways and sinks", file.display()),
     );
     Ok(())
+}
+
+/// Refuses if the settings in `dir` name another file of API keys, because the keys in that file would stay valid.
+fn require_used_file(dir: &Path) -> Result<(), CliError> {
+    let text = fs::read_to_string(dir.join(CONFIG_FILE)).unwrap_or_default();
+    let settings = toml::from_str::<toml::Table>(&text).unwrap_or_default();
+    let Some(named) = settings.get("rpc").and_then(|rpc| rpc.get("keys")?.as_str()) else { return Ok(()) };
+    if dir.join(named).canonicalize().ok() == dir.join(API_KEYS_FILE).canonicalize().ok() {
+        return Ok(());
+    }
+    let reason = format!(
+        "{CONFIG_FILE} names {named} instead of {API_KEYS_FILE}; replace the keys in that file by hand, and run `pervade \
+         admin reload`"
+    );
+    Err(CliError::Setting { setting: "rpc.keys", reason })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_file_of_keys_that_the_node_does_not_use() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in [API_KEYS_FILE, "other.txt"] {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        assert!(require_used_file(dir.path()).is_ok(), "without settings");
+        for (named, is_used) in [(API_KEYS_FILE, true), ("./api-keys.txt", true), ("other.txt", false)] {
+            fs::write(dir.path().join(CONFIG_FILE), format!("[rpc]\nkeys = \"{named}\"\n")).unwrap();
+            assert_eq!(require_used_file(dir.path()).is_ok(), is_used, "{named}");
+        }
+    }
 }
