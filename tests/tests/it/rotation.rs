@@ -143,6 +143,8 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     let stolen = Rpc::new(operator.url()?);
     wait_until("the node", async || Ok(stolen.call("pervade_privateStatus", json!([])).await?["isSynced"] == true))
         .await?;
+    let foreign_socket = format!("--ipcpath {}", operator.cluster.node_dir(1).join("pervade.ipc").display());
+    ensure!(operator.attempt("api", &foreign_socket).is_err_and(|error| error.to_string().contains("not the socket")));
     operator.rotate("api")?;
     ensure!(stolen.call("pervade_privateStatus", json!([])).await.is_err(), "the old API key still works");
     let api_key = operator.url()?.rsplit('/').next().wrap_err("no API key")?.to_owned();

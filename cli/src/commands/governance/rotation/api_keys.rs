@@ -1,5 +1,5 @@
 //! The rotation of a node's API keys. It needs no state of its own, because a repeated command replaces them again.
-use super::{RotationArgs, print_field};
+use super::{KeyRole, RotationArgs, print_field, slot::KeySlot};
 use crate::{
     CliError,
     commands::admin,
@@ -7,13 +7,17 @@ use crate::{
     testnet::{API_KEYS_FILE, CONFIG_FILE, new_secret},
 };
 use pervade_node::keys::read_api_keys;
+use pervade_rpc_types::NodeStatus;
 use serde_json::{Value, json};
 use std::{cmp::Reverse, fs, path::Path};
 
 pub(super) async fn rotate(args: &RotationArgs) -> Result<(), CliError> {
     let node = &args.dirs.node;
     let file = node.dir.join(API_KEYS_FILE);
+    let socket = args.socket.path_of(node);
     require_used_file(&node.dir)?;
+    Box::pin(require_own_socket(&node.dir, &socket)).await?;
+
     let keys = read_api_keys(&file)?;
     let mut text = fs::read_to_string(&file).map_err(CliError::file("read", &file))?;
     let secrets = keys.iter().flat_map(|key| [Some(&key.secret), key.wallet_secret.as_ref()]).flatten();
@@ -36,7 +40,6 @@ pub(super) async fn rotate(args: &RotationArgs) -> Result<(), CliError> {
         print_field("next", &format!("connect your shell again: . {}", script.display()));
     }
 
-    let socket = args.socket.path_of(node);
     if socket.exists() {
         admin::request::<Value>(&socket, "admin_reload", json!([])).await?;
     } else {
@@ -47,6 +50,18 @@ pub(super) async fn rotate(args: &RotationArgs) -> Result<(), CliError> {
         &format!("give the keys in {} to your second node, separate gateways and sinks", file.display()),
     );
     Ok(())
+}
+
+/// Refuses if another node answers at `socket`, because reloading that node would leave the old keys valid.
+async fn require_own_socket(dir: &Path, socket: &Path) -> Result<(), CliError> {
+    // The node may be stopped.
+    let status = admin::request::<NodeStatus>(socket, "pervade_nodeStatus", json!([])).await;
+    let Some(cluster) = status.ok().and_then(|status| status.cluster) else { return Ok(()) };
+    if KeySlot::new(dir, KeyRole::Node).peer_id()?.is_none_or(|own| own == cluster.peer_id) {
+        return Ok(());
+    }
+    let reason = format!("{} is not the socket of the node in {}", socket.display(), dir.display());
+    Err(CliError::Setting { setting: "ipcpath", reason })
 }
 
 /// Refuses if the settings in `dir` name another file of API keys, because the keys in that file would stay valid.
