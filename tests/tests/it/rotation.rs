@@ -186,7 +186,13 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     ensure!(refusal.contains(&remedy) && !operator.dir.join("gateway.next").exists(), "{refusal}");
     fs::remove_file(operator.keys.join("admin.json"))?;
     operator.check_replaced("admin", &operator.rotate_by_vote("admin").await?).await?;
+    let voter_file = operator.keys.join("voter.json");
+    let outdated = fs::read(&voter_file)?;
     operator.check_replaced("voter", &operator.rotate_by_vote("voter").await?).await?;
+    let current = fs::read(&voter_file)?;
+    fs::write(&voter_file, outdated)?;
+    ensure!(operator.attempt("voter", "").is_err_and(|error| error.to_string().contains("the member's validator is")));
+    fs::write(&voter_file, current)?;
 
     // After a theft, the operator may have revoked the agent first. The first admin can no longer name another.
     let revoked = operator.run_as(0, "admin", &format!("member revoke-account {first_agent}"))?;

@@ -79,6 +79,20 @@ pub(super) async fn voter(member: &Member<'_>) -> Result<(), Interruption> {
             on_chain = Some(validator.account);
         }
     }
+    // Replacing an outdated key would leave the seat with the key that the operator means to retire.
+    if !slot.has_begun()
+        && let Some(seated) = on_chain
+        && let Some(own) = slot.address()?
+        && validators.iter().all(|validator| validator.account != own)
+    {
+        let reason = format!(
+            "{} is the key of {own}, but the member's validator is {seated}; restore that account's key, or move the \
+             file away if that key is lost",
+            slot.current().display()
+        );
+        return Err(CliError::Setting { setting: "keys", reason }.into());
+    }
+
     let change = Box::pin(begin(member, &slot, on_chain)).await?;
     let old = change.old;
     let account = change.new.address();
