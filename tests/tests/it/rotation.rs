@@ -227,6 +227,10 @@ async fn long_each_rotation_is_one_command_and_leaves_the_member_working() -> ey
     operator.run_as(0, "voter", &format!("agreement agent {} --yes", operator.account("treasury")?))?;
     wait_until("the node to report that it cannot rule", async || cannot_rule()).await?;
 
+    operator.run_as(0, "admin", &format!("member revoke-account {}", operator.account("treasury")?))?;
+    let rotated = operator.rotate("treasury")?;
+    ensure!(rotated.contains("a later treasury still works"), "{rotated}");
+
     // A validator's account keeps all permissions.
     let revoked = operator.run_as(0, "admin", &format!("member revoke-account {}", operator.account("voter")?))?;
     ensure!(revoked.contains("can still vote and spend") && !revoked.contains("frozen"), "{revoked}");

@@ -18,6 +18,14 @@ pub(super) async fn treasury(member: &Member<'_>) -> Result<(), Interruption> {
     let slot = member.slot(KeyRole::Treasury);
     let change = Box::pin(begin(member, &slot, None)).await?;
     if !slot.is_installed() {
+        if member.standing(change.old).await? == Standing::Revoked {
+            let warning = format!(
+                "{} is already revoked. If it came from an old backup, a later treasury still works: see `pervade \
+                 member list`",
+                change.old
+            );
+            print_field("warning", &warning);
+        }
         member.add_account(&change.new).await?;
         slot.install()?;
     }
