@@ -63,6 +63,9 @@ pub fn run(args: &ExportArgs) -> Result<(), CliError> {
         })?;
     }
     eprintln!("exported blocks {first} to {last}");
+
+    // The genesis block needs no certificate.
+    let first = first.max(1);
     if Certificates::are_meaningful(&spec) && first <= last && storage.certificate(first)?.is_none() {
         eprintln!(
             "block {first} has no certificate in this data directory, so importing the file requires --trust-file"
