@@ -69,6 +69,8 @@ pub struct Imported {
     pub blocks: u64,
     /// The number of blocks that were already stored.
     pub skipped: u64,
+    /// The number of blocks that precede the oldest stored block. An import cannot add them.
+    pub too_old: u64,
 }
 
 /// Runs `pervade import`.
@@ -109,6 +111,14 @@ pub fn run(args: &ImportArgs) -> Result<(), CliError> {
         head.number(),
         head.hash
     );
+    if imported.too_old > 0 {
+        println!(
+            "ignored {} blocks, because this data directory starts at block {}; to keep them, import the whole chain \
+             into an empty one",
+            imported.too_old,
+            ledger.storage().first_block()
+        );
+    }
     result
 }
 
@@ -162,7 +172,11 @@ fn import_all(
             match entry? {
                 ImportEntry::Old { number, hash } => {
                     check_same(number, hash, ledger.storage())?;
-                    imported.skipped += 1;
+                    if (1..ledger.storage().first_block()).contains(&number) {
+                        imported.too_old += 1;
+                    } else {
+                        imported.skipped += 1;
+                    }
                 }
                 ImportEntry::New { block, certificate } => {
                     importer.import(block.clone(), certificate.as_ref())?;

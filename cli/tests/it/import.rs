@@ -62,6 +62,19 @@ fn export_from_genesis_does_not_ask_to_trust_the_file() {
 }
 
 #[test]
+fn pruned_blocks_are_not_called_present() {
+    let network = network(2);
+    let dir = tempfile::tempdir().unwrap();
+    // Pruning spares the 256 ancestors of the oldest state.
+    extend(&ledger(&network, &dir.path().join("old")), &network, 300);
+    let succeed = |arguments: &str| crate::access::succeed(dir.path(), arguments);
+    succeed("export --datadir old early.rlp 1 3");
+    succeed("datadir prune --datadir old --keep 1 --keep-blocks 1 --ignore-agreements");
+    let output = succeed("import --datadir old early.rlp");
+    assert!(output.contains("(0 already present)") && output.contains("ignored 3 blocks"), "{output}");
+}
+
+#[test]
 fn exports_from_open_directory_without_overwriting() {
     let (network, expected) = chain(3);
     let dir = tempfile::tempdir().unwrap();
