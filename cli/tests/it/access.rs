@@ -322,6 +322,17 @@ fn long_idle_node_is_ready_only_while_it_has_a_peer_or_decides_alone() {
 }
 
 #[test]
+fn export_from_genesis_does_not_ask_to_trust_the_file() {
+    let network = Consortium::new(100);
+    let validator = network.start_validator();
+    validator.wait_for_block(3);
+    drop(validator);
+    let output = run(network.dir.path(), "export --datadir node0/data chain.rlp 0 1");
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(log.contains("exported blocks 0 to 1") && !log.contains("--trust-file"), "{log}");
+}
+
+#[test]
 fn admin_manages_accounts_and_nodes_without_a_vote() {
     let network = Consortium::new(100);
     let _validator = network.start_validator();

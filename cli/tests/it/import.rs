@@ -51,17 +51,6 @@ fn export_and_import_round_trip() {
 }
 
 #[test]
-fn export_from_genesis_does_not_ask_to_trust_the_file() {
-    let (network, file) = chain(3);
-    let dir = tempfile::tempdir().unwrap();
-    let ledger = ledger(&network, dir.path());
-    import_bytes(&ledger, &file).2.unwrap();
-    let output = crate::access::run(dir.path(), "export --datadir . chain.rlp 0 3");
-    let log = String::from_utf8_lossy(&output.stderr);
-    assert!(log.contains("exported blocks 0 to 3") && !log.contains("--trust-file"), "{log}");
-}
-
-#[test]
 fn pruned_blocks_are_not_called_present() {
     let network = network(2);
     let dir = tempfile::tempdir().unwrap();
