@@ -193,6 +193,15 @@ impl<'a> Actor<'a> {
         if let Some(Err(error)) = signer.map(|signer| signer.check(self.engine, Stake::of(&agreement.offer))) {
             return error;
         }
+        // An amendment can put more at stake than the offer in force.
+        if let Some(signer) = signer.filter(|_| matches!(request.kind, ActionKind::Accept | ActionKind::Decline)) {
+            for pending in agreement.pending.iter().filter(|it| request.offer_hash.is_none_or(|hash| hash == it.hash)) {
+                if let Err(error) = signer.check(self.engine, Stake::within(agreement, &pending.offer)) {
+                    return error;
+                }
+            }
+        }
+
         let offer = &agreement.offer;
         let can_record = offer.payees.iter().chain([&offer.supplier]).any(|it| self.invoicing.contains(it));
         let is_party_in_force = self.party().is_some() && agreement.state.phase == Phase::Active;

@@ -96,6 +96,8 @@ async fn a_colleague_acts_within_its_rights_until_they_are_taken_back() {
     let request = json!({"agreement": id, "amendment": further});
     assert!(market.refusal(&clerk, "pervade_draftAmendment", request).await.contains(expected));
     market.propose(&reader_key(), id, further).await;
+    let refusal = market.refused_step(&clerk, json!({"kind": "decline", "agreement": id})).await;
+    assert!(refusal.contains(expected), "{refusal}");
     assert_eq!(market.step_kinds(id, &clerk).await, [ActionKind::Amend]);
     assert!(market.list(json!({"account": clerk.address(), "waiting": true})).await.is_empty());
 
