@@ -1,6 +1,6 @@
 //! Drafts amendments, and checks those that a referee is to sign in place of a party.
 use crate::{
-    Agreement, AgreementError, Agreements, Viewer, decided,
+    Agreement, AgreementError, Agreements, Pending, Viewer, decided,
     details::if_known,
     documents::Documents,
     draft::deposit,
@@ -164,8 +164,6 @@ fn refusal(cause: &str) -> AgreementError {
 }
 
 /// Fails if an account is the referee, and would sign for a party what only that party can agree to.
-///
-/// The contract lets the referee sign any change of the annex, because it knows only the annex's root.
 pub(crate) fn check_stand_in(
     engine: &Agreements,
     agreement: &Agreement,
@@ -176,23 +174,54 @@ pub(crate) fn check_stand_in(
     let hash = offer.offer_hash();
     let stands_in =
         account == offer.referee && agreement.pending.iter().any(|it| it.hash == hash && it.referee_can_sign);
-    if !stands_in || offer.annexRoot == agreement.offer.annexRoot {
+    if !stands_in {
         return Ok(());
     }
+    stand_in_obstacle(engine, agreement, offer, has_private_role)?.map_or(Ok(()), |cause| Err(refusal(cause)))
+}
+
+/// Returns whether the contract lets the referee sign an amendment in place of a party, and the items that the client
+/// can read show no reason for the referee's node to refuse.
+pub(crate) fn is_open_to_referee(
+    engine: &Agreements,
+    agreement: &Agreement,
+    pending: &Pending,
+    has_private_role: bool,
+) -> Result<bool> {
+    if !pending.referee_can_sign {
+        return Ok(false);
+    }
+    let obstacle = if_known(stand_in_obstacle(engine, agreement, &pending.offer, has_private_role))?;
+    Ok(obstacle.flatten().is_none())
+}
+
+/// Returns why only a party itself can agree to a pending amendment, although the contract lets the referee sign it.
+///
+/// The contract lets the referee sign any change of the annex, because it knows only the annex's root.
+fn stand_in_obstacle(
+    engine: &Agreements,
+    agreement: &Agreement,
+    offer: &Offer,
+    has_private_role: bool,
+) -> Result<Option<&'static str>> {
+    if offer.annexRoot == agreement.offer.annexRoot {
+        return Ok(None);
+    }
+    let hash = offer.offer_hash();
     let before = agreement.annex(engine, has_private_role)?;
     let after = agreement.annex_of(engine, hash, has_private_role)?;
     let amendment = &offer.amendment;
     if !changes_only_sources(&before, &after, amendment.isCorrection) {
-        return Err(refusal("the amendment changes more than sources or a corrected invoice's names and references"));
+        return Ok(Some("the amendment changes more than sources or a corrected invoice's names and references"));
     }
 
     // The contract applies these limits to the lump sums that it can see.
     let sums = agreement.lump_sums_of(engine, hash, has_private_role)?;
     if !offer.isConfidential || sums.iter().all(|sum| *sum == 0) {
-        return Ok(());
+        return Ok(None);
     }
     if !amendment.isCorrection {
-        return Err(refusal("the amendment has a fee"));
+        return Ok(Some("the amendment has a fee"));
     }
     let total = |amounts: &[i128]| amounts.iter().copied().fold(0, i128::saturating_add);
     let with_history = Agreement::load(engine, agreement.id)?;
@@ -208,7 +237,7 @@ pub(crate) fn check_stand_in(
     let highest = settled.max(before.max_charge().cast_signed());
     let moved = sums.iter().map(|sum| sum.unsigned_abs()).fold(0, u128::saturating_add);
     if moved / 2 > highest.abs_diff(lowest) || !(lowest..=highest).contains(&settled.saturating_add(total(&sums))) {
-        return Err(refusal("the corrected bill would be outside the limits of the agreement"));
+        return Ok(Some("the corrected bill would be outside the limits of the agreement"));
     }
-    Ok(())
+    Ok(None)
 }

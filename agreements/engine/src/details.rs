@@ -116,7 +116,7 @@ fn things_of(item: &Item, time: u64) -> (Vec<B256>, Vec<B256>) {
 pub(crate) struct Overview<'a> {
     pub(crate) engine: &'a Agreements,
     pub(crate) agreement: &'a Agreement,
-    has_private_role: bool,
+    pub(crate) has_private_role: bool,
     pub(crate) currency: Currency,
     pub(crate) bills: &'a [Receivable],
 }

@@ -1,5 +1,6 @@
 //! Says what an agreement waits for, and for whom.
 use crate::{
+    amendments::is_open_to_referee,
     details::{Overview, if_known},
     error::Result,
     names::named,
@@ -138,7 +139,7 @@ impl NextStep<'_> {
     }
 
     fn amendments(&self) -> Result<Vec<String>> {
-        let Overview { engine, agreement, .. } = *self.0;
+        let Overview { engine, agreement, has_private_role, .. } = *self.0;
         let mut sentences = Vec::new();
         for pending in agreement.pending.iter().filter(|it| !it.has_expired(agreement.now())) {
             let offer = &pending.offer;
@@ -153,7 +154,7 @@ impl NextStep<'_> {
                 format!("is waiting for {proposer} to publish the rest of it")
             } else if awaited.is_empty() {
                 "has all signatures, so anyone can put it in force".to_owned()
-            } else if pending.referee_can_sign && awaited.contains(&other) {
+            } else if awaited.contains(&other) && is_open_to_referee(engine, agreement, pending, has_private_role)? {
                 let referee = self.names([offer.referee])?;
                 format!("is waiting for {}, and {referee} can be asked to sign as the referee", self.names(awaited)?)
             } else {

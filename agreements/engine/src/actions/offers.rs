@@ -1,6 +1,6 @@
 //! The steps on a first offer, and on a pending amendment.
 use super::{Actor, action, name_agent, unprepared};
-use crate::{Pending, consent::sharing, error::Result, registry::Registry};
+use crate::{Pending, amendments::is_open_to_referee, consent::sharing, error::Result, registry::Registry};
 use alloy_primitives::Address;
 use pervade_contracts::agreements::{IAgreements, Offer};
 use pervade_rpc_types::{ActionKind, AgreementAction, AgreementStatus};
@@ -32,7 +32,9 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
     if is_open && pending.is_published {
         let awaited = agreement.awaited_by(actor.engine, offer)?;
         let absent = actor.other_party(offer.proposer);
-        if pending.referee_can_sign && actor.account == offer.referee && awaited.contains(&absent) {
+        // This step mirrors a wait, and waits are the same for all clients, so it depends only on public items.
+        let is_asked = actor.account == offer.referee && awaited.contains(&absent);
+        if is_asked && is_open_to_referee(actor.engine, agreement, pending, false)? {
             let label = format!("Review {name}, and sign it in place of {}", actor.name(absent)?);
             let waits_for = actor.names(awaited.into_iter().filter(|it| ![absent, actor.account].contains(it)))?;
             all.push(AgreementAction { waits_for, ..unprepared(ActionKind::Consent, label) });
@@ -44,7 +46,9 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
         None => None,
         Some(_) if !is_open => Some(format!("Clear the lapsed {kind}, and free what was paid for it")),
         Some(party) if party == offer.proposer => Some(format!("Withdraw the proposed {kind}")),
-        Some(_) if pending.referee_can_sign => Some(format!("Object to {name}. The referee can still sign it")),
+        Some(_) if is_open_to_referee(actor.engine, agreement, pending, actor.has_private_role)? => {
+            Some(format!("Object to {name}. The referee can still sign it"))
+        }
         Some(_) => Some(format!("Decline {name}")),
     };
     all.extend(label.map(|label| decline(offer, &label)));

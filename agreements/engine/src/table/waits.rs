@@ -1,5 +1,5 @@
 //! For whom an agreement waits. The filters of the tables and the steps of an account both use these rules.
-use crate::{Agreement, Agreements, error::Result, mandates::Signer, stake::Stake};
+use crate::{Agreement, Agreements, amendments::is_open_to_referee, error::Result, mandates::Signer, stake::Stake};
 use alloy_primitives::{Address, B256};
 use pervade_contracts::agreements::{Offer, Phase};
 use pervade_rpc_types::{ActionKind, AgreementAction, PeriodStage};
@@ -48,7 +48,8 @@ impl Wait {
             let signatures = Self::for_signatures(engine, agreement, &pending.offer)?;
             let is_accepted = !signatures.iter().any(|it| it.kind == ActionKind::Accept);
             all.extend(signatures);
-            if pending.referee_can_sign && !is_accepted {
+            // Clients without the role `private` see waits too.
+            if !is_accepted && is_open_to_referee(engine, agreement, pending, false)? {
                 let times = 0..pending.offer.timing.expiry.saturating_add(1);
                 all.push(Self::new(agreement, &pending.offer, pending.offer.referee, ActionKind::Consent, times));
             }

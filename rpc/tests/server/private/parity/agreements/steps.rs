@@ -234,6 +234,8 @@ async fn the_referee_signs_for_a_party_only_what_the_contract_means_it_to() {
         let hash = proposal.offer_hash;
         let risks = Vec::from_iter(proposal.findings.into_iter().map(|it| it.code));
         assert!(market.get(id).pending[0].referee_can_sign);
+        let next_step = market.details(id, &signer()).await.next_step;
+        assert!(!next_step.contains("referee"), "{next_step}");
         let review = json!({"agreement": id, "offerHash": hash, "overrides": risks});
         let refusal = market.refusal(&arbiter_key(), "pervade_reviewAgreement", review).await;
         assert!(refusal.contains(reason), "{refusal}");
@@ -241,9 +243,24 @@ async fn the_referee_signs_for_a_party_only_what_the_contract_means_it_to() {
         assert!(market.refused_step(&arbiter_key(), consent).await.contains("only pervade_reviewAgreement"));
     }
     market.propose(&signer(), id, json!({"corrects": 0, "amount": "9.94"})).await;
+    assert!(market.details(id, &signer()).await.next_step.contains("can be asked to sign as the referee"));
     market.take(&reader_key(), json!({"kind": "decline", "agreement": id})).await;
     market.countersign(&arbiter_key(), id).await;
     assert_eq!(market.get(id).state.version, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_referee_is_not_asked_for_a_public_change_that_its_node_refuses() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let id = market.agree(PUBLIC, &[SIGNING], |offer| offer.referee = arbiter_key().address()).await;
+    market.propose(&signer(), id, json!({"title": "Gas"})).await;
+    assert!(market.get(id).pending[0].referee_can_sign);
+
+    let details = market.details(id, &reader_key()).await;
+    assert!(!details.next_step.contains("referee"), "{}", details.next_step);
+    assert!(details.actions.iter().all(|it| !it.label.contains("referee")));
+    assert!(!market.step_kinds(id, &arbiter_key()).await.contains(&ActionKind::Consent));
+    assert!(market.list(json!({"account": arbiter_key().address(), "waiting": true})).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
