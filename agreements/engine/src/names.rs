@@ -40,8 +40,19 @@ pub(crate) fn token_currency(engine: &Agreements, token: Address) -> Result<Curr
     }
     let head = Head::new(engine)?;
     let decimals = head.try_call(token, &decimalsCall {}, TOKEN_GAS_MAX)?.filter(|it| *it <= DECIMALS_MAX);
-    let code = head.try_call(token, &symbolCall {}, TOKEN_GAS_MAX)?.and_then(token_name);
-    Ok(Currency { code: code.unwrap_or_else(|| token.to_string()), decimals: decimals.unwrap_or(0) })
+    let name = head.try_call(token, &symbolCall {}, TOKEN_GAS_MAX)?.and_then(token_name);
+    Ok(declared_currency(token, name, decimals))
+}
+
+/// Returns the currency that a token declares. ERC-20 makes both the symbol and the decimals optional.
+fn declared_currency(token: Address, name: Option<String>, decimals: Option<u8>) -> Currency {
+    let code = match (name, decimals) {
+        (Some(name), Some(_)) => name,
+        // The size of a whole token is unknown, so an amount must not read like a number of them.
+        (Some(name), None) => format!("smallest units of {name}"),
+        (None, _) => token.to_string(),
+    };
+    Currency { code, decimals: decimals.unwrap_or(0) }
 }
 
 /// Returns the name under which a token with this symbol cannot pass for real money.
@@ -85,6 +96,12 @@ pub(crate) fn device_name(engine: &Agreements, has_private_role: bool, source: &
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_token_without_decimals_is_shown_in_its_smallest_units() {
+        let show = |decimals| declared_currency(Address::repeat_byte(1), Some("EURC".into()), decimals).show(2_000);
+        assert_eq!([Some(2), Some(0), None].map(show), ["20.00 EURC", "2000 EURC", "2000 smallest units of EURC"]);
+    }
 
     #[test]
     fn token_cannot_pass_for_another_currency() {
