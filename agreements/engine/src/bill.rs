@@ -8,7 +8,7 @@ use crate::{
     error::Result,
     evaluator::{Billed, Evaluator},
     names::{currency_of, device_name, property_of},
-    notes::{self, IF_NO_ONE_DECIDES, Notes},
+    notes::{self, Notes},
     record::terms,
     registry::Registry,
     review::chart_limits,
@@ -68,7 +68,7 @@ pub fn show_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Res
     };
     if let Some(settled) = settled {
         let amount = Amount::from(decided.split).settled(settled.decider, settled.shares.get(decided.payee).copied());
-        shown.notes.retain(|note| !note.contains(IF_NO_ONE_DECIDES));
+        shown.notes = notes::after_settlement(&shown.notes);
         shown.notes.push(notes::settlement(decided.split, amount, settled.decider, &currency));
         shown.amounts.due = currency.format(amount);
         shown.amounts.by_default = currency.format(amount);

@@ -11,7 +11,9 @@ use pervade_terms::{
 use std::cmp::Reverse;
 
 /// The words of the note that no longer applies once a held amount is settled.
-pub(crate) const IF_NO_ONE_DECIDES: &str = "If no one decides";
+const IF_NO_ONE_DECIDES: &str = "If no one decides";
+/// The start of the note that says why an amount is held.
+const IS_HELD: &str = "An amount is held";
 /// The most lines that a note names. They are those that can change the most.
 const OPEN_LINES_MAX: usize = 4;
 /// The most gaps that a note names.
@@ -50,8 +52,7 @@ impl Notes<'_> {
             longest.extend(series.gaps.iter().min_by_key(|gap| Reverse(length(gap))).map(|gap| (&series.label, gap)));
         }
         if longest.is_empty() {
-            return "An amount is held, because some readings are implausible, or missing just outside this period."
-                .to_owned();
+            return format!("{IS_HELD}, because some readings are implausible, or missing just outside this period.");
         }
         longest.sort_by_key(|(_, gap)| Reverse(length(gap)));
         longest.truncate(NAMED_GAPS_MAX);
@@ -63,7 +64,7 @@ impl Notes<'_> {
             let to = format_time(gap.to, self.zone);
             format!("{label} has no readings for {}, from {from} to {to}", format_duration(length(gap)))
         });
-        format!("An amount is held, because {}.{others}", Vec::from_iter(named).join(", and "))
+        format!("{IS_HELD}, because {}.{others}", Vec::from_iter(named).join(", and "))
     }
 
     fn open_lines(&self) -> Option<String> {
@@ -121,6 +122,12 @@ impl Notes<'_> {
             format!("The last {time} will be billed once a later reading covers that time.")
         })
     }
+}
+
+/// Returns the notes of a bill as they apply once its held amount is settled.
+pub(crate) fn after_settlement(notes: &[String]) -> Vec<String> {
+    let applicable = notes.iter().filter(|note| !note.contains(IF_NO_ONE_DECIDES));
+    applicable.map(|note| note.replacen(IS_HELD, "An amount was held", 1)).collect()
 }
 
 /// Says how a held amount was settled at a final amount.
@@ -183,6 +190,8 @@ mod tests {
             r#"Complete readings could change "Mean" by up to 500.00 EUR, "Excursions" by up to 100.00 EUR."#
         );
         assert!(outcome.starts_with("The supplier bears") && outcome.contains("decides, 1400.00 EUR"), "{outcome}");
+        let settled = after_settlement(&notes(bill.clone(), limits, &gaps));
+        assert!(settled.len() == 2 && settled[0].starts_with("An amount was held, because geo"), "{settled:?}");
         assert!(notes(bill, Limits { tolerance: 60_000, ..limits }, &gaps).is_empty());
     }
 
