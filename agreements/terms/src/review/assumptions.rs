@@ -137,16 +137,37 @@ pub(super) fn check(
     // The rehearsal reports these very texts, so it cannot show that the device never does.
     let (Some(source), Some(property)) = (sources.first(), cases.scales.sources.first()) else { return Ok(()) };
     let Some(mapping) = chain.mapping(source.mappingId)? else { return Ok(()) };
+    let is_seen = |state: &str| recent[0].iter().any(|it| it.value == series::text(state));
     for awaited in list(&raw["downStates"]).iter().chain([&raw["handover"]]).map(text).filter(|it| !it.is_empty()) {
         let is_plain = awaited.split(' ').all(|word| !word.is_empty() && word.bytes().all(|it| it.is_ascii_graphic()));
-        let is_seen = recent[0].iter().any(|it| it.value == series::text(awaited));
-        if !(is_seen || (is_plain && mapping.can_yield(property, awaited))) {
+        if is_seen(awaited) {
+            continue;
+        }
+        let is_listed = |state: &str| list(&raw["downStates"]).iter().any(|it| text(it) == state);
+        if let Some(reported) = spellings(awaited).into_iter().find(|it| is_seen(it) && !is_listed(it)) {
+            let message = format!(
+                "The terms look for \"{}\", but the device reports \"{}\". Use the device's spelling.",
+                awaited.escape_default(),
+                reported.escape_default()
+            );
+            add("silent-source", Risk::Parties, message);
+        } else if !(is_plain && mapping.can_yield(property, awaited)) {
             let message =
                 format!("The terms look for \"{}\", which the device may never report.", awaited.escape_default());
             add("silent-source", Risk::Parties, message);
         }
     }
     Ok(())
+}
+
+/// Returns a text in lowercase, in uppercase and with a capital. A reading keeps too little of its text to ignore case.
+fn spellings(state: &str) -> [String; 3] {
+    let lower = state.to_ascii_lowercase();
+    let mut capitalized = lower.clone();
+    if let Some(first) = capitalized.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    [lower, state.to_ascii_uppercase(), capitalized]
 }
 
 fn is_credit(register: &Value) -> bool {

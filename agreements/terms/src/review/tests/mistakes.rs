@@ -3,7 +3,10 @@ use super::{
     messages, objections,
     world::{NOW, World},
 };
-use crate::{offer::bill_csv, series::Reading};
+use crate::{
+    offer::bill_csv,
+    series::{self, Reading},
+};
 use serde_json::{Value, json};
 
 /// The enum of `RentTerms.sol`.
@@ -67,6 +70,20 @@ fn terms_that_bill_nothing_in_any_rehearsal_need_a_highest_amount() {
         assert!(messages(&review, "partial-review").contains("say nothing about their price"));
         assert!(review.findings.iter().all(|it| !it.message.contains(" 0.00")), "{review:#?}");
     }
+}
+
+#[test]
+fn the_review_objects_to_a_state_that_the_device_spells_differently() {
+    let finding = |state: &str, down_states: Value| {
+        let readings = (0..30).map(|it| Reading { time: NOW - 1_800 + 60 * it, value: series::text(state), flags: 0 });
+        let world = World::brief("availability").with(json!({"parameters.downStates": down_states}));
+        let findings = World { readings: readings.collect(), ..world }.offered_by("seller").findings;
+        findings.iter().any(|it| it.message.contains("but the device reports"))
+    };
+    assert!(finding("FAULT", json!(["fault"])));
+    assert!(finding("Fault", json!(["fault"])));
+    assert!(!finding("fault", json!(["fault"])));
+    assert!(!finding("FAULT", json!(["fault", "FAULT"])));
 }
 
 #[test]
