@@ -242,6 +242,14 @@ class Sinks(unittest.TestCase):
         self.assertEqual([sink.child.wait() for sink in sinks], [0] * 4, [sink.log() for sink in sinks])
         check_exactly_once(self.expected, stored_readings(self.postgres, "twins"))
 
+    def test_postgres_refuses_a_second_sink_with_another_filter(self):
+        first = self.node.sink("shared", self.postgres.url, "--schema", "shared", "--events", "firing")
+        self.node.wait_for_sink("shared")
+        self.assertIn("a sink with another filter", self.store("shared", "--events", "reading", succeeds=False))
+        self.store("shared", "--events", "firing")
+        self.assertEqual(first.kill(signal.SIGTERM), 0)
+        self.store("shared", "--events", "reading")
+
     def test_kafka_records_are_cloud_events_in_the_java_clients_partitions(self):
         url, records = self.kafka.create("events"), self.kafka.consume("events")
         self.once(url, "--cursor", "events.cursor", *self.contracts)

@@ -10,6 +10,7 @@ use pervade_rpc_types::{EventFilter, EventKind, RegisteredThing};
 use serde::Deserialize;
 use serde_json::json;
 use std::{
+    collections::BTreeSet,
     fmt,
     path::{Path, PathBuf},
     str::FromStr,
@@ -87,6 +88,16 @@ impl SinkConfig {
         };
         kinds.extend(self.private.then_some(EventKind::Erasure));
         Ok(kinds)
+    }
+
+    /// Returns the filter as a text that does not depend on the order of the settings, or on the paths of ABIs.
+    pub(crate) fn canonical_filter(&self) -> Result<String, SinkError> {
+        let kinds: BTreeSet<String> = self.kinds()?.iter().map(|kind| json!(kind).to_string()).collect();
+        let entries = self.contract.iter().filter_map(|entry| entry.split_once('='));
+        let contracts: BTreeSet<String> = entries.map(|(address, _)| address.to_lowercase()).collect();
+        let ReadingFilter { thing, owner, subject, property } = &self.filter;
+        let names = [thing, subject, property].map(|names| names.iter().collect::<BTreeSet<_>>());
+        Ok(json!([kinds, self.private, contracts, names, owner]).to_string())
     }
 }
 
@@ -244,6 +255,17 @@ mod tests {
         assert!(sinks[1].kinds().unwrap_err().detail.contains("alarm"));
         let private = read("[[sink]]\nurl = 'a'\nprivate = true\nevents = ['reading']").unwrap();
         assert_eq!(private[0].kinds(), Ok(vec![EventKind::Reading, EventKind::Erasure]));
+    }
+
+    #[test]
+    fn canonical_filter_changes_only_with_the_selected_events() {
+        let filter = |keys: &str| read(&format!("[[sink]]\n{keys}")).unwrap()[0].canonical_filter().unwrap();
+        assert_eq!(filter("filter.thing = ['a', 'b']"), filter("filter.thing = ['b', 'a']"));
+        assert_eq!(filter("contract = ['0xAB=a.json']"), filter("contract = ['0xab=b.json']"));
+        assert_eq!(filter("name = 'erp'\nevents = ['agreement', 'request', 'firing', 'reading']"), filter(""));
+        for other in ["filter.thing = ['a']", "events = ['firing']", "private = true", "contract = ['0xab=a.json']"] {
+            assert_ne!(filter(other), filter(""), "{other}");
+        }
     }
 
     #[test]

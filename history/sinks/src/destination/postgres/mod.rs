@@ -1,7 +1,7 @@
 //! Stores events in PostgreSQL exactly once.
 //!
 //! One transaction locks the cursor, inserts the events at or after it, and moves it. Any number of instances can
-//! therefore write to the same schema, from the same node or from different ones.
+//! therefore write to the same schema, from the same node or from different ones, if they have the same filter.
 mod copy;
 mod schema;
 
@@ -162,6 +162,7 @@ impl PostgresAddress {
             return Err(SinkError::new(SinkProblem::Schema, detail));
         }
         schema::prepare(&transaction, &self.schema, &genesis_hash.to_string()).await?;
+        schema::claim(&transaction, &self.schema, &sink.canonical_filter()?).await?;
         let schema = format!("\"{}\"", self.schema);
         let cursor = read_cursor(&transaction, &schema, genesis_hash, "").await?;
         let has_private = schema::has_private(&transaction, &schema).await.map_err(explain)?;
