@@ -146,6 +146,11 @@ class Sinks(unittest.TestCase):
         self.assertEqual(count("latest.readings"), 0)
         self.assertIn("no thing with the ID", self.store("none", "--thing", "urn:example:typo", succeeds=False))
 
+    def test_a_start_in_the_future_does_not_move_the_cursor(self):
+        self.assertIn("is in the future", self.store("future", "--from-block", 10**9, succeeds=False))
+        self.store("future", "--from-block", 1)
+        check_exactly_once(self.expected, stored_readings(self.postgres, "future"))
+
     def test_pages_end_with_whole_blocks(self):
         ids, start, pages = [], "0x1", 0
         while int(start, 16) <= self.node.head():

@@ -222,6 +222,7 @@ impl Sink {
             (StartBlock::Number(block), cursor)
                 if cursor.as_ref().is_none_or(|cursor| cursor.first_block() < block) =>
             {
+                check_start_block(block, Feed::current_extent(node).await?.head.to())?;
                 block
             }
             (_, Some(cursor)) => return Ok(cursor),
@@ -324,6 +325,16 @@ async fn read_ahead(mut feed: Feed, mut cursor: Cursor, batches: mpsc::Sender<Re
     }
 }
 
+/// Checks that a sink would start no later than at the next block. A cursor never goes back, so a mistyped number
+/// would otherwise silence the sink even after the number is corrected.
+fn check_start_block(block: u64, head: u64) -> Result<(), SinkError> {
+    if block > head.saturating_add(1) {
+        let reason = format!("the node's latest block is {head}, so block {block} is in the future");
+        return Err(SinkError::config(format!("--from-block: {reason}; pass an earlier block, or latest")));
+    }
+    Ok(())
+}
+
 fn explain_pruned(error: SinkError) -> SinkError {
     let fix = "run the sink against a node that has these blocks, or skip them with --from-block";
     match error.problem {
@@ -386,6 +397,11 @@ mod tests {
             let reports = reports.map(|it| json!([it[0]["name"], it[0]["nextBlock"], it[0]["forget"]]));
             assert_eq!(reports.collect::<Value>(), expected);
         }
+    }
+
+    #[test]
+    fn starts_no_later_than_at_the_next_block() {
+        assert_eq!([9, 10, 11].map(|block| check_start_block(block, 9).is_ok()), [true, true, false]);
     }
 
     #[test]
