@@ -13,11 +13,14 @@ use crate::{
 use alloy_primitives::{Address, B256, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_history::browse::{self, ThingQuery};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::value::{RawValue, to_raw_value};
+use std::collections::BTreeMap;
 
 /// The maximum number of logs per page.
 const LOGS_MAX: u64 = 256;
+/// The fields of the filter of `pervade_getLogs`.
+const LOG_FIELDS: [&str; 4] = ["address", "topics", "cursor", "limit"];
 
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getLogs", 1, logs)?;
@@ -46,6 +49,13 @@ fn logs(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
         return Err(RpcError::InvalidParams {
             reason: "pervade_getLogs searches the whole chain; use a cursor instead of a block range",
         });
+    }
+    let fields: BTreeMap<String, Option<IgnoredAny>> = arguments.required(0)?;
+    // Clients that build the filter of `eth_getLogs` can send its other fields as `null`.
+    if let Some((name, _)) = fields.iter().find(|(name, value)| value.is_some() && !LOG_FIELDS.contains(&name.as_str()))
+    {
+        let reason = format!("unknown field `{name}`, expected one of {}", LOG_FIELDS.join(", "));
+        return Err(RpcError::argument(0, reason));
     }
     let PageArguments { cursor, limit } = arguments.required(0)?;
     let limit = limit.map_or(LOGS_MAX, |Number64(limit)| limit.clamp(1, LOGS_MAX));

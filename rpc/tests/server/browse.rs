@@ -19,6 +19,14 @@ fn blocks(page: &Value) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn refuses_a_misspelled_field_of_a_log_filter() {
+    let node = TestNode::start().await;
+    assert_eq!(node.error("pervade_getLogs", json!([{"addresses": [Address::ZERO]}])).await.0, -32602);
+    let none = node.call("pervade_getLogs", json!([{"address": Address::ZERO, "fromBlock": null}])).await;
+    assert_eq!(none["logs"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn paginates_logs_newest_first() {
     let node = TestNode::start().await;
     node.mine_logs(7).await;
