@@ -83,7 +83,7 @@ impl ReadingQuery {
         let public = archive.manifests().iter().rfind(|it| self.private && !it.private && from <= after(it.last_time));
         let lack = if last.first_block > 1 && from <= after(last.first_time) {
             format!("is complete only after {}", format_time(after(last.first_time)))
-        } else if self.to.is_some_and(|to| to / 1_000 > last.last_time) {
+        } else if self.to.unwrap_or(from) / 1_000 > last.last_time {
             format!("ends at {}", format_time(last.last_time * 1_000))
         } else if let Some(public) = public {
             format!("has all private readings only after {}", format_time(after(public.last_time)))

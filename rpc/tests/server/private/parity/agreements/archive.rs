@@ -81,6 +81,9 @@ async fn public_archive_matches_the_node_and_refuses_a_damaged_file() {
         let error = exported(&archive, &ReadingQuery { private, to, ..Default::default() }).await.unwrap_err();
         assert!(error.to_string().contains("--retained"), "{error}");
     }
+    let late = ReadingQuery { from: Some(market.fixture.now_ms() + 1_000), ..Default::default() };
+    let error = exported(&archive, &late).await.unwrap_err();
+    assert!(error.to_string().contains("ends at"), "{error}");
 
     // A known name may select nothing in a quiet period, but an unknown one is a mistake.
     let property = public[0]["property"].as_str().unwrap().to_owned();
