@@ -146,6 +146,9 @@ class Sinks(unittest.TestCase):
         self.assertEqual(count("latest.readings"), 0)
         self.assertIn("no thing with the ID", self.store("none", "--thing", "urn:example:typo", succeeds=False))
 
+    def test_refuses_a_contract_without_code(self):
+        self.assertIn("is not a contract", self.store("none", "--contract", f"0x{'12' * 20}=Alarm.json", succeeds=False))
+
     def test_a_start_in_the_future_does_not_move_the_cursor(self):
         self.assertIn("is in the future", self.store("future", "--from-block", 10**9, succeeds=False))
         self.store("future", "--from-block", 1)

@@ -1,8 +1,9 @@
 //! Decodes the logs of contracts with their ABIs.
-use crate::SinkError;
+use crate::{NodeClient, SinkError, feed::call};
 use alloy_dyn_abi::{DynSolValue, EventExt};
 use alloy_json_abi::{Event, JsonAbi, Param};
-use alloy_primitives::{Address, B256, hex};
+use alloy_primitives::{Address, B256, Bytes, hex};
+use pervade_rpc_types::SinkProblem;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, path::Path};
@@ -45,6 +46,19 @@ impl ContractAbis {
 
     pub(crate) fn addresses(&self) -> Vec<Address> {
         self.0.keys().copied().collect()
+    }
+
+    /// Checks that each address has code. With a mistyped one, the cursor would pass the events of the real contract.
+    pub(crate) async fn check_deployed(&self, node: &dyn NodeClient) -> Result<(), SinkError> {
+        for address in self.addresses() {
+            // A sink also works with a node that does not serve it this method.
+            let code = call::<Bytes>(node, "eth_getCode", json!([address, "latest"])).await;
+            if code.is_ok_and(|code| code.is_empty()) {
+                let detail = format!("--contract: {address} is not a contract; check the address, or deploy it first");
+                return Err(SinkError::new(SinkProblem::Node, detail));
+            }
+        }
+        Ok(())
     }
 
     /// Decodes a log, or returns `None` if it matches no event of the ABI or its arguments are too large.

@@ -156,6 +156,7 @@ impl Sink {
         if filter.private && !private && self.kinds.contains(&EventKind::Reading) {
             return Err(SinkError::config("--thing names a private thing or fleet; add --private"));
         }
+        self.contracts.check_deployed(&**node).await?;
 
         let mut target = self.destination.connect(&self.config, genesis_hash).await?;
         let kinds =
