@@ -149,6 +149,14 @@ class Sinks(unittest.TestCase):
     def test_refuses_a_contract_without_code(self):
         self.assertIn("is not a contract", self.store("none", "--contract", f"0x{'12' * 20}=Alarm.json", succeeds=False))
 
+    def test_warns_of_a_cursor_that_is_ahead_of_the_node(self):
+        self.store("ahead", "--events", "none")
+        self.postgres.query("UPDATE ahead.sink SET next_event = '1000000-0-0-0'")
+        sink = self.node.sink("ahead", self.postgres.url, "--schema", "ahead", "--once")
+        self.assertEqual(sink.child.wait(), 0)
+        self.assertIn("the cursor is ahead of the node", sink.log())
+        self.node.run("sink", "forget", "ahead")
+
     def test_a_start_in_the_future_does_not_move_the_cursor(self):
         self.assertIn("is in the future", self.store("future", "--from-block", 10**9, succeeds=False))
         self.store("future", "--from-block", 1)

@@ -159,6 +159,19 @@ impl Sink {
         self.contracts.check_deployed(&**node).await?;
 
         let mut target = self.destination.connect(&self.config, genesis_hash).await?;
+        let stored = target.cursor();
+        if let Some(cursor) = stored {
+            // Every development chain has the same genesis hash, so only this shows that the node has started over.
+            let head: u64 = Feed::extent(&**node).await?.head.to();
+            if cursor.next.block > head.saturating_add(1) {
+                tracing::warn!(
+                    sink = self.name,
+                    block = cursor.next.block,
+                    head,
+                    "the cursor is ahead of the node, so the sink skips earlier blocks; if a development chain has started over, use a new --schema or --cursor"
+                );
+            }
+        }
         let kinds =
             self.kinds.iter().copied().chain(target.has_private_readings().then_some(EventKind::Erasure)).collect();
         let limit = target.batch_events_max().map(U64::from);
