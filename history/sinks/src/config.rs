@@ -159,6 +159,12 @@ impl ReadingFilter {
 
     /// Checks that each property is an IRI or a hash. A sink would otherwise pass all readings without delivering one.
     pub(crate) fn check_properties(&self) -> Result<(), SinkError> {
+        // An IRI can contain a comma, so only one that a second scheme follows shows a list.
+        let is_list =
+            |name: &&String| name.split(',').skip(1).any(|part| part.contains("://") || part.contains("urn:"));
+        if let Some(list) = self.property.iter().find(is_list) {
+            return Err(SinkError::config(format!("--property: {list} is a list; repeat the flag for each IRI")));
+        }
         match self.property.iter().find(|name| !name.contains(':') && parse_hash(name).is_none()) {
             None => Ok(()),
             Some(name) => Err(SinkError::config(format!(

@@ -437,6 +437,16 @@ mod tests {
         }
     }
 
+    #[test]
+    fn refuses_a_list_of_properties_in_one_value() {
+        for (name, is_valid) in [("http://a/b,http://a/c", false), ("urn:a, urn:b", false), ("tag:a.org,2026:b", true)]
+        {
+            let mut config = SinkConfig { url: "postgres://db/erp".into(), ..SinkConfig::default() };
+            config.filter.property.push(name.into());
+            assert_eq!(Sink::new(config, None).is_ok(), is_valid, "{name}");
+        }
+    }
+
     #[tokio::test]
     async fn failing_sink_repeats_its_last_position() {
         let config = SinkConfig { url: "postgres://db/erp".into(), ..SinkConfig::default() };
