@@ -157,6 +157,12 @@ class Sinks(unittest.TestCase):
         self.assertIn("the cursor is ahead of the node", sink.log())
         self.node.run("sink", "forget", "ahead")
 
+    def test_warns_of_a_thing_as_the_subject(self):
+        sink = self.node.sink("subject", self.postgres.url, "--schema", "subject", "--subject", "urn:example:room:d8", "--once")
+        self.assertEqual(sink.child.wait(), 0)
+        self.assertIn("--subject names a thing", sink.log())
+        self.node.run("sink", "forget", "subject")
+
     def test_a_start_in_the_future_does_not_move_the_cursor(self):
         self.assertIn("is in the future", self.store("future", "--from-block", 10**9, succeeds=False))
         self.store("future", "--from-block", 1)

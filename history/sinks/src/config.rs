@@ -173,6 +173,17 @@ impl ReadingFilter {
         }
     }
 
+    /// Warns of each subject that is the ID of a thing. The default subject of a thing's readings is its on-chain
+    /// identifier, which the ID does not match. That is no error, because a mapping can report the ID as the subject.
+    pub(crate) async fn warn_of_things_as_subjects(&self, node: &dyn NodeClient) {
+        for subject in &self.subject {
+            let is_thing = call::<B256>(node, "pervade_resolveThing", json!([subject])).await.is_ok();
+            if is_thing {
+                tracing::warn!(%subject, "--subject names a thing; to select the readings of that thing, use --thing");
+            }
+        }
+    }
+
     /// Returns the filter for the assets and properties, whose names resolve without a node.
     pub fn without_things(&self) -> EventFilter {
         let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));

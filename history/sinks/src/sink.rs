@@ -148,6 +148,9 @@ impl Sink {
     /// Connects and delivers until an error occurs or block `last` has been delivered.
     async fn session(&mut self, node: &Arc<dyn NodeClient>, last: Option<u64>) -> Result<(), SinkError> {
         let genesis_hash = Feed::extent(&**node).await?.genesis_hash;
+        if self.filter.is_none() {
+            self.config.filter.warn_of_things_as_subjects(&**node).await;
+        }
         let filter = match self.filter.clone() {
             Some(filter) => filter,
             None => self.filter.insert(self.config.filter.resolve(&**node).await?).clone(),
