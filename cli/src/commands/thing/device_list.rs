@@ -91,11 +91,12 @@ pub(super) async fn enroll(
     };
     let variables = fleet::variables(&fleet.id, &fleet.description);
     let columns = variables.into_iter().map(|name| column(name).map(|index| (name.to_owned(), index)));
+    let needs_keys = fleet.private || meter_mapping.is_some();
     let mut import = Import {
         account,
         fleet,
         columns: columns.collect::<Result<_, _>>()?,
-        key_column: if fleet.private { Some(column(KEY_COLUMN)?) } else { column(KEY_COLUMN).ok() },
+        key_column: if needs_keys { Some(column(KEY_COLUMN)?) } else { column(KEY_COLUMN).ok() },
         meter_mapping: meter_mapping.map(id_of_file).transpose()?,
         seen: BTreeSet::new(),
         keys: BTreeMap::new(),
@@ -105,6 +106,9 @@ pub(super) async fn enroll(
         rejected: 0,
     };
 
+    if import.key_column.is_none() {
+        import.warn_of_ignored_keys(&header);
+    }
     if !fleet.private && import.key_column.is_some() {
         import.load_keys().await?;
     }
@@ -157,6 +161,15 @@ impl Import<'_> {
 
     fn warn(&self, line: u64, problem: &str) {
         self.bar.suspend(|| print_field("warning", &format!("line {line}: {problem}")));
+    }
+
+    /// Warns of a column such as `Key` or `public_key`. It is no error, because the column may hold another kind of key.
+    fn warn_of_ignored_keys(&self, header: &StringRecord) {
+        let is_ignored_key = |name: &str| name.to_lowercase().contains(KEY_COLUMN) && !self.columns.contains_key(name);
+        if let Some(name) = header.iter().find(|name| is_ignored_key(name)) {
+            let advice = format!("if it holds their public keys, rename it to `{KEY_COLUMN}` and repeat the command");
+            self.warn(1, &format!("the column `{name}` is ignored, so the devices get no keys; {advice}"));
+        }
     }
 
     fn warn_of_replaced_key(&self, device: &ListedDevice) {

@@ -73,3 +73,20 @@ async fn long_bad_rows_are_named_a_repetition_resumes_and_the_devices_sign() -> 
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_misnamed_key_column_is_reported() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
+    let mapping = "models/climate/json-sensor.mapping.json";
+    testbed.run(&["fleet add urn:open:{{N}} --mqtt BROKER/open/{{N}} --mapping", mapping].join(" "))?;
+    let file = dir.path().join("devices.csv");
+    std::fs::write(&file, format!("N,Key\n1,ed25519:{}\n", hex::encode(key(1).public_key())))?;
+    let enroll = format!("fleet enroll urn:open:{{{{N}}}} --csv {}", file.display());
+
+    let error = testbed.run(&format!("{enroll} --meter-mapping {mapping}")).unwrap_err().to_string();
+    assert!(error.contains("lacks `key`"), "{error}");
+    let warned = testbed.run(&enroll)?;
+    assert!(warned.contains("the column `Key` is ignored"), "{warned}");
+    Ok(())
+}
