@@ -257,9 +257,15 @@ impl Import<'_> {
     async fn send_public(&mut self, group: &[ListedDevice]) -> Result<(), CliError> {
         let mut instances = Vec::new();
         let mut rotations = Vec::new();
-        for device in group {
-            let thing = fleet::instance_name(self.fleet.thing, &device.id);
+        let things = Vec::from_iter(group.iter().map(|device| fleet::instance_name(self.fleet.thing, &device.id)));
+        // The node also knows the IDs of retired things.
+        let ids: Vec<Option<String>> = self.account.node.call("pervade_getThingIds", json!([things])).await?;
+        for ((device, thing), id) in group.iter().zip(things).zip(ids) {
             let known = names::get(&self.account.node, thing).await?;
+            if known.is_none() && id.is_some() {
+                let advice = "to undo that, run `pervade thing remove` and delete the row";
+                self.warn(device.line, &format!("{} was retired, and is enrolled again; {advice}", device.id));
+            }
             let key = device.key.as_ref().filter(|key| known.as_ref().is_none_or(|it| it.key[..] != *key.as_bytes()));
             if key.is_some() && known.as_ref().is_some_and(|it| !it.key.is_empty()) {
                 self.warn_of_replaced_key(device);

@@ -90,3 +90,22 @@ async fn a_misnamed_key_column_is_reported() -> eyre::Result<()> {
     assert!(warned.contains("the column `Key` is ignored"), "{warned}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_names_the_retired_device_that_it_enrolls_again() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
+    testbed
+        .run("fleet add urn:open:{{N}} --mqtt BROKER/open/{{N}} --mapping models/climate/json-sensor.mapping.json")?;
+    let file = dir.path().join("devices.csv");
+    let enroll = format!("fleet enroll urn:open:{{{{N}}}} --csv {}", file.display());
+    std::fs::write(&file, "N\n1\n2\n")?;
+    testbed.run(&enroll)?;
+    testbed.run("thing remove urn:open:2")?;
+
+    std::fs::write(&file, "N\n1\n2\n3\n")?;
+    let warned = testbed.run(&enroll)?;
+    assert!(warned.contains("line 3: urn:open:2 was retired"), "{warned}");
+    assert_eq!(warned.matches("was retired").count(), 1, "{warned}");
+    Ok(())
+}
