@@ -33,7 +33,7 @@ pub struct LatestArgs {
     #[command(flatten)]
     pub name: NameArgs,
     /// IRI of a property to show; repeat it for several [default: all]
-    #[arg(long, value_name = "IRI")]
+    #[arg(long, value_name = "IRI", value_parser = property_iri)]
     pub property: Vec<String>,
     /// Use whatever history the node retains, instead of failing if it has pruned some
     #[arg(long)]
@@ -58,6 +58,12 @@ pub struct HistoryArgs {
     /// Leave out the readings that are marked as possible duplicates
     #[arg(long)]
     pub exclude_possible_duplicates: bool,
+}
+
+/// Refuses a short name such as `temperature`, which would match no reading.
+pub(super) fn property_iri(text: &str) -> Result<String, &'static str> {
+    let iri = text.contains(':').then(|| text.to_owned());
+    iri.ok_or("use the full IRI, such as http://qudt.org/vocab/quantitykind/Temperature")
 }
 
 pub(super) async fn latest(args: &LatestArgs) -> Result<(), CliError> {
@@ -195,6 +201,12 @@ fn aggregate_line(aggregate: &Aggregate) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_property_needs_its_full_iri() {
+        assert_eq!(property_iri("urn:t").unwrap(), "urn:t");
+        assert!(property_iri("temperature").unwrap_err().contains("full IRI"));
+    }
 
     #[test]
     fn aggregate_line_shows_possible_duplicates() {

@@ -1,7 +1,7 @@
 //! `pervade thing consumption` and `credential`.
 use super::{
     NameArgs,
-    history::{PAGE_TIMEOUT, print, resolve},
+    history::{PAGE_TIMEOUT, print, property_iri, resolve},
     node, watch,
 };
 use crate::{CliError, commands::time::parse_time, remote::Remote};
@@ -29,7 +29,7 @@ pub struct ConsumptionArgs {
     #[arg(long, value_name = "DATE")]
     pub to: Option<String>,
     /// IRI of a property to read as a counter [default: all properties of the kind Counter]
-    #[arg(long, value_name = "IRI")]
+    #[arg(long, value_name = "IRI", value_parser = property_iri)]
     pub property: Option<String>,
 }
 
