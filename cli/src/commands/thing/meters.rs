@@ -4,7 +4,11 @@ use super::{
     history::{PAGE_TIMEOUT, print, property_iri, resolve},
     node, watch,
 };
-use crate::{CliError, commands::time::parse_time, remote::Remote};
+use crate::{
+    CliError,
+    commands::time::{parse_expiry, parse_time},
+    remote::Remote,
+};
 use alloy_primitives::{B256, U256, hex, keccak256};
 use clap::Args;
 use pervade_rpc_types::{ConsumptionPage, ConsumptionSeries, PeriodConsumption};
@@ -46,7 +50,7 @@ pub struct CredentialArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub from: Option<u64>,
     /// Time at which the customer moves out [default: never]
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", value_parser = parse_expiry)]
     pub until: Option<u64>,
 }
 
@@ -131,7 +135,7 @@ pub(super) async fn credential(args: &CredentialArgs) -> Result<(), CliError> {
         scopes.push(format!("device:{}", device(&node, &name).await?));
     }
     let from = args.from.unwrap_or_default() / 1_000;
-    let until = args.until.map(|ms| ms / 1_000);
+    let until = args.until;
     if until.is_some_and(|until| until <= from) {
         return Err(CliError::Argument { name: "--until", reason: "it must be after --from".into() });
     }
@@ -143,4 +147,25 @@ pub(super) async fn credential(args: &CredentialArgs) -> Result<(), CliError> {
     }
     println!("{} {}", hex::encode(rand::random::<[u8; 16]>()), scopes.join(","));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+    use std::time::UNIX_EPOCH;
+
+    #[derive(Parser)]
+    struct Credential {
+        #[command(flatten)]
+        args: CredentialArgs,
+    }
+
+    #[test]
+    fn a_credential_ends_a_duration_after_now() {
+        let until =
+            |text: &str| Credential::try_parse_from(["credential", "urn:a", "--until", text]).unwrap().args.until;
+        assert_eq!(until("2023-11-14"), Some(1_699_920_000));
+        assert!(until("30d").unwrap() > UNIX_EPOCH.elapsed().unwrap().as_secs());
+    }
 }
