@@ -34,7 +34,9 @@ fn take_model(document: &mut DocumentValue) -> Option<DocumentValue> {
 /// Returns the model in `model.json` next to the mapping, or else the bundled one that the mapping names.
 fn default_model(file: &Path, document: &DocumentValue) -> Result<SemanticModel, CliError> {
     let sibling = file.with_file_name("model.json");
-    let iri = document.get("model").and_then(DocumentValue::as_text);
+    // An envelope can leave the name of the model to its nested mapping.
+    let mut levels = std::iter::successors(Some(document), |&outer| outer.get("content")?.get("mapping"));
+    let iri = levels.find_map(|level| level.get("model")).and_then(DocumentValue::as_text);
     let mut bundled =
         pervade_terms::offer::bundled_models().filter_map(|text| SemanticModel::parse(text.as_bytes()).ok());
     match bundled.find(|model| Some(model.iri()) == iri) {

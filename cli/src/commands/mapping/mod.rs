@@ -204,6 +204,19 @@ mod tests {
     }
 
     #[test]
+    fn finds_the_bundled_model_of_a_wrapped_mapping() {
+        let read = |name: &str| -> serde_json::Value {
+            serde_json::from_slice(&std::fs::read(example(name)).unwrap()).unwrap()
+        };
+        let mut wrapped = read("../envelopes/chirpstack.json");
+        wrapped["content"]["mapping"] = read("climate/dragino-lht65.mapping.json");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("wrapped.json");
+        std::fs::write(&file, wrapped.to_string()).unwrap();
+        run(MappingCommand::Check(MappingArgs { file, model: None })).unwrap();
+    }
+
+    #[test]
     fn errors_name_file_and_location() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("m.json");
