@@ -3,6 +3,7 @@ use super::{names, print_field};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
 };
 use alloy_primitives::{Address, B256};
 use clap::Args;
@@ -18,7 +19,7 @@ pub struct OfferArgs {
     #[arg(value_name = "THING")]
     pub thing: String,
     /// Account that may accept the thing
-    #[arg(value_name = "RECIPIENT", required_unless_present = "withdraw")]
+    #[arg(value_name = "RECIPIENT", required_unless_present = "withdraw", value_parser = address)]
     pub to: Option<Address>,
     /// Withdraw the current offer
     #[arg(long, conflicts_with = "to")]
@@ -110,4 +111,24 @@ async fn check_instance_ids(account: &Account, fleet: B256, owner: Address) -> R
         instance.id
     );
     Err(CliError::Argument { name: "THING", reason })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Offer {
+        #[command(flatten)]
+        args: OfferArgs,
+    }
+
+    #[test]
+    fn an_offer_refuses_a_mistyped_recipient() {
+        let recipient = |text: &str| Offer::try_parse_from(["offer", "urn:a", text]).map(|offer| offer.args.to);
+        assert!(recipient("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266").unwrap().is_some());
+        let error = recipient("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92267").unwrap_err();
+        assert!(error.to_string().contains("checksum"), "{error}");
+    }
 }
