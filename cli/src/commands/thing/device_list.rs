@@ -260,7 +260,8 @@ impl Import<'_> {
         let things = Vec::from_iter(group.iter().map(|device| fleet::instance_name(self.fleet.thing, &device.id)));
         // The node also knows the IDs of retired things.
         let ids: Vec<Option<String>> = self.account.node.call("pervade_getThingIds", json!([things])).await?;
-        for ((device, thing), id) in group.iter().zip(things).zip(ids) {
+        let enrolled = self.account.view(THINGS_ADDRESS, &IThings::instancesOfCall { things: things.clone() }).await?;
+        for ((device, thing), (id, instance)) in group.iter().zip(things).zip(ids.into_iter().zip(enrolled)) {
             let known = names::get(&self.account.node, thing).await?;
             if known.is_none() && id.is_some() {
                 let advice = "to undo that, run `pervade thing remove` and delete the row";
@@ -273,13 +274,15 @@ impl Import<'_> {
             if key.is_some_and(|key| self.set_key(thing, key.as_bytes())) {
                 self.warn_of_shared_key(device);
             }
-            instances.extend(known.is_none().then(|| device.values.clone()));
+            // A placeholder that is not part of the ID can change, such as a room in the topic.
+            let has_new_values = known.is_none() || instance.values != device.values;
+            instances.extend(has_new_values.then(|| device.values.clone()));
             rotations.extend(key.map(|key| IThings::rotateKeyCall {
                 thing,
                 keyType: (key.key_type() as u8).try_into().unwrap_or(IThings::KeyType::__Invalid),
                 key: key.as_bytes().to_vec().into(),
             }));
-            self.added += usize::from(known.is_none() || key.is_some());
+            self.added += usize::from(has_new_values || key.is_some());
         }
         if !instances.is_empty() {
             self.account.send(THINGS_ADDRESS, &IThings::enrollCall { fleet: self.fleet.thing, instances }).await?;

@@ -109,3 +109,19 @@ async fn a_list_names_the_retired_device_that_it_enrolls_again() -> eyre::Result
     assert_eq!(warned.matches("was retired").count(), 1, "{warned}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_updates_a_placeholder_that_is_not_in_the_id() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
+    testbed.run(
+        "fleet add urn:open:{{N}} --mqtt BROKER/open/{{ROOM}}/{{N}} --mapping models/climate/json-sensor.mapping.json",
+    )?;
+    let file = dir.path().join("devices.csv");
+    for (room, expected) in [("hall", "1 enrolled"), ("attic", "1 enrolled"), ("attic", "1 unchanged")] {
+        std::fs::write(&file, format!("N,ROOM\n1,{room}\n"))?;
+        let printed = testbed.run(&format!("fleet enroll urn:open:{{{{N}}}} --csv {}", file.display()))?;
+        assert!(printed.contains(expected), "{room}: {printed}");
+    }
+    Ok(())
+}
