@@ -110,8 +110,19 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
     if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() && args.thing.device_field.is_none() {
         print_field("names", "one topic level each; to receive names with slashes, add --name-levels");
     }
+    let topic = args.thing.mqtt.as_deref().filter(|_| args.thing.private.private && args.thing.device_field.is_none());
+    if let Some(name) = topic.and_then(|topic| placeholder_outside_id(&args.thing.id, topic)) {
+        let advice = "If they are several, put that placeholder into the ID too";
+        print_field("warning", &format!("topics that differ only in {{{{{name}}}}} count as one device. {advice}"));
+    }
     println!("\nList its devices: pervade thing show '{}'", args.thing.id);
     Ok(())
+}
+
+/// Returns a placeholder that only the topic has. A private fleet stores no values per device, so any value matches.
+fn placeholder_outside_id<'a>(id: &str, topic: &'a str) -> Option<&'a str> {
+    let id_variables = fleet::variables(id, "");
+    fleet::variables("", topic).into_iter().find(|name| id_variables.iter().all(|known| known != name))
 }
 
 async fn find(account: &Account, id: &str) -> Result<RegisteredThing, CliError> {
@@ -296,4 +307,16 @@ async fn waiting(node: &Remote, fleet: B256) -> Result<Vec<WaitingDevice>, CliEr
     let mut devices: Vec<_> = status.waiting.into_values().filter(|device| device.fleet == fleet).collect();
     devices.sort_by(|a, b| a.id.cmp(&b.id));
     Ok(devices)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_a_placeholder_that_only_the_topic_has() {
+        let topic = "mqtt://broker/{{SITE}}/{{N}}";
+        assert_eq!(placeholder_outside_id("urn:a:{{N}}", topic), Some("SITE"));
+        assert_eq!(placeholder_outside_id("urn:a:{{SITE}}:{{N}}", topic), None);
+    }
 }
