@@ -85,6 +85,20 @@ impl<'a> Invoicing<'a> {
         }))
     }
 
+    /// Returns the review's note if the invoices add VAT that the escrow does not pay.
+    pub(crate) fn vat_finding(&self) -> Option<ReviewFinding> {
+        let is_outside = !self.offer.is_on_account() && adds_vat(&self.settings) && !self.invoicing_payees().is_empty();
+        let message = "The escrow pays only the net amount. The customer must pay each invoice's VAT separately, even \
+                       if the bill is listed as paid. For the escrow to pay the VAT too, use gross prices and set \
+                       `invoice.includesVat`.";
+        is_outside.then(|| ReviewFinding {
+            code: "vat-outside-escrow".into(),
+            severity: FindingSeverity::Note,
+            message: message.into(),
+            ..ReviewFinding::default()
+        })
+    }
+
     /// Returns the review's note if a payee will get no invoices.
     pub(crate) fn finding(&self) -> Option<ReviewFinding> {
         let count = self.offer.payees.len();
@@ -107,6 +121,12 @@ impl<'a> Invoicing<'a> {
     }
 }
 
+/// Returns whether invoices charge VAT on top of the settled amount.
+fn adds_vat(settings: &InvoiceSettings) -> bool {
+    let has_rate = settings.vat_percent.as_deref().is_some_and(|rate| rate.bytes().any(|it| matches!(it, b'1'..=b'9')));
+    has_rate && !settings.includes_vat
+}
+
 /// Returns whether an offer's payments have invoices. An insurance payout has none.
 pub(crate) fn is_sale(offer: &Offer) -> bool {
     templates::by_code_hash(offer.termsHash).is_none_or(|it| it.name != "index-insurance")
@@ -122,4 +142,18 @@ pub(crate) fn complete_settings(engine: &Agreements, token: Address, settings: &
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_positive_rate_on_net_prices_adds_vat() {
+        for (rate, includes_vat, expected) in [("19", false, true), ("19", true, false), ("0.0%", false, false)] {
+            let settings =
+                InvoiceSettings { vat_percent: Some(rate.into()), includes_vat, ..InvoiceSettings::default() };
+            assert_eq!(adds_vat(&settings), expected, "{rate}");
+        }
+    }
 }

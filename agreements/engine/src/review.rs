@@ -310,6 +310,7 @@ fn add_own_findings(
     let Proposal { offer, annex, replaced, offered_at, .. } = proposal;
     let invoicing = Invoicing::of(offer, annex);
     review.findings.extend(invoicing.finding());
+    review.findings.extend(invoicing.vat_finding());
     let in_force = replaced.map(|it| Invoicing::of(it.offer, it.annex).false_decimals(engine)).transpose()?.flatten();
     if let Some(message) = invoicing.false_decimals(engine)?.filter(|it| Some(it) != in_force.as_ref()) {
         add_finding(review, "wrong-invoice", message, overrides);
