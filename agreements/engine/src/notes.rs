@@ -14,6 +14,8 @@ use std::cmp::Reverse;
 const IF_NO_ONE_DECIDES: &str = "If no one decides";
 /// The start of the note that says why an amount is held.
 const IS_HELD: &str = "An amount is held";
+/// The line of the cold-chain terms for a load whose delivery within the period is not proved.
+const NO_DELIVERY: &str = "No delivery";
 /// The most lines that a note names. They are those that can change the most.
 const OPEN_LINES_MAX: usize = 4;
 /// The most gaps that a note names.
@@ -43,9 +45,19 @@ impl Notes<'_> {
         notes
     }
 
+    /// Says why an amount is held. The terms estimate a load as lost only if no gap can hide its delivery.
+    fn cause(&self) -> String {
+        let end = format_time(self.evidence.input.period.end, self.zone);
+        match self.evidence.bill.lines.iter().find(|line| line.label == NO_DELIVERY) {
+            Some(line) if line.amount != 0 => format!("{IS_HELD}, because the load was not delivered by {end}."),
+            Some(line) if line.spread > 0 => format!("{} No reading proves a delivery by {end}.", self.gaps()),
+            _ => self.gaps(),
+        }
+    }
+
     /// Names the longest gap of each source. The terms do not say which gap matters, and a long gap in the positions
     /// must not hide a short one in the temperatures.
-    fn cause(&self) -> String {
+    fn gaps(&self) -> String {
         let length = |gap: &SeriesGap| gap.to.saturating_sub(gap.from);
         let mut longest = Vec::new();
         for series in self.series {
@@ -193,6 +205,26 @@ mod tests {
         let settled = after_settlement(&notes(bill.clone(), limits, &gaps));
         assert!(settled.len() == 2 && settled[0].starts_with("An amount was held, because geo"), "{settled:?}");
         assert!(notes(bill, Limits { tolerance: 60_000, ..limits }, &gaps).is_empty());
+    }
+
+    #[test]
+    fn a_missing_delivery_is_not_blamed_on_a_gap() {
+        for (amount, names_gaps) in [(-200_000, false), (0, true)] {
+            let line = Line {
+                label: NO_DELIVERY.into(),
+                quantity: I256::ZERO,
+                unit: String::new(),
+                amount,
+                spread: 200_000,
+                from: None,
+                until: None,
+            };
+            let amount = Range { least: 0, estimate: 200_000 + amount, most: 200_000 };
+            let bill = Bill { lines: vec![line], amount, ..Bill::default() };
+            let found = notes(bill, Limits { bearer: Bearer::Supplier, ..Limits::default() }, &[(60, 660)]);
+            assert!(found[0].contains("deliver"), "{found:?}");
+            assert_eq!(found[0].contains("has no readings"), names_gaps, "{found:?}");
+        }
     }
 
     #[test]
