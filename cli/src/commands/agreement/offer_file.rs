@@ -12,6 +12,7 @@ use pervade_terms::offer;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeSet,
     fmt::Display,
     fs,
     path::{Path, PathBuf},
@@ -58,6 +59,12 @@ pub(super) fn try_terms(args: &TryArgs) -> Result<(), CliError> {
     offer.start = args.start.clone().or(offer.start);
     let bills: Vec<AgreementBill> = if let Some(path) = &args.csv {
         let csv = fs::read_to_string(path).map_err(CliError::file("read", path))?;
+        for (cell, state) in misspelled_states(&json!(offer), &csv) {
+            eprintln!(
+                "warning: the CSV file has the state {cell:?}, which does not count as down, because `downStates` \
+                 has {state:?}; spell it as the device does"
+            );
+        }
         offer::bill_csv(&offer, &csv).map_err(|error| CliError::Call { reason: error.to_string() })?
     } else {
         let trial = TrialRequest { offer, item: args.item };
@@ -75,6 +82,20 @@ pub(super) fn try_terms(args: &TryArgs) -> Result<(), CliError> {
         None if bills.is_empty() => Err(invalid(&args.offer, "no period has started; pass an earlier --start")),
         None => Ok(()),
     }
+}
+
+/// Returns each cell that differs only in case from one of the first item's `downStates`, with that state.
+fn misspelled_states(offer: &Value, csv: &str) -> BTreeSet<(String, String)> {
+    let listed = offer.pointer("/items/0/parameters/downStates").or_else(|| offer.pointer("/parameters/downStates"));
+    let states = Vec::from_iter(listed.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str));
+    let cells = csv.lines().flat_map(|row| row.split([',', ';', '\t']).skip(1));
+
+    let mut found = BTreeSet::new();
+    for cell in cells.map(|cell| cell.trim().trim_matches('"')).filter(|cell| !states.contains(cell)) {
+        let similar = states.iter().find(|state| state.eq_ignore_ascii_case(cell));
+        found.extend(similar.map(|state| (cell.to_owned(), (*state).to_owned())));
+    }
+    found
 }
 
 /// Reads an offer file, and the artifact and the company files that it names by paths relative to itself.
@@ -148,6 +169,14 @@ fn invalid(path: &Path, reason: impl Display) -> CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_a_down_state_in_another_case() {
+        let csv = "time,state\n1,RUN\n2,FAULT\n3,fault\n4,FAULT\n";
+        let found = |states: Value| misspelled_states(&json!({"parameters": {"downStates": states}}), csv);
+        assert_eq!(found(json!(["fault"])), BTreeSet::from([("FAULT".to_owned(), "fault".to_owned())]));
+        assert!(found(json!(["fault", "FAULT"])).is_empty());
+    }
 
     #[test]
     fn finds_the_terms_in_the_artifacts_of_each_tool() {
