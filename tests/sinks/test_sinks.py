@@ -272,6 +272,18 @@ class Sinks(unittest.TestCase):
         self.assertEqual(first.kill(signal.SIGTERM), 0)
         self.store("shared", "--events", "reading")
 
+    def test_postgres_warns_of_a_changed_filter(self):
+        def warns(name, events):
+            sink = self.node.sink(name, self.postgres.url, "--schema", "turns", "--events", events, "--once")
+            self.assertEqual(sink.child.wait(), 0, sink.log())
+            self.node.run("sink", "forget", name)
+            return "the filter has changed" in sink.log()
+
+        runs = ["firing", "firing", "request", "firing"]
+        self.assertEqual([warns(f"turn{index}", events) for index, events in enumerate(runs)], [False, False, True, True])
+        self.postgres.query("ALTER TABLE turns.sink DROP COLUMN filter_hash")
+        self.assertFalse(warns("earlier", "request"))
+
     def test_kafka_records_are_cloud_events_in_the_java_clients_partitions(self):
         url, records = self.kafka.create("events"), self.kafka.consume("events")
         self.once(url, "--cursor", "events.cursor", *self.contracts)

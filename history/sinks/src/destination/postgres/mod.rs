@@ -162,11 +162,19 @@ impl PostgresAddress {
             return Err(SinkError::new(SinkProblem::Schema, detail));
         }
         schema::prepare(&transaction, &self.schema, &genesis_hash.to_string()).await?;
-        schema::claim(&transaction, &self.schema, &sink.canonical_filter()?).await?;
+        let filter = sink.canonical_filter()?;
+        schema::claim(&transaction, &self.schema, &filter).await?;
         let schema = format!("\"{}\"", self.schema);
         let cursor = read_cursor(&transaction, &schema, genesis_hash, "").await?;
         let has_private = schema::has_private(&transaction, &schema).await.map_err(explain)?;
+        let has_new_filter = schema::replace_filter(&transaction, &schema, &filter).await.map_err(explain)?;
         transaction.commit().await.map_err(explain)?;
+        if has_new_filter && cursor.is_some() {
+            tracing::warn!(
+                schema = self.schema,
+                "the filter has changed, and applies only to events after the cursor; if two sinks take turns, give each its own --schema"
+            );
+        }
 
         Ok(PostgresTarget {
             client,

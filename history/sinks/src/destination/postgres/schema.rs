@@ -1,6 +1,7 @@
 //! The tables of a PostgreSQL sink, which `docs/reference/sinks.md` documents.
 use super::explain;
 use crate::{SinkError, event::RecordKind};
+use alloy_primitives::keccak256;
 use pervade_rpc_types::SinkProblem;
 use std::{collections::BTreeMap, time::Duration};
 use tokio_postgres::Transaction;
@@ -265,7 +266,9 @@ pub(super) async fn prepare(transaction: &Transaction<'_>, name: &str, genesis_h
         let mut script = if rows.is_empty() { format!("CREATE SCHEMA {schema};") } else { String::new() };
         script.extend(TABLES.iter().map(|table| table.create(&schema)));
         script += &[INDEXES, VIEW].concat().replace("{schema}", &schema).replace("{index}", PUBLIC_INDEX);
-        script += &format!("INSERT INTO {schema}.sink VALUES ({VERSION}, '{genesis_hash}', NULL, now())");
+        // This column is not part of `SINK`, because the schemas of earlier releases are valid without it.
+        script += &format!("ALTER TABLE {schema}.sink ADD COLUMN filter_hash text;");
+        script += &format!("INSERT INTO {schema}.sink VALUES ({VERSION}, '{genesis_hash}', NULL, now(), NULL)");
         return transaction.batch_execute(&script).await.map_err(explain);
     }
     for table in TABLES {
@@ -305,6 +308,28 @@ pub(super) async fn claim(transaction: &Transaction<'_>, name: &str, filter: &st
         "a sink with another filter is connected to the schema {name}, and they would skip each other's events; \
          stop that sink, or use another --schema"
     )))
+}
+
+/// Records the filter next to the cursor, and returns whether it has replaced another filter. A schema without the
+/// column `filter_hash` records nothing.
+pub(super) async fn replace_filter(
+    transaction: &Transaction<'_>,
+    schema: &str,
+    filter: &str,
+) -> Result<bool, tokio_postgres::Error> {
+    let query = format!("SELECT to_jsonb(s) ? 'filter_hash', to_jsonb(s)->>'filter_hash' FROM {schema}.sink s");
+    let row = transaction.query_one(&query, &[]).await?;
+    let has_column: bool = row.try_get(0)?;
+    let stored: Option<String> = row.try_get(1)?;
+    // The filter itself can contain the ID of a private device.
+    let hash = keccak256(filter).to_string();
+    if !has_column || stored.as_ref() == Some(&hash) {
+        return Ok(false);
+    }
+
+    let update = format!("UPDATE {schema}.sink SET filter_hash = $1");
+    transaction.execute(&update, &[&hash]).await?;
+    Ok(stored.is_some())
 }
 
 /// Returns whether [`add_private`] has been applied.
