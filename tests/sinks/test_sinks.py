@@ -163,6 +163,18 @@ class Sinks(unittest.TestCase):
         self.assertIn("--subject names a thing", sink.log())
         self.node.run("sink", "forget", "subject")
 
+    def test_warns_of_an_unknown_identifier(self):
+        unknown = "0x" + "12" * 32
+        things = ["--thing", self.seventh, "--thing", unknown]
+        sink = self.node.sink("unknown", self.postgres.url, "--schema", "unknown", *things, "--once")
+        self.assertEqual(sink.child.wait(), 0)
+        self.node.run("sink", "forget", "unknown")
+        command = [self.node.program, "readings", "export", "-", *things]
+        export = subprocess.run(command, env=self.node.environment(), cwd=self.scope.path, capture_output=True, text=True, check=True)
+        for output in [sink.log(), export.stderr]:
+            [warning] = [line for line in output.splitlines() if "the node does not know" in line]
+            self.assertIn(unknown, warning)
+
     def test_a_start_in_the_future_does_not_move_the_cursor(self):
         self.assertIn("is in the future", self.store("future", "--from-block", 10**9, succeeds=False))
         self.store("future", "--from-block", 1)

@@ -225,6 +225,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     parts.push((if args.period.retained || is_pruned { earliest } else { 1 }, filter.clone()));
 
     let mut unseen = BTreeSet::from_iter(filter.subject.iter().chain(&filter.property).copied());
+    let mut unknown_things = args.filter.unknown_things(&*node, filter.private).await;
     let mut count = 0;
     let start = if is_pruned { 1 } else { earliest };
     let progress = progress_bar(start, head);
@@ -249,6 +250,9 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
                 if let Body::Reading(reading) = &event.body {
                     unseen.remove(&reading.subject);
                     unseen.remove(&reading.field.property);
+                    if let Some(source) = &event.source {
+                        unknown_things.remove(&source.thing);
+                    }
                     count += 1;
                 }
             }
@@ -282,6 +286,11 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
             let reason = format!("the selected things have no reading with {name} in any period; check the full name");
             return Err(CliError::Setting { setting, reason });
         }
+    }
+    for thing in unknown_things {
+        eprintln!(
+            "warning: the node does not know --thing {thing}, and the export has no reading of it; check the identifier, or add --private for a private device"
+        );
     }
     if count == 0 {
         eprintln!("warning: the node has no matching readings in this range");

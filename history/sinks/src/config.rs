@@ -184,6 +184,20 @@ impl ReadingFilter {
         }
     }
 
+    /// Returns the on-chain identifiers among the things for which the node has no ID. That is no error, because the
+    /// node forgets erased devices and pruned registrations, and a contract can report readings without a registration.
+    pub async fn unknown_things(&self, node: &dyn NodeClient, is_private: bool) -> BTreeSet<B256> {
+        let mut unknown = BTreeSet::new();
+        for name in &self.thing {
+            let Some(thing) = parse_hash(name) else { continue };
+            let ids = call::<Vec<Option<String>>>(node, "pervade_getThingIds", json!([[thing], is_private])).await;
+            if ids.is_ok_and(|ids| ids.iter().all(Option::is_none)) {
+                unknown.insert(thing);
+            }
+        }
+        unknown
+    }
+
     /// Returns the filter for the assets and properties, whose names resolve without a node.
     pub fn without_things(&self) -> EventFilter {
         let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));

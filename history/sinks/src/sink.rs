@@ -150,6 +150,13 @@ impl Sink {
         let genesis_hash = Feed::extent(&**node).await?.genesis_hash;
         if self.filter.is_none() {
             self.config.filter.warn_of_things_as_subjects(&**node).await;
+            for thing in self.config.filter.unknown_things(&**node, self.config.private).await {
+                tracing::warn!(
+                    sink = self.name,
+                    %thing,
+                    "the node does not know this --thing, so it may select nothing; check the identifier, or add --private for a private device"
+                );
+            }
         }
         let filter = match self.filter.clone() {
             Some(filter) => filter,
