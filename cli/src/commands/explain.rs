@@ -5,6 +5,7 @@ use super::{
 };
 use crate::{
     CliError,
+    commands::address::address,
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, U256};
@@ -32,7 +33,7 @@ pub struct ExplainArgs {
     #[command(flatten)]
     pub bill: BillChoice,
     /// Owner of the thing, which is needed if several accounts use the URI
-    #[arg(long, value_name = "ADDRESS", requires = "thing")]
+    #[arg(long, value_name = "ADDRESS", requires = "thing", value_parser = address)]
     pub owner: Option<Address>,
     /// The node that the thing's gateways use.
     #[command(flatten)]

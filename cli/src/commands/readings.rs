@@ -8,6 +8,7 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, B256, U64, keccak256};
@@ -110,7 +111,7 @@ pub struct ProveArgs {
     #[arg(long, value_name = "ID", required_unless_present = "subject")]
     pub thing: Option<String>,
     /// Owner of the thing, in case other accounts use the same ID
-    #[arg(long, value_name = "ADDRESS", requires = "thing")]
+    #[arg(long, value_name = "ADDRESS", requires = "thing", value_parser = address)]
     pub owner: Option<Address>,
     /// On-chain identifier of the private fleet, in case the node has no message of the device that --thing identifies
     #[arg(long, value_name = "STREAM", requires = "thing")]

@@ -1,6 +1,6 @@
 //! `pervade recovery`: restarts a chain that has lost a third or more of its validators' keys.
 use super::{DataDirArgs, datadir, genesis, print_field};
-use crate::CliError;
+use crate::{CliError, commands::address::address};
 use alloy_primitives::Address;
 use clap::{Args, Subcommand};
 use pervade_chainspec::ValidatorConfig;
@@ -34,7 +34,7 @@ pub struct ReportArgs {
     #[arg(value_name = "REPORT")]
     pub file: PathBuf,
     /// Account of the node's validator, if it uses a remote signer
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub account: Option<Address>,
     /// The data directory.
     #[command(flatten)]

@@ -6,6 +6,7 @@ use super::{block_on, print_field};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
 };
 use alloy_json_abi::JsonAbi;
 use alloy_primitives::{Address, B256, Bytes, U64, keccak256};
@@ -25,7 +26,7 @@ const NONCES_MAX: u64 = 1 << 24;
 #[derive(Debug, Args)]
 pub struct RegisterAbiArgs {
     /// Address of the contract
-    #[arg(value_name = "ADDRESS")]
+    #[arg(value_name = "ADDRESS", value_parser = address)]
     pub contract: Address,
     /// JSON file with the ABI, or an artifact of Foundry or Hardhat, such as out/ColdChain.sol/ColdChain.json
     #[arg(value_name = "FILE")]

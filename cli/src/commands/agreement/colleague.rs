@@ -7,6 +7,7 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
 };
 use alloy_primitives::Address;
 use clap::{ArgGroup, Args, Subcommand};
@@ -27,7 +28,7 @@ pub enum ColleagueCommand {
 #[derive(Debug, Args)]
 pub struct ColleagueArgs {
     /// Account of the colleague, or a contract such as a Safe
-    #[arg(value_name = "ADDRESS")]
+    #[arg(value_name = "ADDRESS", value_parser = address)]
     pub colleague: Address,
     /// Do not ask for confirmation
     #[arg(long, short)]

@@ -9,6 +9,7 @@ use crate::{
     CliError,
     account::{Account, AccountArgs},
     commands::{
+        address::address,
         print_field,
         private::{confirm, node_status},
     },
@@ -128,10 +129,10 @@ pub struct TrustArgs {
 #[derive(Debug, Args)]
 pub struct AgentArgs {
     /// Account of the agent, which replaces any other in all your agreements [default: the node's agent]
-    #[arg(value_name = "ADDRESS")]
+    #[arg(value_name = "ADDRESS", value_parser = address)]
     pub agent: Option<Address>,
     /// As a member's admin, name the agent of another of its accounts or contracts, which may be revoked
-    #[arg(long = "for", value_name = "ACCOUNT")]
+    #[arg(long = "for", value_name = "ACCOUNT", value_parser = address)]
     pub principal: Option<Address>,
     /// Do not ask for confirmation
     #[arg(long, short)]

@@ -1,6 +1,9 @@
 //! `pervade device send` and `pervade device call`: invoke any contract function by its signature.
 use super::{DeviceArgs, PayerArgs, abi};
-use crate::{CliError, commands::amount::amount};
+use crate::{
+    CliError,
+    commands::{address::address, amount::amount},
+};
 use alloy_json_abi::Function;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
@@ -18,6 +21,7 @@ pub struct SendArgs {
     #[command(flatten)]
     pub device: DeviceArgs,
     /// Address of the contract or recipient
+    #[arg(value_parser = address)]
     pub to: Address,
     /// Function signature, such as 'transfer(address,uint256)'; omit it for a plain transfer
     #[arg(value_parser = abi::function)]
@@ -40,6 +44,7 @@ pub struct CallArgs {
     #[command(flatten)]
     pub device: DeviceArgs,
     /// Address of the contract
+    #[arg(value_parser = address)]
     pub to: Address,
     /// Function signature, such as 'balanceOf(address)(uint256)'. Without return types, the result is printed in hex
     #[arg(value_parser = abi::function)]
@@ -48,7 +53,7 @@ pub struct CallArgs {
     #[arg(allow_negative_numbers = true)]
     pub arguments: Vec<String>,
     /// Address of the caller
-    #[arg(long, value_name = "ADDRESS", default_value_t = Address::ZERO)]
+    #[arg(long, value_name = "ADDRESS", default_value_t = Address::ZERO, value_parser = address)]
     pub from: Address,
 }
 

@@ -1,5 +1,5 @@
 //! The device file, which stores a device's key and the block that it trusts.
-use crate::CliError;
+use crate::{CliError, commands::address::address};
 use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
 use pervade_chainspec::ChainSpec;
@@ -25,7 +25,7 @@ pub struct NewArgs {
     #[arg(long, value_name = "URI")]
     pub id: String,
     /// Account that will register and own the device. Without one, the device can verify but not sign
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub owner: Option<Address>,
     /// On-chain ID, if the device is a transferred thing or an instance of a fleet [default: derived from --owner and
     /// --id]

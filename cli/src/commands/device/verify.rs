@@ -1,6 +1,6 @@
 //! `pervade device verify`: queries a node and prints only verified data.
 use super::DeviceArgs;
-use crate::CliError;
+use crate::{CliError, commands::address::address};
 use alloy_primitives::{Address, B256};
 use clap::{ArgAction, Args};
 use pervade_client::rpc::redact_url;
@@ -12,7 +12,7 @@ pub struct VerifyArgs {
     #[command(flatten)]
     pub device: DeviceArgs,
     /// Verify the nonce and the balance of this account
-    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["row", "receipt"])]
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["row", "receipt"], value_parser = address)]
     pub account: Option<Address>,
     /// Verify a row of the Contract Database
     #[arg(long, action = ArgAction::Set, num_args = 3, value_names = ["DATABASE", "TABLE", "KEY"])]

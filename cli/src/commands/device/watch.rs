@@ -1,6 +1,6 @@
 //! `pervade device watch`: prints each verified log on one line, with its block and transaction.
 use super::{DeviceArgs, abi};
-use crate::CliError;
+use crate::{CliError, commands::address::address};
 use alloy_json_abi::Event;
 use alloy_primitives::Address;
 use clap::Args;
@@ -21,6 +21,7 @@ pub struct WatchArgs {
     #[command(flatten)]
     pub device: DeviceArgs,
     /// Address of the contract
+    #[arg(value_parser = address)]
     pub address: Address,
     /// Event signature, such as 'Opened(address indexed by, uint256 door)'. If omitted, all logs are printed: readings as values, and others in hex
     #[arg(value_parser = abi::event)]

@@ -2,7 +2,7 @@
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{amount::amount, governance::format_wei, print_field},
+    commands::{address::address, amount::amount, governance::format_wei, print_field},
 };
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::SolCall;
@@ -14,7 +14,7 @@ use pervade_contracts::IThings;
 #[derive(Debug, Args)]
 pub struct AllowanceArgs {
     /// Account of the gateway
-    #[arg(value_name = "GATEWAY")]
+    #[arg(value_name = "GATEWAY", value_parser = address)]
     pub gateway: Address,
     /// New allowance, such as 10ether; 0 revokes it. Without an amount, show the current allowance
     #[arg(value_name = "AMOUNT", value_parser = parse)]

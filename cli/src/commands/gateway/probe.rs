@@ -2,6 +2,7 @@
 use crate::{
     CliError,
     commands::{
+        address::address,
         mapping::{MIXED_TIMES_WARNING, load},
         thing::description::{compact, from_url},
     },
@@ -40,7 +41,7 @@ pub struct TryArgs {
     #[arg(long, requires = "config")]
     pub login: bool,
     /// Account that owns the thing. Only the rules and credentials that serve it are used [default: those of all tenants]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub owner: Option<Address>,
     /// Operation to perform [default: read; observe for an MQTT topic or a Thing Model]
     #[arg(long, value_name = "OPERATION", value_enum)]

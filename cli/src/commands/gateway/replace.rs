@@ -2,7 +2,7 @@
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{governance::format_wei, print_field, thing::move_secrets},
+    commands::{address::address, governance::format_wei, print_field, thing::move_secrets},
     remote::Remote,
 };
 use alloy_primitives::{Address, B256, U256};
@@ -17,10 +17,10 @@ use std::collections::BTreeSet;
 #[derive(Debug, Args)]
 pub struct ReplaceArgs {
     /// Account that the gateway has had so far
-    #[arg(value_name = "OLD")]
+    #[arg(value_name = "OLD", value_parser = address)]
     pub old: Address,
     /// Account of its new key. Restart the gateway with that key and the same journal
-    #[arg(value_name = "NEW")]
+    #[arg(value_name = "NEW", value_parser = address)]
     pub new: Address,
     /// The owner of the things.
     #[command(flatten)]

@@ -108,7 +108,7 @@ pub struct ValidatorArgs {
     #[arg(value_name = "FILE|ACCOUNT:PUBKEY[:POWER]", value_parser = validator, required_unless_present = "remove")]
     pub validator: Option<ValidatorConfig>,
     /// Remove the validator with this account instead
-    #[arg(long, value_name = "ACCOUNT", conflicts_with_all = ["validator", "fund"])]
+    #[arg(long, value_name = "ACCOUNT", conflicts_with_all = ["validator", "fund"], value_parser = address)]
     pub remove: Option<Address>,
     /// Ether to send to the new key's account if it cannot pay for its own vote; 0 sends none
     #[arg(long, value_name = "ETHER", default_value = "1", value_parser = ether)]

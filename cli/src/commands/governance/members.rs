@@ -7,7 +7,10 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::founding::{self, InitArgs, JoinArgs, KeyDirs, SecondNodeArgs, TrustArgs},
+    commands::{
+        address::address,
+        founding::{self, InitArgs, JoinArgs, KeyDirs, SecondNodeArgs, TrustArgs},
+    },
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, Bytes, U64, U256};
@@ -107,7 +110,7 @@ pub struct ConsentArgs {
 #[derive(Debug, Args)]
 pub struct AddAccountArgs {
     /// Account to add
-    #[arg(value_name = "ACCOUNT")]
+    #[arg(value_name = "ACCOUNT", value_parser = address)]
     pub account: Address,
     /// Signature that `pervade member consent` printed. A revoked account needs none
     #[arg(value_name = "CONSENT")]
@@ -121,7 +124,7 @@ pub struct AddAccountArgs {
 #[derive(Debug, Args)]
 pub struct AccountOfMemberArgs {
     /// Account or contract of the member
-    #[arg(value_name = "ACCOUNT")]
+    #[arg(value_name = "ACCOUNT", value_parser = address)]
     pub account: Address,
     /// The member's admin.
     #[command(flatten)]

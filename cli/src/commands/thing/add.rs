@@ -18,7 +18,7 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{gateway::allowance, private::format_time},
+    commands::{address::address, gateway::allowance, private::format_time},
 };
 use alloy_primitives::{Address, B256, Bytes};
 use clap::{Args, ValueEnum};
@@ -104,7 +104,7 @@ pub struct AddArgs {
     pub will: WillArgs,
     /// Account of a gateway that serves the thing; can be repeated [default: unchanged, or the node's embedded
     /// gateway]
-    #[arg(long = "gateway", value_name = "ADDRESS")]
+    #[arg(long = "gateway", value_name = "ADDRESS", value_parser = address)]
     pub gateways: Vec<Address>,
     /// Minimum trust level for messages that the device does not sign [default: unchanged, or gateway]
     #[arg(long, value_name = "LEVEL", value_enum)]
@@ -114,7 +114,7 @@ pub struct AddArgs {
     #[arg(long)]
     pub replace: bool,
     /// Contract that may read and watch the thing; can be repeated. For a private thing, use `pervade thing grant`
-    #[arg(long = "grant", value_name = "CONTRACT", conflicts_with = "private")]
+    #[arg(long = "grant", value_name = "CONTRACT", conflicts_with = "private", value_parser = address)]
     pub grants: Vec<Address>,
     /// Amount that each gateway may charge you for the gas of your messages, such as 10ether. It is deposited now, and
     /// replaces the gateway's allowance for all of your things [default: unchanged]

@@ -39,6 +39,7 @@ use super::{mapping::definitions, names, print_field, time::parse_expiry};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::Address;
@@ -95,7 +96,7 @@ pub struct NameArgs {
     #[arg(value_name = "THING")]
     pub thing: String,
     /// Owner of the thing, which is needed if several accounts use the URI
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub owner: Option<Address>,
     /// The node.
     #[command(flatten)]
@@ -109,7 +110,7 @@ pub struct GrantArgs {
     #[arg(value_name = "THING")]
     pub thing: String,
     /// Address of the contract
-    #[arg(value_name = "CONTRACT")]
+    #[arg(value_name = "CONTRACT", value_parser = address)]
     pub consumer: Address,
     /// Operations to allow; `none` revokes the grant
     #[arg(long, value_name = "OPERATIONS", value_delimiter = ',', default_value = "read,watch")]

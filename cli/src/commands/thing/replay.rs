@@ -3,6 +3,7 @@ use super::{alarm::mappings, names, print_field, private};
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
 };
 use alloy_primitives::Address;
 use clap::Args;
@@ -28,7 +29,7 @@ pub struct ReplayArgs {
     #[arg(value_name = "THING")]
     pub thing: String,
     /// Gateway that replays the messages that several have received, unless they need a quorum [default: the first]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub gateway: Option<Address>,
     /// Exchange a private definition with another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long)]

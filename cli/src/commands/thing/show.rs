@@ -2,7 +2,7 @@
 use super::{NameArgs, Operation, enrollment::PrivateFleet, fleet, names, node, options, print_field, watch};
 use crate::{
     CliError,
-    commands::private::node_status,
+    commands::{address::address, private::node_status},
     remote::{Remote, RemoteArgs},
 };
 use alloy_primitives::{Address, B256, U64};
@@ -18,7 +18,7 @@ const RECENT_OBSERVATIONS: u64 = 100;
 #[derive(Debug, Args)]
 pub struct ListArgs {
     /// Only list the things of this owner
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub owner: Option<Address>,
     /// The node.
     #[command(flatten)]

@@ -39,7 +39,7 @@ pub struct AcceptArgs {
     #[arg(long, value_name = "NUMBER")]
     pub offer: u32,
     /// Current owner of the thing, which is needed if several accounts use the URI
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub owner: Option<Address>,
     /// Your Thing Description (JSON) for the thing. A fleet needs a Thing Model with the same variables [default: a
     /// description without affordances]

@@ -17,6 +17,7 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    commands::address::address,
 };
 use alloy_primitives::Address;
 use arrivals::Arrivals;
@@ -64,7 +65,7 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "NAME", default_value = "fleet")]
     pub name: String,
     /// Account of the gateway that forwards the messages [default: the node's embedded gateway]
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
     pub gateway: Option<Address>,
     /// The owner of the devices, who pays for their registration.
     #[command(flatten)]
