@@ -53,6 +53,11 @@ pub struct AcceptArgs {
 pub(super) async fn offer(args: &OfferArgs) -> Result<(), CliError> {
     let account = Account::open(&args.account).await?;
     let thing = names::find(&account.node, &args.thing, Some(account.address())).await?;
+    if args.withdraw && account.view(THINGS_ADDRESS, &IThings::transferOfferOfCall { thing }).await?.to.is_zero() {
+        let reason = format!("{} is not offered to anyone, so there is nothing to withdraw", args.thing);
+        return Err(CliError::Argument { name: "THING", reason });
+    }
+
     let call = IThings::offerTransferCall { thing, to: args.to.unwrap_or_default() };
     let offer = account.send(THINGS_ADDRESS, &call).await?;
     match args.to {

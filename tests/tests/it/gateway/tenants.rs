@@ -222,6 +222,8 @@ async fn long_tenant_cannot_copy_a_topic_or_exceed_its_budget_and_share() -> eyr
     assert_eq!(tenant(owner).unwrap()["problem"], "");
 
     // A thing that leaves the tenant loses its subscription.
+    let refusal = site.run("thing offer urn:dev:level --withdraw")?;
+    assert!(refusal.contains("nothing to withdraw"), "{refusal}");
     let offered = site.run(&format!("thing offer urn:dev:level {attacker}"))?;
     assert!(offered.contains(&format!("thing accept {level} --offer 1")), "{offered}");
     let description = SimulatedDevice::new(&site.attacker.client, "level").description(&on("victim/level"));
