@@ -115,6 +115,13 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
         let advice = "If they are several, put that placeholder into the ID too";
         print_field("warning", &format!("topics that differ only in {{{{{name}}}}} count as one device. {advice}"));
     }
+    if args.thing.private.private && has_ambiguous_placeholders(&args.thing.id) {
+        let advice = "Separate the placeholders in the ID with `/`";
+        print_field(
+            "warning",
+            &format!("different values can form the same ID, and then count as one device. {advice}"),
+        );
+    }
     println!("\nList its devices: pervade thing show '{}'", args.thing.id);
     Ok(())
 }
@@ -123,6 +130,18 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
 fn placeholder_outside_id<'a>(id: &str, topic: &'a str) -> Option<&'a str> {
     let id_variables = fleet::variables(id, "");
     fleet::variables("", topic).into_iter().find(|name| id_variables.iter().all(|known| known != name))
+}
+
+/// Returns whether two placeholders of an ID are separated only by characters that are common in values, or by nothing.
+fn has_ambiguous_placeholders(id: &str) -> bool {
+    let mut rest = fleet::split_placeholder(id).map_or("", |(.., after)| after);
+    while let Some((separator, _, after)) = fleet::split_placeholder(rest) {
+        if separator.chars().all(|character| character.is_ascii_alphanumeric() || "-._".contains(character)) {
+            return true;
+        }
+        rest = after;
+    }
+    false
 }
 
 async fn find(account: &Account, id: &str) -> Result<RegisteredThing, CliError> {
@@ -312,6 +331,14 @@ async fn waiting(node: &Remote, fleet: B256) -> Result<Vec<WaitingDevice>, CliEr
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_placeholders_whose_values_can_run_together() {
+        assert!(has_ambiguous_placeholders("urn:x:{{A}}{{B}}"));
+        assert!(has_ambiguous_placeholders("urn:x:{{A}}/{{B}}-{{C}}"));
+        assert!(!has_ambiguous_placeholders("urn:x:{{A}}/{{B}}"));
+        assert!(!has_ambiguous_placeholders("urn:x:{{A}}"));
+    }
 
     #[test]
     fn finds_a_placeholder_that_only_the_topic_has() {
