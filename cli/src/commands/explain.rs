@@ -78,6 +78,12 @@ pub fn run(args: &ExplainArgs) -> Result<(), CliError> {
         }
         warnings.iter().for_each(|warning| print("warning", warning));
         notes.iter().for_each(|note| print("note", note));
+        if let ExplainTarget::Thing(thing) = target
+            && stages.iter().any(|stage| stage.name == "fired")
+            && names::get(&node, thing).await.ok().flatten().is_some_and(|known| known.fleet.is_some())
+        {
+            print("note", "for a trigger on the whole fleet, `fired` and `delivered` count the firings of all devices");
+        }
         Ok(())
     })?
 }
