@@ -125,3 +125,22 @@ async fn a_list_updates_a_placeholder_that_is_not_in_the_id() -> eyre::Result<()
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_warns_that_a_new_key_leaves_an_alarm_behind() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
+    testbed.run(
+        "fleet add urn:hidden:{{N}} --mqtt BROKER/hidden/{{N}} --mapping models/climate/json-sensor.mapping.json --private",
+    )?;
+    let file = dir.path().join("devices.csv");
+    let enroll = |device: usize| -> eyre::Result<String> {
+        std::fs::write(&file, format!("N,key\n{device},ed25519:{}\n", hex::encode(key(device).public_key())))?;
+        testbed.run(&format!("fleet enroll urn:hidden:{{{{N}}}} --csv {}", file.display()))
+    };
+    assert!(!enroll(1)?.contains("changes a device's tag"));
+
+    testbed.run("thing alarm urn:hidden:2 --fleet urn:hidden:{{N}} temperature --above 8")?;
+    assert!(enroll(2)?.contains("changes a device's tag"));
+    Ok(())
+}
