@@ -266,7 +266,8 @@ async fn tenant_that_must_pay_is_served_beyond_its_budget_once_it_does() -> eyre
     };
     let before = balance().await?;
     let granted = site.run(&format!("gateway allowance {gateway} 2ether"))?;
-    assert!(granted.contains("allowance") && granted.contains("ether"), "{granted}");
+    // The gateway may publish the waiting messages before the command reads the allowance back, in gwei.
+    assert!(granted.contains("allowance  2 ether") || granted.contains("allowance  19999"), "{granted}");
     // Each of these batches costs more than the whole budget.
     for round in 1..=3 {
         broker.publish("level", vec![b"2".to_vec(); 20]).await?;
