@@ -9,12 +9,9 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    remote::Remote,
 };
 use alloy_primitives::{Address, Bytes, U256};
 use clap::Args;
-use pervade_chainspec::params::GOVERNANCE_ADDRESS;
-use pervade_contracts::IGovernance;
 use pervade_host::may_be_private_key;
 use pervade_node::keys;
 use serde_json::json;
@@ -59,36 +56,16 @@ fn recipient(text: &str) -> Result<Address, String> {
 ///
 /// # Errors
 /// Returns an error if the account cannot pay or a recipient rejects the funds. Earlier recipients have then been paid.
-/// If a recipient is revoked or expelled, no one is paid.
 pub fn run(args: &FundArgs) -> Result<(), CliError> {
     block_on(async {
         let account = Account::open(&args.account).await?;
-        let recipients = args.recipients.concat();
-        for recipient in &recipients {
-            Box::pin(require_unfrozen(&account.node, *recipient)).await?;
-        }
-
-        for recipient in &recipients {
+        for recipient in &args.recipients.concat() {
             account.transact(*recipient, args.amount, Bytes::new()).await?;
             let balance: U256 = account.node.call("eth_getBalance", json!([recipient, "latest"])).await?;
             print_field("funded", &format!("{recipient}  now has {}", format_wei(balance.saturating_to())));
         }
         Ok(())
     })?
-}
-
-/// Refuses an account that could not spend the funds, such as one that its member has replaced since it wrote its file.
-async fn require_unfrozen(node: &Remote, account: Address) -> Result<(), CliError> {
-    // The chain may have no governance.
-    let found = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await;
-    if found.is_ok_and(|found| found.memberId != 0 && !found.active) {
-        let reason = format!(
-            "{account} is revoked, or its member is expelled, so the funds would be frozen; `pervade member list` shows \
-             the current accounts"
-        );
-        return Err(CliError::Argument { name: "RECIPIENT", reason });
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -341,9 +341,6 @@ fn admin_manages_accounts_and_nodes_without_a_vote() {
     let account = consent.split(' ').next().unwrap();
     assert!(network.as_founder(&format!("member add-account {}", consent.trim())).contains(account));
     assert!(!network.as_founder(&format!("member revoke-account {account}")).contains(account));
-    let payer = "--key keys/founder/admin.json --password keys/founder/admin-password.txt";
-    let fund = format!("fund 1ether {account} {payer} --rpc http://127.0.0.1:{}", network.validator_http);
-    assert!(String::from_utf8_lossy(&run(network.dir.path(), &fund).stderr).contains("would be frozen"));
     assert!(network.as_founder(&format!("member add-node {}", network.follower)).contains(&network.follower));
 }
 
