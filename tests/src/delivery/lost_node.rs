@@ -191,10 +191,11 @@ async fn agree(
     };
     add("tracker", json!({ "property": place, "position": { "latitude": "$.lat", "longitude": "$.lon" } })).await?;
     let probe = add("probe", json!({ "property": TEMPERATURE, "value": "$.t", "unit": "Cel" })).await?;
+    // The values leap by 6 °C in a minute. With a slower probe, the terms would suspect two sensors, and hold the penalty.
     let parameters = json!({
         "price": (PRICE / 100).to_string(), "low": "2", "high": "8", "allowedSeconds": "0s", "penaltyPerHour": "60",
         "meanPenalty": "0", "destination": { "latitude": "50.01", "longitude": "10" },
-        "forgivenSeconds": "0s", "probe": { "maxStepSeconds": "90s" },
+        "forgivenSeconds": "0s", "probe": { "maxStepSeconds": "90s", "maxChangePerHour": "360" },
     });
     let offer = json!({
         "terms": "cold-chain", "supplier": "owner", "customer": "customer", "arbiter": "arbiter", "currency": "EUR",
