@@ -9,9 +9,12 @@ use super::{
 use crate::{
     CliError,
     account::{Account, AccountArgs},
+    remote::Remote,
 };
 use alloy_primitives::{Address, Bytes, U256};
 use clap::Args;
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::IGovernance;
 use pervade_host::may_be_private_key;
 use pervade_node::keys;
 use serde_json::json;
@@ -56,16 +59,44 @@ fn recipient(text: &str) -> Result<Address, String> {
 ///
 /// # Errors
 /// Returns an error if the account cannot pay or a recipient rejects the funds. Earlier recipients have then been paid.
+/// If a recipient is revoked or expelled, no one is paid.
 pub fn run(args: &FundArgs) -> Result<(), CliError> {
     block_on(async {
         let account = Account::open(&args.account).await?;
-        for recipient in &args.recipients.concat() {
+        let recipients = args.recipients.concat();
+        for recipient in &recipients {
+            Box::pin(require_unfrozen(&account.node, *recipient)).await?;
+        }
+
+        for recipient in &recipients {
             account.transact(*recipient, args.amount, Bytes::new()).await?;
             let balance: U256 = account.node.call("eth_getBalance", json!([recipient, "latest"])).await?;
             print_field("funded", &format!("{recipient}  now has {}", format_wei(balance.saturating_to())));
         }
         Ok(())
     })?
+}
+
+/// Refuses an account that could not spend the funds, such as one that its member has replaced since it wrote its file.
+async fn require_unfrozen(node: &Remote, account: Address) -> Result<(), CliError> {
+    // The chain may have no governance.
+    let Ok(member_count) = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberCountCall {}).await else {
+        return Ok(());
+    };
+    let found = node.view(None, GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account }).await?;
+    // A new member is not active either, until its admission takes effect and it is counted.
+    if found.active || !(1..=member_count).contains(&found.memberId) {
+        return Ok(());
+    }
+    // A validator can still vote with a revoked account.
+    if node.view(None, GOVERNANCE_ADDRESS, &IGovernance::permissionsOfCall { account }).await? != 0 {
+        return Ok(());
+    }
+    let reason = format!(
+        "{account} is revoked, or its member is expelled, so the funds would be frozen; `pervade member list` shows \
+         the current accounts"
+    );
+    Err(CliError::Argument { name: "RECIPIENT", reason })
 }
 
 #[cfg(test)]

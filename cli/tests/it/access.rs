@@ -333,6 +333,16 @@ fn export_from_genesis_does_not_ask_to_trust_the_file() {
 }
 
 #[test]
+fn member_can_be_funded_before_its_admission_takes_effect() {
+    // Without empty blocks, the admission is still pending.
+    let network = Consortium::new(0);
+    let validator = network.spawn_validator();
+    validator.wait_until("it is ready", || http(network.validator_http, "GET /ready", "").starts_with("HTTP/1.1 200"));
+    network.admit_follower();
+    assert!(network.as_founder(&format!("fund 1ether 0x{}", "ac".repeat(20))).contains("now has 1 ether"));
+}
+
+#[test]
 fn admin_manages_accounts_and_nodes_without_a_vote() {
     let network = Consortium::new(100);
     let _validator = network.start_validator();
@@ -341,6 +351,9 @@ fn admin_manages_accounts_and_nodes_without_a_vote() {
     let account = consent.split(' ').next().unwrap();
     assert!(network.as_founder(&format!("member add-account {}", consent.trim())).contains(account));
     assert!(!network.as_founder(&format!("member revoke-account {account}")).contains(account));
+    let payer = "--key keys/founder/admin.json --password keys/founder/admin-password.txt";
+    let fund = format!("fund 1ether {account} {payer} --rpc http://127.0.0.1:{}", network.validator_http);
+    assert!(String::from_utf8_lossy(&run(network.dir.path(), &fund).stderr).contains("would be frozen"));
     assert!(network.as_founder(&format!("member add-node {}", network.follower)).contains(&network.follower));
 }
 
