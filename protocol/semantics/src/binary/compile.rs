@@ -259,6 +259,16 @@ fn field(members: Members<'_>, defaults: FieldDefaults) -> Result<Field, Error> 
         return Err(members.invalid("endian", reason));
     }
 
+    if !members.has("offset") {
+        members.forbid(&["bit"], "requires offset")?;
+    }
+    if byte_string {
+        members.forbid(&["shift", "mask"], "is not valid for text, hex and bytes fields")?;
+    }
+    if matches!(kind, FieldKind::Bool | FieldKind::Bytes) {
+        members.forbid(&["scale", "add"], "is not valid for bool and bytes fields")?;
+    }
+
     let shift = members.count("shift", width)?.unwrap_or(0);
     let mask = mask(members)?;
     let mut absent = absent(members)?;

@@ -39,7 +39,8 @@ pub(crate) enum Condition {
     Not(Box<Condition>),
 }
 
-const COMPARISON: [&str; 7] = ["path", "equals", "in", "exists", "minimum", "maximum", "with"];
+/// The tests of a comparison. It has one of them, or both bounds.
+const TESTS: [&str; 5] = ["equals", "in", "exists", "minimum", "maximum"];
 
 impl Condition {
     pub(crate) fn compile(
@@ -77,7 +78,7 @@ impl Condition {
             let expression = Expression::parse(text).map_err(|reason| members.invalid("expression", reason))?;
             return Ok(Self::Expression { inputs: inputs(members, &expression, context)?, expression });
         }
-        compile_comparison(Members::new(value, at, &COMPARISON)?, context)
+        compile_comparison(Members::new(value, at, &[&["path"], &TESTS[..]].concat())?, context)
     }
 
     /// Evaluates the condition.
@@ -163,6 +164,12 @@ fn is_container(operand: &Operand, scope: Scope<'_>, work: &mut Work<'_>) -> Res
 fn compile_comparison(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Condition, Error> {
     let path =
         members.get("path").ok_or_else(|| members.invalid("path", "is required: it selects the value to test"))?;
+    let tests = Vec::from_iter(TESTS.into_iter().filter(|name| members.has(name)));
+    if let [first, second, ..] = tests[..]
+        && first != "minimum"
+    {
+        return Err(members.invalid(second, format!("cannot be combined with {first}; use all or any")));
+    }
     let operand = Box::new(Operand::standalone(path, &members.at("path"), context)?);
     let raw_value = |value: &DocumentValue, name: &str| {
         let raw_value = RawValue::from_value(value).ok().flatten();

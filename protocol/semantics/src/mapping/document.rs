@@ -79,6 +79,11 @@ impl<'a> Members<'a> {
         Ok(Some(number.reduced()))
     }
 
+    /// Rejects the members in `names`, which would have no effect here.
+    pub(crate) fn forbid(&self, names: &[&str], reason: &str) -> Result<(), Error> {
+        names.iter().find(|name| self.has(name)).map_or(Ok(()), |name| Err(self.invalid(name, reason)))
+    }
+
     pub(crate) fn invalid(&self, name: &str, reason: impl Into<String>) -> Error {
         Error::mapping(self.at(name), reason)
     }

@@ -91,6 +91,9 @@ pub(crate) const OPERAND: [&str; 16] = [
 impl Operand {
     /// Compiles an operand from the members of a rule.
     pub(crate) fn compile(members: Members<'_>, context: &mut CompileContext<'_>) -> Result<Self, Error> {
+        if !members.has("compute") {
+            members.forbid(&["with"], "requires compute")?;
+        }
         let aggregate = Aggregate::compile(members, context)?;
         let in_each = context.in_each;
         context.in_each |= aggregate.as_ref().is_some_and(|aggregate| aggregate.over.is_some());
@@ -120,14 +123,16 @@ impl Operand {
         name: &str,
         context: &mut CompileContext<'_>,
     ) -> Result<Self, Error> {
-        match members.get(name) {
-            None => Self::compile(members, context),
-            Some(_) if members.has("aggregate") || members.has("over") => {
-                Err(members.invalid(name, "cannot be aggregated; use value instead"))
-            }
-            Some(value) if is_operand(value) => Self::standalone(value, &members.at(name), context),
-            Some(value) => Self::from(OperandSource::Select(context.selector(value, &members.at(name))?), members),
+        let Some(value) = members.get(name) else { return Self::compile(members, context) };
+        if members.has("aggregate") || members.has("over") {
+            return Err(members.invalid(name, "cannot be aggregated; use value instead"));
         }
+        if is_operand(value) {
+            members.forbid(&OPERAND, &format!("has no effect here; move it into {name}"))?;
+            return Self::standalone(value, &members.at(name), context);
+        }
+        members.forbid(&["value", "compute", "with", "constant"], &format!("cannot be combined with {name}"))?;
+        Self::from(OperandSource::Select(context.selector(value, &members.at(name))?), members)
     }
 
     fn from(source: OperandSource, members: Members<'_>) -> Result<Self, Error> {

@@ -91,6 +91,7 @@ impl Rule {
                     let reason = "positions are stored in degrees; give the property the unit deg in the model";
                     return Err(members.invalid("property", reason));
                 }
+                members.forbid(&OPERAND, "has no effect here; move it into latitude and longitude")?;
                 let at = members.at("position");
                 let parts = Members::new(position, &at, &["latitude", "longitude"])?;
                 let mut part = |name: &str| {

@@ -80,6 +80,7 @@ impl Time {
 
         let parts = match members.get("path") {
             Some(DocumentValue::Array(list)) if (1..=PARTS_MAX).contains(&list.len()) => {
+                members.forbid(&OPERAND, "has no effect here; move it into a part of path")?;
                 let each = list.iter().enumerate();
                 each.map(|(index, value)| Operand::standalone(value, &members.at(&format!("path/{index}")), context))
                     .collect::<Result<_, _>>()?

@@ -83,6 +83,44 @@ fn positions_are_stored_in_degrees() {
 }
 
 #[test]
+fn members_that_would_be_ignored_are_rejected() {
+    let position = json!({"observations": [{"property": "urn:deg", "position": {"latitude": "y", "longitude": "x"}}]});
+    let rule = |name: &str, member: Value| number_rule(json!({"value": "$.a", name: member}));
+    let when = |test: &str, value: Value| rule("when", json!({"path": "$.b", test: value}));
+    let time = |path: Value| rule("time", json!({"path": path, "format": "iso8601"}));
+    let field = |kind: &str| {
+        let mut document = number_rule(json!({"value": "a"}));
+        document["layout"] = json!([{"name": "a", "bytes": 1, "type": kind}]);
+        document
+    };
+    let first = "/observations/0";
+    let first_time = "/observations/0/time";
+    let first_when = "/observations/0/when";
+    let first_unit = "/observations/0/unit";
+    for (format, mut document, at, name, value) in [
+        (Format::SenmlJson, position.clone(), first, "absent", json!([0])),
+        (Format::SenmlJson, position, first, "scale", json!(0.5)),
+        (Format::Json, rule("scale", json!(2)), first, "with", json!({"b": "$.b"})),
+        (Format::Json, when("exists", json!(true)), first_when, "minimum", json!(3)),
+        (Format::Json, when("equals", json!(1)), first_when, "in", json!([2])),
+        (Format::Json, when("in", json!([1])), first_when, "maximum", json!(0)),
+        (Format::Json, when("minimum", json!(1)), first_when, "with", json!({})),
+        (Format::Json, time(json!("$.t")), first_time, "compute", json!("t + 1")),
+        (Format::Json, time(json!({"value": "$.t"})), first_time, "absent", json!([0])),
+        (Format::Json, time(json!(["$.d", "$.t"])), first_time, "absent", json!([0])),
+        (Format::Json, rule("unit", json!({"path": {"value": "$.u"}})), first_unit, "default", json!("1")),
+        (Format::Binary, field("uint"), "/layout/0", "bit", json!(4)),
+        (Format::Binary, field("hex"), "/layout/0", "mask", json!(15)),
+        (Format::Binary, field("bool"), "/layout/0", "scale", json!(2)),
+    ] {
+        compile(format, &document).unwrap();
+        document.pointer_mut(at).unwrap()[name] = value;
+        let error = compile(format, &document).unwrap_err().to_string();
+        assert!(error.contains(&format!("{at}/{name}")), "{document}: {error}");
+    }
+}
+
+#[test]
 fn bits_outside_a_mask_are_not_encoded() {
     let source = compile(Format::Json, &number_rule(json!({"value": "$"}))).unwrap();
     for (shift, mask, number, expected) in
