@@ -5,7 +5,7 @@ use crate::{
     enrollment,
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::private as hashes;
+use pervade_contracts::{fleet, private as hashes};
 use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, fmt};
 
@@ -296,7 +296,50 @@ fn bound(unkeyed: B256, key: Option<&DeviceKey>) -> B256 {
     key.map_or(unkeyed, |key| key.bind(unkeyed))
 }
 
+/// Checks that no other placeholder values that pass this check form the same ID in a private fleet.
+///
+/// A private fleet stores no values that could tell such devices apart. Each value but the last must therefore end at
+/// the first occurrence of the text that separates it from the next one.
+///
+/// # Errors
+/// Returns [`Invalid::AmbiguousId`] if a value does not, or if [`fleet::instance_id`] rejects it.
+pub fn check_separators<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)]) -> Result<(), Invalid> {
+    let mut rest = fleet_id;
+    while let Some((_, name, after)) = fleet::split_placeholder(rest)
+        && let Some((separator, ..)) = fleet::split_placeholder(after)
+    {
+        let encoded = fleet::instance_id(&format!("{{{{{name}}}}}"), values).map_err(|_| Invalid::AmbiguousId)?;
+        if format!("{encoded}{separator}").find(separator) != Some(encoded.len()) {
+            return Err(Invalid::AmbiguousId);
+        }
+        rest = after;
+    }
+    Ok(())
+}
+
 pub(crate) fn check_id(id: &str) -> Result<(), Invalid> {
     Invalid::check("the size of a device ID", id.len(), DEVICE_ID_BYTES_MAX)?;
     if id.is_empty() || id.bytes().any(|byte| byte.is_ascii_control()) { Err(Invalid::Id) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_must_end_at_the_first_separator() {
+        for (fleet_id, first, second, is_valid) in [
+            ("urn:{{A}}:{{B}}", "a", "b:c", true),
+            ("urn:{{A}}:{{B}}", "a:b", "c", false),
+            ("urn:{{A}}--{{B}}", "a-b", "-c", true),
+            ("urn:{{A}}--{{B}}", "a-b-", "c", false),
+            ("urn:{{A}}/{{B}}", "a/b", "c", true),
+            ("urn:{{A}}/{{B}}.{{A}}", "a", "b.c", false),
+            ("urn:{{A}}{{B}}", "a", "b", false),
+            ("urn:{{A}}:eu", "a:eu", "b", true),
+        ] {
+            let checked = check_separators(fleet_id, &[("A", first), ("B", second)]);
+            assert_eq!(checked.is_ok(), is_valid, "{fleet_id} with {first} and {second}");
+        }
+    }
 }

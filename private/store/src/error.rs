@@ -36,6 +36,12 @@ pub enum Invalid {
     /// A device already has another tag, which must not change.
     #[error("the device already has messages or a --device-key without this key; give it a new ID, or erase it first")]
     KeyConflict,
+    /// The placeholder values of a device form an ID that stands for other values.
+    #[error(
+        "a value contains the text that follows its placeholder in the fleet's ID, so two devices could get the same \
+         ID; rename the device, or use a fleet whose ID separates the placeholders with `/`"
+    )]
+    AmbiguousId,
     /// An ID is empty or has control characters.
     #[error("an ID is empty or has control characters")]
     Id,

@@ -9,7 +9,7 @@ use csv::StringRecord;
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IPrivateStreams::updateDefinitionCall, IThings, Rules, fleet};
-use pervade_private_store::{DeviceKey, Invalid, PAGE_KEYS_MAX, key_identity};
+use pervade_private_store::{DeviceKey, Invalid, PAGE_KEYS_MAX, check_separators, key_identity};
 use pervade_rpc_types::{PrivateKeyEnrollment, RegisteredThing};
 use serde_json::json;
 use std::{
@@ -222,7 +222,11 @@ impl Import<'_> {
         if values.iter().any(|value| value.starts_with(stem(&self.fleet.id))) {
             return Err("write the value of the placeholder, not the whole ID".into());
         }
-        let id = fleet::instance_id(&self.fleet.id, &Vec::from_iter(self.columns.keys().zip(&values)))?;
+        let named = Vec::from_iter(self.columns.keys().zip(&values));
+        let id = fleet::instance_id(&self.fleet.id, &named)?;
+        if self.fleet.private {
+            check_separators(&self.fleet.id, &named).map_err(|error| error.to_string())?;
+        }
         let key = self.key_column.map(|index| self.key(&record[index])).transpose()?;
         if !self.seen.insert(keccak256(&id)) {
             return Err(format!("an earlier row already has {id}"));

@@ -15,6 +15,7 @@ use clap::{Args, Subcommand};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, Rules, fleet};
 use pervade_gateway::WaitingDevice;
+use pervade_private_store::check_separators;
 use pervade_rpc_types::{GatewayStatus, RegisteredThing};
 use serde_json::json;
 use std::{collections::BTreeMap, path::PathBuf};
@@ -115,13 +116,6 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
         let advice = "If they are several, put that placeholder into the ID too";
         print_field("warning", &format!("topics that differ only in {{{{{name}}}}} count as one device. {advice}"));
     }
-    if args.thing.private.private && has_ambiguous_placeholders(&args.thing.id) {
-        let advice = "Separate the placeholders in the ID with `/`";
-        print_field(
-            "warning",
-            &format!("different values can form the same ID, and then count as one device. {advice}"),
-        );
-    }
     println!("\nList its devices: pervade thing show '{}'", args.thing.id);
     Ok(())
 }
@@ -130,18 +124,6 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
 fn placeholder_outside_id<'a>(id: &str, topic: &'a str) -> Option<&'a str> {
     let id_variables = fleet::variables(id, "");
     fleet::variables("", topic).into_iter().find(|name| id_variables.iter().all(|known| known != name))
-}
-
-/// Returns whether two placeholders of an ID are separated only by characters that are common in values, or by nothing.
-fn has_ambiguous_placeholders(id: &str) -> bool {
-    let mut rest = fleet::split_placeholder(id).map_or("", |(.., after)| after);
-    while let Some((separator, _, after)) = fleet::split_placeholder(rest) {
-        if separator.chars().all(|character| character.is_ascii_alphanumeric() || "-._".contains(character)) {
-            return true;
-        }
-        rest = after;
-    }
-    false
 }
 
 async fn find(account: &Account, id: &str) -> Result<RegisteredThing, CliError> {
@@ -171,6 +153,10 @@ fn check_placeholders(args: &AddArgs) -> Result<(), CliError> {
     if id_variables.is_empty() {
         let reason = "needs a placeholder that identifies each device, such as 'urn:example:sensor:{{EUI}}'".into();
         return Err(CliError::Argument { name: "ID", reason });
+    }
+    if args.private.private && args.id.contains("}}{{") {
+        let reason = "needs a separator such as `/` between its placeholders, or two devices could get the same ID";
+        return Err(CliError::Argument { name: "ID", reason: reason.into() });
     }
     if args.device_field().is_some() {
         return Ok(());
@@ -234,7 +220,11 @@ async fn enroll(args: &EnrollArgs) -> Result<(), CliError> {
         if !device.keys().eq(&variables) || device.values().any(|value| value.starts_with(stem(&known.id))) {
             return Err(invalid(format!("expected {}=VALUE", variables.join("=VALUE,"))));
         }
-        let id = fleet::instance_id(&known.id, &Vec::from_iter(&device)).map_err(invalid)?;
+        let named = Vec::from_iter(&device);
+        let id = fleet::instance_id(&known.id, &named).map_err(invalid)?;
+        if known.private {
+            check_separators(&known.id, &named).map_err(|error| invalid(error.to_string()))?;
+        }
         checked.push((id, device.into_values().collect::<Vec<_>>()));
     }
 
@@ -331,14 +321,6 @@ async fn waiting(node: &Remote, fleet: B256) -> Result<Vec<WaitingDevice>, CliEr
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn finds_placeholders_whose_values_can_run_together() {
-        assert!(has_ambiguous_placeholders("urn:x:{{A}}{{B}}"));
-        assert!(has_ambiguous_placeholders("urn:x:{{A}}/{{B}}-{{C}}"));
-        assert!(!has_ambiguous_placeholders("urn:x:{{A}}/{{B}}"));
-        assert!(!has_ambiguous_placeholders("urn:x:{{A}}"));
-    }
 
     #[test]
     fn finds_a_placeholder_that_only_the_topic_has() {

@@ -42,7 +42,7 @@ use pervade_journal::{
     Append, DeliveryStatus, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue,
     Transaction,
 };
-use pervade_private_store::Message;
+use pervade_private_store::{Message, check_separators};
 use redelivery::{Decision, Delivered, Redeliveries};
 use repeats::{Repeats, own_time_ms};
 use std::{
@@ -502,6 +502,9 @@ impl Intake {
         let feed = &self.feed;
         let id = if feed.is_fleet { fleet::instance_id(&feed.id, &message.variables) } else { Ok(feed.id.clone()) };
         let device_id = id.map_err(|_| rejected("rejected", NO_DEVICE.to_owned()))?;
+        if feed.is_fleet {
+            check_separators(&feed.id, &message.variables).map_err(|error| rejected("rejected", error.to_string()))?;
+        }
         let duty = if is_exclusive(message) { Duty::Sole } else { private.duty(&device_id) };
         if duty == Duty::None {
             count_messages("other-gateway", 1);

@@ -127,6 +127,26 @@ async fn a_list_updates_a_placeholder_that_is_not_in_the_id() -> eyre::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_private_fleet_refuses_values_that_could_form_another_devices_id() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
+    let flags = "--mqtt BROKER/x/{{A}}/{{B}} --mapping models/climate/json-sensor.mapping.json --private --admit 0";
+    let add = |id: &str| testbed.run(&format!("fleet add {id} {flags}"));
+    assert!(add("urn:x:{{A}}{{B}}").unwrap_err().to_string().contains("needs a separator"));
+    add("urn:x:{{A}}:{{B}}")?;
+
+    let file = dir.path().join("devices.csv");
+    std::fs::write(&file, format!("A,B,key\na:b,c,ed25519:{}\n", hex::encode(key(1).public_key())))?;
+    let enroll = |devices: &str| testbed.run(&["fleet enroll urn:x:{{A}}:{{B}}", devices].join(" "));
+    for devices in ["A=a:b,B=c".to_owned(), format!("--csv {}", file.display())] {
+        let error = enroll(&devices).unwrap_err().to_string();
+        assert!(error.contains("could get the same ID"), "{error}");
+    }
+    assert!(enroll("A=a,B=b:c")?.contains("urn:x:a:b:c"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_list_warns_that_a_new_key_leaves_an_alarm_behind() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;

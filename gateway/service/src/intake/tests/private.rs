@@ -85,6 +85,24 @@ async fn no_file_status_or_cache_has_a_marker_or_its_hash() {
 }
 
 #[tokio::test]
+async fn only_one_of_two_devices_whose_values_form_the_same_id_is_journaled() {
+    let journal = Journal::in_memory();
+    let mut window = AckWindow::new();
+    let private = Some(Arc::new(PrivateFeed::new(OWN, &[OWN], B256::ZERO, true)));
+    let id = "urn:{{SITE}}:{{NAME}}".to_owned();
+    let feed = Feed { source: STREAM, id, is_fleet: true, mapping: MAPPING, private, ..Feed::default() };
+    let mut intake = Intake::open(Arc::new(feed), Destinations::new(journal.clone(), StatusBoard::default())).await;
+    for (site, name, body, number) in [("a:b", "c", "first", 1), ("a", "b:c", "second", 2)] {
+        let mut message = from(&mut window, name, body, packet(1, number, false));
+        message.variables.push(("SITE".to_owned(), site.to_owned()));
+        intake.receive(message).await;
+        assert!(window.settled().await.accepted);
+    }
+    assert_eq!(private_payloads(&journal).await, "second");
+    assert!(format!("{:?}", intake.to.status.get().rejections).contains("could get the same ID"));
+}
+
+#[tokio::test]
 async fn drops_redeliveries_after_a_commit_and_flags_them_once_receipts_have_expired() {
     let journal = Journal::in_memory();
     let mut window = AckWindow::new();
