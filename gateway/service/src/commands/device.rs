@@ -69,11 +69,8 @@ impl DefinitionCache {
             None => Err(Failure::unreachable("the node does not have the stream's definition")),
             Some(definition) if !definition.is_fleet && tag == stream => Ok(definition.description.clone()),
             Some(definition) if definition.is_fleet && tag_of(chain, definition, &id).await? == Some(tag) => {
-                instantiate(&definition.id, &definition.description, &id).ok_or_else(|| {
-                    Failure::malformed(
-                        "the fleet's ID must have every placeholder, between separators that no value has",
-                    )
-                })
+                instantiate(&definition.id, &definition.description, &id)
+                    .ok_or_else(|| Failure::malformed("the fleet's ID must have every placeholder"))
             }
             Some(_) => Err(Failure::unreachable("the node has no message of a device with this tag in the stream")),
         })
@@ -83,26 +80,18 @@ impl DefinitionCache {
 /// Returns the description of the instance `id`, if that ID determines all values of the model.
 fn instantiate(template: &str, model: &str, id: &str) -> Option<String> {
     let (prefix, mut name, mut rest) = fleet::split_placeholder(template)?;
-    let mut separated = Vec::new();
+    let mut remaining = id.strip_prefix(prefix)?;
+    let mut values = Vec::new();
+    // The intake accepts only devices whose values end at the first separator.
     while let Some((separator, next, after)) = fleet::split_placeholder(rest) {
-        separated.push((name, separator));
+        let (value, others) = remaining.split_once(separator)?;
+        values.push((name, value));
+        remaining = others;
         name = next;
         rest = after;
     }
-    let joined = id.strip_prefix(prefix)?.strip_suffix(rest)?;
-    let mut from_left = joined;
-    let mut from_right = joined;
-    let mut values = Vec::new();
-    for (name, separator) in &separated {
-        let (value, after) = from_left.split_once(separator)?;
-        values.push((*name, value));
-        from_left = after;
-    }
-    values.push((name, from_left));
-    // An ID that can be divided in two ways could address another device.
-    for ((_, separator), (_, value)) in separated.iter().rev().zip(values.iter().rev()) {
-        from_right = from_right.rsplit_once(separator).filter(|(_, last)| last == value)?.0;
-    }
+    values.push((name, remaining.strip_suffix(rest)?));
+
     // The values are percent-encoded, including any character that has a meaning in a query.
     let decoded = values.iter().map(|(_, value)| Some(url::form_urlencoded::parse(value.as_bytes()).next()?.0));
     let decoded: Vec<_> = decoded.collect::<Option<_>>()?;
@@ -119,7 +108,7 @@ mod tests {
     fn id_must_determine_every_value() {
         for (template, id, topic) in [
             ("urn:{{A}}:{{B}}.x", "urn:a%2F1:b%26%20.x", Some(r#""a/1/b& ""#)),
-            ("urn:{{A}}:{{B}}", "urn:a:b:c", None),
+            ("urn:{{A}}:{{B}}", "urn:a:b:c", Some(r#""a/b:c""#)),
             ("urn:{{A}}{{B}}", "urn:ab", None),
             ("urn:{{A}}:{{B}}", "urn:a:%23", None),
             ("urn:{{A}}", "urn:a", None),
