@@ -36,6 +36,12 @@ pub enum Invalid {
     /// A device already has another tag, which must not change.
     #[error("the device already has messages or a --device-key without this key; give it a new ID, or erase it first")]
     KeyConflict,
+    /// Another key would change a tag that the chain refers to.
+    #[error(
+        "a new key would change the device's tag, which a trigger, a reader or an agreement names; see \
+         `pervade private status`. End those first and create them again afterward, or give the device a new ID"
+    )]
+    TagInUse,
     /// The placeholder values of a device form an ID that stands for other values.
     #[error(
         "a value contains the text that follows its placeholder in the fleet's ID, so two devices could get the same \

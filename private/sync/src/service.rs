@@ -19,9 +19,12 @@ use pervade_client::rpc_types::{
 use pervade_contracts::private::PrivateStream;
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_access::{Mappings, MessageDates, PrivateProgress, PrivateStreams, ReaderCache};
-use pervade_private_store::{Definition, Error, Message, STAGED_BATCHES_MAX, Store, decode_messages};
+use pervade_private_store::{Definition, Error, Invalid, Message, STAGED_BATCHES_MAX, Store, decode_messages};
 use pervade_storage::Storage;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::sync::watch;
 
 /// The number of devices that are read from the store at once.
@@ -185,6 +188,43 @@ impl PrivateService {
         Ok(())
     }
 
+    /// Checks that the keys in a new definition change no tag that is [in use](Self::used_tags).
+    fn check_used_tags(&self, head: &mut Head<'_>, new: &Definition, stream: &PrivateStream) -> Result<()> {
+        let id = new.stream();
+        // The earlier tags are unknown if the definition is lost.
+        let Some(old) = registered_definition(&self.store, id, stream)? else { return Ok(()) };
+        let old_keys = old.keys().map_err(Error::from)?;
+        let new_keys = new.keys().map_err(Error::from)?;
+        if old_keys == new_keys {
+            return Ok(());
+        }
+
+        let used_tags = self.used_tags(head, id)?;
+        for device in old_keys.keys().chain(new_keys.keys()).filter(|it| old_keys.get(*it) != new_keys.get(*it)) {
+            let old_tag = self.store.defined_device(&old, device)?.tag;
+            if used_tags.contains(&old_tag) && self.store.defined_device(new, device)?.tag != old_tag {
+                return Err(rejected(Invalid::TagInUse.to_string()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a set with the tags of a stream that its readers, its agreements and the known triggers name.
+    fn used_tags(&self, head: &mut Head<'_>, id: B256) -> Result<BTreeSet<B256>> {
+        let readers = head.readers(id)?;
+        let mut tags = BTreeSet::from_iter(readers.iter().filter(|it| it.from_time < it.to_time).map(|it| it.device));
+
+        // The chain lists a trigger on a pair only under the first stream.
+        let streams = BTreeSet::from_iter(self.report().streams.keys().copied().chain([id]));
+        for stream in streams {
+            // Only a contract can end its trigger, so revoking its grant must be enough.
+            for trigger in head.state.open_triggers(stream)?.into_iter().filter(|trigger| trigger.is_authorized) {
+                tags.extend([trigger.reporting.device, trigger.reporting.otherDevice]);
+            }
+        }
+        Ok(tags)
+    }
+
     /// Returns the IDs of the stored devices that have keys.
     fn devices_with_keys(&self, stream: B256) -> Result<Vec<String>> {
         let mut ids = Vec::new();
@@ -325,8 +365,10 @@ impl PrivateStreams for PrivateService {
             if definition.stream() != put.stream {
                 return Err(rejected(format!("the definition belongs to stream {}", definition.stream())));
             }
-            if let Some(stream) = self.owned(&mut self.head()?, put.stream)? {
+            let mut head = self.head()?;
+            if let Some(stream) = self.owned(&mut head, put.stream)? {
                 self.check_keys(&definition, &stream)?;
+                self.check_used_tags(&mut head, &definition, &stream)?;
             }
             Ok(self.store.put_definition(&definition)?)
         })
@@ -346,9 +388,10 @@ impl PrivateStreams for PrivateService {
     fn enroll_keys(&self, id: B256, keys: &[String]) -> Result<PrivateKeyEnrollment, String> {
         for_client(|| {
             self.require_synced(id)?;
-            let stream = self.owned(&mut self.head()?, id)?.ok_or_else(|| unknown(id))?;
+            let mut head = self.head()?;
+            let stream = self.owned(&mut head, id)?.ok_or_else(|| unknown(id))?;
             let definition = registered_definition(&self.store, id, &stream)?.ok_or_else(no_definition)?;
-            let enrolled = self.store.enroll_keys(definition, keys)?;
+            let enrolled = self.store.enroll_keys(definition, keys, &self.used_tags(&mut head, id)?)?;
             let rejected = enrolled.rejected.iter().map(|(position, reason)| (*position, reason.to_string())).collect();
             Ok(PrivateKeyEnrollment {
                 previous_hash: stream.definitionHash,

@@ -180,7 +180,7 @@ async fn tag(account: &Account, fleet: B256, registered: &RegisteredThing, id: &
     if node.is_confidential() && !PrivateFleet::load(node, fleet).await?.would_admit(id, tag) {
         return Err(invalid(&format!("{id} is not enrolled; check the ID, or run `pervade fleet enroll` first")));
     }
-    let advice = "the alarm never fires if the ID is mistyped, or if you register the device's key later";
+    let advice = "the alarm never fires if the ID is mistyped";
     print_field("warning", &format!("the node has no message of {id}; {advice}"));
     Ok(tag)
 }

@@ -4,7 +4,6 @@
 use super::{fleet::stem, meter_keys::MeterKey, names, print_field, private::print_backup_reminder};
 use crate::{CliError, account::Account, commands::mapping::definitions::id_of_file};
 use alloy_primitives::{B256, keccak256};
-use alloy_sol_types::SolEvent;
 use csv::StringRecord;
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -147,23 +146,11 @@ pub(super) async fn enroll(
     print_field("devices", &format!("{added} enrolled, {} unchanged", rows.saturating_sub(added + rejected)));
     if fleet.private && added > 0 {
         print_backup_reminder();
-        warn_of_old_tags(account, fleet.thing).await;
     }
     match rejected {
         0 => Ok(()),
         _ => Err(invalid(format!("{rejected} of {rows} rows were skipped; correct them, and repeat the command"))),
     }
-}
-
-/// Warns that a new key changes a private device's tag, if the fleet has had a trigger that may name the old tag.
-async fn warn_of_old_tags(account: &Account, fleet: B256) {
-    let topics = json!([IThings::TriggerCreated::SIGNATURE_HASH, null, fleet]);
-    // The keys are already enrolled, so a failed query causes the warning instead of an error.
-    if names::logs(&account.node, &topics).await.is_ok_and(|logs| logs.is_empty()) {
-        return;
-    }
-    let advice = "If one of these devices had its own alarm or trigger, it no longer fires; create it again";
-    print_field("warning", &format!("a new key changes a device's tag. {advice}"));
 }
 
 impl Import<'_> {

@@ -198,14 +198,16 @@ impl Keys {
     }
 
     /// Sorts keys that are written as `ID=KEY` into new and rejected ones, and skips those that the pages already have.
-    /// `find_device` returns the device with an ID, if it has messages.
+    /// The tags in `used_tags` must not change. `find_device` returns the device with an ID, if it has messages.
     pub fn screen(
         &self,
         definition: &Definition,
         keys: &[String],
+        used_tags: &BTreeSet<B256>,
         find_device: impl Fn(&str) -> Result<Option<Device>, Error>,
     ) -> Result<ScreenedKeys, Error> {
         let keys = Vec::from_iter(keys.iter().map(|text| text.rsplit_once('=').unwrap_or((text.as_str(), ""))));
+        let stream = definition.stream();
         let described = definition.keys()?;
         let listed = self.listed(definition, &keys.iter().map(|(id, _)| *id).collect())?;
 
@@ -219,10 +221,17 @@ impl Keys {
             }
             // A key must not contradict the one that the device's messages or the description already have.
             let stored = find_device(id)?;
+            let is_fixed = stored.is_some() || described.contains_key(id);
+            let is_used =
+                || used_tags.contains(&definition.device_in(stream, id.to_owned(), listed.get(id).cloned()).tag);
             let checked = check_id(id).and_then(|()| DeviceKey::parse(text).ok_or(Invalid::Key)).and_then(|key| {
                 let is_same = stored.is_none_or(|device| device.key.as_ref() == Some(&key))
                     && described.get(id).is_none_or(|other| *other == key);
-                if is_same { Ok(key) } else { Err(Invalid::KeyConflict) }
+                if !is_same {
+                    return Err(Invalid::KeyConflict);
+                }
+                let changes_tag = !is_fixed && listed.get(id) != Some(&key);
+                if changes_tag && is_used() { Err(Invalid::TagInUse) } else { Ok(key) }
             });
             match checked {
                 Ok(key) => {

@@ -751,16 +751,22 @@ impl Store {
     }
 
     /// Stores a version of a fleet's definition with further keys, each written as `ID=KEY`. Known ones are skipped.
+    /// A key is rejected if it would change the tag of a device with messages, or one of the `used_tags`.
     ///
     /// # Errors
     /// Returns [`Error::Invalid`] if there are more than [`PAGE_KEYS_MAX`], or if the stream is not a fleet.
-    pub fn enroll_keys(&self, mut definition: Definition, keys: &[String]) -> Result<EnrolledKeys, Error> {
+    pub fn enroll_keys(
+        &self,
+        mut definition: Definition,
+        keys: &[String],
+        used_tags: &BTreeSet<B256>,
+    ) -> Result<EnrolledKeys, Error> {
         Invalid::check("the number of keys", keys.len(), PAGE_KEYS_MAX)?;
         if !definition.is_fleet {
             return Err(Invalid::OtherDevice.into());
         }
         let stream = definition.stream();
-        let screened = self.0.keys.screen(&definition, keys, |id| self.device_by_id(stream, id))?;
+        let screened = self.0.keys.screen(&definition, keys, used_tags, |id| self.device_by_id(stream, id))?;
 
         // The page comes first, because a definition is stored only after all of its pages.
         if !screened.new.is_empty() {

@@ -5,9 +5,10 @@ use crate::{
     wire::Request,
 };
 use alloy_primitives::U64;
+use pervade_client::rpc_types::PrivateDefinition;
 use pervade_contracts::IThings;
 use pervade_private_access::PrivateStreams;
-use pervade_private_store::Enrollment;
+use pervade_private_store::{DeviceKey, Enrollment};
 
 #[test]
 fn admits_enrolled_devices_and_others_up_to_the_limit_and_lists_the_rest() {
@@ -118,6 +119,31 @@ fn enrolled_keys_admit_their_devices_and_reach_only_the_owners_nodes() {
     assert!(second.service.store.device(stream, tag).unwrap().unwrap().key.is_some());
     assert_eq!(second.status().admitted, 0);
 
-    let stale = pervade_client::rpc_types::PrivateDefinition { stream, definition: network.definition.encode().into() };
+    let stale = PrivateDefinition { stream, definition: network.definition.encode().into() };
     assert!(owner.service.put_definition(&stale).unwrap_err().contains("keys have changed"));
+}
+
+#[test]
+fn a_key_cannot_change_a_tag_that_a_reader_names() {
+    const KEY: &str = "secp256k1:0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
+    let network = Network::new();
+    let stream = network.stream;
+    network.grant(READER, None, 0, u64::MAX);
+    network.grant(READER, Some("a"), 0, u64::MAX);
+    let owner = network.owner();
+    network.sync(&owner, &[]);
+    let describe = |id: &str| {
+        let mut definition = network.definition.clone();
+        definition.set_keys(&[(id.to_owned(), DeviceKey::parse(KEY).unwrap())].into()).unwrap();
+        owner.service.put_definition(&PrivateDefinition { stream, definition: definition.encode().into() })
+    };
+    let enroll = |id: &str| owner.service.enroll_keys(stream, &[format!("{id}={KEY}")]).unwrap().added;
+
+    assert!(describe("a").unwrap_err().contains("would change the device's tag"));
+    describe("b").unwrap();
+    assert_eq!([enroll("a"), enroll("b")], [0, 1]);
+
+    network.grant(READER, Some("a"), 0, 0);
+    describe("a").unwrap();
+    assert_eq!(enroll("a"), 1);
 }

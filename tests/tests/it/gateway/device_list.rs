@@ -147,7 +147,7 @@ async fn a_private_fleet_refuses_values_that_could_form_another_devices_id() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_list_warns_that_a_new_key_leaves_an_alarm_behind() -> eyre::Result<()> {
+async fn a_list_cannot_change_the_tag_of_a_device_with_an_alarm() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
     testbed.run(
@@ -158,9 +158,16 @@ async fn a_list_warns_that_a_new_key_leaves_an_alarm_behind() -> eyre::Result<()
         std::fs::write(&file, format!("N,key\n{device},ed25519:{}\n", hex::encode(key(device).public_key())))?;
         testbed.run(&format!("fleet enroll urn:hidden:{{{{N}}}} --csv {}", file.display()))
     };
-    assert!(!enroll(1)?.contains("changes a device's tag"));
+    let alarm = |device: usize| {
+        testbed.run(&format!("thing alarm urn:hidden:{device} --fleet urn:hidden:{{{{N}}}} temperature --above 8"))
+    };
+    alarm(2)?;
+    let error = enroll(2).unwrap_err().to_string();
+    assert!(error.contains("would change the device's tag"), "{error}");
 
-    testbed.run("thing alarm urn:hidden:2 --fleet urn:hidden:{{N}} temperature --above 8")?;
-    assert!(enroll(2)?.contains("changes a device's tag"));
+    // A key that precedes the alarm can be repeated.
+    assert!(enroll(1)?.contains("1 enrolled"));
+    alarm(1)?;
+    assert!(enroll(1)?.contains("1 unchanged"));
     Ok(())
 }

@@ -5,6 +5,7 @@ use pervade_client::{Key, MessageNumber, P256Key, SigningDomain};
 use pervade_semantics::{DecodedPayload, SignedPart};
 use sha2::{Digest, Sha256};
 use std::{
+    collections::BTreeSet,
     ops::Range,
     sync::atomic::{AtomicUsize, Ordering},
     thread,
@@ -56,14 +57,14 @@ fn enrollment_skips_known_keys_names_bad_ones_and_never_changes_a_tag_with_messa
     let directory = directory();
     let stream = fleet().stream();
     let store = Store::open(directory.path()).unwrap();
-    let first = store.enroll_keys(fleet(), &rows(0..3, 1)).unwrap().definition;
+    let first = store.enroll_keys(fleet(), &rows(0..3, 1), &BTreeSet::new()).unwrap().definition;
     commit_to(&store, &first, 1, vec![signed(0, 1), message(3, NOON_MS, "1")]);
-    let repeated = store.enroll_keys(first.clone(), &rows(0..3, 1)).unwrap();
+    let repeated = store.enroll_keys(first.clone(), &rows(0..3, 1), &BTreeSet::new()).unwrap();
     assert_eq!((&repeated.definition, repeated.added), (&first, 0));
 
     let mixed = [rows(0..2, 2), rows(3..5, 1), vec!["urn:a=p256:02".into(), "=".into()]].concat();
     let EnrolledKeys { definition, added, replaced, shared, rejected } =
-        store.enroll_keys(first.clone(), &mixed).unwrap();
+        store.enroll_keys(first.clone(), &mixed, &BTreeSet::new()).unwrap();
     let expected = [(0, Invalid::KeyConflict), (2, Invalid::KeyConflict), (4, Invalid::Key), (5, Invalid::Id)];
     assert_eq!((added, replaced, rejected), (2, vec![1], expected.into()));
     assert_eq!(shared, [3], "device 4 gets the key of devices 0 and 2");
@@ -87,7 +88,7 @@ fn a_store_remembers_its_own_verdicts_and_takes_none_from_a_peer() {
     let stream = fleet().stream();
     let store = Store::open(own.path()).unwrap();
     store.verify_on_arrival(DOMAIN, || |_: &Message, _, _| None);
-    let definition = store.enroll_keys(fleet(), &rows(0..3, 1)).unwrap().definition;
+    let definition = store.enroll_keys(fleet(), &rows(0..3, 1), &BTreeSet::new()).unwrap().definition;
     let commitment = commit_to(&store, &definition, 1, vec![signed(0, 1), signed(1, 1), signed(1, 2), signed(2, 2)]);
     drop(store);
     let verdicts = |store: &Store, domain| {
@@ -117,7 +118,7 @@ fn threads_that_promote_the_same_batch_verify_it_once() {
         thread::sleep(Duration::from_millis(100));
         |_: &Message, _, _| None
     });
-    let definition = store.enroll_keys(fleet(), &rows(0..1, 1)).unwrap().definition;
+    let definition = store.enroll_keys(fleet(), &rows(0..1, 1), &BTreeSet::new()).unwrap().definition;
     let commitment = commitment(1, store.stage(&definition, GATEWAY, 1, vec![signed(0, 1)], date).unwrap());
     thread::scope(|scope| {
         for _ in 0..4 {
@@ -140,8 +141,10 @@ fn a_meters_own_records_are_verified_on_arrival() {
     let directory = directory();
     let store = Store::open(directory.path()).unwrap();
     store.verify_on_arrival(DOMAIN, || |message: &Message, _, _| decode(message));
-    let definition =
-        store.enroll_keys(fleet(), &[format!("{}=p256:{POINT}{MAPPING:x}", device_id(0))]).unwrap().definition;
+    let definition = store
+        .enroll_keys(fleet(), &[format!("{}=p256:{POINT}{MAPPING:x}", device_id(0))], &BTreeSet::new())
+        .unwrap()
+        .definition;
     for (batch, payload, expected) in [(1, "genuine", Some(7)), (2, "forged", None)] {
         let mut record = message(0, NOON_MS, payload);
         record.message.mapping = MAPPING;
@@ -158,11 +161,13 @@ fn enrolls_and_restores(count: usize) {
     let [own, copy] = ["own", "copy"].map(|name| directory.path().join(name));
     let store = Store::open(&own).unwrap();
     let mut definition = fleet();
-    let too_many = store.enroll_keys(fleet(), &rows(0..PAGE_KEYS_MAX + 1, 1));
+    let too_many = store.enroll_keys(fleet(), &rows(0..PAGE_KEYS_MAX + 1, 1), &BTreeSet::new());
     assert!(matches!(too_many, Err(Error::Invalid(Invalid::Limit { .. }))));
     for first in (0..count).step_by(PAGE_KEYS_MAX) {
-        definition =
-            store.enroll_keys(definition, &rows(first..count.min(first + PAGE_KEYS_MAX), 1)).unwrap().definition;
+        definition = store
+            .enroll_keys(definition, &rows(first..count.min(first + PAGE_KEYS_MAX), 1), &BTreeSet::new())
+            .unwrap()
+            .definition;
     }
     println!("enrolled {count} keys in {:?}", started.elapsed());
     drop(store);
