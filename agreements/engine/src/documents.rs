@@ -13,7 +13,7 @@ use crate::{
 use alloy_primitives::hex;
 use jiff::civil::Date;
 use pervade_contracts::agreements::{Annex, Offer};
-use pervade_invoices::{InvoiceDetails, InvoiceError, PAYMENT_DAYS_DEFAULT};
+use pervade_invoices::{InvoiceDetails, InvoiceError, PAYMENT_DAYS_DEFAULT, added_vat};
 use pervade_rpc_types::InvoiceSettings;
 use pervade_terms::offer::Description;
 use serde::{Deserialize, Serialize};
@@ -114,6 +114,11 @@ pub(crate) struct Issue {
 impl Issue {
     pub(crate) const fn document(&self, bill: BillId) -> DocumentId {
         DocumentId { bill, reissue: self.reissue, is_cancellation: false }
+    }
+
+    /// Returns the VAT that it adds to the bill's amount, in the same unit. An escrow does not pay that VAT.
+    pub(crate) fn added_vat(&self, amount: i128) -> i128 {
+        added_vat(&self.heading.details, amount, self.heading.decimals)
     }
 }
 

@@ -88,9 +88,8 @@ impl<'a> Invoicing<'a> {
     /// Returns the review's note if the invoices add VAT that the escrow does not pay.
     pub(crate) fn vat_finding(&self) -> Option<ReviewFinding> {
         let is_outside = !self.offer.is_on_account() && adds_vat(&self.settings) && !self.invoicing_payees().is_empty();
-        let message = "The escrow pays only the net amount. The customer must pay each invoice's VAT separately, even \
-                       if the bill is listed as paid. For the escrow to pay the VAT too, use gross prices and set \
-                       `invoice.includesVat`.";
+        let message = "The escrow pays only the net amount. The customer must pay each invoice's VAT separately. For \
+                       the escrow to pay the VAT too, use gross prices and set `invoice.includesVat`.";
         is_outside.then(|| ReviewFinding {
             code: "vat-outside-escrow".into(),
             severity: FindingSeverity::Note,

@@ -165,7 +165,7 @@ impl NextStep<'_> {
         Ok(sentences)
     }
 
-    /// Returns a sentence for the unpaid bills on account, or one for each account that the escrow could not pay.
+    /// Returns a sentence for the unpaid bills on account, or sentences on what an escrow leaves to be collected.
     fn payments(&self) -> Result<Vec<String>> {
         let offer = &self.0.agreement.offer;
         let unpaid = Vec::from_iter(self.0.bills.iter().filter(|bill| bill.settled_at.is_some() && !bill.is_paid));
@@ -179,19 +179,37 @@ impl NextStep<'_> {
             });
         }
 
-        let mut owed = BTreeMap::<Address, i128>::new();
+        let mut owed = BTreeMap::<Address, Debt>::new();
         for bill in unpaid {
             let payee = offer.payees.get(usize::from(bill.id.payee)).copied().unwrap_or(offer.supplier);
-            let sum = owed.entry(if bill.unpaid < 0 { offer.customer } else { payee }).or_default();
-            *sum = sum.saturating_add(bill.unpaid.saturating_abs());
+            let debt = owed.entry(if bill.unpaid < 0 { offer.customer } else { payee }).or_default();
+            let shortfall = bill.unpaid.saturating_sub(bill.unpaid_vat);
+            debt.shortfall = debt.shortfall.saturating_add(shortfall.saturating_abs());
+            debt.vat = debt.vat.saturating_add(bill.unpaid_vat.saturating_abs());
         }
-        let sentence = |(creditor, amount): (Address, i128)| -> Result<String> {
-            let amount = self.0.currency.show(amount);
-            Ok(format!(
-                "The escrow could not pay {amount} to {}, who must collect it in another way.",
-                self.names([creditor])?
-            ))
-        };
-        owed.into_iter().map(sentence).collect()
+
+        let mut sentences = Vec::new();
+        for (creditor, debt) in owed {
+            let creditor = self.names([creditor])?;
+            if debt.shortfall != 0 {
+                let amount = self.0.currency.show(debt.shortfall);
+                sentences.push(format!(
+                    "The escrow could not pay {amount} to {creditor}, who must collect it in another way."
+                ));
+            }
+            if debt.vat != 0 {
+                let amount = self.0.currency.show(debt.vat);
+                sentences
+                    .push(format!("The escrow pays no added VAT, so {creditor} must collect {amount} separately."));
+            }
+        }
+        Ok(sentences)
     }
+}
+
+/// What an escrow has not paid to one creditor, in the smallest unit.
+#[derive(Default)]
+struct Debt {
+    shortfall: i128,
+    vat: i128,
 }

@@ -2,7 +2,7 @@
 use crate::{
     Agreement, Agreements,
     details::if_known,
-    documents::{BillId, Charged, DocumentId, Documents},
+    documents::{BillId, Charged, DocumentId, Documents, Issue},
     error::{Deadline, Result},
     shortfalls::Shortfalls,
 };
@@ -20,8 +20,10 @@ pub(crate) struct Receivable {
     /// The amount that is due, or `None` if the client may not see it or the node lacks it.
     pub(crate) amount: Option<i128>,
     pub(crate) held: i128,
-    /// The part of a final amount whose payment is open.
+    /// The part of a final amount whose payment is open, plus [`Self::unpaid_vat`].
     pub(crate) unpaid: i128,
+    /// The VAT that an escrow's invoice adds, until its payment is recorded. It is zero on account.
+    pub(crate) unpaid_vat: i128,
     pub(crate) is_paid: bool,
     /// The Unix second of the statement or the amendment.
     pub(crate) decided_at: u64,
@@ -96,6 +98,7 @@ impl Receivable {
             amount,
             held: 0,
             unpaid: 0,
+            unpaid_vat: 0,
             is_paid: false,
             decided_at,
             settled_at: None,
@@ -115,11 +118,6 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns whether any bill is paid outside the contract. Otherwise no one needs to record a payment.
-    fn has_debts(&self) -> bool {
-        self.agreement.offer.is_on_account() || !self.shortfalls.is_empty()
-    }
-
     fn of_period(&self, period: u16) -> Result<Vec<Receivable>> {
         let Self { engine, agreement, .. } = *self;
         let record = agreement.record(period)?;
@@ -129,7 +127,7 @@ impl Reader<'_> {
         self.deadline.check()?;
         let amounts = if_known(agreement.amounts(engine, period, self.has_private_role))?.flatten().unwrap_or_default();
         let dues = Vec::from_iter(amounts.iter().map(|amount| amount.due));
-        let unrecorded = if self.has_debts() { agreement.unpaid(engine, period, &dues)? } else { BTreeSet::new() };
+        let unrecorded = agreement.unpaid(engine, period, &dues)?;
 
         let mut all = Vec::new();
         for payee in 0..agreement.offer_of(period).payees.len() as u16 {
@@ -155,8 +153,7 @@ impl Reader<'_> {
         let charged = Charged::LumpSum(version);
         let time = self.documents.amended_at(version)?;
         let period = self.documents.period_of(charged)?;
-        let unrecorded =
-            if self.has_debts() { agreement.unpaid_lump_sums(engine, version, &sums)? } else { BTreeSet::new() };
+        let unrecorded = agreement.unpaid_lump_sums(engine, version, &sums)?;
 
         let owed = sums.into_iter().zip(0..).filter(|(amount, _)| *amount != 0);
         let bills = owed.map(|(amount, payee)| Receivable::new(BillId { charged, payee }, period, Some(amount), time));
@@ -165,18 +162,22 @@ impl Reader<'_> {
 
     /// Adds the payment and the documents of a final amount. `unrecorded` has the payees without a recorded payment.
     fn settled(&self, bill: Receivable, settled_at: u64, unrecorded: &BTreeSet<u16>) -> Result<Receivable> {
-        let is_on_account = self.agreement.offer.is_on_account();
-        let is_unrecorded = unrecorded.contains(&bill.id.payee);
-        let debt = if is_on_account { bill.amount.unwrap_or(0) } else { self.shortfalls.of(bill.id) };
-        let unpaid = if is_unrecorded { debt } else { 0 };
-        let is_paid = unpaid == 0 && !(is_unrecorded && bill.amount.is_none());
-
         let issues = if_known(self.documents.issues(bill.id))?;
         let documents = issues.as_deref().map(|issues| DocumentId::all_of(bill.id, issues)).unwrap_or_default();
+
+        let is_on_account = self.agreement.offer.is_on_account();
+        let is_unrecorded = unrecorded.contains(&bill.id.payee);
+        let amount = bill.amount.unwrap_or(0);
+        let open_issue = issues.as_deref().and_then(<[Issue]>::last).filter(|_| is_unrecorded && !is_on_account);
+        let unpaid_vat = open_issue.map_or(0, |issue| issue.added_vat(amount));
+        let debt = if is_on_account { amount } else { self.shortfalls.of(bill.id) };
+        let unpaid = if is_unrecorded { debt.saturating_add(unpaid_vat) } else { 0 };
+        let is_paid = unpaid == 0 && !(is_on_account && is_unrecorded && bill.amount.is_none());
+
         let due = match issues.filter(|_| is_on_account || !is_paid) {
             Some(issues) => if_known(self.documents.due_date(bill.id, issues.last()))?,
             None => None,
         };
-        Ok(Receivable { unpaid, is_paid, settled_at: Some(settled_at), documents, due, ..bill })
+        Ok(Receivable { unpaid, unpaid_vat, is_paid, settled_at: Some(settled_at), documents, due, ..bill })
     }
 }

@@ -63,10 +63,6 @@ impl Shortfalls {
         }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub(crate) fn of(&self, bill: BillId) -> i128 {
         self.0.get(&bill).copied().unwrap_or(0)
     }

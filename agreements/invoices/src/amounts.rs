@@ -1,7 +1,7 @@
 //! The arithmetic of an invoice.
-use crate::{Charge, Days, GROUPS_MAX, Invoice, text::plain};
+use crate::{Charge, Days, GROUPS_MAX, Invoice, InvoiceDetails, text::plain};
 use num_bigint::BigInt;
-use num_traits::{Signed, Zero};
+use num_traits::{Signed, ToPrimitive, Zero};
 use std::collections::BTreeMap;
 
 /// The decimal places of a bill's quantities.
@@ -109,6 +109,21 @@ impl Amounts {
             payable: fixed(&(gross - prepaid), digits),
         }
     }
+}
+
+/// Returns the VAT that a document adds to a settled amount, with that amount's sign and its `decimals`.
+///
+/// For a token with fewer decimals than the currency, it rounds away from zero, so that no VAT disappears.
+pub fn added_vat(details: &InvoiceDetails, settled: i128, decimals: u8) -> i128 {
+    if details.includes_vat {
+        return 0;
+    }
+    let cents_per_whole = ten(details.currency.decimals.min(2).into());
+    let units_per_whole = ten(decimals.into());
+    let net_cents = divide(BigInt::from(settled.unsigned_abs()) * &cents_per_whole, &units_per_whole);
+    let vat_cents = divide(net_cents * u32::from(details.vat.basis_points()), &BigInt::from(WHOLE));
+    let units = (vat_cents * units_per_whole + &cents_per_whole - 1u8) / cents_per_whole;
+    units.to_i128().unwrap_or(i128::MAX) * settled.signum()
 }
 
 /// Returns one charge per label, unit and part, in their first order, and one for the difference to the settled amount.

@@ -36,6 +36,7 @@ use num_traits::Signed;
 use pervade_rpc_types::{InvoiceFiles, InvoiceParty};
 use std::fmt;
 
+pub use amounts::added_vat;
 pub use details::{InvoiceDetails, Issuer, PAYMENT_DAYS_DEFAULT};
 
 /// The maximum number of different combinations of a label, a unit and a part of the period. Further charges share one line.

@@ -327,6 +327,18 @@ fn what_an_escrow_could_not_pay_stays_payable() {
 }
 
 #[test]
+fn the_added_vat_is_that_of_the_document_in_the_units_of_the_agreement() {
+    let net = details(&[]).unwrap();
+    // 19% of 1.234567, which is invoiced as 1.23, is 0.23. A token without decimals cannot show 0.19.
+    for (settled, decimals, vat) in [(10_000, 2, 1_900), (-1_234_567, 6, -230_000), (2, 2, 0), (1, 0, 1)] {
+        assert_eq!(added_vat(&net, settled, decimals), vat, "{settled}");
+    }
+    for change in [("/includesVat", json!(true)), ("/vatPercent", json!("0"))] {
+        assert_eq!(added_vat(&details(&[change]).unwrap(), 10_000, 2), 0);
+    }
+}
+
+#[test]
 fn a_correction_has_the_new_account_but_the_vat_of_its_invoice() {
     let original = details(&[]).unwrap();
     let changes = [("/vatPercent", json!("16")), ("/seller/iban", json!("DE89370400440532013000"))];

@@ -2,6 +2,7 @@
 use super::{action, allowance_steps, money, name_agent, offers, payouts, periods, prepared, unprepared};
 use crate::{
     Agreement, AgreementError, Agreements,
+    documents::Documents,
     error::{Deadline, Result, invalid},
     mandates::{Signer, company_of, invoices_for},
     names::{currency_of, named},
@@ -30,6 +31,8 @@ pub(crate) struct Actor<'a> {
     pub(super) invoicing: BTreeSet<Address>,
     /// What an escrow has left to be paid like a bill on account.
     pub(super) shortfalls: Shortfalls,
+    /// The invoices, which can add VAT to what an escrow pays.
+    pub(super) documents: Documents<'a>,
 }
 
 /// Returns the number of periods that a party has funded.
@@ -61,7 +64,8 @@ impl<'a> Actor<'a> {
             invoicing.extend(invoices_for(engine, *company, account)?.then_some(*company));
         }
         let shortfalls = Shortfalls::read(engine, agreement)?;
-        Ok(Self { engine, agreement, account, has_private_role, signer, companies, invoicing, shortfalls })
+        let documents = Documents::new(engine, agreement, has_private_role);
+        Ok(Self { engine, agreement, account, has_private_role, signer, companies, invoicing, shortfalls, documents })
     }
 
     /// Returns the offer in force.

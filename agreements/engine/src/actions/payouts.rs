@@ -30,9 +30,8 @@ fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>>
     let is_payee = offer.payees.iter().any(|payee| actor.invoicing.contains(payee));
     let is_supplier = actor.invoicing.contains(&offer.supplier);
     let is_customer = actor.invoicing.contains(&offer.customer);
-    let has_debts = offer.is_on_account() || !actor.shortfalls.is_empty();
     let is_open = version == 0 && agreement.record(period)?.settled.is_none();
-    if !has_debts || is_open || !(is_payee || is_supplier || is_customer) {
+    if is_open || !(is_payee || is_supplier || is_customer) {
         return Ok(BTreeSet::new());
     }
 
@@ -46,8 +45,6 @@ fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>>
         0 => agreement.unpaid(engine, period, &dues)?,
         _ => agreement.unpaid_lump_sums(engine, version, &dues)?,
     };
-    let charged = if version == 0 { Charged::Period(period) } else { Charged::LumpSum(version) };
-    unpaid.retain(|&payee| offer.is_on_account() || actor.shortfalls.of(BillId { charged, payee }) != 0);
     unpaid.retain(|&payee| match dues.get(usize::from(payee)) {
         Some(..0) => is_customer,
         // Only the annex shows whether a confidential amendment has lump sums.
@@ -55,7 +52,25 @@ fn unpaid(actor: &Actor<'_>, period: u16, version: u16) -> Result<BTreeSet<u16>>
         _ if is_payee => actor.invoicing.contains(&offer.payees[usize::from(payee)]),
         _ => is_supplier,
     });
-    Ok(unpaid)
+
+    let charged = if version == 0 { Charged::Period(period) } else { Charged::LumpSum(version) };
+    let mut payees = BTreeSet::new();
+    for payee in unpaid {
+        let amount = dues.get(usize::from(payee)).copied().unwrap_or(0);
+        if is_paid_outside(actor, BillId { charged, payee }, amount)? {
+            payees.insert(payee);
+        }
+    }
+    Ok(payees)
+}
+
+/// Returns whether any part of a bill or of its invoice is paid outside the contract.
+fn is_paid_outside(actor: &Actor<'_>, bill: BillId, amount: i128) -> Result<bool> {
+    if actor.agreement.offer.is_on_account() || actor.shortfalls.of(bill) != 0 {
+        return Ok(true);
+    }
+    let issues = if_known(actor.documents.issues(bill))?.unwrap_or_default();
+    Ok(issues.last().is_some_and(|issue| issue.added_vat(amount) != 0))
 }
 
 fn bill_name(actor: &Actor<'_>, period: u16, version: u16) -> String {

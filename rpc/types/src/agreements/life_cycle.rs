@@ -56,7 +56,8 @@ pub struct AgreementSummary {
     pub due: Option<String>,
     /// The sum that is held, or `None` if the client may not see it.
     pub held: Option<String>,
-    /// The settled sum whose payment is still open, or `None` if the client may not see it.
+    /// The settled sum whose payment is still open, or `None` if the client may not see it. For an escrow, it includes
+    /// the VAT that the invoices add.
     pub unpaid: Option<String>,
     /// Whether a bill is unpaid after its due date.
     pub is_overdue: bool,
@@ -265,9 +266,9 @@ pub struct AgreementPeriod {
     pub proposed_shares: Vec<ProposedShare>,
     /// The parties that would settle the held amount at the estimates.
     pub estimate_accepted_by: Vec<NamedAccount>,
-    /// The day by which the settled amount must be paid, such as `2027-03-31`. An escrow that has paid has none.
+    /// The day by which the settled amount must be paid, such as `2027-03-31`. A paid bill of an escrow has none.
     pub due_date: Option<String>,
-    /// Whether the escrow has paid, or the payees have recorded the payment.
+    /// Whether the escrow has paid everything, including any VAT, or the payees have recorded the payment.
     pub is_paid: bool,
 }
 

@@ -94,11 +94,11 @@ pub enum PaymentStatus {
     /// The amount is not final, because a part of the period's bills is held.
     #[default]
     Pending,
-    /// The amount is final, and no payment is recorded. For an escrow, its funds did not cover the amount.
+    /// The amount is final, and no payment is recorded. For an escrow, funds were lacking or the invoice adds VAT.
     Unpaid,
     /// The bill is unpaid after its due date.
     Overdue,
-    /// The escrow has paid, the payment is recorded, or the amount is zero.
+    /// The escrow has paid everything, the payment is recorded, or the amount is zero.
     Paid,
 }
 
@@ -113,7 +113,7 @@ pub struct CurrencyTotals {
     pub due: String,
     /// The sum that is held.
     pub held: String,
-    /// The settled sum whose payment is still open.
+    /// The settled sum whose payment is still open. For an escrow, it includes the VAT that the invoices add.
     pub unpaid: String,
 }
 
@@ -190,7 +190,7 @@ pub struct BillSummary {
     pub earlier_numbers: Vec<String>,
     /// The time at which the amount became final.
     pub settled_at: Option<u64>,
-    /// The day by which the amount must be paid, such as `2027-03-31`. An escrow that has paid has none.
+    /// The day by which the amount must be paid, such as `2027-03-31`. A paid bill of an escrow has none.
     pub due_date: Option<String>,
     /// Whether the amount has been paid.
     pub payment: PaymentStatus,

@@ -137,7 +137,7 @@ async fn a_correction_gives_an_invoice_to_a_period_that_lacked_the_details() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shortfall_stays_payable_on_its_own_invoice_and_blocks_no_other() {
+async fn a_shortfall_and_added_vat_stay_unpaid_on_their_own_invoices() {
     const CENT: i128 = 10_i128.pow(16);
     let mut market = Market::new(OWNER, FUTURE).await;
     market.details = described("Milk", "PO-77");
@@ -158,14 +158,19 @@ async fn a_shortfall_stays_payable_on_its_own_invoice_and_blocks_no_other() {
     for (number, payable) in [("1-1", "2.57"), ("2-1", "0.19")] {
         assert!(all[number].html.contains(&format!("To be paid</td><td>{payable} EUR")), "{}", all[number].html);
     }
-    let page: BillPage = market.call("pervade_getBills", json!({"sort": "start"})).await;
-    assert_eq!(Vec::from_iter(page.bills.iter().map(|it| it.payment)), [PaymentStatus::Unpaid, PaymentStatus::Paid]);
-    assert_eq!(page.totals[0].unpaid, "2.00");
+    let payments = async || {
+        let page: BillPage = market.call("pervade_getBills", json!({"sort": "start"})).await;
+        (Vec::from_iter(page.bills.iter().map(|it| it.payment)), page.totals[0].unpaid.clone())
+    };
+    assert_eq!(payments().await, (vec![PaymentStatus::Unpaid; 2], "2.76".to_owned()));
+    let text = market.details(id, &signer()).await.next_step;
+    assert!(text.contains("could not pay 2.00 ether") && text.contains("owner must collect 0.76 ether"), "{text}");
 
-    // Only the first bill has a payment to record, so the request needs no period.
+    market.take(&signer(), json!({"kind": "recordPayment", "agreement": id, "period": 0})).await;
+    assert_eq!(payments().await, (vec![PaymentStatus::Paid, PaymentStatus::Unpaid], "0.19".to_owned()));
+    // Only the second bill's VAT is left to record, so the request needs no period.
     market.take(&signer(), json!({"kind": "recordPayment", "agreement": id})).await;
-    let page: BillPage = market.call("pervade_getBills", json!({"sort": "start"})).await;
-    assert_eq!(Vec::from_iter(page.bills.iter().map(|it| it.payment)), [PaymentStatus::Paid; 2]);
+    assert_eq!(payments().await.0, [PaymentStatus::Paid; 2]);
     assert_eq!(documents(&market, id).await, all);
 }
 
