@@ -174,7 +174,9 @@ pub(crate) fn check_stand_in(
     let hash = offer.offer_hash();
     let stands_in =
         account == offer.referee && agreement.pending.iter().any(|it| it.hash == hash && it.referee_can_sign);
-    if !stands_in {
+    // Once both parties have signed, the referee only consents to a role of its own.
+    let is_party = |it: &Address| [offer.supplier, offer.customer].contains(it);
+    if !stands_in || !agreement.awaited_by(engine, offer)?.iter().any(is_party) {
         return Ok(());
     }
     stand_in_obstacle(engine, agreement, offer, has_private_role)?.map_or(Ok(()), |cause| Err(refusal(cause)))

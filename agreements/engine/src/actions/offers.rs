@@ -38,7 +38,8 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
             let label = format!("Review {name}, and sign it in place of {}", actor.name(absent)?);
             let waits_for = actor.names(awaited.into_iter().filter(|it| ![absent, actor.account].contains(it)))?;
             all.push(AgreementAction { waits_for, ..unprepared(ActionKind::Consent, label) });
-        } else {
+        } else if party.is_some() || !(is_asked && pending.referee_can_sign) {
+            // Otherwise the contract would count the referee's consent to another role as the absent party's signature.
             all.extend(signature(actor, offer, &awaited, &name)?);
         }
     }

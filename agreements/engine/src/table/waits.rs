@@ -45,8 +45,12 @@ impl Wait {
         }
         let possible = agreement.pending.iter().filter(|it| agreement.takes(&it.offer));
         for pending in possible.filter(|it| it.is_published && it.applies_to(agreement)) {
-            let signatures = Self::for_signatures(engine, agreement, &pending.offer)?;
+            let mut signatures = Self::for_signatures(engine, agreement, &pending.offer)?;
             let is_accepted = !signatures.iter().any(|it| it.kind == ActionKind::Accept);
+            if !is_accepted && pending.referee_can_sign {
+                // The referee cannot consent to another role without also signing in place of the party.
+                signatures.retain(|it| it.account != pending.offer.referee);
+            }
             all.extend(signatures);
             // Clients without the role `private` see waits too.
             if !is_accepted && is_open_to_referee(engine, agreement, pending, false)? {

@@ -7,7 +7,7 @@ use pervade_light::{
     signing::{ChainIdentity, VoteKind, digest},
 };
 use pervade_proofs::{BundleVerifier, GenesisAnchor};
-use pervade_rpc_types::{BillQuery, EventDetail, EventPage};
+use pervade_rpc_types::{ActionKind, BillQuery, EventDetail, EventPage};
 
 /// Lets the supplier propose a change of the version in force.
 async fn propose(market: &Market, id: u64, change: impl FnOnce(&mut Offer, &mut Annex)) -> Offer {
@@ -322,6 +322,32 @@ async fn a_third_owner_reviews_what_it_shares_without_the_items() {
     let changes = market.countersign(&owner, id).await.changes;
     let changes = Vec::from_iter(changes.iter().map(|it| [it.before.as_str(), it.after.as_str()]));
     assert_eq!(changes, [[shared, "from 2099-12-31 23:00:00+00:00 to 2100-01-01 03:00:00+00:00"]]);
+    assert_eq!(market.get(id).state.version, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_referee_is_asked_to_be_the_arbiter_only_once_its_consent_signs_for_no_party() {
+    let market = Market::new(OWNER, FUTURE).await;
+    let referee = arbiter_key();
+    let without_arbiter = |offer: &mut Offer| {
+        offer.arbiter = Address::ZERO;
+        offer.referee = referee.address();
+    };
+    let id = market.agree(PUBLIC, &[1], without_arbiter).await;
+    // Only the customer can agree to other details, but the contract sees nothing more than a new root.
+    let change = |offer: &mut Offer, annex: &mut Annex| {
+        offer.arbiter = offer.referee;
+        annex.details = json!({"title": "Gas"}).to_string();
+    };
+    let offer = propose(&market, id, change).await;
+    assert!(market.get(id).pending[0].referee_can_sign);
+    let waiting = json!({"account": referee.address(), "waiting": true});
+    assert!(market.details(id, &referee).await.actions.iter().all(|it| it.kind != ActionKind::Consent));
+    assert!(market.list(waiting.clone()).await.is_empty());
+
+    market.send(&reader_key(), &IAgreements::acceptCall { offer, periods: 0, reviewed: Default::default() }).await;
+    assert_eq!(market.list(waiting).await, [id]);
+    market.countersign(&referee, id).await;
     assert_eq!(market.get(id).state.version, 1);
 }
 
