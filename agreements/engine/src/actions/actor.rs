@@ -136,7 +136,7 @@ impl<'a> Actor<'a> {
         }
         all.extend(payouts::withdrawal(self)?);
 
-        let waits = Wait::all_of(self.engine, agreement)?;
+        let waits = Wait::all_of(self.engine, agreement, self.has_private_role)?;
         let for_itself = Signer { account: self.account, party: self.account, mandate: None };
         let signer = self.signer.as_ref().unwrap_or(&for_itself);
         for step in &mut all {

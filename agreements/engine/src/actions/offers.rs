@@ -32,9 +32,8 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
     if is_open && pending.is_published {
         let awaited = agreement.awaited_by(actor.engine, offer)?;
         let absent = actor.other_party(offer.proposer);
-        // This step mirrors a wait, and waits are the same for all clients, so it depends only on public items.
         let is_asked = actor.account == offer.referee && awaited.contains(&absent);
-        if is_asked && is_open_to_referee(actor.engine, agreement, pending, false)? {
+        if is_asked && is_open_to_referee(actor.engine, agreement, pending, actor.has_private_role)? {
             let label = format!("Review {name}, and sign it in place of {}", actor.name(absent)?);
             let waits_for = actor.names(awaited.into_iter().filter(|it| ![absent, actor.account].contains(it)))?;
             all.push(AgreementAction { waits_for, ..unprepared(ActionKind::Consent, label) });

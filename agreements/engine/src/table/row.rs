@@ -57,7 +57,6 @@ pub(crate) struct Row {
     pub(super) is_confidential: bool,
     /// The start of the agreement, and the end of each period that can be billed, in Unix seconds.
     boundaries: Vec<u64>,
-    pub(super) waits: Vec<Wait>,
     /// Whether an offer or an amendment is pending, so that a policy can change for whom it waits.
     is_pending: bool,
     public: View,
@@ -88,6 +87,7 @@ pub(crate) struct View {
     pub(super) sums: Option<Sums>,
     /// Whether a period has a held amount. That is public even if the amount is not.
     pub(super) is_held: bool,
+    pub(super) waits: Vec<Wait>,
 }
 
 /// Amounts in the smallest unit of one currency.
@@ -159,7 +159,6 @@ impl Row {
             is_on_account: offer.is_on_account(),
             is_confidential: offer.isConfidential,
             boundaries: (0..=periods).map(|count| offer.boundary(count)).collect(),
-            waits: Wait::all_of(engine, agreement)?,
             is_pending: agreement.state.phase == Phase::Offered || !agreement.pending.is_empty(),
             public,
             private,
@@ -229,7 +228,7 @@ impl Row {
         // A name has at most 31 bytes.
         let payees = self.payees.len() * (size_of::<NamedAccount>() + 32);
         let views = self.public.bytes() + self.private.as_deref().map_or(0, |view| size_of::<View>() + view.bytes());
-        size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + payees + size_of_val(&*self.waits) + views
+        size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + payees + views
     }
 
     #[cfg(test)]
@@ -252,7 +251,6 @@ impl Row {
             is_on_account: false,
             is_confidential: false,
             boundaries: Vec::new(),
-            waits: Vec::new(),
             is_pending: false,
             public: View::default(),
             private: None,
@@ -289,13 +287,15 @@ impl View {
             price: price_of(offer, annex.as_deref()),
             sums: Sums::of(&bills).filter(|_| annex.is_some() || !offer.isConfidential),
             is_held: bills.iter().any(|bill| bill.settled_at.is_none()),
+            waits: Wait::all_of(engine, agreement, has_private_role)?,
             bills,
         })
     }
 
     fn bytes(&self) -> usize {
         let documents: usize = self.bills.iter().map(|bill| bill.documents.capacity() * size_of::<DocumentId>()).sum();
-        2 * self.text.len() + size_of_val(&*self.devices) + self.bills.capacity() * size_of::<Receivable>() + documents
+        let lists = size_of_val(&*self.devices) + size_of_val(&*self.waits);
+        2 * self.text.len() + lists + self.bills.capacity() * size_of::<Receivable>() + documents
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The version of the format. A node ignores any other one, and reads the chain instead.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 /// A [`TableState`].
 #[derive(Serialize, Deserialize)]

@@ -36,8 +36,8 @@ impl Member {
     }
 
     /// Returns the steps that an agreement needs from the account at the Unix second `now`.
-    fn waits(&self, row: &Row, now: u64) -> Vec<ActionKind> {
-        let own = row.waits.iter().filter(|wait| wait.times.contains(&now) && wait.is_for(&self.signer));
+    fn waits(&self, row: &Row, view: &View, now: u64) -> Vec<ActionKind> {
+        let own = view.waits.iter().filter(|wait| wait.times.contains(&now) && wait.is_for(&self.signer));
         let mut kinds = Vec::new();
         for wait in own {
             if !kinds.contains(&wait.kind) {
@@ -162,7 +162,7 @@ impl<'a> Selection<'a> {
     }
 
     pub(super) fn waits(&self, row: &Row, now: u64) -> Vec<ActionKind> {
-        self.member.as_ref().map(|member| member.waits(row, now)).unwrap_or_default()
+        self.member.as_ref().map(|member| member.waits(row, row.view(self.has_private_role), now)).unwrap_or_default()
     }
 
     /// Returns whether each word of the search is in an agreement, in one of some payees, or in one of some bills.

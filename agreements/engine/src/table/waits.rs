@@ -30,7 +30,8 @@ impl Wait {
         Self { account, offer_hash: offer.offer_hash(), period: None, kind, times, stake }
     }
 
-    pub(crate) fn all_of(engine: &Agreements, agreement: &Agreement) -> Result<Vec<Self>> {
+    /// Returns the waits that a client may know of. Those of the referee depend on items that can be private.
+    pub(crate) fn all_of(engine: &Agreements, agreement: &Agreement, has_private_role: bool) -> Result<Vec<Self>> {
         let offer = &agreement.offer;
         let state = &agreement.state;
         let funded = [(offer.supplier, state.supplierPeriods), (offer.customer, state.customerPeriods)];
@@ -52,8 +53,7 @@ impl Wait {
                 signatures.retain(|it| it.account != pending.offer.referee);
             }
             all.extend(signatures);
-            // Clients without the role `private` see waits too.
-            if !is_accepted && is_open_to_referee(engine, agreement, pending, false)? {
+            if !is_accepted && is_open_to_referee(engine, agreement, pending, has_private_role)? {
                 let times = 0..pending.offer.timing.expiry.saturating_add(1);
                 all.push(Self::new(agreement, &pending.offer, pending.offer.referee, ActionKind::Consent, times));
             }

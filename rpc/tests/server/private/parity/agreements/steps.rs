@@ -1,14 +1,14 @@
 //! The steps of colleagues, referees and parties that the node prepares, and those that it refuses.
 use super::*;
 use alloy_sol_types::{SolError, sol};
-use pervade_agreements::{Viewer, draft_amendment};
+use pervade_agreements::{Viewer, draft_amendment, list_agreements};
 use pervade_contracts::{
     IGovernance, JoinMember,
     addresses::GOVERNANCE_ADDRESS,
     agreements::{Bearer, Offer, ROLE_OWNER},
     digest,
 };
-use pervade_rpc_types::{ActionKind, AgreementAction, AgreementReview, Mandates};
+use pervade_rpc_types::{ActionKind, AgreementAction, AgreementFilter, AgreementReview, Mandates};
 
 sol! {
     function setBlocked(address account, bool isBlocked);
@@ -223,6 +223,7 @@ async fn the_referee_signs_for_a_party_only_what_the_contract_means_it_to() {
     let mut market = Market::new(OWNER, FUTURE).await;
     let id = market.agree(PUBLIC, &[SIGNING], confidential_with_referee).await;
     market.settle_first_period(id).await;
+    let waiting = json!({"account": arbiter_key().address(), "waiting": true});
     // The contract sees only a new root in each of these. The bill is 0.06, and can be at most 10.00.
     for (amendment, reason) in [
         (json!({"title": "Gas"}), "more than sources"),
@@ -239,10 +240,18 @@ async fn the_referee_signs_for_a_party_only_what_the_contract_means_it_to() {
         let review = json!({"agreement": id, "offerHash": hash, "overrides": risks});
         let refusal = market.refusal(&arbiter_key(), "pervade_reviewAgreement", review).await;
         assert!(refusal.contains(reason), "{refusal}");
-        let consent = json!({"kind": "consent", "agreement": id, "offerHash": hash});
-        assert!(market.refused_step(&arbiter_key(), consent).await.contains("only pervade_reviewAgreement"));
+        assert!(!market.step_kinds(id, &arbiter_key()).await.contains(&ActionKind::Consent), "{reason}");
+        assert!(market.list(waiting.clone()).await.is_empty(), "{reason}");
     }
+    // Without the role `private`, the list must not reveal what an amendment changes.
+    let outsider = Viewer { has_private_role: false, customer: None };
+    let filter: AgreementFilter = serde_json::from_value(waiting.clone()).unwrap();
+    assert_eq!(list_agreements(&market.fixture.node.rpc.agreements, &outsider, &filter).unwrap().count, 1);
+
     market.propose(&signer(), id, json!({"corrects": 0, "amount": "9.94"})).await;
+    assert_eq!(market.list(waiting).await, [id]);
+    let consent = json!({"kind": "consent", "agreement": id});
+    assert!(market.refused_step(&arbiter_key(), consent).await.contains("only pervade_reviewAgreement"));
     assert!(market.details(id, &signer()).await.next_step.contains("can be asked to sign as the referee"));
     market.take(&reader_key(), json!({"kind": "decline", "agreement": id})).await;
     market.countersign(&arbiter_key(), id).await;
