@@ -129,6 +129,14 @@ async fn long_names_each_mistake_between_a_device_and_the_chain() -> eyre::Resul
         .await?;
     explained(testbed, "urn:z:odd", |output| output.contains("in the newest message, no rule reads: $.w")).await?;
     explained(testbed, "urn:z:{{N}}", |output| output.contains("message of urn:z:odd, no rule reads: $.w")).await?;
+
+    // A trigger on the fleet has one count of firings, which only a device's explanation must point out.
+    let note = "count the firings of all devices";
+    ensure!(!testbed.run("explain urn:z:fine")?.contains(note));
+    testbed.run("thing alarm urn:z:{{N}} level --above 8")?;
+    explained(testbed, "urn:z:fine", |output| output.contains(note)).await?;
+    explained(testbed, "urn:z:{{N}}", |output| output.contains("triggers examined") && !output.contains(note)).await?;
+
     testbed.publish("a", r#"{"v":1}"#).await?;
     expect("decoded", "must be signed").await
 }
