@@ -19,6 +19,7 @@ use pervade_contracts::{RequestEvent, request_event};
 use pervade_evm_ext::things;
 use pervade_history::{
     HistoryError,
+    filters::check_sources_and_fleets,
     observations::{EntryBuilder, skipped_gaps},
     private::{PrivateSubscription, Selection, SubscriptionPage},
 };
@@ -104,7 +105,7 @@ async fn subscribe(params: Params<'static>, pending: PendingSubscriptionSink, ap
     log_end(&sink, &end);
 }
 
-/// Starts a subscription to a private stream, if the filter names one.
+/// Checks the names in a filter, and starts a subscription to a private stream if the filter names one.
 async fn private_subscription(
     api: &Arc<Api>,
     kind: &PervadeSubscription,
@@ -112,6 +113,7 @@ async fn private_subscription(
     has_private_role: bool,
 ) -> Result<Option<PrivateSubscription>, RpcError> {
     let PervadeSubscription::Observations { filter, is_private } = kind else { return Ok(None) };
+    check_sources_and_fleets(&api.history, 1, &filter.sources, &filter.fleets, has_private_role)?;
     let Some(selection) = Selection::of(&api.history, filter, has_private_role, *is_private)? else { return Ok(None) };
     let shared = api.clone();
     let start = move || Ok(PrivateSubscription::new(&shared.history, has_private_role, selection)?);

@@ -25,6 +25,7 @@ pub mod catalog;
 mod error;
 pub mod events;
 pub mod explain;
+pub mod filters;
 pub mod limits;
 pub mod meters;
 pub mod observations;

@@ -2,6 +2,7 @@
 use crate::{
     HistoryError, HistoryStores,
     events::{indexed_head, missing_block},
+    filters::check_sources_and_fleets,
     observations::{EntryBuilder, check_lag},
     private::{Selection, bundle_page},
     receipt_proof::encoded,
@@ -41,6 +42,7 @@ pub fn proof_bundle(
     has_private_role: bool,
 ) -> Result<BundlePage, HistoryError> {
     let [sources, subjects, fleets] = [request.source, request.subject, request.fleet].map(Vec::from_iter);
+    check_sources_and_fleets(stores, 0, &sources, &fleets, has_private_role)?;
     let names = ObservationFilter { sources, subjects, fleets, ..ObservationFilter::default() };
     let is_private = request.fleet.is_some() || request.from_batch.is_some();
     match Selection::of(stores, &names, has_private_role, is_private)? {

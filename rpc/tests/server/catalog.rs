@@ -93,6 +93,36 @@ async fn follows_fleets_and_readings_and_is_rebuilt_from_the_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn queries_refuse_a_fleet_as_source_and_a_device_as_fleet() {
+    let node = things_node(config(), |_| {}).await;
+    node.storage.start_observation_index(1).unwrap();
+    let fleet = thing_name(node.signer.address(), FLEET_ID);
+    let truck = instance_name(fleet, "urn:dev:truck-9");
+    send_to_things(&node, 0, &IThings::registerFleetCall { id: FLEET_ID.into(), model: model("Truck {{N}}").into() })
+        .await;
+    send_to_things(&node, 1, &IThings::enrollCall { fleet, instances: vec![vec!["9".to_owned()]] }).await;
+    index(&node, &[]);
+
+    for (field, right, wrong, advice) in [("source", truck, fleet, "as fleet"), ("fleet", fleet, truck, "as source")] {
+        for (method, filter) in [
+            ("pervade_getObservations", json!({field: wrong})),
+            ("pervade_getAggregates", json!({field: wrong, "intervalMs": "0x1"})),
+            (
+                "pervade_getConsumption",
+                json!({field: wrong, "interval": "day", "fromDate": "2024-10-04", "toDate": "2024-10-05"}),
+            ),
+            ("pervade_getEvents", json!({"kinds": ["reading"], field: [wrong]})),
+            ("pervade_getProofBundle", json!({field: wrong})),
+        ] {
+            let (_, message) = node.error(method, json!([filter])).await;
+            assert!(message.contains(advice), "{method}: {message}");
+        }
+        node.call("pervade_getObservations", json!([{field: right}])).await;
+        node.call("pervade_getEvents", json!([{"kinds": ["firing"], field: [wrong]}])).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn loads_if_the_index_lacks_the_oldest_blocks() {
     let node = things_node(with_explorer(), |_| {}).await;
     (0..2).for_each(|_| drop(node.mine()));

@@ -134,14 +134,10 @@ impl Handover<'_> {
         if self.known.gateways.is_empty() || description.is_ok_and(|thing| thing.subscribable().is_empty()) {
             return Ok(false);
         }
-        for name in ["source", "fleet"] {
-            let filter = json!([{ name: self.thing, "fromBlock": "earliest", "limit": "0x1" }]);
-            let page: Value = node.call("pervade_getObservations", filter).await?;
-            if !page["observations"][0].is_null() || !page["retained"].is_null() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let field = if names::has_devices(&self.known) { "fleet" } else { "source" };
+        let filter = json!([{ field: self.thing, "fromBlock": "earliest", "limit": "0x1" }]);
+        let page: Value = node.call("pervade_getObservations", filter).await?;
+        Ok(!page["observations"][0].is_null() || !page["retained"].is_null())
     }
 
     /// Sets the lists of a private stream, and then the gateways.

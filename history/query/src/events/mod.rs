@@ -8,6 +8,7 @@ pub use blocks::archive_blocks;
 
 use crate::{
     HistoryError, HistoryStores,
+    filters::check_sources_and_fleets,
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
     private::PrivateView,
 };
@@ -66,6 +67,11 @@ pub fn page(
     if lists.into_iter().chain([filter.contract.len()]).any(|length| length > OBSERVATION_VALUES_MAX) {
         return Err(HistoryError::argument(0, format!("each list accepts at most {OBSERVATION_VALUES_MAX} values")));
     }
+    // Other events, such as the notices of a fleet's trigger, can name a fleet as their thing.
+    if filter.kinds.contains(&EventKind::Reading) {
+        check_sources_and_fleets(stores, 0, &filter.source, &filter.fleet, has_private_role)?;
+    }
+
     let storage = stores.storage();
     let head = indexed_head(storage)?;
     let mut view = private::open(stores, filter, has_private_role)?;

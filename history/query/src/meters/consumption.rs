@@ -6,8 +6,9 @@ use super::{
 use crate::{
     HistoryError, HistoryStores,
     browse::instances,
+    filters::{check_sources_and_fleets, fleet_as_source},
     observations::{HistoryQuery, Search},
-    private::{PrivateView, Selection},
+    private::{PrivateView, Selection, latest_state},
 };
 use alloy_primitives::B256;
 use pervade_evm_ext::mapping;
@@ -84,6 +85,12 @@ pub fn consumption(
 
     let name = query.source.xor(query.fleet);
     let name = name.ok_or_else(|| HistoryError::argument(0, "either a source or a fleet is required"))?;
+    check_sources_and_fleets(stores, 0, query.source.as_slice(), query.fleet.as_slice(), has_private_role)?;
+    // As a source, a private fleet would be one meter with the readings of all devices.
+    if query.source.is_some() && latest_state(stores).stream(name)?.is_some_and(|stream| stream.isFleet) {
+        return Err(fleet_as_source(0, name));
+    }
+
     let names = ObservationFilter { sources: vec![name], ..ObservationFilter::default() };
     let limit = query.limit.map_or(METERS_MAX, |limit| limit.clamp(1, METERS_MAX)) as usize;
     let devices: Vec<_> = match query.source {

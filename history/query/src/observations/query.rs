@@ -2,6 +2,7 @@
 use super::history::{History, PublicHistory};
 use crate::{
     HistoryError, HistoryStores,
+    filters::check_sources_and_fleets,
     limits::{OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     private::{PrivateHistory, ScanCursor, Selection},
 };
@@ -145,6 +146,7 @@ impl HistoryQuery {
 
     /// Opens the history in the store that has the named readings.
     pub(crate) fn history<'a>(&self, stores: &'a HistoryStores) -> Result<Box<dyn History + 'a>, HistoryError> {
+        check_sources_and_fleets(stores, self.index, &self.source, &self.fleet, self.has_private_role)?;
         Ok(match self.selection(stores)? {
             Some(selection) => {
                 let cursor = self.cursor(ScanCursor::from_bytes)?;

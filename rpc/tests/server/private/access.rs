@@ -52,6 +52,21 @@ async fn without_the_role_a_device_looks_like_an_unknown_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn private_device_is_no_fleet_and_a_private_fleet_is_no_meter() {
+    let mut fixture = Fixture::start(OWNER).await;
+    fixture.commit(&[(1, 0, 21)]).await;
+    let as_fleet = json!([{"fleet": fixture.tag(1)}]);
+    fixture.use_key(PRIVATE_KEY);
+    assert!(fixture.node.error("pervade_getObservations", as_fleet.clone()).await.1.contains("is a device"));
+    let as_meter = json!([{"source": fixture.stream, "interval": "day", "fromDate": "2024-10-04"}]);
+    assert!(fixture.node.error("pervade_getConsumption", as_meter).await.1.contains("is a fleet"));
+
+    // Without the role, an error would reveal that the name is a device.
+    fixture.use_key(OTHER_KEY);
+    assert_eq!(fixture.node.call("pervade_getObservations", as_fleet).await["observations"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn naming_a_stream_requires_the_role_and_a_reader() {
     let mut fixture = Fixture::start_with(READER, false, config()).await;
     fixture.commit(&[(0, 0, 21)]).await;
