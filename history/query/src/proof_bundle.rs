@@ -2,7 +2,7 @@
 use crate::{
     HistoryError, HistoryStores,
     events::{indexed_head, missing_block},
-    filters::check_sources_and_fleets,
+    filters::{check_ranges, check_sources_and_fleets},
     observations::{EntryBuilder, check_lag},
     private::{Selection, bundle_page},
     receipt_proof::encoded,
@@ -41,6 +41,7 @@ pub fn proof_bundle(
     request: &BundleRequest,
     has_private_role: bool,
 ) -> Result<BundlePage, HistoryError> {
+    check_ranges([request.from_block, request.to_block], [request.from_time_ms, request.to_time_ms])?;
     let [sources, subjects, fleets] = [request.source, request.subject, request.fleet].map(Vec::from_iter);
     check_sources_and_fleets(stores, 0, &sources, &fleets, has_private_role)?;
     let names = ObservationFilter { sources, subjects, fleets, ..ObservationFilter::default() };

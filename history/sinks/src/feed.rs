@@ -248,7 +248,9 @@ impl Feed {
     }
 
     async fn read_with(&mut self, filter: EventFilter, from: EventId) -> Result<Batch, SinkError> {
-        let filter = EventFilter { from_event: Some(from), ..filter };
+        // A cursor from another node can be far past the last block, and the node refuses such a reversed range.
+        let to_block = filter.to_block.map(|last| last.max(U64::from(from.block.saturating_sub(1))));
+        let filter = EventFilter { from_event: Some(from), to_block, ..filter };
         let page: EventPage = call(&*self.node, "pervade_getEvents", json!([filter])).await?;
 
         // Readings refer to the page's names and fields by index.
@@ -471,6 +473,16 @@ mod tests {
                 Err(error) => assert!(last == 8 && error.detail.contains("stopped at block 8 of 9"), "{error}"),
             }
         }
+    }
+
+    #[tokio::test]
+    async fn cursor_past_the_last_block_asks_for_no_reversed_range() {
+        let node = Arc::new(MockNode(|filter: &EventFilter| {
+            assert_eq!(filter.to_block, Some(U64::from(19)));
+            EventPage::default()
+        }));
+        let mut feed = Feed::new(node, EventFilter { to_block: Some(U64::from(9)), ..EventFilter::default() });
+        assert_eq!(feed.read(EventId::start_of(20)).await.unwrap().next, EventId::start_of(20));
     }
 
     #[tokio::test]

@@ -178,6 +178,25 @@ async fn feed_reports_skipped_events_as_a_gap_at_the_end_of_their_block() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn feed_and_bundles_refuse_a_reversed_range_but_not_a_finished_one() {
+    let node = observed().await;
+    for (method, filter, reason) in [
+        ("pervade_getEvents", json!({"fromBlock": "0x4", "toBlock": "0x2"}), "after toBlock"),
+        ("pervade_getEvents", json!({"fromEvent": EventId::start_of(4), "toBlock": "0x2"}), "after toBlock"),
+        ("pervade_getEvents", json!({"fromTimeMs": "0x2", "toTimeMs": "0x1"}), "after toTimeMs"),
+        ("pervade_getProofBundle", json!({"subject": BOX, "fromBlock": "0x4", "toBlock": "0x2"}), "after toBlock"),
+        ("pervade_getProofBundle", json!({"subject": BOX, "fromTimeMs": "0x2", "toTimeMs": "0x1"}), "after toTimeMs"),
+    ] {
+        let (_, message) = node.error(method, json!([filter])).await;
+        assert!(message.contains(reason), "{method} {filter}: {message}");
+    }
+    // The head is block 5.
+    for filter in [json!({"fromBlock": "0x6", "toBlock": "0x5"}), json!({"fromBlock": "0x9"})] {
+        assert_eq!(node.call("pervade_getEvents", json!([filter])).await["nextBlock"], filter["fromBlock"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn stopped_index_fails_only_the_queries_that_it_cannot_complete() {
     let node = observed().await;
     node.storage.set_index_stopped();

@@ -8,7 +8,7 @@ pub use blocks::archive_blocks;
 
 use crate::{
     HistoryError, HistoryStores,
-    filters::check_sources_and_fleets,
+    filters::{check_ranges, check_sources_and_fleets},
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
     private::PrivateView,
 };
@@ -67,6 +67,8 @@ pub fn page(
     if lists.into_iter().chain([filter.contract.len()]).any(|length| length > OBSERVATION_VALUES_MAX) {
         return Err(HistoryError::argument(0, format!("each list accepts at most {OBSERVATION_VALUES_MAX} values")));
     }
+    let from_block = filter.from_event.map(|from| U64::from(from.block)).or(filter.from_block);
+    check_ranges([from_block, filter.to_block], [filter.from_time_ms, filter.to_time_ms])?;
     // Other events, such as the notices of a fleet's trigger, can name a fleet as their thing.
     if filter.kinds.contains(&EventKind::Reading) {
         check_sources_and_fleets(stores, 0, &filter.source, &filter.fleet, has_private_role)?;
