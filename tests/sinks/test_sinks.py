@@ -157,6 +157,17 @@ class Sinks(unittest.TestCase):
         self.assertIn("the cursor is ahead of the node", sink.log())
         self.node.run("sink", "forget", "ahead")
 
+    def test_stops_once_the_chain_has_replaced_a_delivered_block(self):
+        node = Node(self.scope, name="reverting")
+        snapshot = node.rpc("evm_snapshot")
+        node.rpc("hardhat_mine", "0x3")
+        store = ["sink", "run", "--once", self.postgres.url, "--schema", "reverted"]
+        node.run(*store)
+        node.rpc("evm_revert", snapshot)
+        node.rpc("evm_increaseTime", 3_600)
+        node.rpc("hardhat_mine", "0x5")
+        self.assertIn("the chain has been replaced", node.run(*store, succeeds=False))
+
     def test_warns_of_a_thing_as_the_subject(self):
         sink = self.node.sink("subject", self.postgres.url, "--schema", "subject", "--subject", "urn:example:room:d8", "--once")
         self.assertEqual(sink.child.wait(), 0)

@@ -1,6 +1,7 @@
 //! The durable position of a sink.
 use crate::EventId;
-use alloy_primitives::B256;
+use alloy_primitives::{B256, U64};
+use pervade_rpc_types::KnownBlock;
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
 /// The maximum number of one member's streams that wait separately. Its other streams then wait together, so that it
@@ -22,11 +23,15 @@ impl Backlog {
     }
 }
 
-/// The events that have been delivered. As text, it is `next`, followed by ` MEMBER[:STREAM]@EVENT` for each backlog.
+/// The events that have been delivered.
+///
+/// As text, it is `next`, followed by ` #NUMBER:HASH` for the last block, and ` MEMBER[:STREAM]@EVENT` for each backlog.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The position before which all events have been delivered, except for the delayed ones.
     pub next: EventId,
+    /// The last block that has been read, by which a node notices that the events came from another history.
+    pub last_block: Option<KnownBlock>,
     /// The private readings that have only been delivered up to an earlier position.
     pub delayed: BTreeMap<Backlog, EventId>,
 }
@@ -77,13 +82,16 @@ impl Cursor {
 
 impl From<EventId> for Cursor {
     fn from(next: EventId) -> Self {
-        Self { next, delayed: BTreeMap::new() }
+        Self { next, ..Self::default() }
     }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}", self.next)?;
+        if let Some(KnownBlock { number, hash }) = self.last_block {
+            write!(formatter, " #{number}:{hash}")?;
+        }
         self.delayed.iter().try_for_each(|(Backlog { owner, stream }, from)| match stream {
             Some(stream) => write!(formatter, " {owner}:{stream}@{from}"),
             None => write!(formatter, " {owner}@{from}"),
@@ -95,8 +103,9 @@ impl FromStr for Cursor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut parts = text.split(' ');
+        let mut parts = text.split(' ').peekable();
         let next = parts.next().unwrap_or_default().parse()?;
+        let last_block = parts.next_if(|part| part.starts_with('#')).map(parse_block).transpose()?;
         let delayed = parts.map(|part| {
             let parsed = part.split_once('@').and_then(|(backlog, from)| {
                 let mut names = backlog.splitn(2, ':');
@@ -106,6 +115,13 @@ impl FromStr for Cursor {
             });
             parsed.ok_or_else(|| format!("`{part}` does not have the form MEMBER[:STREAM]@EVENT"))
         });
-        Ok(Self { next, delayed: delayed.collect::<Result<_, _>>()? })
+        Ok(Self { next, last_block, delayed: delayed.collect::<Result<_, _>>()? })
     }
+}
+
+fn parse_block(part: &str) -> Result<KnownBlock, String> {
+    let fields = part.trim_start_matches('#').split_once(':');
+    let parsed = fields.and_then(|(number, hash)| number.parse::<u64>().ok().zip(hash.parse::<B256>().ok()));
+    let (number, hash) = parsed.ok_or_else(|| format!("`{part}` does not have the form #NUMBER:HASH"))?;
+    Ok(KnownBlock { number: U64::from(number), hash })
 }

@@ -12,7 +12,7 @@ use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
 use pervade_contracts::private::day_of;
 use pervade_rpc_types::{
     BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventKind, EventPage, HistoryGap,
-    LoggedEvent, SinkProblem, SparedDays,
+    KnownBlock, LoggedEvent, SinkProblem, SparedDays,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
@@ -73,6 +73,8 @@ pub struct Batch {
     pub events: Vec<Event>,
     /// The position at which the next batch starts.
     pub next: EventId,
+    /// The last block that has been read after this batch. See [`Cursor::last_block`].
+    pub last_block: Option<KnownBlock>,
     /// The latest block whose events the node had.
     pub head: u64,
     /// The private readings that are behind `next` after this batch. See [`Cursor::delayed`].
@@ -91,11 +93,12 @@ pub struct Batch {
 
 impl Batch {
     /// Returns a batch without events that ends at `cursor`.
-    pub(crate) fn empty(genesis_hash: B256, Cursor { next, delayed }: Cursor) -> Self {
+    pub(crate) fn empty(genesis_hash: B256, Cursor { next, last_block, delayed }: Cursor) -> Self {
         Self {
             genesis_hash,
             events: Vec::new(),
             next,
+            last_block,
             head: next.block,
             delayed,
             waiting_for: None,
@@ -108,7 +111,7 @@ impl Batch {
 
     /// Returns the position after this batch.
     pub fn end(&self) -> Cursor {
-        Cursor { next: self.next, delayed: self.delayed.clone() }
+        Cursor { next: self.next, last_block: self.last_block, delayed: self.delayed.clone() }
     }
 }
 
@@ -177,12 +180,17 @@ impl Feed {
     /// those of an owner whose messages are slow to read, and returns one page of them per call.
     ///
     /// # Errors
-    /// See [`Self::read`]. The cursor is then unchanged.
+    /// See [`Self::read`]. It also fails if the node has replaced the cursor's last block. The cursor is then unchanged.
     pub async fn advance(&mut self, cursor: &mut Cursor) -> Result<Vec<Batch>, SinkError> {
         // The main read leaves out every backlog, so that none of them can hold it up.
         let streams: BTreeSet<B256> = cursor.delayed.keys().filter_map(|backlog| backlog.stream).collect();
         let except_owners = cursor.delayed.keys().filter(|it| it.stream.is_none()).map(|it| it.owner).collect();
-        let filter = EventFilter { except_owners, except_streams: streams.clone(), ..self.filter.clone() };
+        let filter = EventFilter {
+            except_owners,
+            except_streams: streams.clone(),
+            known_block: cursor.last_block,
+            ..self.filter.clone()
+        };
         let main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
         self.note_head(main.head, cursor);
         let slow = main.slow_owner.map(|owner| Backlog { owner, stream: None });
@@ -217,7 +225,12 @@ impl Feed {
             let missing = late.waiting_for;
             if end.delayed.get(&backlog) != Some(&from) {
                 late.events.retain(|event| event.id < end.next);
-                batches.push(Batch { next: end.next, delayed: end.delayed.clone(), ..late });
+                batches.push(Batch {
+                    next: end.next,
+                    last_block: end.last_block,
+                    delayed: end.delayed.clone(),
+                    ..late
+                });
             }
             // This needs a batch of its own, because a batch changes at most one backlog.
             if missing.is_some_and(|stream| backlog.stream.is_none() && end.split_off(stream)) {
@@ -313,6 +326,7 @@ impl Feed {
             genesis_hash: page.genesis_hash,
             events,
             next: page.next_event.max(from),
+            last_block: page.last_block.or(filter.known_block),
             head: page.head.to(),
             delayed: BTreeMap::new(),
             rejected: page.rejected,
@@ -504,7 +518,7 @@ mod tests {
         let next = EventId::start_of(10);
         let missing = Some(EventId::start_of(5));
         for (first, others) in [(3, 0), (5, 0), (3, DELAYED_STREAMS_MAX - 1), (3, DELAYED_STREAMS_MAX)] {
-            let mut cursor = Cursor { next, delayed: BTreeMap::from([(owner, EventId::start_of(first))]) };
+            let mut cursor = Cursor { delayed: BTreeMap::from([(owner, EventId::start_of(first))]), ..next.into() };
             let names = (0..others).map(|index| B256::left_padding_from(&index.to_be_bytes()));
             cursor.delayed.extend(names.map(|name| (Backlog { owner: 1, stream: Some(name) }, next)));
             let mut feed = Feed::new(node.clone(), EventFilter::default());

@@ -171,14 +171,14 @@ impl Sink {
         let mut target = self.destination.connect(&self.config, genesis_hash).await?;
         let stored = target.cursor();
         if let Some(cursor) = stored {
-            // Every development chain has the same genesis hash, so only this shows that the node has started over.
+            // The node can compare the cursor's last block only once it has that many.
             let head: u64 = Feed::extent(&**node).await?.head.to();
             if cursor.next.block > head.saturating_add(1) {
                 tracing::warn!(
                     sink = self.name,
                     block = cursor.next.block,
                     head,
-                    "the cursor is ahead of the node, so the sink skips earlier blocks; if a development chain has started over, use a new --schema or --cursor"
+                    "the cursor is ahead of the node, so the sink waits; if a development chain has started over, use a new --schema or --cursor"
                 );
             }
         }
@@ -201,7 +201,7 @@ impl Sink {
             reader.spawn(read_ahead(feed, from, sender));
             let mut saved = Instant::now();
             while let Some(batch) = batches.recv().await {
-                let batch = batch.map_err(explain_pruned)?;
+                let batch = batch.map_err(with_advice)?;
                 if batch.genesis_hash != genesis_hash {
                     return Err(other_chain(&genesis_hash.to_string(), batch.genesis_hash));
                 }
@@ -359,12 +359,16 @@ fn check_start_block(block: u64, head: u64) -> Result<(), SinkError> {
     Ok(())
 }
 
-fn explain_pruned(error: SinkError) -> SinkError {
-    let fix = "run the sink against a node that has these blocks, or skip them with --from-block";
-    match error.problem {
-        SinkProblem::Pruned => SinkError::new(error.problem, format!("{}; {fix}", error.detail)),
-        _ => error,
+fn with_advice(error: SinkError) -> SinkError {
+    if error.problem == SinkProblem::Pruned {
+        let fix = "run the sink against a node that has these blocks, or skip them with --from-block";
+        return SinkError::new(error.problem, format!("{}; {fix}", error.detail));
     }
+    if error.detail.contains("knownBlock") {
+        let fix = "the target has events that the chain has lost, so use a new --schema or --cursor";
+        return SinkError::config(format!("{}; {fix}", error.detail));
+    }
+    error
 }
 
 #[cfg(test)]

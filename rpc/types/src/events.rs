@@ -54,6 +54,9 @@ pub struct EventFilter {
     /// The first event, instead of the first block. With it, a page can end within a block.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_event: Option<EventId>,
+    /// The `lastBlock` of an earlier page. The call fails if the node has another block with that number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known_block: Option<KnownBlock>,
     /// Whether to include the private readings that the node holds. With it, a page can end within a block.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub private: bool,
@@ -83,6 +86,19 @@ pub struct EventFilter {
     pub limit: Option<U64>,
 }
 
+/// A block that a client has read. Its hash also commits to all earlier blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct KnownBlock {
+    /// The block's number.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub number: U64,
+    /// The block's hash.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub hash: B256,
+}
+
 /// The events of a range of blocks.
 ///
 /// It has all matches from `fromBlock` or `fromEvent` up to but not including `nextEvent`, which is in `nextBlock`.
@@ -103,7 +119,10 @@ pub struct EventPage {
     #[serde(default)]
     #[cfg_attr(feature = "schemars", schemars(with = "String"))]
     pub next_event: EventId,
-    /// The private stream whose batch at that position the node has not received yet, if the page ends for that reason.
+    /// The last block before that position, or the block within which it is. An empty range or a pruned block has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_block: Option<KnownBlock>,
+    /// The private stream whose batch at `nextEvent` the node has not received yet, if the page ends for that reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     pub waiting_for: Option<B256>,

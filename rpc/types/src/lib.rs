@@ -76,8 +76,8 @@ pub use {
     enums::{Aggregation, DeviceStatus, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
     event_id::{BatchPosition, EventId},
     events::{
-        BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, LoggedEvent,
-        ReadingField, ReadingKind, SparedDays,
+        BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, KnownBlock,
+        LoggedEvent, ReadingField, ReadingKind, SparedDays,
     },
     explanation::{ExplainTarget, IntakeStatus, PathExplanation, PathStage, REPLAY_DESCRIPTION, StageProblem},
     gateway::{

@@ -18,7 +18,8 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings::ThingRegistered;
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
-    AgreementEvent, BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, LoggedEvent,
+    AgreementEvent, BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, KnownBlock,
+    LoggedEvent,
 };
 use pervade_storage::{LogFilter, NumberedObservation, ObservationFilter, Storage, StorageError};
 use private::{PrivateEvents, PrivateReading};
@@ -76,6 +77,13 @@ pub fn page(
 
     let storage = stores.storage();
     let head = indexed_head(storage)?;
+    // The block may not be there yet, but the call that finds it is also the first to return later events.
+    if let Some(KnownBlock { number, hash }) = filter.known_block
+        && storage.block_hash(number.to())?.is_some_and(|own| own != hash)
+    {
+        let reason = format!("knownBlock: this node has another block {number}, so the chain has been replaced");
+        return Err(HistoryError::argument(0, reason));
+    }
     let mut view = private::open(stores, filter, has_private_role)?;
     let from = match (filter.from_event, filter.from_block) {
         (Some(_), Some(_)) => return Err(HistoryError::argument(0, "specify at most one of fromBlock and fromEvent")),
@@ -188,6 +196,8 @@ pub fn page(
     }
     page.next_block = U64::from(end.block);
     page.next_event = end;
+    let number = end.block.saturating_sub(u64::from(end == EventId::start_of(end.block)));
+    page.last_block = storage.block_hash(number)?.map(|hash| KnownBlock { number: U64::from(number), hash });
     page.slow_owner = slow_owner;
     Ok(page)
 }

@@ -1,7 +1,7 @@
 //! The file in which a sink keeps its position if the target cannot.
 //!
 //! ```text
-//! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000"}
+//! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000 #11:0x…"}
 //! ```
 //!
 //! A second file, with the added extension `.omitted`, has the ID of each event that the target has refused, one per line.
@@ -81,7 +81,7 @@ impl CursorFile {
 
     /// Records that the events of a batch have been delivered up to `next`, which is not included.
     pub(super) async fn save_within(&mut self, batch: &Batch, next: EventId) -> Result<(), SinkError> {
-        let mut cursor = self.next().unwrap_or_default();
+        let mut cursor = Cursor { last_block: batch.last_block, ..self.next().unwrap_or_default() };
         // A batch has either the late readings of one backlog, or none.
         match cursor.delayed.iter_mut().find(|(backlog, from)| batch.delayed.get(backlog) != Some(from)) {
             Some((_, from)) => (*from, cursor.next) = (next, batch.next),
@@ -140,6 +140,8 @@ fn write(path: &Path, contents: &Contents) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloy_primitives::U64;
+    use pervade_rpc_types::KnownBlock;
 
     #[tokio::test]
     async fn partial_delivery_moves_only_the_position_that_the_batch_continues() {
@@ -147,12 +149,17 @@ mod tests {
         let at = EventId::start_of;
         let open = || CursorFile::open(&directory.path().join("erp.cursor"), B256::ZERO).unwrap();
         let of = |owner| crate::Backlog { owner, stream: None };
-        let cursor = |next, late| Cursor { next: at(next), delayed: [(of(1), at(2)), (of(7), at(late))].into() };
+        let hash = B256::repeat_byte(4);
+        let cursor = |next: u64, late| Cursor {
+            next: at(next),
+            last_block: Some(KnownBlock { number: U64::from(next - 1), hash }),
+            delayed: [(of(1), at(2)), (of(7), at(late))].into(),
+        };
         open().save(cursor(9, 3)).await.unwrap();
         open().save_within(&Batch::empty(B256::ZERO, cursor(9, 6)), at(5)).await.unwrap();
         assert_eq!(open().next(), Some(cursor(9, 5)));
         open().save_within(&Batch::empty(B256::ZERO, cursor(12, 5)), at(10)).await.unwrap();
-        assert_eq!(open().next().unwrap().to_string(), format!("{} 1@{} 7@{}", at(10), at(2), at(5)));
+        assert_eq!(open().next().unwrap().to_string(), format!("{} #11:{hash} 1@{} 7@{}", at(10), at(2), at(5)));
     }
 
     #[tokio::test]
