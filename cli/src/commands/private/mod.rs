@@ -9,7 +9,7 @@ mod triggers;
 pub(super) use access::{Members, node_status, stream_on_chain};
 pub(super) use readers::set_reader;
 
-use super::print_field;
+use super::{names, print_field, thing::PrivateFleet};
 use crate::{
     CliError,
     remote::{Remote, RemoteArgs},
@@ -69,6 +69,12 @@ async fn tag(args: &TagArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
     let stream = StreamAccess::find(&node, &args.stream).await?;
     let tag = stream.device(&node, args.device.as_deref()).await?;
+    if let Some(id) = args.device.as_deref().filter(|id| names::parse_identifier(id).is_none())
+        && names::id_of(&node, tag).await?.is_none()
+        && !PrivateFleet::load(&node, stream.identifier).await.is_ok_and(|fleet| fleet.has_key(id, tag))
+    {
+        eprintln!("warning: the node has no message of {id}; if you register its key later, it gets another tag");
+    }
     println!("{}", if tag.is_zero() { stream.identifier } else { tag });
     Ok(())
 }

@@ -10,7 +10,7 @@ use pervade_rpc_types::{PrivateDefinition, PrivateStreamStatus};
 use serde_json::json;
 
 /// A private fleet, as a node of its owner knows it.
-pub(super) struct PrivateFleet {
+pub(in crate::commands) struct PrivateFleet {
     pub(super) definition: Definition,
     /// The rule, or `None` if the fleet accepts all devices.
     pub(super) rule: Option<Enrollment>,
@@ -46,7 +46,7 @@ pub(super) fn warn_of_shared_quota(rule: &Enrollment, gateways: &[Address]) {
 }
 
 impl PrivateFleet {
-    pub(super) async fn load(node: &Remote, stream: B256) -> Result<Self, CliError> {
+    pub(in crate::commands) async fn load(node: &Remote, stream: B256) -> Result<Self, CliError> {
         if !node.is_confidential() {
             let reason = "plain HTTP to another host would expose the fleet's secret; use https:// or a local tunnel";
             return Err(CliError::Setting { setting: "rpc", reason: reason.into() });
@@ -71,10 +71,14 @@ impl PrivateFleet {
 
     /// Returns whether the device with this ID and tag has a key, or has been enrolled by its ID.
     pub(super) fn has_enrolled(&self, id: &str, tag: B256) -> bool {
+        self.has_key(id, tag) || self.rule.as_ref().is_some_and(|rule| rule.devices.contains(id))
+    }
+
+    /// Returns whether the device with this ID and tag has a key.
+    pub(in crate::commands) fn has_key(&self, id: &str, tag: B256) -> bool {
         // The definition knows only some keys, but the node's tag depends on the others too.
         let defined = self.definition.device(id);
-        let has_key = defined.key.is_some() || defined.tag != tag;
-        has_key || self.rule.as_ref().is_some_and(|rule| rule.devices.contains(id))
+        defined.key.is_some() || defined.tag != tag
     }
 
     /// Returns whether the node would accept the first message of the device with this ID and tag.

@@ -31,6 +31,7 @@ mod wildcards;
 pub use add::AddArgs;
 pub(super) use add::register_station;
 pub use description::WillArgs;
+pub(super) use enrollment::PrivateFleet;
 pub use history::{HistoryArgs, LatestArgs};
 pub use show::ListArgs;
 pub(super) use webhook::move_secrets;

@@ -169,5 +169,12 @@ async fn a_list_cannot_change_the_tag_of_a_device_with_an_alarm() -> eyre::Resul
     assert!(enroll(1)?.contains("1 enrolled"));
     alarm(1)?;
     assert!(enroll(1)?.contains("1 unchanged"));
+
+    // The node cannot know where a printed tag ends up.
+    for (device, is_final) in [(1, true), (3, false)] {
+        let output = testbed.command(&format!("private tag urn:hidden:{{{{N}}}} urn:hidden:{device}"))?.output()?;
+        assert!(output.status.success());
+        assert_eq!(String::from_utf8(output.stderr)?.contains("another tag"), !is_final);
+    }
     Ok(())
 }

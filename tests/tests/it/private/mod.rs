@@ -72,7 +72,8 @@ struct Scene {
 impl Scene {
     /// Returns the tag of a device in a fleet.
     async fn tag(&self, member: &Member, fleet: Registered, device: &Device) -> eyre::Result<B256> {
-        Ok(member.read(&format!("private tag {} {}", fleet.stream, device.id)).await?.trim().parse()?)
+        let output = member.read(&format!("private tag {} {}", fleet.stream, device.id)).await?;
+        Ok(output.lines().next().unwrap_or_default().parse()?)
     }
 
     /// Waits until a member's node shows all messages that a device has sent.
