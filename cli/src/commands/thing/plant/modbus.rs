@@ -152,6 +152,9 @@ fn parse(text: &str) -> Result<Register, String> {
     if register.is_writable && form.get(BITS_TERM).is_some() {
         return Err("a part of a register cannot be written; add the whole register under another name".into());
     }
+    for raw in &absent {
+        check_absent(raw, form["modv:type"].as_str(), quantity)?;
+    }
     if !absent.is_empty() {
         form[ABSENT_TERM] = absent.into();
     }
@@ -160,9 +163,55 @@ fn parse(text: &str) -> Result<Register, String> {
     Ok(register)
 }
 
+/// Checks that a value with this `modv:type` can equal `raw`. Otherwise the device's "no value" would become a reading.
+fn check_absent(raw: &Value, data_type: Option<&str>, registers: u16) -> Result<(), String> {
+    let is_signed = match data_type {
+        Some("xsd:float" | "xsd:double") => return Ok(()),
+        Some("xsd:boolean" | "xsd:string") => {
+            return Err("absent applies only to numbers; for a flag, write bit=0 instead of bool".into());
+        }
+        other => matches!(other, Some("xsd:short" | "xsd:int" | "xsd:long")),
+    };
+    let Some(number) = raw.as_i64().map(i128::from).or(raw.as_u64().map(i128::from)) else {
+        return Err(format!("absent={raw} never matches; write the register's integer, before scale and offset"));
+    };
+    let count = 1_i128 << (16 * registers);
+    let range = if is_signed { -count / 2..count / 2 } else { 0..count };
+    if range.contains(&number) {
+        return Ok(());
+    }
+
+    // Manuals give the bits, such as 0x8000, regardless of the sign.
+    let advice = match [number - count, number + count].into_iter().find(|other| range.contains(other)) {
+        Some(other) if (-count / 2..count).contains(&number) => format!("for the same bits, write absent={other}"),
+        _ => "check the type".to_owned(),
+    };
+    Err(format!("absent={raw} never matches, because the type holds {} to {}; {advice}", range.start, range.end - 1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn absent_must_be_a_value_of_the_type() {
+        let refusal = |options: &str| parse(&format!("t=input:0,{options}")).err();
+        for options in
+            ["absent=65535", "absent=-32768,int16", "uint64,absent=18446744073709551615", "float32,absent=0.5"]
+        {
+            assert_eq!(refusal(options), None, "{options}");
+        }
+        for (options, advice) in [
+            ("int16,absent=32768", "write absent=-32768"),
+            ("int32,absent=4294967295", "write absent=-1"),
+            ("absent=-1", "write absent=65535"),
+            ("absent=65536", "check the type"),
+            ("int16,scale=0.1,absent=3276.7", "before scale"),
+            ("bool,absent=65535", "only to numbers"),
+        ] {
+            assert!(refusal(options).unwrap().contains(advice), "{options}");
+        }
+    }
 
     #[test]
     fn register_becomes_a_form_with_explicit_addressing() {
