@@ -11,7 +11,7 @@ use super::{
     plant::{self, PlantArgs},
     print_field,
     private::{PrivateArgs, Registration},
-    triggers,
+    series, triggers,
     webhook::{self, WebhookArgs},
     wildcards,
 };
@@ -190,6 +190,7 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), CliError> {
             check::probe(&account, &proposal.draft(), &gateways, &args.check).await?;
             let description = proposal.define(&account, args).await?;
             let description = with_earlier(&account, args, private.as_ref(), &description).await?;
+            Box::pin(series::warn_of_shared(&account.node, &description)).await?;
             let thing = register(&account, &args.id, description, private, &gateways).await?;
             (account, thing)
         }
@@ -232,6 +233,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<(Account, B2
         private.add_meter_keys(args, mapping)?;
     }
     let description = with_earlier(&account, args, private.as_ref(), &describe(args, mapping)?).await?;
+    Box::pin(series::warn_of_shared(&account.node, &description)).await?;
     let thing = match args.webhook.webhook {
         Some(_) => register_webhook(&account, args, &description, private, &gateways).await?,
         None => register(&account, &args.id, description, private, &gateways).await?,

@@ -21,6 +21,7 @@ mod private;
 mod quorum;
 mod rejections;
 mod replay;
+mod series;
 mod show;
 mod transfer;
 mod triggers;

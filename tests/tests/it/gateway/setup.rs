@@ -319,6 +319,28 @@ async fn long_a_wildcard_needs_a_topic_or_a_payload_that_names_the_device() -> e
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_two_sources_of_one_property_need_their_own_subjects() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let front = super::explain::mapping(dir.path(), "v")?;
+    let rear = super::explain::mapping(dir.path(), "w")?;
+    let file = dir.path().join("w.json");
+    let mut document: Value = std::fs::read_to_string(&file)?.parse()?;
+    let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/front --property front {front} --no-check"))?;
+    assert!(!added.contains("count as one sensor"), "{added}");
+
+    for (subject, is_warned) in
+        [(json!("given"), true), (json!({"part": {"constant": "rear"}}), false), (json!("$.id"), false)]
+    {
+        document["subject"] = subject;
+        std::fs::write(&file, document.to_string())?;
+        let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/rear --property rear {rear} --no-check"))?;
+        assert_eq!(added.contains("front and rear count as one sensor"), is_warned, "{added}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_an_alarm_that_can_never_fire_is_refused() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
