@@ -89,6 +89,12 @@ pub(super) async fn define(
     let (mapping, program) = load(file, model)?;
     let name = file.display().to_string();
     if mapping.format() == Format::Json {
+        // A network server posts the uplinks of all devices of an application to the same webhook.
+        if !names::is_fleet(id) && !mapping.reads_subjects() {
+            let advice =
+                "If it has several, use `pervade fleet add` with {{EUI}} in the ID, or give the mapping a `subject`";
+            print_field("warning", &format!("all devices of the application count as one device. {advice}"));
+        }
         return define_compiled(account, &name, &mapping, program).await;
     }
     let invalid = |reason: String| CliError::Mapping { file: file.to_owned(), reason };

@@ -341,6 +341,24 @@ async fn long_two_sources_of_one_property_need_their_own_subjects() -> eyre::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_a_network_server_needs_a_fleet_or_a_subject_to_tell_devices_apart() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, WEBHOOKS).await?;
+    let decoded = super::explain::mapping(dir.path(), "v")?;
+    let binary = "--mapping models/climate/milesight-em300.mapping.json";
+
+    for (command, mapping, is_warned) in [
+        ("thing add urn:a", decoded.as_str(), true),
+        ("thing add urn:b", binary, false),
+        ("fleet add urn:c:{{EUI}}", decoded.as_str(), false),
+    ] {
+        let added = testbed.run(&format!("{command} --webhook chirpstack {mapping} --no-check"))?;
+        assert_eq!(added.contains("count as one device"), is_warned, "{command}: {added}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_an_alarm_that_can_never_fire_is_refused() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
