@@ -279,6 +279,7 @@ async fn with_earlier(
     for (label, names, advice) in [
         ("kept", missing(&result, &new), "; to remove them, pass --replace"),
         ("replaced", merge::redirected(&new, &earlier), "; to add a source instead, name it with --property"),
+        ("replaced", merge::readdressed(&new, &earlier), "; to read both addresses, use another name or thing"),
         ("removed", missing(&earlier, &result), ""),
     ] {
         if !names.is_empty() {

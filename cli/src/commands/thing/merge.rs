@@ -43,6 +43,22 @@ pub(super) fn redirected(new: &Value, earlier: &Value) -> Vec<String> {
     entries(&new["properties"]).filter(|(name, now)| differs(name, now)).map(|(name, _)| name.clone()).collect()
 }
 
+/// Returns the names that `new` gives to another register or variable than `earlier` does. Their URLs are relative, so
+/// [`redirected`] omits them.
+pub(super) fn readdressed(new: &Value, earlier: &Value) -> Vec<String> {
+    let mut names = Vec::new();
+    for (name, now) in entries(&new["properties"]) {
+        let Some(then) = earlier["properties"].get(name) else { continue };
+        let differs = |term: &str| then["forms"][0][term] != now["forms"][0][term];
+        let has_moved =
+            new["base"] != earlier["base"] || ["href", "modv:entity", "opcua:nodeId"].into_iter().any(differs);
+        if has_moved && source(then).is_none() && source(now).is_none() {
+            names.push(name.clone());
+        }
+    }
+    names
+}
+
 /// Returns the names of the commands that `result` has kept from an earlier description, and that `new` lacks.
 pub(super) fn kept_commands(result: &Value, new: &Value) -> Vec<String> {
     let renewed = names(new);
@@ -166,6 +182,14 @@ mod tests {
         assert_eq!(earlier, sources(json!({"a": at("mqtt://b/t")})));
         assert_ne!(earlier, sources(json!({"a": at("mqtt://b/u")})));
         assert_ne!(earlier, sources(json!({"b": at("mqtt://b/t")})));
+    }
+
+    #[test]
+    fn a_value_is_readdressed_by_another_unit_or_register() {
+        let earlier = description(1, "nosec", &json!({"a": at("0"), "b": at("1")}));
+        let moved = |unit, properties: Value| readdressed(&description(unit, "nosec", &properties), &earlier);
+        assert_eq!(moved(2, json!({"a": at("0")})), ["a"]);
+        assert_eq!(moved(1, json!({"a": at("0"), "b": at("2"), "c": at("3")})), ["b"]);
     }
 
     #[test]
