@@ -7,7 +7,7 @@ use crate::{
     Carry, Input, PARTS_MAX, Period,
     money::parse_decimal,
     offer::{At, Description, Drafter, ItemTerms, OfferError, account, invalid, properties_of, resolve_source},
-    parameters::{TemplateKind, check_price_changes},
+    parameters::{TemplateKind, check_price_changes, omit_default_temperatures},
     templates,
 };
 use alloy_primitives::{B256, Bytes};
@@ -90,20 +90,21 @@ fn with_parameters(
     changes: &Map<String, Value>,
 ) -> Result<Vec<ParameterChange>, OfferError> {
     let encode = |written: &Map<String, Value>| drafter.terms(written, sources).map(|terms| terms.parameters);
-    let mut old = drafter.written(parameters_after(item, time), &item.sources)?;
+    let decode = |parameters: &Bytes| -> Result<Map<String, Value>, OfferError> {
+        let mut written = drafter.written(parameters, &item.sources)?;
+        // Limits that stayed with the old band would penalize a load within the new one, or miss a frost.
+        if drafter.kind() == Some(TemplateKind::ColdChain) {
+            omit_default_temperatures(&mut written);
+        }
+        Ok(written)
+    };
+
+    let mut old = decode(parameters_after(item, time))?;
     check_price_changes(&old, changes)?;
     let mut new = patched(&old, changes).at("parameters")?;
-    // A limit of the mean that stayed below a new band would penalize a load within that band.
-    let has_default_mean = drafter.kind() == Some(TemplateKind::ColdChain) && old.get("meanLimit") == old.get("high");
-    if has_default_mean
-        && !changes.contains_key("meanLimit")
-        && let Some(high) = changes.get("high")
-    {
-        new.insert("meanLimit".into(), high.clone());
-    }
     let mut all = vec![ParameterChange { time, parameters: encode(&new)? }];
     for change in item.parameterChanges.iter().filter(|change| change.time > time) {
-        let later = drafter.written(&change.parameters, &item.sources)?;
+        let later = decode(&change.parameters)?;
         new = rebased(&old, &new, &later);
         old = later;
         all.push(ParameterChange { time: change.time, parameters: encode(&new)? });

@@ -499,3 +499,20 @@ fn the_default_limit_of_the_mean_follows_the_highest_temperature() {
         assert_eq!(deal.annex.items[0].parameters, offered("12").annex.items[0].parameters, "{mean:?}");
     }
 }
+
+#[test]
+fn the_default_freezing_temperature_follows_the_band() {
+    let offered = |[low, high]: [&str; 2], freezing: Option<&str>| {
+        let changes =
+            json!({"periods": 1, "parameters.low": low, "parameters.high": high, "parameters.freezing": freezing});
+        Deal::new("cold-chain", changes)
+    };
+    let frozen = ["-25", "-18"];
+    let chilled = ["2", "8"];
+    for (old, new, freezing) in [(frozen, chilled, None), (chilled, frozen, None), (frozen, chilled, Some("-30"))] {
+        let mut deal = offered(old, freezing);
+        deal.amend(json!({"parameters": {"low": new[0], "high": new[1]}}));
+        let expected = offered(new, freezing);
+        assert_eq!(deal.annex.items[0].parameters, expected.annex.items[0].parameters, "{new:?} {freezing:?}");
+    }
+}

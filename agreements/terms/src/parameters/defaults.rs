@@ -130,10 +130,11 @@ fn cold_chain(given: &mut Value, scales: Scales<'_>) -> Result<(), OfferError> {
     let low = read(given, "low")?;
     let high = read(given, "high")?;
     fill(given, "meanLimit", degrees(high));
-    fill(given, "freezing", degrees(if low > 0 { 0 } else { low - 1_000 }));
+    fill(given, "freezing", degrees(default_freezing(low)));
     let freezing = read(given, "freezing")?;
-    fill(given, "probe.lowest", degrees(freezing - 3_000));
-    fill(given, "probe.highest", degrees((high + 2_000).max(5_000)));
+    let possible = default_probe_range(freezing, high);
+    fill(given, "probe.lowest", degrees(*possible.start()));
+    fill(given, "probe.highest", degrees(*possible.end()));
     fill(given, "hasAccuracy", scales.sources.last().is_some_and(|it| it.unit == "m"));
     if given["origin"].is_null() {
         fill(given, "origin.latitude", "0");
@@ -144,6 +145,40 @@ fn cold_chain(given: &mut Value, scales: Scales<'_>) -> Result<(), OfferError> {
         fill(given, "destination.longitude", "0");
     }
     Ok(())
+}
+
+/// Returns the freezing temperature for a band that starts at `low`, both in hundredths of a degree.
+const fn default_freezing(low: i64) -> i64 {
+    if low > 0 { 0 } else { low - 1_000 }
+}
+
+/// Returns the temperatures that a working probe can report, in hundredths of a degree.
+fn default_probe_range(freezing: i64, high: i64) -> RangeInclusive<i64> {
+    freezing - 3_000..=(high + 2_000).max(5_000)
+}
+
+/// Removes the default temperatures from a trip's `written` parameters, so that they follow a new band.
+pub(crate) fn omit_default_temperatures(written: &mut Map<String, Value>) {
+    fn hundredths(members: &Map<String, Value>, name: &str) -> Option<i64> {
+        let number = parse_decimal(text(members.get(name)?), 2).ok()?;
+        i32::try_from(number).ok().map(i64::from)
+    }
+    fn omit(members: &mut Map<String, Value>, name: &str, default: i64) {
+        if hundredths(members, name) == Some(default) {
+            members.remove(name);
+        }
+    }
+
+    let Some(low) = hundredths(written, "low") else { return };
+    let Some(high) = hundredths(written, "high") else { return };
+    let Some(freezing) = hundredths(written, "freezing") else { return };
+    omit(written, "meanLimit", high);
+    omit(written, "freezing", default_freezing(low));
+    if let Some(Value::Object(probe)) = written.get_mut("probe") {
+        let possible = default_probe_range(freezing, high);
+        omit(probe, "lowest", *possible.start());
+        omit(probe, "highest", *possible.end());
+    }
 }
 
 /// Turns the word in the member `restarts` into the schedule of `Restarts.sol`. A list stays as it is.
