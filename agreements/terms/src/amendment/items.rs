@@ -112,6 +112,28 @@ fn with_parameters(
     Ok(all)
 }
 
+/// Returns an item that starts after a time as if it had also had the changes from then until its start.
+///
+/// A new item has such changes merged into its parameters, so only the `earlier` items show that they were signed.
+fn with_history(item: &Item, earlier: &[Item], time: u64) -> Option<Item> {
+    if item.from <= time {
+        return None;
+    }
+    let is_peer = |peer: &&Item| {
+        let is_alike = peer.sources.iter().map(|it| it.property).eq(item.sources.iter().map(|it| it.property));
+        peer.from <= time && (peer.until == 0 || peer.until >= item.from) && is_alike
+    };
+    let peer = earlier.iter().rfind(is_peer)?;
+    let merged = peer.parameterChanges.iter().filter(|it| time < it.time && it.time <= item.from);
+    let mut changes = Vec::from_iter(merged.cloned());
+    if changes.is_empty() {
+        return None;
+    }
+    changes.push(ParameterChange { time: item.from, parameters: item.parameters.clone() });
+    changes.extend(item.parameterChanges.iter().cloned());
+    Some(Item { parameters: parameters_after(peer, time).clone(), parameterChanges: changes, ..item.clone() })
+}
+
 /// Replaces an item's changes from the first new one on. Those up to `billed_until` become its base parameters.
 fn set_changes(item: &mut Item, new: Vec<ParameterChange>, billed_until: u64) {
     let first = new.first().map_or(u64::MAX, |change| change.time);
@@ -210,7 +232,11 @@ impl AmendmentDraft<'_> {
                 set_changes(&mut item, changes, billed_until);
             }
             if let Some(time) = time.filter(|time| is_chosen && is_billed_after(*time)) {
-                let changes = with_parameters(&drafters.given, &item, &old.sources, time, &file.parameters)?;
+                // An item that the file names gets the new values from its start.
+                let history =
+                    if chosen.is_empty() { with_history(&item, &current.annex.items[..index], time) } else { None };
+                let base = history.as_ref().unwrap_or(&item);
+                let changes = with_parameters(&drafters.given, base, &old.sources, time, &file.parameters)?;
                 let is_changed = changes.iter().any(|it| it.parameters != *parameters_after(&item, it.time));
                 if is_changed {
                     set_changes(&mut item, changes, billed_until);

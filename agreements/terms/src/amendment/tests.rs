@@ -516,3 +516,17 @@ fn the_default_freezing_temperature_follows_the_band() {
         assert_eq!(deal.annex.items[0].parameters, expected.annex.items[0].parameters, "{new:?} {freezing:?}");
     }
 }
+
+#[test]
+fn a_future_price_stays_for_an_item_that_starts_after_it() {
+    let mut deal = Deal::new("metered", json!({}));
+    deal.amend(json!({"from": "+20h", "parameters": day_price("0.5")}));
+    deal.amend(json!({"from": "+30h", "add": [{"device": "urn:flat-2"}]}));
+    let mut both = day_price("0.4");
+    both["standingCharge"] = "11".into();
+    deal.amend(json!({"from": "+10h", "parameters": both}));
+    assert_eq!([deal.prices(0, 30), deal.prices(1, 30)], [["11", "0.5"], ["11", "0.5"]]);
+
+    deal.amend(json!({"from": "+10h", "items": [1], "parameters": day_price("0.45")}));
+    assert_eq!([deal.prices(0, 30), deal.prices(1, 30)], [["11", "0.5"], ["11", "0.45"]]);
+}
