@@ -234,6 +234,10 @@ fn metered(given: &mut Value, scales: Scales<'_>, span: RangeInclusive<u64>) -> 
         }
     }
     for (index, register) in given["registers"].as_array_mut().into_iter().flatten().enumerate() {
+        // An invoice merges the lines that have the same label, and would add an export to an import.
+        if index > 0 {
+            fill(register, "label", format!("Register {}", index + 1));
+        }
         fill(register, "counter.resolution", step.as_str());
         fill(register, "assumedPerDay", "0");
         if register["isSessions"].as_bool() == Some(true) {

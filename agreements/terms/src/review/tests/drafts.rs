@@ -121,3 +121,14 @@ fn the_name_of_an_item_cannot_be_a_position() {
     assert!(draft(ITEMS_MAX.to_string()).map(drop).unwrap_err().to_string().contains("add a word"));
     assert!(draft((ITEMS_MAX + 1).to_string()).is_ok());
 }
+
+#[test]
+fn registers_without_labels_get_different_ones() {
+    let sources = ["ActiveEnergy", "ExportedEnergy"].map(|it| json!({"device": "meter", "property": it}));
+    let registers =
+        [false, true].map(|it| json!({"counter": {"maxPerHour": 43}, "prices": [{"value": 1}], "isCredit": it}));
+    let parameters =
+        written(&World::brief("metered").with(json!({"sources": sources, "parameters.registers": registers})));
+    assert_eq!(parameters["registers"][0]["label"], "Consumption");
+    assert_eq!(parameters["registers"][1]["label"], "Register 2");
+}
