@@ -4,7 +4,7 @@
 use super::{
     Review, Risk,
     cases::{Cases, hourly_rate, varies},
-    meters::{Meter, is_reversed},
+    meters::{Meter, charges_both_directions, is_reversed},
     schedule::{EVIDENCE_MIN, usual_step},
 };
 use crate::{
@@ -96,6 +96,12 @@ pub(super) fn check(
         let message = "The customer pays for the export, and is credited for the import. Unless the supplier is the \
                        producer, list the sources in the order of the registers.";
         add("false-assumption", Risk::Parties, message.to_owned());
+    }
+    // A grid fee can apply to both directions, so this needs no override.
+    if kind == TemplateKind::Metered && charges_both_directions(list(&raw["registers"]), sources) {
+        let message = "The customer pays for the export as well as the import. To credit the export, set isCredit in \
+                       its register, also if an item has its own registers.";
+        add("false-assumption", Risk::Nobody, message.to_owned());
     }
 
     for (source, readings) in recent.iter().enumerate() {

@@ -34,6 +34,18 @@ pub(super) fn is_reversed(registers: &[Value], sources: &[Source]) -> bool {
     has(IMPORTS, true) && has(EXPORTS, false)
 }
 
+/// Returns whether the customer pays for both an import and an export, as if `isCredit` had been forgotten.
+pub(super) fn charges_both_directions(registers: &[Value], sources: &[Source]) -> bool {
+    let is_charged = |register: &Value| {
+        let has_price = list(&register["prices"]).iter().any(|it| int(&it["value"]) > 0);
+        register["isCredit"] == false && (has_price || int(&register["spotFactor"]) > 0)
+    };
+    [IMPORTS, EXPORTS].into_iter().all(|properties| {
+        let ids = properties.map(keccak256);
+        registers.iter().zip(sources).any(|(register, source)| is_charged(register) && ids.contains(&source.property))
+    })
+}
+
 /// A register of the template `metered`, with its source.
 pub(super) struct Meter<'a> {
     /// The number of the source, from 1.

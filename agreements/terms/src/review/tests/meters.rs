@@ -152,3 +152,14 @@ fn an_import_and_an_export_in_the_wrong_order_need_an_override() {
         assert_eq!(objections(&review).contains("false-assumption"), is_reversed, "{properties:?}");
     }
 }
+
+#[test]
+fn an_export_that_is_charged_like_the_import_is_pointed_out() {
+    let sources = ["ActiveEnergy", "ExportedEnergy"].map(|it| json!({"device": "meter", "property": it}));
+    let register = |price: i8, is_credit: bool| json!({"counter": {"maxPerHour": 43}, "prices": [{"value": price}], "isCredit": is_credit});
+    for (export, is_noted) in [(register(1, false), true), (register(1, true), false), (register(-1, false), false)] {
+        let changes = json!({"sources": sources, "parameters.registers": [register(1, false), export]});
+        let review = World::brief("metered").with(changes).offered_by("seller");
+        assert_eq!(messages(&review, "false-assumption").contains("set isCredit"), is_noted, "{review:#?}");
+    }
+}
