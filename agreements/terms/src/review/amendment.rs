@@ -9,7 +9,7 @@ use crate::{
     parameters::{Scales, Schema},
 };
 use jiff::tz::TimeZone;
-use pervade_contracts::agreements::{Item, Source};
+use pervade_contracts::agreements::{Item, Offer, Source};
 use std::collections::BTreeMap;
 
 pub(super) fn check(
@@ -20,6 +20,7 @@ pub(super) fn check(
     lump_sums(review);
     effective_time(review, replaced);
     late_end(review, replaced);
+    lapsed_minimum(review, replaced);
     partial_replacements(review, replaced)?;
 
     let Proposal { offer, annex, end, .. } = review.proposal;
@@ -140,6 +141,23 @@ fn late_end(review: &mut Review<'_>, replaced: Replaced<'_>) {
              if the delivery or the supply goes on. To give it more or less time, set `expiry`."
         );
         review.findings.add("late-expiry", Risk::Nobody, message);
+    }
+}
+
+/// Points out that an item loses its minimum charge in a period that the amendment cuts.
+fn lapsed_minimum(review: &mut Review<'_>, replaced: Replaced<'_>) {
+    let Proposal { offer, annex, .. } = review.proposal;
+    let cuts = |offer: &Offer, item: &Item| [item.from, item.until, offer.timing.earlyEnd];
+    let is_cut_anew = |index: usize, item: &Item| {
+        let agreed = replaced.annex.items.get(index).map(|old| cuts(replaced.offer, old)).unwrap_or_default();
+        cuts(offer, item)
+            .iter()
+            .any(|time| *time != 0 && !agreed.contains(time) && !offer.timing.boundaries.contains(time))
+    };
+    if annex.items.iter().enumerate().any(|(index, item)| item.lowest > 0 && is_cut_anew(index, item)) {
+        let message = "No minimum charge is due for an item that is billed for only a part of a period. To keep the \
+                       minimum, make the change at the end of a period, or add a fee.";
+        review.findings.add("wrong-range", Risk::Nobody, message);
     }
 }
 

@@ -537,3 +537,13 @@ fn a_source_that_stays_on_a_replaced_device_needs_an_override() {
     assert!(messages(&partial, "silent-source").contains("Source 2 still reads the old device"));
     assert!(!messages(&review(json!([moved(0), moved(1)])), "silent-source").contains("old device"));
 }
+
+#[test]
+fn an_end_within_a_period_is_said_to_drop_the_minimum_charge() {
+    // The first period ends in 24 hours.
+    for (lowest, end, is_noted) in [("20", "+30h", true), ("20", "+24h", false), ("0", "+30h", false)] {
+        let deal = Deal::new(household().with(json!({"lowest": lowest})));
+        let review = deal.review(&deal.amend(json!({"end": end})));
+        assert_eq!(messages(&review, "wrong-range").contains("No minimum charge"), is_noted, "{lowest} {end}");
+    }
+}
