@@ -407,7 +407,26 @@ fn boundaries(file: &OfferFile, now: u64) -> Result<Vec<u64>, OfferError> {
     calendar::boundaries(start, &file.period, count, &zone).at("period")
 }
 
+/// Refuses a time such as `3m` if a period has a month or more, because its author probably means months.
+fn check_months(plan: &Plan<'_>) -> Result<(), OfferError> {
+    if plan.boundaries[1] - plan.boundaries[0] < 27 * DAY {
+        return Ok(());
+    }
+    let file = plan.file;
+    let times =
+        [("minimumTerm", &file.minimum_term), ("notice", &file.notice), ("correctionTime", &file.correction_time)];
+    for (field, text) in times {
+        let count = text.as_deref().and_then(|it| it.strip_suffix('m')?.trim().parse::<u64>().ok());
+        if let Some(count) = count.filter(|count| *count > 0) {
+            let reason = format!("{count}m means minutes; write months as days, such as 90d, or minutes as {count}min");
+            return Err(invalid(field, reason));
+        }
+    }
+    Ok(())
+}
+
 fn timing(plan: &Plan<'_>, now: u64, margin: u32) -> Result<Timing, OfferError> {
+    check_months(plan)?;
     let file = plan.file;
     let span = plan.span();
     let term = file.minimum_term.as_deref().map(|it| calendar::boundaries(*span.start(), it, 1, &plan.zone));

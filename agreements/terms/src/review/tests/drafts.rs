@@ -132,3 +132,15 @@ fn registers_without_labels_get_different_ones() {
     assert_eq!(parameters["registers"][0]["label"], "Consumption");
     assert_eq!(parameters["registers"][1]["label"], "Register 2");
 }
+
+#[test]
+fn minutes_cannot_pass_for_months() {
+    let draft = |period: &str, field: &str, time: &str| {
+        World::brief("metered").with(json!({"period": period, field: time})).draft("seller").map(drop)
+    };
+    for field in ["minimumTerm", "notice", "correctionTime"] {
+        let error = draft("1 month", field, "3m").unwrap_err().to_string();
+        assert!(error.starts_with(field) && error.contains("3m means minutes"), "{error}");
+    }
+    assert!(draft("1 month", "notice", "3min").is_ok() && draft("24h", "notice", "3m").is_ok());
+}
