@@ -425,10 +425,11 @@ impl AmendmentDraft<'_> {
 
         let terms = drafters.given.terms(&drafters.given.written(&item.parameters, &item.sources)?, &item.sources)?;
         self.offer.maxReadings = self.offer.maxReadings.saturating_add(terms.readings);
+        // The model's limits also cover prices that end before this item starts.
+        let readings = self.offer.maxReadings;
+        self.fit_limits(drafters, model, &mut item, time)?;
+        self.offer.maxReadings = readings;
         if !given.parameters.is_empty() {
-            let readings = self.offer.maxReadings;
-            self.fit_limits(drafters, model, &mut item, time)?;
-            self.offer.maxReadings = readings;
             item.tolerance = terms.tolerance;
         }
         self.annex.items.push(item);

@@ -137,6 +137,19 @@ fn an_honest_change_needs_no_override_even_if_the_offer_did() {
 }
 
 #[test]
+fn an_item_that_is_added_next_to_a_signed_change_needs_no_override() {
+    let meter = json!({"device": "urn:example:meter-2"});
+    for parameters in [price("0.20"), price("0.40"), json!({"standingCharge": "5"}), json!({"standingCharge": "12"})] {
+        for from in ["+1h", "+30h"] {
+            let mut deal = Deal::new(household());
+            deal.current = deal.amend(json!({"from": "+20h", "parameters": parameters}));
+            let review = deal.review(&deal.amend(json!({"from": from, "add": [meter]})));
+            assert_eq!(objections(&review), "", "{parameters} {from}: {:#?}", review.findings);
+        }
+    }
+}
+
+#[test]
 fn what_an_amendment_makes_worse_needs_an_override() {
     let deal = Deal::new(household());
     let unsigned = json!({"device": "urn:example:meter-2", "property": "ActiveEnergy", "trust": "gateway"});
